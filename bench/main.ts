@@ -19,6 +19,7 @@ import { headlineTable } from './report/headline-table.ts';
 import { pageOf } from './report/page.ts';
 import { plotOf } from './report/plots.ts';
 import { comparisonTable, onePerCase, readRun, saveRun } from './report/saved-run.ts';
+import { serviceTable } from './report/service-table.ts';
 import { workloadsTable } from './report/workloads-table.ts';
 import { peersTable } from './suites/peers/peers-table.ts';
 import { sweepTable } from './suites/shards/sweep-table.ts';
@@ -51,7 +52,8 @@ async function main(args: readonly string[]): Promise<number> {
   const onRow = (row: Row): void => {
     rows.push(row);
     if (settings.json) console.log(toJson(row));
-    else if (row.suite !== HEADLINE && !(row.suite === 'workloads' && row.ok)) console.log(toText(row));
+    else if (row.suite !== HEADLINE && !(['service', 'workloads'].includes(row.suite) && row.ok))
+      console.log(toText(row));
     // Saving after each case keeps the results of a long run that is interrupted.
     if (settings.save !== undefined) saveRun(settings.save, rows);
   };
@@ -69,7 +71,7 @@ async function main(args: readonly string[]): Promise<number> {
 
   const results = onePerCase(rows);
   if (settings.repeat > 1) print(medianLines(rows));
-  print([...sweepTable(results), ...peersTable(results), ...workloadsTable(results), ...headlineTable(results)]);
+  print([sweepTable, peersTable, serviceTable, workloadsTable, headlineTable].flatMap((format) => format(results)));
   if (saved !== undefined) print(comparisonTable(saved, rows, String(settings.compare)));
   if (settings.save !== undefined) progress(`Saved the results in ${resolve(settings.save)}.`);
   if (settings.html !== undefined) {

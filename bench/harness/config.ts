@@ -24,7 +24,7 @@ export async function withConfig(flags: Settings): Promise<{ settings: Settings;
     else if (name in file.others) unused.push(name);
     else options[name] = value;
   }
-  const settings: Settings = { ...flags, ...own, options, nodeOptions };
+  const settings: Settings = { ...flags, ...own, given: [...flags.given, ...Object.keys(own)], options, nodeOptions };
   // Settings that contradict each other would otherwise fail every case separately.
   validateOptions({ ...options, shards: settings.shards, durability: 'memory' });
   return { settings, unused };

@@ -21,6 +21,7 @@ export const HEADLINE = 'headline';
 /** The suites, in the order in which `all` runs them. */
 export const SUITES = [
   HEADLINE,
+  'service',
   'workloads',
   ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'nodes'] as const),
   ...([
@@ -45,7 +46,7 @@ export interface Settings {
   /** Selects the cases whose name contains this text. */
   only: string;
   seconds: number;
-  /** The names of the flags on the command line. */
+  /** The names of the flags that the command line or the `config` file sets. */
   given: readonly string[];
   config: string | undefined;
   /** The settings of the `config` file that have no flag: those of every cluster and node, and those of nodes alone. */
@@ -124,7 +125,7 @@ export const FLAGS: readonly Flag[] = [
   flag('save', undefined, 'write the results to this file', anyText('a path')),
   flag('compare', undefined, 'compare the results with those that --save wrote to this file', anyText('a path')),
   flag('html', undefined, 'write a page with plots to this file', anyText('a path')),
-  flag('seconds', 3, 'measured time per case', numberIn(0.01, 3600)),
+  flag('seconds', 3, 'measured time per case; the default run takes 2', numberIn(0.01, 3600)),
   flag('json', false, 'print one line of JSON per case and nothing else', NO_VALUE),
   flag('smoke', false, 'run every case briefly to check that it works, and report result hashes', NO_VALUE),
   flag('stages', false, 'engine cases: report the median time that a command spends in each stage', NO_VALUE),
@@ -183,6 +184,7 @@ const SMOKE: Readonly<Record<string, number | string>> = {
   ...{ seconds: 0.08, keys: 4096, sweep: '2', stateMb: 2, logMb: 1, streamMb: 4 },
 };
 
+const HEADLINE_SECONDS = 2;
 /** These flags concern cases outside the default run, so without a suite they select all suites. */
 const BEYOND_DEFAULT = ['list', 'smoke', 'only', 'stages', 'flushBytes', 'stateMb', 'logMb', 'streamMb', 'svg'];
 /** These flags apply only to the default run. */
@@ -198,7 +200,8 @@ export function parseFlags(args: readonly string[]): Settings {
   );
   const given = Object.keys(values).filter((name) => values[name] !== undefined);
   const suites = suitesOf(words, given);
-  if (suites.join() === HEADLINE) values['workers'] ??= 'auto';
+  if (suites.every((suite) => suite === HEADLINE || suite === 'service')) values['workers'] ??= 'auto';
+  if (suites.join() === HEADLINE && !given.includes('smoke')) values['seconds'] ??= HEADLINE_SECONDS;
   for (const { name, default: preset } of FLAGS)
     values[name] ??= (given.includes('smoke') ? SMOKE[name] : undefined) ?? preset;
   if (given.includes('json') && given.includes('compare'))

@@ -24,9 +24,14 @@ export interface Reading {
   perSecond: number;
   p50Us?: number;
   p99Us?: number;
+  /** The CPU time per call of all processes, and the rate of the slowest one, if several make calls. */
+  cpuUs?: number;
+  slowestPerSecond?: number;
   /** The share of the calls that a user's machine rejected. */
   rejectedShare?: number;
 }
+
+const DETAILS = ['cpuUs', 'slowestPerSecond'] as const;
 
 /** Runs a load for about `ms` milliseconds, and leaves nothing in flight. */
 export type Round = (ms: number) => Promise<Reading>;
@@ -86,13 +91,17 @@ export function figuresBeside(own: Contender, others: Readonly<Record<string, Co
     p99Us: middle(valuesOf(own, 'p99Us')),
     rejectedShare: Math.max(0, ...valuesOf(own, 'rejectedShare')),
   };
+  for (const name of DETAILS) if (valuesOf(own, name).length > 0) figures[name] = middle(valuesOf(own, name));
   for (const [prefix, other] of Object.entries(others)) {
     if (other?.missing !== undefined) figures[`${prefix}Missing`] = other.missing;
     if (other?.failure !== undefined) figures[`${prefix}Failed`] = other.failure;
     const ratios = ratiosOf(own, other);
     if (ratios.length === 0) continue;
     figures[`${prefix}PerSecond`] = middle(valuesOf(other, 'perSecond'));
-    if (valuesOf(other, 'p99Us').length > 0) figures[`${prefix}P99Us`] = middle(valuesOf(other, 'p99Us'));
+    for (const name of ['p50Us', 'p99Us', ...DETAILS] as const) {
+      const values = valuesOf(other, name);
+      if (values.length > 0) figures[prefix + name[0].toUpperCase() + name.slice(1)] = middle(values);
+    }
     figures[`${prefix}Times`] = middle(ratios);
     figures[`${prefix}TimesSpreadPercent`] = spreadPercent(ratios) ?? null;
   }

@@ -57,11 +57,15 @@ function legend(rows: readonly Row[]): string[] {
 /** Returns the lines that say why figures are missing or should not be trusted. */
 export function warnings(rows: readonly Row[]): string[] {
   const lines = rows.flatMap((row) => [
-    ...[{ key: 'base', title: 'The base build' }, ...PEERS].flatMap(({ key, title }) => {
-      const [missing, failed] = [row[`${key}Missing`], row[`${key}Failed`]];
-      if (missing !== undefined) return `${title} is optional and was left out, because ${String(missing)}`;
-      return failed === undefined ? [] : `${title} failed in at least one round, which was left out: ${String(failed)}`;
-    }),
+    ...[{ key: 'base', title: 'The base build' }, { key: 'floor', title: 'The floor' }, ...PEERS].flatMap(
+      ({ key, title }) => {
+        const [missing, failed] = [row[`${key}Missing`], row[`${key}Failed`]];
+        if (missing !== undefined) return `${title} is optional and was left out, because ${String(missing)}`;
+        return failed === undefined
+          ? []
+          : `${title} failed in at least one round, which was left out: ${String(failed)}`;
+      },
+    ),
     ...(Number(row['rejectedShare']) > 0
       ? [
           `The machine rejected up to ${rounded(100 * Number(row['rejectedShare']), 2)} % of a round of ${row.case}; rejected calls are counted.`,

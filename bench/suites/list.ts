@@ -20,6 +20,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'the calls that users choose between; the default',
     steps: async (...args) => (await import('./headline/headline.bench.ts')).headlineSteps(...args),
   },
+  service: {
+    about: 'three processes with default settings and callers at each, beside Redis and a bare exchange',
+    steps: async (...args) => (await import('./service/service.bench.ts')).serviceSteps('service', ...args),
+  },
   workloads: {
     about: "an application's loads on three nodes and in one process, beside Redis and BullMQ doing the same work",
     steps: async (...args) => (await import('./workloads/workloads.bench.ts')).workloadsSteps(...args),

@@ -42,9 +42,14 @@ export interface Version {
   dist: URL;
 }
 
+/** Returns the `dist` folders of the current build and of `--base`. */
+export function distsOf({ base }: Settings): URL[] {
+  return [new URL('../../../', import.meta.url), pathToFileURL(`${resolve(base, 'dist')}/`)];
+}
+
 /** Returns the builds of `buildsOf` with their folders. */
 export async function versionsOf(settings: Settings): Promise<Version[]> {
-  const folders = [new URL('../../../', import.meta.url), pathToFileURL(`${resolve(settings.base, 'dist')}/`)];
+  const folders = distsOf(settings);
   return (await buildsOf(settings)).map((build, index) => ({ build, dist: folders[index] }));
 }
 

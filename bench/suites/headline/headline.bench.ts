@@ -14,6 +14,7 @@ import { type Contender, figuresBeside, ROUNDS, runRounds, SETTLE_MS, windowMs }
 import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
 import type { Progress, Step } from '../../harness/step.ts';
 import { type Closers, closing, type Version, versionsOf, warmUp } from '../calls/setup.ts';
+import { serviceSteps } from '../service/service.bench.ts';
 import { HEADLINE_CASES, type HeadlineCase, LOAD_TITLES, PEERS, type Setup } from './cases.ts';
 import { openSetup } from './synod-loads.ts';
 import { commandsOf } from './user-machine.ts';
@@ -29,11 +30,13 @@ export async function headlineSteps(settings: Settings, isSelected: (name: strin
   // A user's machine gets a row on nodes in place of the row with ids, which only a store-backed machine can keep.
   const isOffered = ({ name }: HeadlineCase): boolean =>
     name !== (settings.machine === 'kv' ? 'machine-nodes' : 'machine-ids');
+  const service = serviceSteps(HEADLINE, settings, isSelected);
   const cases = HEADLINE_CASES.filter((one) => isOffered(one) && isSelected(one.name));
-  if (cases.length === 0) return [];
+  if (cases.length === 0) return service;
   // A machine or a command that is invalid is reported before anything starts.
   await commandsOf(settings);
-  return [stepOf(cases, settings)];
+  // A command that a user's machine does not accept must end the run at once.
+  return settings.machine === 'kv' ? [...service, stepOf(cases, settings)] : [stepOf(cases, settings), ...service];
 }
 
 function stepOf(cases: readonly HeadlineCase[], settings: Settings): Step {
@@ -161,7 +164,7 @@ function setupTitle(setup: Setup, { replicas, machine, nodeOptions }: Settings):
         : basename(machine);
   if (setup === 'store' || setup === 'machine')
     return `${what}, ${replicas} ${replicas === 1 ? 'replica' : 'replicas'} in one process`;
-  return `${what}, 3 node processes over ${(nodeOptions.transport ?? 'tcp').replace(/tcp|rdma/, (name) => name.toUpperCase())}`;
+  return `${what}, 3 node processes over ${(nodeOptions.transport ?? 'tcp').replace(/tcp|rdma/, (name) => name.toUpperCase())}, called only at the leader`;
 }
 
 function titlesOf({ setup, load }: HeadlineCase, settings: Settings): Figures {

@@ -18,7 +18,7 @@ const INSERT = `redis.call('SET', KEYS[1], ARGV[1]) redis.call('ZADD', KEYS[2], 
 const MODIFY = `local record = redis.call('GET', KEYS[1])
   local counter = string.format('%0${COUNTER_DIGITS}d', string.sub(record, 1, ${COUNTER_DIGITS}) + 1)
   redis.call('SET', KEYS[1], counter .. string.sub(record, ${COUNTER_DIGITS + 1}))`;
-const DEPOSIT_ONCE = `local first = redis.call('GET', KEYS[2])
+export const DEPOSIT_ONCE = `local first = redis.call('GET', KEYS[2])
   if first then return tonumber(first) end
   if tonumber(ARGV[1]) < 1 then return redis.error_reply('The amount must be a positive integer.') end
   local balance = redis.call('INCRBY', KEYS[1], ARGV[1])

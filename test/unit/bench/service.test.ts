@@ -1,0 +1,51 @@
+/** The figures and the tables of the benchmark with callers at every node. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { figuresBeside } from '../../../bench/harness/rounds.ts';
+import type { Row } from '../../../bench/harness/row.ts';
+import { README_CASES, readmeTable } from '../../../bench/report/readme-table.ts';
+import { serviceTable } from '../../../bench/report/service-table.ts';
+import { SERVICE_CASES } from '../../../bench/suites/service/cases.ts';
+import { combine } from '../../../bench/suites/service/service.ts';
+import { GROUPS } from '../../../bench/suites/workloads/loads.ts';
+import { HISTOGRAM_BYTES, Histogram } from '../../../src/base/histogram.ts';
+
+const test = suite('bench service');
+
+function resultOf(calls: number, us: number) {
+  const latency = new ArrayBuffer(HISTOGRAM_BYTES);
+  new Histogram(latency).record(us, calls);
+  return { calls, perSecond: 2 * calls, cpuUs: 10_000, latency };
+}
+
+const reading = combine([resultOf(800, 10), resultOf(50, 4000), resultOf(150, 2000)]);
+const redis = { perSecond: 4000, slowestPerSecond: 1300, p50Us: 500, p99Us: 900, cpuUs: 20 };
+const figures = figuresBeside(
+  { round: undefined, readings: [reading] },
+  { redis: { round: undefined, readings: [redis] } },
+);
+const rows = README_CASES.map((path): Row => {
+  const [suite, name] = path.split('/');
+  return { name: 'bench', ok: true, suite, case: name, title: name, setup: 'defaults', workers: 1, ...figures };
+});
+
+test('a fast leader hides neither the latency nor the rate of the other nodes', () => {
+  assert.equal(reading, { perSecond: 2000, p50Us: 2000, p99Us: 4000, cpuUs: 30, slowestPerSecond: 100 });
+});
+
+test('the table has every figure for Synod and for its peer', () => {
+  const lines = serviceTable(rows).map((line) => line.trim().split(/ {2,}/));
+  assert.equal(lines[3], ['put-48', '2,000', '100', '2 ms', '4 ms', '30 µs', '-']);
+  assert.equal(lines[4], ['Redis', '4,000', '1,300', '500 µs', '900 µs', '20 µs', '0.50 ×']);
+});
+
+test("the README's table begins with the defaults, names what was tuned, and needs all its cases", () => {
+  const lines = readmeTable(rows.toReversed());
+  assert.equal(lines.slice(2, 4), ['| **defaults** | | | | | |', '| put-48 | 2,000 | 0.50 × | 2 ms | 500 µs | 4 ms |']);
+  assert.match(lines.join(), 'at the leader only, workers: 1');
+  assert.throws(() => readmeTable(rows.slice(1)), /lack service\/put-48/);
+  const names = [...SERVICE_CASES.map(({ name }) => name), ...GROUPS.flatMap(({ titles }) => Object.keys(titles))];
+  assert.ok(rows.every((row) => names.includes(row.case)));
+});
+
+test.run();
