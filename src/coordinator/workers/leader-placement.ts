@@ -4,7 +4,8 @@
  *
  *   `preferredNodes` is set                        those nodes, round-robin
  *   a voter runs a release before 0.7              none, because that voter would send the shards back
- *   many shards, or spreading measurably helps     the voters, round-robin
+ *   spreading measurably helps                     the voters, round-robin
+ *   a quiet shard among many (busy-shards.ts)      the same, so that a failure causes fewer elections
  *   otherwise                                      the first voter that is fit to lead (paxos/preferred-leader.ts)
  *
  * Only the first voter measures (spread-trial.ts), so the members cannot disagree for long. It repeats its decision to
@@ -19,6 +20,7 @@ import { FIRST_FIT } from '../../paxos/preferred-leader.ts';
 import { usableCores } from '../../platform/cores.ts';
 import type { ControlMessage } from '../../replica/worker/protocol.ts';
 import { StatusReader } from '../../rings/status-block.ts';
+import { BusyShards } from './busy-shards.ts';
 import { SpreadTrial } from './spread-trial.ts';
 import { firstVoter, hasOneLeader, spreadMember, type Topology } from './topology.ts';
 
@@ -52,12 +54,16 @@ export class LeaderPlacement {
   payload = 0;
   readonly #config: Pick<CommonConfig, 'shards' | 'canLead'>;
   readonly #topology: Topology;
+  readonly #statuses: readonly StatusReader[];
   /** The figures of WAL n are in the status of group n. */
   readonly #logs: readonly StatusReader[];
   /** The settings that were last sent to the workers, by replica and then by shard. */
   readonly #sent: Place[][];
   /** Undefined if spreading cannot help. */
   readonly #trial: SpreadTrial | undefined;
+  /** Undefined unless the shards are too many for one leader. */
+  readonly #busy: BusyShards | undefined;
+  #logBytes = -1;
   /** By node id: whether the node places leaders as this one does. */
   readonly #isAlike = new Map<number, boolean>();
   #sampled: { atMs: number; bytes: number } | undefined;
@@ -79,10 +85,12 @@ export class LeaderPlacement {
   ) {
     this.#config = config;
     this.#topology = topology;
-    this.#logs = status[0].slice(0, topology.logs).map((block) => new StatusReader(block));
+    this.#statuses = status[0].map((block) => new StatusReader(block));
+    this.#logs = this.#statuses.slice(0, topology.logs);
     this.#sent = status.map(() => []);
-    const mayHelp = config.shards > 1 && hasOneLeader(config.shards, topology) && cores >= topology.hosted.length;
-    this.#trial = mayHelp ? new SpreadTrial() : undefined;
+    const followsLoad = config.shards > 1 && topology.preferredNodes === undefined;
+    this.#busy = followsLoad && !hasOneLeader(config.shards, topology) ? new BusyShards() : undefined;
+    this.#trial = followsLoad && cores >= topology.hosted.length ? new SpreadTrial() : undefined;
   }
 
   /** Returns a shard's settings for a worker that is starting. Later changes are sent to the worker as messages. */
@@ -106,6 +114,7 @@ export class LeaderPlacement {
     const wasSpread = this.#spreadTurns > 0;
     if (wasSpread) this.#spreadTurns -= 1;
     this.#measure(nowMs, wasSpread);
+    this.#busy?.sample(this.#hasLogGrown() ? this.#statuses.map(({ commands }) => commands) : undefined);
     this.#update(wasSpread);
   }
 
@@ -138,6 +147,13 @@ export class LeaderPlacement {
     return this.#voterIds.some((node) => this.#isAlike.get(node) === false);
   }
 
+  /** Spares an idle node the reading of thousands of counters. */
+  #hasLogGrown(): boolean {
+    const before = this.#logBytes;
+    this.#logBytes = this.#logs.reduce((sum, { logBytes }) => sum + logBytes, 0);
+    return this.#logBytes !== before;
+  }
+
   #measure(atMs: number, wasSpread: boolean): void {
     const trial = this.#trial;
     const decides = this.#topology.hosted.includes(firstVoter(this.#topology)) && this.#voterIds.length > 1;
@@ -153,18 +169,16 @@ export class LeaderPlacement {
     for (const node of this.#voterIds)
       if (this.#isAlike.get(node) === true) this.#ports?.send(node, { spreadLeaders: isSpread });
     if (!wasSpread) this.#ports?.info('The load is heavy, so the leaders are spread for as long as that is faster.');
-    if (!isSpread)
-      this.#ports?.info('Spread leaders are not faster at this load, so one member leads all shards again.');
+    if (!isSpread) this.#ports?.info('Spread leaders are not faster at this load, so they gather again.');
   }
 
-  /** Sends the settings that have changed. The start and the end of spreading move the leaders at once. */
+  /** Sends the settings that have changed. A change that the load has caused moves the leaders at once. */
   #update(wasSpread: boolean): void {
     const isSpread = this.#spreadTurns > 0;
     this.#defers = this.#hasOlderVoter;
-    const basis = `${this.#topology.voters} ${this.#defers} ${isSpread} ${this.#isBarred}`;
+    const basis = `${this.#topology.voters} ${this.#defers} ${isSpread} ${this.#isBarred} ${this.#busy?.changes}`;
     if (basis === this.#sentBasis && this.#config.canLead === undefined) return;
     this.#sentBasis = basis;
-    const urgency = isSpread !== wasSpread && { isUrgent: true };
     for (const [replica, sent] of this.#sent.entries()) {
       for (let shard = 0, changes = 0; shard < this.#config.shards; shard++) {
         const place = this.#currentPlace(replica, shard);
@@ -173,6 +187,7 @@ export class LeaderPlacement {
         if (mayWait && ++changes > CHANGES_PER_TURN) this.#sentBasis = '';
         else {
           sent[shard] = place;
+          const urgency = (isSpread !== wasSpread || this.#busy?.loadOf(shard) === 'busy') && { isUrgent: true };
           this.#ports?.post(replica, shard, { kind: 'leading', groupId: shard, ...place, ...urgency });
         }
       }
@@ -186,9 +201,10 @@ export class LeaderPlacement {
 
   #preferredMember(shard: GroupId): MemberIndex {
     const topology = this.#topology;
-    if (this.#defers && topology.preferredNodes === undefined) return -1;
-    const isTogether = this.#spreadTurns === 0 && hasOneLeader(this.#config.shards, topology);
-    return isTogether ? FIRST_FIT : spreadMember(shard, topology);
+    if (topology.preferredNodes !== undefined) return spreadMember(shard, topology);
+    const load = this.#busy?.loadOf(shard);
+    if (this.#defers || load === 'used') return -1;
+    return this.#spreadTurns > 0 || load === 'quiet' ? spreadMember(shard, topology) : FIRST_FIT;
   }
 
   /** Calls the user's `canLead`. An exception counts as false, so that another node leads the shard. */

@@ -80,7 +80,7 @@ export function groupsOfLog(log: number, logs: number, shards: number): GroupId[
 }
 
 /** With more shards, the failure of a node that led them all would take noticeably longer to overcome. */
-const ONE_LEADER_SHARDS_MAX = 64;
+const ONE_LEADER_SHARDS_MAX = 16;
 
 type Members = Pick<Topology, 'nodeIds' | 'voters' | 'preferredNodes'>;
 

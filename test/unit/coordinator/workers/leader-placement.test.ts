@@ -49,7 +49,7 @@ function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8 }: 
     }
     return places.map(({ preferredMember }) => preferredMember);
   };
-  return { placement, voters, warnings, places, posted, sent, run };
+  return { placement, voters, warnings, places, posted, sent, run, writer };
 }
 
 const test = suite('coordinator/workers/leader-placement');
@@ -146,6 +146,25 @@ test('many shards stay spread, and are not all woken at once by a new preference
   placement.onHandshake(20, RULES_06);
   assert.is(posted.length, 256);
   assert.ok(run(15).every((member) => member === -1));
+});
+
+test('among many shards, a busy one joins the first voter, a used one stays, and a quiet one returns', () => {
+  const { posted, run, writer } = make({ shards: 17 });
+  let total = 0;
+  const after = (...rates: number[]): number[] => {
+    for (const rate of rates) {
+      total += rate;
+      writer.setCommands(total);
+      run(1, 100 * rate);
+    }
+    return run(0).slice(0, 2);
+  };
+  assert.equal(after(1e6, 9), [0, 1], 'what was counted before the start is no load');
+  assert.equal(after(49, 49, 49, 50, 50), [-1, 1]);
+  assert.equal(after(50), [FIRST_FIT, 1]);
+  assert.ok('isUrgent' in posted[1]);
+  assert.equal(after(...Array(60).fill(10), ...Array(29).fill(0)), [FIRST_FIT, 1]);
+  assert.equal(after(0), [0, 1]);
 });
 
 test.run();

@@ -96,7 +96,7 @@ test('every machine that handles no kv commands gets a kv sidecar', () => {
 test('the first voter is preferred for every shard, unless there are many', () => {
   const members = { nodeIds: [7, 8, 9], voters: [2, 1] };
   assert.equal(
-    [4, 64, 65].map((shards) => preferredMember(2, shards, members)),
+    [4, 16, 17].map((shards) => preferredMember(2, shards, members)),
     [1, 1, 2],
   );
 });
