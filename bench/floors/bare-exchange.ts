@@ -55,6 +55,7 @@ export class BareExchange {
     if (this.#index === 0) {
       const server = createServer((socket) => this.#adopt(socket)).listen(port, HOST);
       while (this.#links.length < FOLLOWERS) await once(server, 'connection');
+      this.#send();
     }
     for (let dials = 1; this.#links.length === 0; dials++) {
       const socket = connect(port, HOST);
@@ -114,7 +115,8 @@ export class BareExchange {
   }
 
   #propose(): string {
-    if (this.#uncommitted.length > 0 || this.#unsent.length === 0) return '';
+    // A follower cannot catch up, so it must get the first batch.
+    if (this.#links.length < FOLLOWERS || this.#uncommitted.length > 0 || this.#unsent.length === 0) return '';
     const [commands, slot] = [this.#unsent.splice(0), this.#slot];
     const line = lineOf('accept', commands, slot);
     this.#uncommitted.push(commands);
