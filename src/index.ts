@@ -33,6 +33,7 @@ export type {
   MemoryStatus,
   NodeShardStatus,
   NodeStatus,
+  ReadGrantsStatus,
   ReplicaStatus,
   ReshardStatus,
   ShardStatus,

@@ -94,7 +94,9 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   ...snapshotDescriptions('shard'),
   ...snapshotDescriptions('replica'),
   ...messageDescriptions('shard'),
+  ...grantDescriptions('shard'),
   ...messageDescriptions('replica'),
+  ...grantDescriptions('replica'),
   'cluster.level': {
     type: 'gauge',
     help: '0 = healthy, 1 = starting, 2 = serving but degraded, 3 = not serving',
@@ -186,6 +188,15 @@ function messageDescriptions(kind: string): Record<string, Description> {
   return Object.fromEntries(
     Object.entries(helps).map(([field, help]) => [`${kind}.messages.${field}`, { type: 'gauge', help }]),
   );
+}
+
+function grantDescriptions(kind: string): Record<string, Description> {
+  return {
+    [`${kind}.readGrants.isHeld`]: { type: 'gauge', help: '1 = this follower holds a read grant' },
+    [`${kind}.readGrants.localReads`]: { type: 'counter', help: 'lease reads answered under a read grant' },
+    [`${kind}.readGrants.holders`]: { type: 'gauge', help: 'followers that hold a read grant from this node' },
+    [`${kind}.readGrants.stalls`]: { type: 'counter', help: 'times that a holder of a read grant has stalled writes' },
+  };
 }
 
 /** Returns a sample for every number, boolean and string of a status. */

@@ -56,6 +56,20 @@ export interface ReplicaStatus {
   snapshot: SnapshotStatus;
   /** The messages and jobs of a store-backed machine. Other machines lack this field. */
   messages?: MessagesStatus;
+  /** Present at a node with the setting `readGrants`. */
+  readGrants?: ReadGrantsStatus;
+}
+
+/** The read grants of one shard at one node. */
+export interface ReadGrantsStatus {
+  /** True while this node, as a follower, holds a grant. */
+  isHeld: boolean;
+  /** The number of `lease` reads that it has answered under a grant, without asking the leader. */
+  localReads: number;
+  /** The number of followers that hold a grant from this node. Each write waits for all of them. */
+  holders: number;
+  /** The number of times that a holder has stalled writes for half of `leaseMs`, or until its grant expired. */
+  stalls: number;
 }
 
 /** The messages and jobs of one shard. */

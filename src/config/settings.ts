@@ -308,6 +308,12 @@ export const SETTINGS: readonly Setting[] = [
     wordOr(['auto'], integer(0, LEASE_MS_MAX)),
     'how long a leader may serve lease reads without contacting a quorum; must be equal on all nodes; auto is half the election timeout, and 0 turns leases off; lower it only after all nodes were down for the old value',
   ),
+  node(
+    'readGrants',
+    false,
+    yesOrNo(),
+    'let followers answer lease gets from local memory; writes then wait for those followers',
+  ),
   both(
     'clockDriftPpm',
     CLOCK_DRIFT_PPM,

@@ -215,6 +215,11 @@ export interface NodeConfig extends CommonConfig {
   listen: Address;
   /** Creates a new cluster. Set it on every member, for the first start only. */
   bootstrap: boolean;
+  /**
+   * Lets this node answer `lease` gets from local memory as a follower, and lets its followers do so when it leads. Each
+   * write then waits for the followers that read this way. It needs the addon. Default: false.
+   */
+  readGrants: boolean;
   /** Makes this new node wait until a running cluster adds it. */
   join: boolean;
   /**

@@ -277,7 +277,7 @@ export class Peers implements StampedNode {
 
   /**
    * Transfers this node's leaderships before it stops, so that no client waits for an election. The wait is limited,
-   * because there may be no eligible successor.
+   * because there may be no eligible successor. It also covers the return of this node's read grants.
    */
   async transferLeaderships(): Promise<void> {
     const start = performance.now();
@@ -299,7 +299,8 @@ export class Peers implements StampedNode {
   #awaitsSuccessor(led: readonly StatusReader[]): boolean {
     const isLed = ({ role, leaderHint }: StatusReader): boolean => role !== ROLE_LEADER && leaderHint >= 0;
     const isUp = this.#host.calls.topology.nodeIds.some((_, member) => this.#isUp(member));
-    return isUp && !led.every(isLed);
+    const holdsGrant = ({ error, marks }: StatusReader): boolean => error === 0 && marks?.figures.isHeld === true;
+    return isUp && (!led.every(isLed) || this.#statuses().some(holdsGrant));
   }
 
   /** Sends a last generation stamp, and stops the transport. The workers must have stopped. */

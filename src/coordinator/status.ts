@@ -135,6 +135,7 @@ function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
     stateBytes: status.storeBytes,
     snapshot: describeSnapshot(status),
     ...describeMessages(status),
+    ...(status.marks !== undefined && { readGrants: status.marks.figures }),
   };
 }
 

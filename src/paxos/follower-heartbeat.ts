@@ -9,6 +9,7 @@
 import { CONTRACTS, ensures, requires } from '../base/assert.ts';
 import type { Ballot, MemberIndex, Slot } from '../base/types.ts';
 import type { Acceptor } from './acceptor.ts';
+import type { GrantHolder } from './grant-holder.ts';
 import type { Learner } from './learner.ts';
 import type { LeaseGrant } from './lease-grant.ts';
 import {
@@ -35,6 +36,7 @@ export interface FollowerRoles {
   learner: Learner;
   leasePromise: LeaseGrant;
   quiescence: Quiescence;
+  grant?: GrantHolder;
 }
 
 export class FollowerHeartbeat {
@@ -43,13 +45,15 @@ export class FollowerHeartbeat {
   readonly #learner: Learner;
   readonly #lease: LeaseGrant;
   readonly #quiescence: Quiescence;
+  readonly #grant: GrantHolder | undefined;
 
-  constructor(state: ReplicaState, acceptor: Acceptor, { learner, leasePromise, quiescence }: FollowerRoles) {
+  constructor(state: ReplicaState, acceptor: Acceptor, { learner, leasePromise, quiescence, grant }: FollowerRoles) {
     this.#state = state;
     this.#acceptor = acceptor;
     this.#learner = learner;
     this.#lease = leasePromise;
     this.#quiescence = quiescence;
+    this.#grant = grant;
   }
 
   /**
@@ -68,6 +72,7 @@ export class FollowerHeartbeat {
     if (CONTRACTS) requires(message[M_KIND] === HEARTBEAT, 'H1: the message must be a HEARTBEAT');
     const sequence = this.#acceptor.promise(ballot);
     const stamp = state.hasVotedForStop ? 0 : this.#lease.grant(from, ballot, message[HEARTBEAT_LEASE_MS]);
+    this.#grant?.onHeartbeat(message);
     this.#learner.recordLeaderCommit(ballot, message[M_COMMIT] as Slot);
     const at = state.send(HEARTBEAT_REPLY, 1 << from, sequence);
     const words = state.outbox.words;

@@ -48,11 +48,13 @@ export class LeaseGrant {
 
   /**
    * Called after WAL recovery. Lease grants are not persisted, so an acceptor that has ever made a promise assumes that
-   * it granted a lease just before the restart, and answers no candidate for one lease period.
+   * it granted a lease just before the restart, and answers no candidate for one lease period. One that may have
+   * forgotten its promises does the same if it may have issued read grants.
    */
   restart(): void {
     const state = this.#state;
-    if (this.#terms.leaseMs === 0 || state.promisedBallot === 0 || state.configuration.peers === 0) return;
+    const mayBeBound = state.promisedBallot !== 0 || (this.#terms.readGrants === true && state.voting !== 'trusted');
+    if (this.#terms.leaseMs === 0 || !mayBeBound || state.configuration.peers === 0) return;
     this.#holder = -1;
     this.#ballot = state.promisedBallot;
     this.#untilMs[0] = state.clock[0] + this.#lengthOf(this.#terms.leaseMs);
@@ -100,8 +102,10 @@ export class LeaseGrant {
    *
    * ensures G4: while a grant lasts, only two candidates are admitted: the leaseholder, and a successor
    *         named by the leader of the granted ballot or of a later ballot
+   * ensures G5: a replica whose read grants may still be held neither promises nor campaigns (S27)
    */
   allows(from: MemberIndex, released: Ballot): boolean {
+    if (this.#state.holders !== 0) return false;
     const isOver = this.#state.clock[0] > this.#untilMs[0];
     const isReleased = released > 0 && released >= this.#ballot;
     const allows = isOver || isReleased || (this.#holder === from && from >= 0);
@@ -114,6 +118,7 @@ export class LeaseGrant {
    * lease up. `released` is the ballot of the leader that gave up its lease, or 0.
    */
   allowsCampaign(released: Ballot): boolean {
+    if (this.#state.holders !== 0) return false;
     if (released > 0 && released >= this.#ballot) return true;
     const margin = this.#terms.leaseMs * CANDIDATE_MARGIN;
     return this.#state.clock[0] > this.#untilMs[0] + margin;

@@ -269,6 +269,13 @@ export const READ_INDEX_SERIAL = M_AUX;
  * restart.
  */
 export const READ_INDEX_NONCE = M_AUX2;
+/**
+ * GRANT_ASK also asks for a read grant. GRANT_RETURN asks for nothing, and returns the grants of the sender's requests
+ * up to this serial number. Release 0.6 sends 0 and ignores the field.
+ */
+export const READ_INDEX_GRANT = M_VALUE_CRC;
+export const GRANT_ASK = 1;
+export const GRANT_RETURN = 2;
 
 /**
  * Answers READ_INDEX, and repeats its mode, serial number and nonce. BALLOT is the leader's if all slots below the
@@ -276,6 +283,9 @@ export const READ_INDEX_NONCE = M_AUX2;
  */
 export const READ_INDEX_REPLY = 21;
 export const READ_INDEX_ANSWER = M_COMMIT;
+/** The length of a read grant, or 0 for none. Its floor is the index plus the leader's open slots. */
+export const READ_INDEX_GRANT_MS = M_VALUE_CRC;
+export const READ_INDEX_OPEN_SLOTS = M_VALUE_LENGTH;
 
 /**
  * Asks the leader to change the membership by proposing the attached stop-sign, the log entry that ends an epoch and

@@ -376,8 +376,18 @@ export class Proposer {
     this.#learner.maybeAdvance();
   }
 
+  /** Chooses the slots that waited only for a member whose read grant has ended. */
+  recount(): void {
+    const { role, window } = this.#state;
+    if (role !== LEADER) return;
+    for (let slot = window.base; slot < window.nextSlot; slot++) this.#count(slot, 0);
+    this.#learner.maybeAdvance();
+  }
+
   /**
-   * P11: Counts one member's vote. A slot is chosen exactly when an accept quorum has voted for it (rule I10).
+   * P11: Counts one member's vote. A slot is chosen only when an accept quorum has voted for it (rule I10).
+   *
+   * ensures P23: every holder of a read grant has voted for it too (I26, S27)
    */
   #count(slot: Slot, bit: number): void {
     const window = this.#state.window;
@@ -386,6 +396,7 @@ export class Proposer {
     const members = window.acceptedMembers[i] | bit;
     window.acceptedMembers[i] = members;
     if (!this.#state.configuration.quorums.isAcceptQuorum(members)) return;
+    if ((this.#state.holders & ~members) !== 0) return;
     window.proposal[i] = PROPOSAL_CHOSEN;
     this.#learner.choose(slot);
   }

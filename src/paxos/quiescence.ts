@@ -113,6 +113,8 @@ export class Quiescence {
   /**
    * Called first on every tick. An idle leader asks its followers to quiesce, starting with heartbeat round
    * `nextRound`.
+   *
+   * ensures Z5: a leader with holders of read grants does not quiesce, because its ticks expire them
    */
   onTick(nextRound: number): void {
     const state = this.#state;
@@ -129,6 +131,7 @@ export class Quiescence {
   get #isIdle(): boolean {
     const { tick, timing, window, commitWatermark, nextEpochSlot, voting } = this.#state;
     if (timing.quiesceTicks === 0 || tick - this.#activityTick < timing.quiesceTicks) return false;
+    if (this.#state.holders !== 0) return false;
     const isSettled = window.nextSlot === commitWatermark && nextEpochSlot === 0 && voting === 'trusted';
     return isSettled && this.#state.hasState && this.#state.persistedSequence === this.#state.lastSequence;
   }

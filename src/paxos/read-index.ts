@@ -10,21 +10,28 @@
  *   │◀─ READ_INDEX_REPLY serial, index ──────────┤ confirmed
  *   │ applied ≥ index: the queries run
  *
- * The round is skipped under a lease, and if the follower and the leader are an accept quorum by themselves.
+ * The round is skipped under a lease, and if the follower and the leader are an accept quorum by themselves. The
+ * same messages carry read grants (grant-holder.ts, grant-issuer.ts).
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import type { MemberIndex, Slot, Tick } from '../base/types.ts';
+import type { GrantHolder } from './grant-holder.ts';
+import type { GrantIssuer } from './grant-issuer.ts';
 import {
+  GRANT_ASK,
   M_BALLOT,
   M_COMMIT,
   M_FROM,
   READ_INDEX,
   READ_INDEX_ANSWER,
+  READ_INDEX_GRANT,
+  READ_INDEX_GRANT_MS,
   READ_INDEX_MODE,
   READ_INDEX_NONCE,
+  READ_INDEX_OPEN_SLOTS,
   READ_INDEX_REPLY,
   READ_INDEX_SERIAL,
 } from './message.ts';
@@ -64,6 +71,8 @@ const SERIALS_PER_MS = 1024;
 
 export class ReadIndex {
   readonly #state: ReplicaState;
+  readonly #holder: GrantHolder | undefined;
+  readonly #issuer: GrantIssuer | undefined;
   /**
    * A random number, sent with every request, that distinguishes this replica's requests from those that it sent before
    * a restart.
@@ -100,8 +109,10 @@ export class ReadIndex {
   /** The highest index that this leader returned before it was committed, or 0 once that commit is announced. */
   #unannounced: Slot = 0;
 
-  constructor(state: ReplicaState, prng: Prng) {
+  constructor(state: ReplicaState, prng: Prng, holder?: GrantHolder, issuer?: GrantIssuer) {
     this.#state = state;
+    this.#holder = holder;
+    this.#issuer = issuer;
     this.#nonce = prng.range(1, NONCE_MAX);
   }
 
@@ -160,6 +171,7 @@ export class ReadIndex {
     words[at + READ_INDEX_SERIAL] = this.#asked[mode];
     words[at + READ_INDEX_NONCE] = this.#nonce;
     if (state.voting === 'trusted' && !state.hasVotedForStop) words[at + M_BALLOT] = state.promisedBallot;
+    if (mode === READ_BY_LEASE) this.#holder?.ask(at, leader);
   }
 
   /**
@@ -177,6 +189,7 @@ export class ReadIndex {
     if (serial <= this.#answered[mode]) return;
     if (this.#isAwaited(mode) && serial >= this.#wanted[mode])
       this.#tookTicks[mode] = this.#state.tick - this.#sinceTick[mode];
+    this.#holder?.onReply(message);
     this.#answered[mode] = serial;
     this.#index[mode] = message[READ_INDEX_ANSWER] as Slot;
     if (this.#pending !== 0 && this.#keptFor === PASSED_ON) this.#answerPassedOn(mode);
@@ -187,10 +200,11 @@ export class ReadIndex {
     if (CONTRACTS) ensures(this.#answered[mode] === serial, 'X2: a response must not cover more than was requested');
   }
 
-  /** Repeats a request if it has timed out or the leader has changed. */
+  /** Renews the read grant, and repeats a request if it has timed out or the leader has changed. */
   onTick(): void {
     const state = this.#state;
     const { retryTicks } = state.timing;
+    if (this.#holder?.needsRenewal === true && !this.#isAwaited(READ_BY_LEASE)) this.request(READ_BY_LEASE);
     for (let mode = 0; mode < MODES; mode++) {
       if (!this.#isAwaited(mode)) continue;
       const since = state.tick - (this.#askTick[mode] as Tick);
@@ -232,6 +246,7 @@ export class ReadIndex {
    *
    * requires X3: this replica leads
    * ensures  X4: the index is taken after the request arrived, and is sent only once it is confirmed (S20)
+   * ensures  X11: a grant's floor lies above every slot proposed so far, since an open slot may be chosen already
    */
   onRequest(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;
@@ -239,11 +254,14 @@ export class ReadIndex {
     if (CONTRACTS) ensures(index >= state.commitWatermark, 'X4: the read index must cover every slot chosen so far');
     const from = message[M_FROM] as MemberIndex;
     const mode = message[READ_INDEX_MODE] === READ_BY_LEASE ? READ_BY_LEASE : READ_BY_ROUND;
-    if (round === 0) {
-      this.#reply(from, mode, index, message[READ_INDEX_SERIAL], message[READ_INDEX_NONCE]);
+    if (round !== 0) {
+      this.#keep(message, mode, round, index);
       return;
     }
-    this.#keep(message, mode, round, index);
+    const at = this.#reply(from, mode, index, message[READ_INDEX_SERIAL], message[READ_INDEX_NONCE]);
+    if (message[READ_INDEX_GRANT] !== GRANT_ASK || index > state.commitWatermark) return;
+    state.outbox.words[at + READ_INDEX_GRANT_MS] = this.#issuer?.issue(message) ?? 0;
+    state.outbox.words[at + READ_INDEX_OPEN_SLOTS] = state.window.nextSlot - index;
   }
 
   /**
@@ -296,8 +314,12 @@ export class ReadIndex {
     this.#pending = pending;
   }
 
-  /** ensures X9: a response names a ballot only if its leader has committed all slots below the index (S5) */
-  #reply(to: MemberIndex, mode: number, index: Slot, serial: number, nonce: number): void {
+  /**
+   * Sends a response, and returns its offset in the outbox.
+   *
+   * ensures X9: a response names a ballot only if its leader has committed all slots below the index (S5)
+   */
+  #reply(to: MemberIndex, mode: number, index: Slot, serial: number, nonce: number): number {
     const state = this.#state;
     const at = state.send(READ_INDEX_REPLY, 1 << to, 0);
     const words = state.outbox.words;
@@ -305,9 +327,10 @@ export class ReadIndex {
     words[at + READ_INDEX_ANSWER] = index;
     words[at + READ_INDEX_SERIAL] = serial;
     words[at + READ_INDEX_NONCE] = nonce;
-    if (state.role !== LEADER) return;
+    if (state.role !== LEADER) return at;
     if (index <= state.commitWatermark) words[at + M_BALLOT] = state.promisedBallot;
     else if (index > this.#unannounced) this.#unannounced = index;
+    return at;
   }
 
   // --- relaying ---

@@ -107,6 +107,8 @@ export class ReplicaState {
   leaderHint: MemberIndex = -1;
   /** A member that can reach the leader while this replica cannot, or -1. [election] */
   relay: MemberIndex = -1;
+  /** The mask of the members that may hold a read grant of this replica. It outlasts the leadership. [grant issuer] */
+  holders = 0;
 
   /** The highest ballot that this replica has promised. It never votes in a lower ballot (rules I1, I2). [acceptor] */
   promisedBallot: Ballot = 0;
@@ -336,6 +338,7 @@ export class ReplicaState {
     this.window.clear();
     this.onVotingEvent('epoch');
     this.lostMembers = 0;
+    this.holders = 0;
     this.reportedCommits.fill(-1);
     this.adopt(configuration);
     this.firstSlot = this.window.base;
@@ -410,4 +413,6 @@ export interface LeaseTerms {
    * its own lease, so it grants leases to others but never requests one.
    */
   countsSuspend: boolean;
+  /** True if this member asks for read grants as a follower, and issues them as the leader. */
+  readGrants?: boolean;
 }

@@ -18,6 +18,8 @@ import { CatchUp } from './catch-up.ts';
 import type { Configuration } from './configuration.ts';
 import { Election } from './election.ts';
 import { FollowerHeartbeat } from './follower-heartbeat.ts';
+import { GrantHolder } from './grant-holder.ts';
+import { GrantIssuer } from './grant-issuer.ts';
 import { Inputs } from './inputs.ts';
 import { LeaderHeartbeat } from './leader-heartbeat.ts';
 import { Learner } from './learner.ts';
@@ -28,6 +30,7 @@ import {
   ACCEPTED,
   FETCH,
   FETCH_VOTE,
+  GRANT_RETURN,
   HEARTBEAT,
   HEARTBEAT_REPLY,
   isCommitNotice,
@@ -42,6 +45,7 @@ import {
   PROMISE,
   PROMISE_VOTE,
   READ_INDEX,
+  READ_INDEX_GRANT,
   READ_INDEX_MODE,
   READ_INDEX_REPLY,
   REJECT,
@@ -75,6 +79,9 @@ export class Replica {
   readonly leasePromise: LeaseGrant;
   /** Requests read indexes as a follower, and answers them as the leader. */
   readonly reads: ReadIndex;
+  /** The read grant that this replica holds as a follower. */
+  readonly grant: GrantHolder;
+  readonly #issuer: GrantIssuer;
   readonly #election: Election;
   readonly catchUp: CatchUp;
   readonly #rejoin: Rejoin;
@@ -82,6 +89,9 @@ export class Replica {
   readonly preferredLeader: PreferredLeader;
   readonly quiescence: Quiescence;
   #serialSeen = 0;
+  /** The member to which this leader transfers leadership once its read grants have ended, or -1. */
+  #successor: MemberIndex = -1;
+  #appointsSuccessor = false;
 
   constructor(options: ReplicaOptions) {
     const { configuration, timing, sameValue, outbox, sibling, prng, lease: terms = NO_LEASE } = options;
@@ -100,7 +110,9 @@ export class Replica {
     this.#election = new Election(this.#state, this.#proposer, this.#leaderHeartbeat, this.leasePromise, prng);
     this.catchUp = new CatchUp(this.#state);
     this.#rejoin = new Rejoin(this.#state, this.#acceptor, prng.fork('rejoin'));
-    this.reads = new ReadIndex(this.#state, prng.fork('reads'));
+    this.grant = new GrantHolder(this.#state, terms);
+    this.#issuer = new GrantIssuer(this.#state, terms, this.#leaderHeartbeat.lease);
+    this.reads = new ReadIndex(this.#state, prng.fork('reads'), this.grant, this.#issuer);
     this.preferredLeader = new PreferredLeader(this.#state, this.#leaderHeartbeat, this.catchUp, prng.fork('place'));
     this.quiescence = new Quiescence(this.#state, {
       catchUp: this.catchUp,
@@ -112,6 +124,7 @@ export class Replica {
     this.#followerHeartbeat = new FollowerHeartbeat(this.#state, this.#acceptor, {
       ...followers,
       quiescence: this.quiescence,
+      grant: this.grant,
     });
     this.epochs = new Reconfiguration(this.#state, { ...roles, ...followers });
     this.inputs = new Inputs(this.#state, this.catchUp, this.quiescence);
@@ -210,7 +223,8 @@ export class Replica {
         this.#proposer.onVoteValue(message);
         break;
       case READ_INDEX:
-        this.#onReadIndex(message);
+        if (message[READ_INDEX_GRANT] === GRANT_RETURN) this.#onGrantReturn(message);
+        else this.#onReadIndex(message);
         break;
       case READ_INDEX_REPLY:
         if (!this.#state.isRejoining) this.#followerHeartbeat.learnCommit(message);
@@ -308,6 +322,11 @@ export class Replica {
     this.reads.onRequest(message, this.readIndex, isConfirmed ? 0 : this.#election.heartbeat());
   }
 
+  #onGrantReturn(message: Float64Array): void {
+    this.#issuer.onReturn(message);
+    this.#proposer.recount();
+  }
+
   #onLearned(message: Float64Array): void {
     this.#noteCommit(message);
     this.#proposer.onLearnedElsewhere(message);
@@ -318,12 +337,15 @@ export class Replica {
   #afterStep(): void {
     const state = this.#state;
     this.epochs.afterStep();
+    this.grant.review();
     if (state.role !== LEADER) return;
     if (state.leadershipSerial !== this.#serialSeen) this.#beginLeadership();
     else if (this.reads.takeAnnouncement()) this.#election.heartbeat();
+    if (this.#successor >= 0 && state.holders === 0) this.#handOver(this.#successor, this.#appointsSuccessor);
   }
 
   #beginLeadership(): void {
+    this.#successor = -1;
     this.#serialSeen = this.#state.leadershipSerial;
     this.#leaderHeartbeat.reset();
     if (this.#proposer.hasProposedStop) this.#leaderHeartbeat.endReads();
@@ -340,6 +362,7 @@ export class Replica {
     assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.#state.tick += 1;
     this.quiescence.onTick(this.#leaderHeartbeat.roundSerial + 1);
+    if (this.#issuer.onTick()) this.#proposer.recount();
     this.#proposer.onTick();
     this.epochs.onTick();
     const { isSuperseded, isHeld } = this.#state;
@@ -353,7 +376,7 @@ export class Replica {
     this.catchUp.onTick();
     this.reads.onTick();
     const successor = this.isLeader ? this.preferredLeader.onTick() : -1;
-    if (successor >= 0) this.#leaderHeartbeat.transfer(this.#proposer.ballot, successor, false);
+    if (successor >= 0) this.#transfer(successor, false);
     this.#afterStep();
     // If this tick made a quiesced follower send a message, the follower has lost its leader. It wakes up, so that the
     // election runs at normal speed.
@@ -477,8 +500,34 @@ export class Replica {
   transfer(member: MemberIndex, isAppointed = false): void {
     assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.quiescence.recordActivity();
-    if (this.isLeader) this.#leaderHeartbeat.transfer(this.#proposer.ballot, member, isAppointed);
+    this.#handOver(member, isAppointed);
+  }
+
+  #handOver(member: MemberIndex, isAppointed: boolean): void {
+    if (this.isLeader && !this.#transfer(member, isAppointed)) return;
     if (this.#state.isLeaving) this.#election.promised();
+  }
+
+  /**
+   * Sends TRANSFER, or recalls the read grants and returns false.
+   *
+   * ensures F6: TRANSFER, which frees the acceptors from the lease, waits until each grant is returned or has expired
+   */
+  #transfer(member: MemberIndex, isAppointed: boolean): boolean {
+    const state = this.#state;
+    const mustRecall = state.holders !== 0 && member !== state.configuration.self;
+    this.#successor = mustRecall ? member : -1;
+    if (mustRecall) {
+      this.#appointsSuccessor = isAppointed;
+      this.#leaderHeartbeat.lease.revoke();
+      this.#election.heartbeat();
+    } else this.#leaderHeartbeat.transfer(this.#proposer.ballot, member, isAppointed);
+    return !mustRecall;
+  }
+
+  /** The number of times that a holder of a read grant has stalled this replica's writes. */
+  get grantStalls(): number {
+    return this.#issuer.stalls;
   }
 
   /**

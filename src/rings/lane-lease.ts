@@ -6,6 +6,7 @@
  *   reader   END ─▶ HELD ─▶ INDEX ─▶ clock before END? ─▶ read a state at or after INDEX
  *
  * W5  While HELD is 1, no other leader is elected before END, and INDEX covers every write acknowledged at any node.
+ *     A follower publishes its read grant here instead. INDEX is then the floor, and marks cover the later writes (W6).
  *
  * END and INDEX never decrease, so the values that a reader loads before and after HELD are on the safe side. If the
  * worker dies, END still passes, and its replacement clears HELD before it sends anything.

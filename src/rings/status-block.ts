@@ -6,6 +6,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { loadNumber, storeNumber } from './counters.ts';
+import { KEY_MARKS_BYTES, KeyMarks } from './key-marks.ts';
 import {
   LOG_FAILED,
   LOG_HEALTHY,
@@ -60,8 +61,9 @@ import {
   STATUS_WORDS,
 } from './layout.ts';
 
-export function createStatusBlock(): SharedArrayBuffer {
-  return new SharedArrayBuffer(STATUS_WORDS * 4);
+/** `hasMarks` turns read grants on, and appends their table (rings/key-marks). */
+export function createStatusBlock(hasMarks = false): SharedArrayBuffer {
+  return new SharedArrayBuffer(STATUS_WORDS * 4 + (hasMarks ? KEY_MARKS_BYTES : 0));
 }
 
 /** The figures of a shard's messages. `oldestMs` is the date of the oldest pending one. */
@@ -77,7 +79,7 @@ export class StatusWriter {
   private readonly words: Int32Array;
 
   constructor(block: SharedArrayBuffer) {
-    assert(block.byteLength === STATUS_WORDS * 4, 'a status block must have the expected size');
+    assert(block.byteLength >= STATUS_WORDS * 4, 'a status block must have the expected size');
     this.words = new Int32Array(block);
     // If the previous worker died inside `setApplied`, the seqlock counter is still odd. Make it even, or readers would
     // think that a write is still in progress.
@@ -268,7 +270,7 @@ export class StatusReader {
   private readonly words: Int32Array;
 
   constructor(block: SharedArrayBuffer) {
-    assert(block.byteLength === STATUS_WORDS * 4, 'a status block must have the expected size');
+    assert(block.byteLength >= STATUS_WORDS * 4, 'a status block must have the expected size');
     this.words = new Int32Array(block);
   }
 
@@ -297,6 +299,11 @@ export class StatusReader {
     const outbox = { pending: load(STATUS_MESSAGES_PENDING_WORD), oldestMs: load(STATUS_MESSAGES_OLDEST_WORD) }; // reason: as above
     const failed = load(STATUS_MESSAGES_FAILED_WORD);
     return { outbox, failed, lost: load(STATUS_MESSAGES_LOST_WORD), orphaned: load(STATUS_MESSAGES_ORPHANED_WORD) }; // reason: as above
+  }
+
+  /** Undefined unless read grants are on. */
+  get marks(): KeyMarks | undefined {
+    return KeyMarks.of(this.words.buffer);
   }
 
   get keys(): number {

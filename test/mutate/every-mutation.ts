@@ -4,6 +4,7 @@ import { COPY_MUTATIONS } from './copy-mutations.ts';
 import { DISTANCE_MUTATIONS } from './distance-mutations.ts';
 import { EPOCH_MUTATIONS } from './epoch-mutations.ts';
 import { FOUND_MUTATIONS } from './found-mutations.ts';
+import { GRANT_MUTATIONS } from './grant-mutations.ts';
 import { INPUT_MUTATIONS } from './input-mutations.ts';
 import { LINK_MUTATIONS } from './link-mutations.ts';
 import { MESSAGE_MUTATIONS } from './message-mutations.ts';
@@ -24,6 +25,7 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...LINK_MUTATIONS,
   ...DISTANCE_MUTATIONS,
   ...REST_MUTATIONS,
+  ...GRANT_MUTATIONS,
   ...OUTDATED_MUTATIONS,
   ...STORY_MUTATIONS,
   ...RESHARD_MUTATIONS,

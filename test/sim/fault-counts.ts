@@ -19,6 +19,8 @@ const OUTCOMES: ReadonlySet<string> = new Set([
   'logSlow',
   'logFailed',
   'leaseRead',
+  'grantedRead',
+  'severalHolders',
   'sessionRead',
   'staleRead',
   'reconfiguration',
@@ -88,6 +90,8 @@ export class FaultCounts {
   forwardedRun = 0;
   forwardRewind = 0;
   leaseRead = 0;
+  grantedRead = 0;
+  severalHolders = 0;
   sessionRead = 0;
   staleRead = 0;
   snapshot = 0;

@@ -173,7 +173,8 @@ export class FaultStrikes {
     const { drift, clockJump, clockJumpTicks } = this.#faults;
     if (drift > 0 && this.#prng.chance(0.001)) {
       counts.drift += 1;
-      member.clock.rate = 1 - drift + 2 * drift * this.#prng.float();
+      // Half of the rates lie at a limit.
+      member.clock.rate = 1 + drift * Math.max(-1, Math.min(1, 4 * this.#prng.float() - 2));
     }
     if (!this.#clockPrng.chance(clockJump)) return;
     const isAhead = this.#clockPrng.chance(0.5);

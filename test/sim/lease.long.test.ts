@@ -56,4 +56,16 @@ test('no read is stale, whatever the consistency promises', () => {
     assert.ok(total[name] > 20, `${name}: ${total[name]}`);
 });
 
+test('no read under a grant is stale, with several holders, five voters and changing members', () => {
+  const total = new FaultCounts();
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const options = { ...optionsOf(seed), nodes: true, grants: true, changes: seed % 3 === 1 };
+    const { violation, counts } = new Simulator(options).run();
+    assert.is(violation, '', `npm run sim -- ${runArguments(options).join(' ')}`);
+    total.add(counts);
+  }
+  for (const name of ['grantedRead', 'severalHolders', 'reconfiguration', 'rest', 'drift', 'pause', 'crash'] as const)
+    assert.ok(total[name] > 0, name);
+});
+
 test.run();

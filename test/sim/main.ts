@@ -38,6 +38,7 @@ const FLAGS: readonly FlagSetting[] = [
     doc: 'each member is a node with clients that live and die with it',
   },
   { name: 'changes', default: false, allowed: 'no value', doc: 'members come and go' },
+  { name: 'grants', default: false, allowed: 'no value', doc: 'with --nodes, followers read under grants' },
   { name: 'swarm', default: false, allowed: 'no value', doc: 'the seed draws which faults are on, and how hard' },
   {
     name: 'mix',
@@ -79,10 +80,12 @@ await runCommand('npm run sim --', FLAGS, async (values) => {
   if (failure !== undefined || result.chosen === 0) process.exitCode = 1;
 });
 
-function optionsOf({ seed, ticks, replicas, clients, groups, nodes, changes, swarm, mix }: FlagValues): SimOptions {
+function optionsOf(values: FlagValues): SimOptions {
+  const { seed, ticks, replicas, clients, groups, nodes, changes, grants, swarm, mix } = values;
   return {
     ...{ seed: Number(seed), ticks: Number(ticks), replicas: Number(replicas), clients: Number(clients) },
     ...{ groups: Number(groups), nodes: nodes === true, changes: changes === true, swarm: swarm === true },
+    grants: grants === true,
     ...(mix === undefined ? {} : { faults: readMix(String(mix)) }),
   };
 }

@@ -61,6 +61,11 @@ export class MemberClock implements WorkerClock {
     this.read();
   }
 
+  /** What another thread of the member would read now. */
+  get now(): number {
+    return this.#now;
+  }
+
   /** Stores the current time in `ms`. */
   read(): void {
     this.ms[0] = this.#now;

@@ -61,6 +61,7 @@ export function runArguments(options: SimOptions): string[] {
   const words = Object.entries(sizes).flatMap(([name, value]) => [`--${name}`, String(value)]);
   if (nodes) words.push('--nodes');
   if (changes) words.push('--changes');
+  if (options.grants === true) words.push('--grants');
   if (swarm) words.push('--swarm');
   return words;
 }

@@ -16,6 +16,7 @@ import type { GroupObserver } from '../../src/replica/group/ports.ts';
 import { recoverLoss, recoverRecord } from '../../src/replica/group/recovery.ts';
 import type { GroupData } from '../../src/replica/worker/protocol.ts';
 import { GroupScheduler, LogFailure } from '../../src/replica/worker/scheduler.ts';
+import { KeyMarks } from '../../src/rings/key-marks.ts';
 import { openWal } from '../../src/storage/wal/open.ts';
 import { groupData, ReplicaAssembly } from '../support/replica-assembly.ts';
 import { MonotonyChecker } from './checkers.ts';
@@ -82,6 +83,8 @@ export class SimMember {
   pausedUntil = 0;
   lives = 0;
   readonly clock: MemberClock;
+  /** The marks of each group, if read grants are on. */
+  readonly marks: readonly (KeyMarks | undefined)[];
   readonly #memberCount: number;
   readonly #network: SimNetwork;
   readonly #prng: Prng;
@@ -106,13 +109,15 @@ export class SimMember {
     counts: FaultCounts,
     now: () => number,
     events: MemberEvents,
+    readGrants = false,
   ) {
     this.index = index;
     this.clock = new MemberClock(index, faults());
     this.#memberCount = memberCount;
     this.#groups = Array.from({ length: groupCount }, (_, group) =>
-      groupData(group, group === 1 ? FIRST_FIT : group % memberCount),
+      groupData(group, group === 1 ? FIRST_FIT : group % memberCount, readGrants),
     );
+    this.marks = this.#groups.map(({ status }) => KeyMarks.of(status));
     this.#onWayBack = new Array<boolean>(groupCount).fill(false);
     this.disk = new SimDisk(counts);
     this.points = new CrashPoints(counts);

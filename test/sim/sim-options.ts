@@ -18,6 +18,8 @@ export interface SimOptions {
   nodes?: boolean;
   /** If true, members are added and removed during the run. */
   changes?: boolean;
+  /** If true, the nodes use read grants. It needs `nodes`. */
+  grants?: boolean;
   /** Draw the fault mix from the seed. */
   swarm: boolean;
   /** An explicit fault mix, which overrides `swarm`. Shrinking uses it. */

@@ -14,6 +14,7 @@ import { FaultStrikes, type Struck } from './fault-strikes.ts';
 import { drawFaults, type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
 import { Judges } from './judges.ts';
 import { LinkWatch } from './link-watch.ts';
+import { LocalReadChecker } from './local-reads.ts';
 import { MemberChanges, SPARES } from './member-changes.ts';
 import { addLanes, removeLanes } from './member-lanes.ts';
 import { Settling } from './settling.ts';
@@ -55,6 +56,7 @@ export class Simulator {
   readonly #settling: Settling;
   readonly #changes: MemberChanges | undefined;
   readonly #links: LinkWatch;
+  readonly #localReads: LocalReadChecker | undefined;
   #events = 0;
   #violation = '';
   #acknowledgedUnderFaults = 0;
@@ -66,6 +68,10 @@ export class Simulator {
     this.#prng = new Prng(options.seed);
     this.#lullPrng = this.#prng.fork('lulls');
     this.#faults = options.faults ?? (options.swarm ? drawFaults(this.#prng.fork('faults')) : MODERATE_FAULTS);
+    if (options.grants === true && options.nodes === true) {
+      this.#faults = { ...this.#faults, leaseTicks: this.#faults.leaseTicks || NO_FAULTS.leaseTicks };
+      this.#localReads = new LocalReadChecker(this.#members, this.#clients, this.#counts);
+    }
     const places = options.replicas + (options.changes === true ? SPARES : 0);
     this.#current = this.#faults;
     const groups = options.groups ?? 1;
@@ -96,6 +102,7 @@ export class Simulator {
           this.#counts,
           now,
           this.#memberEvents(),
+          this.#localReads !== undefined,
         ),
       );
     }
@@ -135,7 +142,10 @@ export class Simulator {
     return {
       onStart: (member) => this.#judges.onStart(member),
       onRecord: (member, record) => this.#judges.onRecord(member, record),
-      onCommit: (member, group, watermark) => this.#judges.of(group).votes.onCommit(member, watermark),
+      onCommit: (member, group, watermark) => {
+        this.#judges.of(group).votes.onCommit(member, watermark);
+        this.#localReads?.onCommit(group, watermark);
+      },
       onApplied: (member, group, watermark, digest) =>
         this.#judges.of(group).agreement.onApplied(member, watermark, digest),
       onMembers: (member, group, set, first) => {
@@ -232,6 +242,8 @@ export class Simulator {
     this.#changes?.tick(isFaulty);
     this.#options.onTick?.(this.#tick, this.#members);
     this.#route();
+    if (isAsking) this.#localReads?.use();
+    this.#checkLocalReads();
     for (let turn = 0; turn < TURNS && this.#turn(isAsking && turn === 0) > 0; turn++)
       if (isFaulty) this.#strikes.strikeRestore();
     watch.lap('turns');
@@ -252,11 +264,18 @@ export class Simulator {
     const first = this.#prng.range(0, this.#members.length);
     for (let n = 0; n < this.#members.length; n++) {
       const member = this.#members[(first + n) % this.#members.length] as SimMember;
-      if (member.isRunning) work += member.turn();
+      const done = member.isRunning ? member.turn() : 0;
+      if (done > 0) this.#checkLocalReads();
+      work += done;
     }
     for (const client of this.#clients) work += client.turn(isAsking);
     this.#events += work;
     return work;
+  }
+
+  #checkLocalReads(): void {
+    const violation = this.#localReads?.check() ?? '';
+    if (violation !== '') this.#fail(violation);
   }
 
   #crash(index: MemberIndex, why: string): void {

@@ -51,6 +51,7 @@ const task: JobTask = {
   clients: Number(given.clients),
   groups: Number(given.groups),
   changes: Number(given.changes),
+  grants: Number(given.grants),
   coverage: Number(given.coverage),
 };
 

@@ -7,7 +7,7 @@ import type { SimOptions } from './simulator.ts';
 /** The maximum number of groups in a run. */
 export const GROUPS_MAX = 16;
 
-export type SwarmShape = Pick<SimOptions, 'replicas' | 'clients' | 'groups' | 'nodes' | 'changes'>;
+export type SwarmShape = Pick<SimOptions, 'replicas' | 'clients' | 'groups' | 'nodes' | 'changes' | 'grants'>;
 
 /** Settings that are fixed for all runs. A value of 0 lets the seed decide. */
 export interface FixedShape {
@@ -16,6 +16,8 @@ export interface FixedShape {
   groups: number;
   /** 1 to add and remove members in every run. */
   changes: number;
+  /** 1 to run nodes with read grants in every run. */
+  grants: number;
 }
 
 export function swarmShape(seed: number, fixed?: FixedShape): Required<SwarmShape> {
@@ -23,7 +25,8 @@ export function swarmShape(seed: number, fixed?: FixedShape): Required<SwarmShap
     replicas: fixed?.replicas || (seed % 5 < 2 ? 5 : 3),
     clients: fixed?.clients || 3 + (seed % 4),
     groups: fixed?.groups || (seed % 4 === 0 ? 3 : 1),
-    nodes: seed % 3 === 0,
+    nodes: fixed?.grants === 1 || seed % 3 === 0,
+    grants: fixed?.grants === 1 || seed % 9 === 3,
     changes: fixed?.changes === 1 || seed % 7 === 3,
   };
 }

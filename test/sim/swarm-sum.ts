@@ -11,6 +11,8 @@ import type { JobReport } from './swarm-job.ts';
 export const RUNS_FOR_EVERY_FAULT = 400;
 
 export class SwarmSum {
+  /** The fault classes that the shape of the runs rules out. */
+  impossibleFaults: readonly string[] = [];
   readonly violations: string[] = [];
   readonly coverage: FileCoverage[] = [];
   readonly #faults = new FaultCounts();
@@ -46,7 +48,7 @@ export class SwarmSum {
   /** The names of the fault classes that never occurred. */
   get missedFaults(): string[] {
     return Object.entries(this.#faults)
-      .filter(([name, count]) => count === 0 && !this.#faults.isReport(name))
+      .filter(([name, count]) => count === 0 && !this.#faults.isReport(name) && !this.impossibleFaults.includes(name))
       .map(([name]) => name);
   }
 

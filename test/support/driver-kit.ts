@@ -130,7 +130,7 @@ export class DriverKit {
     },
   };
 
-  constructor(self: MemberIndex, members: number, fixture = open(new TestMedium())) {
+  constructor(self: MemberIndex, members: number, fixture = open(new TestMedium()), lease = LEASE) {
     this.fixture = fixture;
     this.applier = new Applier(hosted(this.machine), this.sessions);
     const nodeIds = Array.from({ length: members }, (_, n) => n + 1);
@@ -144,7 +144,7 @@ export class DriverKit {
       bulk: portableBulk,
       applier: this.applier,
       observer: this.observer,
-      lease: LEASE,
+      lease,
       clock: this.clock,
     });
     this.driver.attachLog(fixture.log);

@@ -40,8 +40,8 @@ export interface AssemblyOptions extends SimulationPorts {
 }
 
 /** Describes a group without lanes. Its status block outlasts a restart, as in production. */
-export function groupData(groupId: GroupId, preferredMember: number): GroupData {
-  return { groupId, preferredMember, mayLead: true, status: createStatusBlock(), lanes: [] };
+export function groupData(groupId: GroupId, preferredMember: number, readGrants = false): GroupData {
+  return { groupId, preferredMember, mayLead: true, status: createStatusBlock(readGrants), lanes: [] };
 }
 
 export class ReplicaAssembly {

@@ -15,7 +15,8 @@
  *   see.
  *
  * At a node, a `lease` read is local while this node leads the shard, holds the lease and has applied the read index
- * (rule W5 in rings/lane-lease). A follower has to ask the leader, which takes a round trip anyway.
+ * (rule W5 in rings/lane-lease). At a follower it is local under a read grant, unless a received slot may change its
+ * answer (machine/kv/unapplied-slots).
  */
 import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
@@ -32,9 +33,11 @@ import {
   RANGE_COUNT,
 } from '../../machine/kv/protocol/layout.ts';
 import { KV_GET, KV_HEADER_BYTES } from '../../machine/kv/protocol/single-key.ts';
+import { UnappliedSlots } from '../../machine/kv/unapplied-slots.ts';
 import type { NativeBinding, NativeReader } from '../../platform/addon/binding.ts';
+import { KeyMarks } from '../../rings/key-marks.ts';
 import { LEASE_END, LEASE_INDEX, loadLease } from '../../rings/lane-lease.ts';
-import { LANE_READS, LANE_READS_LEASE } from '../../rings/layout.ts';
+import { LANE_READS, LANE_READS_LEASE, ROLE_LEADER } from '../../rings/layout.ts';
 import { StatusReader, windowIdOf } from '../../rings/status-block.ts';
 import type { LaneClient } from './lane-client.ts';
 import type { Proposals } from './proposals.ts';
@@ -105,25 +108,49 @@ export class LocalReads {
     const reader = this.#addon.readerOpen(this.#bytes, QUERY_BYTES, lane.lane.seen, ids);
     const needsLease = !this.#hasAllReplicas && lane.lane.kind === LANE_READS_LEASE;
     const status = new StatusReader(this.#status[0][shard]);
+    const marks = needsLease ? KeyMarks.of(this.#status[0][shard]) : undefined;
+    const unapplied = marks && this.#unappliedSlots(marks, reader, lane.lane);
     const callee: Callee = {
       shard,
       send: (query, receiver, context, options) => {
-        const mayRead = lane.hasAnswered && (!needsLease || this.#holdsLease(lane.lane, status));
+        const isReady = lane.hasAnswered && types.isUint8Array(query);
+        const mayRead = isReady && (!needsLease || this.#holdsLease(lane.lane, status, unapplied, query));
+        if (isReady && query[0] === KV_GET) marks?.noteUse();
         if (!mayRead || !this.#tryRead(reader, query, receiver, context, options))
           lane.send(query, receiver, context, options);
+        else if (marks !== undefined && status.role !== ROLE_LEADER) marks.countReads(1);
       },
     };
     this.#callees.set(lane, callee);
     return callee;
   }
 
+  #unappliedSlots(marks: KeyMarks, reader: NativeReader, { seen }: LaneClient): UnappliedSlots {
+    return new UnappliedSlots(marks, {
+      answer: this.#bytes.subarray(QUERY_BYTES),
+      run: (bytes, _words, length) => {
+        if (length > QUERY_BYTES) return -1;
+        for (let i = 0; i < length; i++) this.#bytes[i] = bytes[i];
+        return this.#addon.readerQuery(reader, length) < 0 ? -1 : seen[0];
+      },
+    });
+  }
+
   /**
-   * Returns true if this node holds a valid leader lease and has applied the lease's read index. In that case it also
+   * Returns true if this node holds a valid lease or read grant, and has applied the query's read index. It then also
    * raises `seen`, the lowest log position that later reads may observe, to that index.
    */
-  #holdsLease({ words, seen }: LaneClient, status: StatusReader): boolean {
+  #holdsLease(
+    { words, seen }: LaneClient,
+    status: StatusReader,
+    unapplied: UnappliedSlots | undefined,
+    query: Uint8Array,
+  ): boolean {
     const lease = this.#lease;
-    if (!loadLease(words, lease) || status.applied < lease[LEASE_INDEX]) return false;
+    if (!loadLease(words, lease)) return false;
+    if (unapplied !== undefined)
+      lease[LEASE_INDEX] = unapplied.indexFor(query, 0, query.length, lease[LEASE_INDEX], status.applied);
+    if (status.applied < lease[LEASE_INDEX]) return false;
     this.#clockId ??= this.#addon.attach(new Uint8Array(this.#clock.buffer), true);
     this.#addon.clockMs(this.#clockId, 0);
     if (this.#clock[0] >= lease[LEASE_END]) return false;
@@ -132,7 +159,7 @@ export class LocalReads {
   }
 
   #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {
-    if (this.#reads >= READS_PER_TURN || !types.isUint8Array(query)) return false;
+    if (this.#reads >= READS_PER_TURN) return false;
     if (query.length > QUERY_BYTES || !isShort(query) || (options !== undefined && !allowsRead(options))) return false;
     if (this.#reads >= this.#nextClockRead && !this.#continuesTurn()) return false;
     this.#bytes.set(query);

@@ -72,7 +72,8 @@ export class SharedMemory {
     gauge.setBudget(this.plan.budgetBytes, this.plan.shardBytes);
     gauge.setLimit(this.plan.stateBytes);
     this.workers = topology.hosted.map(() => makeWorkers(config, topology, this.plan));
-    this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock()));
+    const hasMarks = 'readGrants' in config && config.readGrants === true;
+    this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock(hasMarks)));
   }
 
   /** Returns the shared memory that holds a group's snapshots if durability is 'memory'. */

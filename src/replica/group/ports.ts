@@ -6,7 +6,7 @@
 
 import type { MemberIndex, Slot } from '../../base/types.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
-import { HEARTBEAT, HEARTBEAT_REPLY, READ_INDEX } from '../../paxos/message.ts';
+import { HEARTBEAT, HEARTBEAT_REPLY, READ_INDEX, READ_INDEX_REPLY } from '../../paxos/message.ts';
 
 /** A monotonic clock. `read` stores the milliseconds in `ms[0]`, which avoids boxing a double. */
 export interface DriverClock {
@@ -18,11 +18,11 @@ export interface DriverClock {
 export const STILL_CLOCK: DriverClock = { ms: new Float64Array(1), read: () => {} };
 
 /**
- * Returns true for message kinds that grant or rely on a leader lease. The clock must be read again before such a
- * message is handled, because the process may have been paused since the last reading (rule S21).
+ * Returns true for message kinds that grant or rely on a lease or a read grant. The clock must be read again before
+ * such a message is handled, because the process may have been paused since the last reading (rule S21).
  */
 export function isTimed(kind: number): boolean {
-  return kind === HEARTBEAT || kind === HEARTBEAT_REPLY || kind === READ_INDEX;
+  return kind === HEARTBEAT || kind === HEARTBEAT_REPLY || kind === READ_INDEX || kind === READ_INDEX_REPLY;
 }
 
 /**
@@ -30,6 +30,18 @@ export function isTimed(kind: number): boolean {
  * payload starts at `offset` of `bytes`.
  */
 export type SideFrameHandler = (message: Float64Array, bytes: Uint8Array, offset: number) => void;
+
+/** The readers that use a group's read grant (replica/requests/granted-reads). */
+export interface GrantReaders {
+  /** Marks what the value at `offset` may change. It is called before the replica votes for it (rule W6). */
+  onAccept(message: Float64Array, bytes: Uint8Array, words: Int32Array, offset: number): void;
+  onApplied(): void;
+  onTick(): void;
+  /** Called when the last reader has gone, and the grant is returned. */
+  onUnused(): void;
+  /** Returns the read index of the query records in [from, end), or -1 if the leader must be asked for it. */
+  indexFor(bytes: Uint8Array, words: Int32Array, from: number, end: number): Slot;
+}
 
 /**
  * Is notified as a group's role, commit watermark and applied watermark change. In production it writes the group's

@@ -22,7 +22,7 @@ export const SPARED_BYTES_MAX = 2048;
 /** A member counts as having callers of its own for at least this many ticks after it has forwarded a command. */
 export const CALLER_TICKS = 100;
 
-export type QuorumWakeupState = Pick<ReplicaView, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
+export type QuorumWakeupState = Pick<ReplicaView, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit' | 'holders'>;
 
 export class QuorumWakeup {
   /**
@@ -101,7 +101,7 @@ export class QuorumWakeup {
 
   /**
    * Returns a bit mask of the members that can be sent this ACCEPT without waking their thread, because the other
-   * members form a quorum.
+   * members form a quorum. A holder of a read grant is always woken.
    */
   spare(accept: Float64Array, state: QuorumWakeupState): number {
     const { configuration, tick } = state;
@@ -116,6 +116,6 @@ export class QuorumWakeup {
     const awaiting = this.#awaiting;
     this.#awaiting = this.#forwarded | (accept[M_SLOT] === state.commitWatermark ? 0 : awaiting);
     this.#forwarded = 0;
-    return maySpare ? configuration.peers & ~(needed | awaiting) : 0;
+    return maySpare ? configuration.peers & ~(needed | awaiting | state.holders) : 0;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Publishes a group's leader lease in the shared memory of each client lane that makes lease reads (rule W5 in
- * rings/lane-lease). The lease is updated after every step of the Paxos core, before the step's messages are
+ * Publishes a group's leader lease or read grant in the shared memory of each client lane that makes lease reads (rule
+ * W5 in rings/lane-lease). It is updated after every step of the Paxos core, before the step's messages are
  * sent. Otherwise a follower could learn of a commit and acknowledge it, or win an election, while this node's threads
  * still read with the old lease expiry and read index.
  * @hot
@@ -38,10 +38,15 @@ export class LeasePublisher {
     this.#lanes.splice(at, 1);
   }
 
+  get isEmpty(): boolean {
+    return this.#lanes.length === 0;
+  }
+
   #publish(): void {
-    const { replica } = this.#driver;
-    replica.writeLeaseEnd(this.#lease, LEASE_END);
-    this.#lease[LEASE_INDEX] = replica.readIndex;
+    const { divergence, replica } = this.#driver;
+    if (replica.isLeader) replica.writeLeaseEnd(this.#lease, LEASE_END);
+    else this.#lease[LEASE_END] = divergence.isInDoubt ? 0 : replica.grant.endMs;
+    this.#lease[LEASE_INDEX] = replica.isLeader ? replica.readIndex : replica.grant.floor;
     for (let i = 0; i < this.#lanes.length; i++) publishLease(this.#lanes[i] as Int32Array, this.#lease);
   }
 }

@@ -24,6 +24,7 @@ import type { MachineBinding } from '../../platform/addon/binding.ts';
 import { measureVolume, type VolumeSpace } from '../../platform/free-space.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../rings/doorbell.ts';
+import { KeyMarks } from '../../rings/key-marks.ts';
 import {
   DOUBT_NONE,
   DOUBT_UNCONFIRMED,
@@ -54,6 +55,7 @@ import { ForkError, forkWarning } from '../group/history-guard.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { Forwarding } from '../requests/forwarding.ts';
+import { GrantedReads } from '../requests/granted-reads.ts';
 import { LaneServer } from '../requests/lane-server.ts';
 import { StaleFloor } from '../requests/stale-floor.ts';
 import { IdleBudget, IdleSnapshots } from '../snapshot/idle-snapshots.ts';
@@ -237,11 +239,12 @@ export class GroupBuilder {
     this.#machines.set(groupId, machine);
     if (machine instanceof NativeMachine) machine.share(windowIdOf(group.status));
     const { heartbeatTicks, electionTimeoutTicks, electionJitterTicks, windowSlotsMax } = data.tuning;
-    const { leaseMs, clockDriftPpm: driftPpm } = data.tuning;
+    const { leaseMs, clockDriftPpm: driftPpm, countsSuspend = this.#clock.countsSuspend } = data.tuning;
     const { timing, prngOf, outboxOf, observerOf } = this.#simulation;
     const status = this.#observer(groupId, group.status);
     status.measure = this.#meter(group, machine);
     status.onFork = (nodeId) => this.#post({ kind: 'warning', message: forkWarning(groupId, nodeId) });
+    const marks = KeyMarks.of(group.status);
     const driver = new GroupDriver({
       groupId,
       configuration: firstConfiguration(data),
@@ -253,7 +256,7 @@ export class GroupBuilder {
         windowSlotsMax,
         quiesceTicks: QUIESCE_TICKS,
       },
-      lease: { leaseMs, driftPpm, countsSuspend: this.#clock.countsSuspend },
+      lease: { leaseMs, driftPpm, countsSuspend, readGrants: marks !== undefined },
       clock: this.#clock,
       ...(outboxOf && { outbox: outboxOf(groupId) }),
       prng:
@@ -269,6 +272,7 @@ export class GroupBuilder {
       applier: new Applier(machine, sessions, this.#replyMemory),
       observer: observerOf?.(groupId, status) ?? status,
     });
+    if (marks !== undefined) driver.grantReaders = new GrantedReads(driver, marks, data.machine === 'kv');
     this.#sibling ??= driver;
     return driver;
   }

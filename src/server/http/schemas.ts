@@ -28,7 +28,10 @@ const REPLICA = {
   snapshot: ref('SnapshotStatus'),
 };
 const MESSAGES = each('pending oldestMs failed', INTEGER);
-const REPLICA_OPTIONAL = { messages: object({ ...MESSAGES, ...each('lost orphaned', INTEGER) }) };
+const REPLICA_OPTIONAL = {
+  messages: object({ ...MESSAGES, ...each('lost orphaned', INTEGER) }),
+  readGrants: object({ isHeld: BOOLEAN, ...each('localReads holders stalls', INTEGER) }),
+};
 const SHARD = each('shard leader preferred', INTEGER);
 const SHARD_PROBLEMS = { ...each('error divergence refusal', STRING), isForked: BOOLEAN };
 const MEMORY = { ...each('usedBytes limitBytes', INTEGER), isFull: BOOLEAN };

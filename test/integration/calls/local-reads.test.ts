@@ -217,8 +217,50 @@ withAddon('a node answers stale and session gets at once, and lease gets while i
   assert.is(await unanswered, 'ERR_SYNOD_CLOSED', 'a read has no outcome that could be unknown');
 });
 
+withAddon(
+  'with read grants, a follower answers lease gets at once, beside writes and expiry of other keys',
+  async () => {
+    await using cluster = await openLocalNodes({ shards: 1, readGrants: true, timeoutMs: 60_000 });
+    const leaderId = Math.max(1, cluster.nodes[0].status().shards[0].leader);
+    const [leader, follower] = [true, false].map(
+      (leads) => cluster.nodes.find((node) => (node.id === leaderId) === leads) as Node,
+    );
+    const shard = () => follower.status().shards[0];
+    await kv(leader).put('session', '1', { ttlMs: 3_600_000 });
+    let [writes, localBesideWrites] = [0, 0];
+    await until(async () => {
+      await kv(leader).put('brief', '', { ttlMs: 1 });
+      await kv(leader).put('a', `${++writes}`, { ttlMs: 3_600_000, id: `write ${writes}` });
+      const gets = ['session', 'absent', 'a'].map((key) => get(follower, key, 'lease'));
+      const isBehind = shard().appliedWatermark < leader.status().shards[0].appliedWatermark;
+      if (isBehind && gets[0].isLocal && gets[1].isLocal) localBesideWrites += 1;
+      assert.equal(await Promise.all(gets.map(({ value }) => value)), [1, 0, writes]);
+      return localBesideWrites >= 10;
+    });
+    await until(async () => {
+      const before = Number(shard().readGrants?.localReads);
+      const entries = kv(follower).getMany(['session', 'absent'], { consistency: 'lease' });
+      const isLocal = shard().readGrants?.localReads === before + 2;
+      assert.equal(
+        (await entries).map((entry) => entry?.value),
+        ['1', undefined],
+      );
+      return isLocal;
+    });
+  },
+);
+
+test('without the addon, lease gets are current and obtain no grant', async () => {
+  await using cluster = await openLocalNodes({ shards: 1, readGrants: true, native: 'off' });
+  for (const writer of cluster.nodes) {
+    await kv(writer).put('a', `${writer.id}`);
+    for (const node of cluster.nodes) assert.is(await get(node, 'a', 'lease').value, writer.id);
+    assert.equal(writer.status().shards[0].readGrants, { isHeld: false, localReads: 0, holders: 0, stalls: 0 });
+  }
+});
+
 effort(test.skip, withAddon)('lease gets at nodes are linearizable under transfers and killed workers', async () => {
-  await using cluster = await openLocalNodes({ shards: 1, timeoutMs: 60_000 });
+  await using cluster = await openLocalNodes({ shards: 1, timeoutMs: 60_000, readGrants: true });
   const { nodes } = cluster;
   const history: History = { operations: [], tick: 0, writes: 0, localReads: 0 };
   const leader = async (): Promise<Node> => {
@@ -230,10 +272,12 @@ effort(test.skip, withAddon)('lease gets at nodes are linearizable under transfe
       const old = await leader();
       old.transferLeadership(0, (old.id % 3) + 1);
       const next = await leader();
-      const restarted = once(next, 'restart');
-      next.terminateWorker(0);
-      await restarted;
-      await progress(history);
+      for (const node of [nodes[next.id % 3], next]) {
+        const restarted = once(node, 'restart');
+        node.terminateWorker(0);
+        await restarted;
+        await progress(history);
+      }
     }
   });
   assert.is(judgeUniqueWrites(history.operations), 'linearizable');

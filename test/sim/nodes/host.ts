@@ -182,7 +182,7 @@ export class Host {
   }
 
   /** Makes one checked call from the node's own thread. Resolves with true if it was answered. */
-  async call(key: string, isWrite: boolean): Promise<boolean> {
+  async call(key: string, isWrite: boolean, leaseShare = 0.3): Promise<boolean> {
     const { world, history, callInstead } = this.around;
     if (this.node === undefined) return false;
     if (callInstead !== undefined) return callInstead(this, key, isWrite);
@@ -191,7 +191,11 @@ export class Host {
     const onEntry = isWrite ? undefined : history.beginRead(this.id, key);
     const [{ result, code, message }] = await this.perform([
       write === undefined
-        ? { name: 'get', keys: [key], options: { consistency: world.prng.chance(0.3) ? 'lease' : 'linearizable' } }
+        ? {
+            name: 'get',
+            keys: [key],
+            options: { consistency: world.prng.chance(leaseShare) ? 'lease' : 'linearizable' },
+          }
         : { name: 'put', keys: [key], values: [write.value] },
     ]);
     if (code === undefined) {

@@ -46,6 +46,9 @@ const SHARES: Readonly<Record<string, number>> = {
   ...{ timers: 0.5, 'rejoin setting': 0.2 },
 };
 
+/** The share of the stories with several voters that turn `readGrants` on. Only those have leases. */
+const GRANTS_SHARE = 0.5;
+
 /** The settings for `workers`. A node has at most one worker per shard. */
 const WORKERS = [1, 2, 'per-group'] as const;
 
@@ -143,7 +146,7 @@ export function canOverlap(one: string, other: string): boolean {
 export interface StoryOptions {
   /** By default, the seed draws the number. */
   episodes?: number | undefined;
-  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys` and `workers`. */
+  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers` and `grants`. */
   without?: readonly string[];
   /** The episodes to draw from, whenever one of them is possible. */
   only?: readonly string[] | undefined;
@@ -151,7 +154,7 @@ export interface StoryOptions {
 
 /** True if `StoryOptions.without` can name `part`. */
 export const isPart = (part: string): boolean =>
-  /^(\d+|overlaps|machine|messages|standbys|workers)$/.test(part) ||
+  /^(\d+|overlaps|machine|messages|standbys|workers|grants)$/.test(part) ||
   Object.hasOwn(SHARES, part) ||
   Object.hasOwn(STORY_EPISODES, part);
 
@@ -214,6 +217,9 @@ export class Story {
     }
     const workers = this.#prng.fork('workers').pick(WORKERS);
     if (workers !== 1 && this.#uses('workers')) around.settings.workers = workers;
+    if (voters > 1 && this.#prng.fork('grants').chance(GRANTS_SHARE) && this.#uses('grants'))
+      around.settings.readGrants = true;
+    if (around.settings.readGrants === true) features.add('grants');
     const stage = createStage(operator, this.coverage, features, this.#prng.fork('workloads'));
     const { workloads } = stage;
     this.closeClients = () => stage.clients.closeRemote();

@@ -8,6 +8,7 @@ import { ControlHandler } from '../../../src/replica/worker/control-handler.ts';
 import { WorkerLoop } from '../../../src/replica/worker/event-loop.ts';
 import type { WorkerData, WorkerMessage } from '../../../src/replica/worker/protocol.ts';
 import { run as runSharedWorker } from '../../../src/replica/worker/task.ts';
+import { KeyMarks } from '../../../src/rings/key-marks.ts';
 import { WORKER_DOORBELL_WORD, WORKER_STOP_WORD, WORKER_THREAD_ID_WORD } from '../../../src/rings/layout.ts';
 import { beginTask, noteLoaded } from '../../../src/rings/task-startup.ts';
 import { run as runTransportWorker } from '../../../src/transport/worker/task.ts';
@@ -20,6 +21,13 @@ const WAKE_MS = 0.1;
 /** A worker that always has work lets the other threads run after this many iterations. */
 const TURNS_MAX = 16;
 export const THREAD_FAILURE = 'the thread cannot load its module';
+
+/** Gives a group worker with read grants the leases that otherwise need the addon's clock. */
+function withLeases(data: WorkerData): WorkerData {
+  const status = data.logs?.[0]?.groups[0]?.status;
+  if (status !== undefined && KeyMarks.of(status) !== undefined) data.tuning.countsSuspend = true;
+  return data;
+}
 
 export class SimPort extends EventEmitter {
   peer: SimPort | undefined;
@@ -143,7 +151,7 @@ export class SimPool extends EventEmitter {
   #runShared(task: unknown, entry: string): Promise<void> {
     const world = this.#world;
     const parent = world.current;
-    const data = clone(task) as WorkerData;
+    const data = withLeases(clone(task) as WorkerData);
     if (this.threads.length === 0) {
       const onExit = (error: unknown): void => {
         this.threads.length = 0;
@@ -271,11 +279,13 @@ async function runGroupWorker(data: WorkerData, world: World, waits: Waits): Pro
   const control = data.control as MessagePort & SimPort;
   const post = (message: WorkerMessage): void => control.postMessage(message);
   beginTask(words, data.ownerEpoch);
-  const worker = await buildWorker(data, post, () => noteLoaded(words, data.ownerEpoch)).catch((error: Error) => {
-    const code = error instanceof SynodError ? error.code : 'ERR_SYNOD_WORKER_START';
-    post({ kind: 'error', code, message: error.message, groupId: undefined, slot: undefined });
-    throw error;
-  });
+  const worker = await buildWorker(withLeases(data), post, () => noteLoaded(words, data.ownerEpoch)).catch(
+    (error: Error) => {
+      const code = error instanceof SynodError ? error.code : 'ERR_SYNOD_WORKER_START';
+      post({ kind: 'error', code, message: error.message, groupId: undefined, slot: undefined });
+      throw error;
+    },
+  );
   const handler = new ControlHandler(worker, new AllocationMeter(), post, () => control.receive()?.message);
   const loop = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => handler.handleAll() });
   post(worker.ready);

@@ -9,6 +9,7 @@ import type { Node } from '../../../src/engine/node.ts';
 import { BankWorkload } from './bank-workload.ts';
 import type { Clients } from './clients.ts';
 import { ContentionWorkload } from './contention-workload.ts';
+import { GrantWorkload } from './grant-workload.ts';
 import { type Host, Killed } from './host.ts';
 import { LedgerWorkload } from './ledger-workload.ts';
 import { LargeValues, LeaseWorkload, LockWorkload, MassExpiry, QueueWorkload, StaleReads } from './recipe-workloads.ts';
@@ -78,6 +79,7 @@ export class Workloads {
       leases: new LeaseWorkload(clients),
       'mass expiry': new MassExpiry(clients, prng.fork('expiry'), this.ledger),
       'large values': new LargeValues(clients),
+      grants: new GrantWorkload(clients),
       'stale reads': new StaleReads(clients),
     };
     this.#all = Object.keys(byFeature).flatMap((name) => (clients.features.has(name) ? [byFeature[name]] : []));

@@ -35,7 +35,7 @@ test('every setting that a worker uses is passed to it under its name', () => {
   const { timeStages, ...tuning } = make({}).of(0, 0, () => []).tuning;
   assert.is(timeStages, true);
   assert.equal([tuning.batchBytesTarget, tuning.windowSlotsMax, tuning.tickMs], [5000, 7, 3]);
-  assert.ok(Object.values(tuning).every((value) => Number.isSafeInteger(value) && value > 0));
+  assert.ok(Object.values(tuning).every((value) => Number.isSafeInteger(value) && Number(value) > 0));
 });
 
 test('a worker has the logs of its replica, with their groups and lanes', () => {

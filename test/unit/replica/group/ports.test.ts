@@ -8,7 +8,7 @@ const test = suite('replica/group/ports');
 
 test('a lease is granted, counted and checked with a clock reading taken after the message arrived (S21)', () => {
   const timed = Array.from({ length: MESSAGE_KINDS }, (_, kind) => kind).filter(isTimed);
-  assert.equal(timed.map(kindName).sort(), ['HEARTBEAT', 'HEARTBEAT_REPLY', 'READ_INDEX']);
+  assert.equal(timed.map(kindName).sort(), ['HEARTBEAT', 'HEARTBEAT_REPLY', 'READ_INDEX', 'READ_INDEX_REPLY']);
 });
 
 test('without a clock, time does not advance', () => {

@@ -18,7 +18,13 @@ const test = suite('replica/group/quorum-wakeup');
 /** Member 0 leads, and has sent slot 0. */
 function leaderOf(nodeIds = [1, 2, 3]) {
   const thrift = new QuorumWakeup();
-  const state = { tick: 0, commitWatermark: 0, selfBit: 1, configuration: new Configuration(1, nodeIds, 0) };
+  const state = {
+    tick: 0,
+    commitWatermark: 0,
+    selfBit: 1,
+    holders: 0,
+    configuration: new Configuration(1, nodeIds, 0),
+  };
   const send = (slot = state.commitWatermark, length = 100): number =>
     thrift.spare(message(ACCEPT, { slot, length }), state);
   const answer = (from: number, slot: number): void =>
@@ -123,6 +129,13 @@ test('a driver sends to all members, and tells its transport which need no wake-
   for (const from of [2, 1]) kit.receive(ACCEPTED, { from, ballot, slot, aux: slot + 1 });
   kit.propose(batchOf('second'));
   assert.equal(waits, [false, false, true, false]);
+});
+
+test('a holder of a read grant is always woken', () => {
+  const { state, send, choose } = leaderOf();
+  choose(1);
+  state.holders = 0b100;
+  assert.is(send(), 0);
 });
 
 test.run();
