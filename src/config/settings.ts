@@ -306,7 +306,7 @@ export const SETTINGS: readonly Setting[] = [
     'leaseMs',
     'auto',
     wordOr(['auto'], integer(0, LEASE_MS_MAX)),
-    'how long a leader may serve lease reads without contacting a quorum; must be equal on all nodes; auto is half the election timeout, and 0 turns leases off; lower it only after all nodes were down for the old value',
+    'how long a leader may serve lease reads without contacting a quorum; must be equal on all nodes; auto is half the election timeout, and 0 turns leases off; to lower it, stop all nodes, wait as long as the old value, and start them with the new one',
   ),
   node(
     'readGrants',
