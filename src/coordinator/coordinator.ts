@@ -488,7 +488,9 @@ export class Coordinator implements DispatcherHost, PeersHost {
     const isRequired = this.parts.machine?.snapshotsAtClose === true;
     // A shard that has shrunk takes a snapshot too, or the next start would load the deleted keys into memory again.
     const shards = Array.from({ length: this.config.shards }, (_, shard) => this.statusesOf(shard)).map((replicas) =>
-      isRequired || replicas.some(({ isShrunk }) => isShrunk) ? replicas : [],
+      this.parts.machine?.needsSnapshotAtClose(replicas) === true || replicas.some(({ isShrunk }) => isShrunk)
+        ? replicas
+        : [],
     );
     const isComplete = await snapshotBeforeClose(shards, (groupId, replica, kind) =>
       this.slot(replica, groupId).post(kind === 'stir' ? { kind, groupId } : { kind, groupId, isFinal: true }),

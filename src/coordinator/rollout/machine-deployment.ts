@@ -129,6 +129,17 @@ export class MachineDeployment {
     };
   }
 
+  /**
+   * False for a shard whose log holds nothing of the machine, such as only the level of rules. Its snapshot would keep
+   * the result of an `init` that may still be edited, and tie an unused directory to this machine.
+   */
+  needsSnapshotAtClose(replicas: readonly StatusReader[]): boolean {
+    if (!this.snapshotsAtClose) return false;
+    if (this.machine.identity.version > 0 || this.setup.beganAsKv === true) return true;
+    const chosen = Math.max(...replicas.map(({ commit }) => commit));
+    return !replicas.some((one) => one.sampleApplied() >= chosen && one.sampledDigest === 0 && one.commands === 0);
+  }
+
   /** Records the time zone of the machine's code. Running workers keep their zone until they restart. */
   noteZone({ timeZone, isZoneOpen }: Zone): void {
     this.#zone = { timeZone, isZoneExact: true, ...(isZoneOpen === true && { isZoneOpen: true }) };

@@ -92,6 +92,12 @@ test('a class instance is reported at open, survives a close, and is flattened w
   assert.equal(await using(machine, (c) => c.read('k', 0)), [2, false]);
 });
 
+test('a directory without a command keeps neither the name nor the initial state of a machine without a version', async () => {
+  await using(define(`name: 'draft', ${COUNTER}`), async () => {});
+  const edited = define(`name: 'final', ${COUNTER.replace('sum: 0', 'sum: 5')}`);
+  assert.is(await using(edited, (cluster) => cluster.propose('k', 1)), 6);
+});
+
 test('changed code does not undo commands after a clean close', async () => {
   const withFee = (fee: number) =>
     define(`init: () => ({ sum: 100 }), query: (s) => s.sum, apply: (s, c) => (s.sum -= c + ${fee})`);
