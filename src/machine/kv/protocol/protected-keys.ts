@@ -12,14 +12,17 @@ import {
   IDEMPOTENT_HEADER_BYTES,
   ITEM_CLEAR,
   ITEM_COPY,
+  ITEM_DELETE,
   ITEM_HEADER_BYTES,
   ITEM_MOVE,
+  ITEM_PUT,
   KV_ATOMIC,
   KV_IDEMPOTENT,
   KV_ONCE,
   KV_PUTS,
   KV_RUN,
   ONCE_HEADER_BYTES,
+  ONCE_ID_BYTES,
   PUTS_HEADER_BYTES,
   PUTS_KEY_BITS,
   PUTS_MAX,
@@ -70,6 +73,8 @@ function isInCompound(bytes: Uint8Array, at: number, end: number, wrappers: numb
   const op = bytes[at];
   if (op === KV_PUTS) return isInPuts(bytes, at);
   if (op === KV_ATOMIC) return isInItems(bytes, at, end);
+  if (op === KV_ONCE && bytes[at + ONCE_HEADER_BYTES] === KV_ATOMIC)
+    return isInItems(bytes, at + ONCE_HEADER_BYTES, end, at + ONCE_HEADER_BYTES - ONCE_ID_BYTES);
   if (op === KV_ONCE) return writesProtectedKey(bytes, at + ONCE_HEADER_BYTES, end, wrappers + 1);
   if (op === KV_IDEMPOTENT) return writesProtectedKey(bytes, at + IDEMPOTENT_HEADER_BYTES, end, wrappers + 1);
   return op === KV_RUN && isInRun(bytes, at, end, wrappers + 1);
@@ -96,7 +101,8 @@ function isInPuts(bytes: Uint8Array, at: number): boolean {
   return false;
 }
 
-function isInItems(bytes: Uint8Array, from: number, end: number): boolean {
+/** `idAt` is the offset of the id, if a ONCE command wraps the transaction. */
+function isInItems(bytes: Uint8Array, from: number, end: number, idAt = -1): boolean {
   for (let at = from + ATOMIC_HEADER_BYTES; at + ITEM_HEADER_BYTES <= end; ) {
     const kind = bytes[at];
     const keyLength = wordAt(bytes, at) >>> 8;
@@ -107,11 +113,23 @@ function isInItems(bytes: Uint8Array, from: number, end: number): boolean {
     if (kind === ITEM_CLEAR) {
       const endsLater = valueLength === 0 || compare(bytes, value, valueLength, FIRST) > 0;
       if (endsLater && compare(bytes, key, keyLength, END) < 0) return true;
-    } else if (isProtected(bytes, key, keyLength) && !isReadingKind(kind)) return true;
+    } else if (isProtected(bytes, key, keyLength) && !isReadingKind(kind)) {
+      if ((kind !== ITEM_PUT && kind !== ITEM_DELETE) || !isOwnRecord(bytes, key, keyLength, idAt)) return true;
+    }
     if ((kind === ITEM_COPY || kind === ITEM_MOVE) && isProtected(bytes, value, valueLength)) return true;
     at = value + padded(valueLength);
   }
   return false;
+}
+
+/**
+ * A remote session uses the key of its command's own id as scratch space (client/remote/kv-session). That forges nothing,
+ * because the command runs only while that record is absent, and its reply then replaces the value.
+ */
+function isOwnRecord(bytes: Uint8Array, key: number, length: number, idAt: number): boolean {
+  if (idAt < 0 || length !== RESERVED_BYTES + ONCE_ID_BYTES) return false;
+  for (let i = 0; i < ONCE_ID_BYTES; i++) if (bytes[key + RESERVED_BYTES + i] !== bytes[idAt + i]) return false;
+  return compare(bytes, key, RESERVED_BYTES, FIRST) === 0;
 }
 
 /** A parked key counts as the key that it becomes when it expires. */

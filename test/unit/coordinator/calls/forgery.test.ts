@@ -56,6 +56,17 @@ test('leases, jobs, recipes and binary keys can be written, and every key can be
   );
 });
 
+test('a command may write the record of its own id, as a remote session does, and no other', () => {
+  const sign = (key: Uint8Array): Uint8Array =>
+    encodeAtomic([], [item.put(key, PLAIN), item.get(key), item.delete(key)]);
+  const own = reservedKey(0, ID.length);
+  assert.not(isForged(encodeOnce(ID, 1, sign(own))));
+  assert.ok(isForged(sign(own)));
+  assert.ok(isForged(encodeOnce(ID, 1, encodeAtomic([], [item.append(own, PLAIN)]))));
+  for (const other of [own.slice().fill(1, -1), reservedKey(9, ID.length), reservedKey(0, ID.length + 1)])
+    assert.ok(isForged(encodeOnce(ID, 1, sign(other))));
+});
+
 test('a range cannot be cleared if it covers such records', () => {
   const clears = (from: Uint8Array, to: Uint8Array): boolean => isForged(encodeAtomic([], [item.clear(from, to)]));
   assert.ok(
