@@ -11,6 +11,7 @@
  */
 import { abortedUnsent, onAbort, timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
+import { rejected } from '../../base/promises.ts';
 
 /** The health record of one connection to an address. */
 export interface PoolNode {
@@ -167,9 +168,9 @@ export class NodePool {
    * reported as an unknown outcome, never as a definite rejection.
    */
   run<T>(request: PoolRequest<T>): Promise<T> {
-    if (this.#isClosed) return Promise.reject(clientClosed());
-    if (request.signal?.aborted) return Promise.reject(abortedUnsent());
-    if (request.timeoutMs <= 0) return Promise.reject(timedOutUnsent());
+    if (this.#isClosed) return rejected(clientClosed());
+    if (request.signal?.aborted) return rejected(abortedUnsent());
+    if (request.timeoutMs <= 0) return rejected(timedOutUnsent());
     return new Promise<T>((resolve, reject) => {
       const call: PoolCall<T> = new PoolCall<T>(this, request, {
         resolve,

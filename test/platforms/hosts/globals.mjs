@@ -12,6 +12,8 @@ const LIBRARIES = {
 
 const [library, when] = process.argv.slice(2);
 setTimeout(() => process.exit(1), 120_000).unref();
+// zone.js reports an unhandled rejection only here. The check expects no other output than 'done'.
+console.error = (error) => writeSync(error instanceof Error ? 1 : 2, `${error?.stack ?? error}\n`);
 if (when === 'before') LIBRARIES[library]();
 const { callEmbedded, callRemote } = await import('./calls.mjs');
 if (when === 'after') LIBRARIES[library]();
