@@ -9,18 +9,18 @@ import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../mac
 import { type KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
+import { TickClock } from './tick-clock.ts';
 import type { TurnQueue } from './turn-queue.ts';
 import { fieldAt } from './value-fields.ts';
 
 /** A longer value is not repeated as a condition. Its successor waits for its revision instead. */
 const CONDITION_LENGTH_MAX = 1 << 16;
 /** The writes that a new chain may have in flight. A lost race halves its window, and each success widens it again. */
-const WINDOW_FIRST = 1024;
 const WINDOW_MAX = 16_384;
+/** A lost race first drops the unused part of the window above this size. */
+const WINDOW_UNUSED_MAX = 1024;
 /** Handles that compete may lose twice for each turn that they get, which must not close their windows. */
 const WINDOW_STEP = 3;
-/** A chain that has had no answer for this long sends nothing, so that an outage leaves few outcomes unknown. */
-export const OVERDUE_MS = 100;
 
 /** A value of the key, which was either read or sent in a write. */
 export class Version {
@@ -41,11 +41,16 @@ export class Version {
   }
 }
 
-const chainsOfHandles = new WeakMap<KvCalls, Map<string, Chain>>();
+interface Chains {
+  readonly byId: Map<string, Chain>;
+  readonly ticks: TickClock;
+}
+
+const chainsOfHandles = new WeakMap<KvCalls, Chains>();
 
 /** What the pending updates of one key and handle share. */
 export class Chain {
-  readonly #all: Map<string, Chain>;
+  readonly #all: Chains;
   readonly #id: string;
   /** The latest turn that one of the calls has claimed. The writes that follow its write use it too. */
   turn: KeyTurn | undefined;
@@ -59,13 +64,13 @@ export class Chain {
   conditionLengthMax = CONDITION_LENGTH_MAX;
   /** The calls that wait for the turn, a revision or room in the window. */
   queue: TurnQueue | undefined;
-  #window = WINDOW_FIRST;
+  #window = WINDOW_MAX;
   #inFlight = 0;
-  /** The time since which writes have been in flight without any outcome. */
-  #silentSince = 0;
+  /** Without an outcome by this tick, the chain stops sending, so that an outage leaves few outcomes unknown. */
+  #dueAt = 0;
   #onOutcome: (() => void) | undefined;
 
-  private constructor(all: Map<string, Chain>, id: string) {
+  private constructor(all: Chains, id: string) {
     this.#all = all;
     this.#id = id;
   }
@@ -74,14 +79,14 @@ export class Chain {
   static join(calls: KvCalls, name: Field): Chain {
     let all = chainsOfHandles.get(calls);
     if (all === undefined) {
-      all = new Map();
+      all = { byId: new Map(), ticks: new TickClock() };
       chainsOfHandles.set(calls, all);
     }
     const id = idOfKey(name);
-    let chain = all.get(id);
+    let chain = all.byId.get(id);
     if (chain === undefined) {
       chain = new Chain(all, id);
-      all.set(id, chain);
+      all.byId.set(id, chain);
     }
     chain.#members += 1;
     return chain;
@@ -90,7 +95,7 @@ export class Chain {
   leave(): void {
     this.#members -= 1;
     if (this.#members > 0) return;
-    this.#all.delete(this.#id);
+    this.#all.byId.delete(this.#id);
     // The map's earlier tables keep the chain alive until a full garbage collection, so it must hold nothing else.
     this.tip = undefined;
   }
@@ -107,7 +112,7 @@ export class Chain {
   get isReady(): boolean {
     const { tip } = this;
     if (tip === undefined || this.#inFlight >= this.#window) return false;
-    if (this.#inFlight > 0 && performance.now() - this.#silentSince > OVERDUE_MS) return false;
+    if (this.#inFlight > 0 && this.#all.ticks.hasReached(this.#dueAt)) return false;
     return tip.revision !== undefined || (tip.value as Field).length <= this.conditionLengthMax;
   }
 
@@ -116,7 +121,7 @@ export class Chain {
     write.sentAt = ++this.clock;
     // An expired write leaves no key. That guess has no `sentAt`, so a function that throws for it runs again.
     this.tip = isExpired ? Object.assign(new Version(undefined, 0), { origin: write.origin }) : write;
-    if (this.#inFlight++ === 0) this.#silentSince = performance.now();
+    if (this.#inFlight++ === 0) this.#dueAt = this.#all.ticks.nextDue();
   }
 
   /** Resolves when a write in flight has ended. Only the call at the head of the queue waits for it. */
@@ -127,7 +132,7 @@ export class Chain {
   }
 
   #endWrite(): void {
-    if (--this.#inFlight > 0) this.#silentSince = performance.now();
+    if (--this.#inFlight > 0) this.#dueAt = this.#all.ticks.nextDue();
     this.#onOutcome?.();
     this.#onOutcome = undefined;
   }
@@ -143,6 +148,7 @@ export class Chain {
   lose(write: Version, isTurnTaken: boolean): void {
     if (!this.breakAt(write)) return;
     this.losses = Math.max(this.losses + 1, isTurnTaken ? LOSSES_BEFORE_CLAIM : 0);
+    this.#window = Math.min(this.#window, Math.max(this.#inFlight, WINDOW_UNUSED_MAX));
     this.#window = Math.max(1, this.#window >> 1);
   }
 

@@ -200,7 +200,8 @@ export const PROGRAMS: Readonly<Record<string, (stage: Stage) => Promise<void>>>
       const stop = new AbortController();
       const first = seen.call(() => store.update('outage', cut, { timeout: TIMEOUT_MS, signal: stop.signal }));
       await until(() => proxy.forward.isBlocked);
-      await pause(200);
+      // A chain counts silence in runs of a timer, of which one long pause may allow only one on a busy host.
+      for (let i = 0; i < 4; i++) await pause(50);
       await many(20, () => append(stage, store, 'outage', history, 'update', false));
       stop.abort();
       await first;

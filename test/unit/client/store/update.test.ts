@@ -7,8 +7,8 @@ import { tooLarge } from '../../../../src/api/command-size.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { canReroute } from '../../../../src/client/store/rerouting.ts';
+import { OVERDUE_TICKS, TICK_MS } from '../../../../src/client/store/tick-clock.ts';
 import type { Store } from '../../../../src/client/store/types.ts';
-import { OVERDUE_MS } from '../../../../src/client/store/update-chain.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
@@ -209,6 +209,18 @@ test('a chain that keeps breaking sends less and less', async () => {
   assert.ok(seen.size > 20 && runs <= 5 * 400, `${runs} runs in ${seen.size} rounds`);
 });
 
+test('thousands of updates leave in one round, even if their thread is slow', async () => {
+  const store = numbers(new KvCluster().process());
+  await store.put('n', 0);
+  let runs = 0;
+  const change = (n?: number): number => {
+    if (++runs === 2) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, OVERDUE_TICKS * TICK_MS);
+    return add(n);
+  };
+  const runsAtAnswers = await times(2000, () => store.update('n', change).then(() => runs));
+  assert.equal([runsAtAnswers[0], runs], [2000, 2000]);
+});
+
 test('a chain sends nothing behind a write that is overdue', async () => {
   const host = new KvCluster().process();
   const store = numbers(host);
@@ -216,8 +228,8 @@ test('a chain sends nothing behind a write that is overdue', async () => {
   beforeNextCommand(host, () => Object.assign(host, { isCut: true }));
   const first = store.update('n', add, { timeout: 60_000 });
   await until(() => host.isCut);
-  const overdueAt = performance.now() + OVERDUE_MS;
-  await until(() => performance.now() > overdueAt);
+  // Timers of one duration fire in order, so each of these follows a tick.
+  for (let i = 0; i < OVERDUE_TICKS; i++) await new Promise((resolve) => setTimeout(resolve, TICK_MS));
   let runs = 0;
   assert.equal([await codeOf(store.update('n', () => ++runs, { timeout: 20 })), runs], ['ERR_SYNOD_TIMEOUT', 0]);
   host.isCut = false;
