@@ -27,14 +27,16 @@ const PREFIX = joinKey(RECIPES, `${TURN_RECIPE}\0`);
 const NOTHING = new Uint8Array();
 const staging = new StagingBuffer();
 
+/** A recipe's key is routed by the text before the zero byte, so a route that cannot stand there needs a substitute. */
+const isUsableName = (route: string): boolean => route.length <= NAME_CHARACTERS_MAX && !route.includes('\0');
+
 /**
  * Returns a check that fails while any handle has the turn of the key with this route. Its key is valid until the next
  * call. The handle's routing must be known.
  */
 export function turnIsFree(calls: KvCalls, route: string): Item {
   staging.begin();
-  // A recipe's key is routed by the text before the zero byte, so a route that cannot stand there needs a substitute.
-  const isUsable = route.length <= NAME_CHARACTERS_MAX && !route.includes('\0');
+  const isUsable = isUsableName(route);
   let end = staging.write(PREFIX, 0);
   end += staging.write(isUsable ? route : keysOfShards(calls.knownRouting as Routing)[calls.shardOf(route)], end);
   end += staging.write(isUsable ? '\0' : `\0#${groupOfKey(route, HASH_RANGE)}`, end);
@@ -43,9 +45,7 @@ export function turnIsFree(calls: KvCalls, route: string): Item {
 
 /** Like `turnIsFree`, but the check has its own copy of the key. */
 export function copyOfTurnCheck(calls: KvCalls, route: string): Item {
-  const check = turnIsFree(calls, route);
-  const key = Buffer.allocUnsafe(check.key.length);
-  key.set(check.key);
+  const key = isUsableName(route) ? joinKey(PREFIX, `${route}\0`) : turnIsFree(calls, route).key.slice();
   return itemOf(CHECK_REVISION, key);
 }
 
@@ -67,8 +67,9 @@ export class KeyTurn {
     this.#checks = routes.map((route) => copyOfTurnCheck(calls, route));
   }
 
-  holds(route: string): boolean {
-    return this.#revision !== 0 && this.#routes.includes(route);
+  /** Undefined unless the call has the turn. */
+  get heldRoutes(): readonly string[] | undefined {
+    return this.#revision === 0 ? undefined : this.#routes;
   }
 
   /**

@@ -10,6 +10,7 @@
 import type { Field } from '../../api/staging-buffer.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { ProcessWarnings } from '../../base/process-warnings.ts';
+import type { InlineItem } from '../../machine/kv/protocol/command-writer.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { Attempts } from './attempts.ts';
@@ -47,6 +48,8 @@ interface ContendedKey {
   readonly name: Field;
   readonly queue: TurnQueue;
   members: number;
+  /** The attempts that its members have lost in a row. A long queue would time out if each had to earn its own turn. */
+  losses: number;
 }
 
 const keysOfHandles = new WeakMap<KvCalls, Map<string, ContendedKey>>();
@@ -80,6 +83,7 @@ class Contender {
     const attempts = this.#attempts;
     const isCrowded = this.#isWriter && (this.#place?.queue.admittedCount ?? 0) > RIVALS_MAX;
     if (this.#wasAdmitted && !isCrowded) this.#losses += 1;
+    if (this.#place !== undefined && !isCrowded) this.#place.losses += 1;
     if (this.#routes.size < TURNS_MAX) this.#routes.add(cause.route);
     if (isCrowded || this.turn !== undefined || runMs > QUICK_MS) this.leave();
     this.turn = undefined;
@@ -89,7 +93,9 @@ class Contender {
     if (this.#place === undefined) await this.#enter(cause.key);
     else if (isDisplaced) await attempts.backOff(YIELD_EXPONENT);
     const fitsTurn = runMs < TURN_MS;
-    if (fitsTurn && (isDisplaced || this.#losses >= LOSSES_BEFORE_CLAIM)) {
+    const place = this.#place as ContendedKey;
+    if (fitsTurn && (isDisplaced || Math.max(this.#losses, place.losses) >= LOSSES_BEFORE_CLAIM)) {
+      place.losses = 0;
       this.turn = new KeyTurn(this.#calls, attempts, [...this.#routes]);
       await this.turn.claim();
     }
@@ -100,7 +106,7 @@ class Contender {
 
   async #enter(name: Field): Promise<void> {
     const id = idOfKey(name);
-    const place = this.#keys.get(id) ?? { id, name, queue: new TurnQueue(), members: 0 };
+    const place = this.#keys.get(id) ?? { id, name, queue: new TurnQueue(), members: 0, losses: 0 };
     this.#keys.set(id, place);
     place.members += 1;
     this.#place = place;
@@ -113,6 +119,12 @@ class Contender {
   endRun(attempt: TransactionAttempt): void {
     clearTimeout(this.#overrun);
     this.#isWriter = this.#place !== undefined && attempt.hasWritten(this.#place.name);
+  }
+
+  /** Call it when the transaction has ended. */
+  end(): void {
+    if (this.#place !== undefined) this.#place.losses = 0;
+    this.leave();
   }
 
   leave(): void {
@@ -137,6 +149,29 @@ function queuedKeyOf(calls: KvCalls, attempt: TransactionAttempt): ReadCheck | u
 function causeOf(attempt: TransactionAttempt, failed: readonly number[]): ReadCheck | undefined {
   const outdated = failed.flatMap((index) => attempt.reads.checks[index] ?? []);
   return outdated.find(({ key }) => attempt.hasWritten(key)) ?? outdated[0];
+}
+
+/** The routing keys whose turns an attempt had when it committed. */
+type OwnTurns = readonly string[] | undefined;
+
+function needsFreeTurn(attempt: TransactionAttempt, own: OwnTurns, { key, route }: ReadCheck): boolean {
+  return attempt.hasWritten(key) && !own?.includes(route);
+}
+
+/** Returns the checks of the reads, followed by those of the turns. */
+function checksOf(calls: KvCalls, attempt: TransactionAttempt, own: OwnTurns): InlineItem[] {
+  const checks: InlineItem[] = attempt.reads.checks.slice();
+  for (const read of attempt.reads.checks)
+    if (needsFreeTurn(attempt, own, read)) checks.push(copyOfTurnCheck(calls, read.route));
+  return checks;
+}
+
+/** Returns a read of a key whose turn another call has. `failed` holds indexes into the result of `checksOf`. */
+function takenTurnOf(attempt: TransactionAttempt, own: OwnTurns, failed: readonly number[]): ReadCheck | undefined {
+  const { checks } = attempt.reads;
+  const taken = failed.find((index) => index >= checks.length);
+  if (taken === undefined) return undefined;
+  return checks.filter((read) => needsFreeTurn(attempt, own, read))[taken - checks.length];
 }
 
 export async function runTransaction<Result>(
@@ -170,23 +205,20 @@ export async function runTransaction<Result>(
         // A slow function is not run again for the sake of the queue alone.
         if (contender === undefined && runMs < TURN_MS) reads.outdated ??= queuedKeyOf(calls, attempt);
         if (reads.outdated === undefined) {
-          const changed = reads.checks.filter(({ key, route }) => attempt.hasWritten(key) && !turn?.holds(route));
-          const committed = attempt.commit(
-            held,
-            changed.map(({ route }) => copyOfTurnCheck(calls, route)),
-          );
+          const ownTurns = turn?.heldRoutes;
+          const committed = attempt.commit(held, checksOf(calls, attempt, ownTurns));
           void turn?.end();
           let answer: AtomicAnswer | undefined;
           try {
             answer = await committed;
           } catch (error) {
             if ((error as SynodError)?.code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE') throw error;
-            answer = await attempt.commit(held, []);
+            answer = await attempt.commit(held, reads.checks);
           }
           if (answer === undefined || answer.status === KV_OK) return result;
-          const taken = answer.failed.find((index) => index >= reads.checks.length);
+          const taken = takenTurnOf(attempt, ownTurns, answer.failed);
           isTurnTaken = taken !== undefined;
-          reads.outdated = taken === undefined ? causeOf(attempt, answer.failed) : changed[taken - reads.checks.length];
+          reads.outdated = taken ?? causeOf(attempt, answer.failed);
         }
       } catch (error) {
         if (reads.outdated === undefined) throw error;
@@ -213,7 +245,7 @@ export async function runTransaction<Result>(
   } catch (error) {
     throw attempts.explain(error, `The transaction wrote nothing. ${CAUSES}`);
   } finally {
-    contender?.leave();
+    contender?.end();
   }
 }
 

@@ -220,8 +220,7 @@ export class Update {
       base.revision === undefined
         ? itemOf(CHECK_EQUALS, name, base.value)
         : itemOf(CHECK_REVISION, name, undefined, base.revision);
-    const checks =
-      this.#isBare || chain.turn?.holds(this.#route) ? [condition] : [condition, turnIsFree(calls, this.#route)];
+    const checks = this.#isBare || chain.turn?.heldRoutes ? [condition] : [condition, turnIsFree(calls, this.#route)];
     const version = new Version(value, undefined);
     version.origin = base.origin;
     version.written = this.#ended;

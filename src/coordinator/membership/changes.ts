@@ -269,11 +269,11 @@ export class MembershipChanges {
     return this.#membership.set.epoch;
   }
 
-  /** The current members with their member indexes. */
   get lineage(): readonly number[] {
     return lineageOf(this.#parts.directory);
   }
 
+  /** The current members with their member indexes. */
   get entries(): readonly MemberEntry[] {
     return this.#membership.set.members;
   }

@@ -72,6 +72,31 @@ test('a transaction that keeps losing to plain writes lets others in between its
   assert.is(done, 2);
 });
 
+test('a long queue of slow transactions gets a turn before each of them has lost twice', async () => {
+  const { own, other } = twoHandles();
+  const { now } = performance;
+  const count = 20;
+  let [runs, isOver] = [0, false];
+  // Each run seems to take 25 ms, and loses to an update unless it has the turn.
+  const rivals: Promise<unknown>[] = [];
+  const slow = async (): Promise<void> => {
+    if (isOver) return;
+    runs += 1;
+    if (runs === 1 || runs > count) rivals.push(other.update('n', add));
+    for (let i = 0; i < 3; i++) await other.get('n');
+  };
+  performance.now = () => now.call(performance) + 25 * Math.max(0, runs - count);
+  try {
+    const calls = Array.from({ length: count }, () => transact(own, slow));
+    await Promise.race(calls);
+    isOver = true;
+    await Promise.all([...calls, ...rivals]);
+  } finally {
+    performance.now = now;
+  }
+  assert.ok(runs > count && runs < 2 * count, `the first commit followed ${runs} runs`);
+});
+
 test('calls inside a function that has the turn complete', async () => {
   const { own, other } = twoHandles();
   let runs = 0;
