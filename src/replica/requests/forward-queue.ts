@@ -57,6 +57,10 @@ export class ForwardQueue implements RunSource {
     this.#queueBytes = queueBytes;
   }
 
+  get isEmpty(): boolean {
+    return this.#head === this.#tail;
+  }
+
   /**
    * Copies the commands of one FORWARD frame into the queue. Returns false if they do not fit, fail their checksum
    * (rule S24) or are malformed.

@@ -91,4 +91,21 @@ test('followers are notified of a watermark once, and only if their clients may 
   assert.is(driver.rounds, 1);
 });
 
+test('a command that waited in the queue during one notice gets a notice of its own', () => {
+  const { desk, driver, replica, state, forward } = make();
+  replica.isLeader = true;
+  desk.attend([]);
+  const queue = { push: () => true, isEmpty: false };
+  desk.sources[1] = queue as never;
+  forward(fromMember(1), new Uint8Array(8), 0);
+  replica.commitWatermark = state.window.nextSlot = 1;
+  desk.announce(0);
+  queue.isEmpty = true;
+  state.window.nextSlot = 2;
+  desk.announce(1);
+  replica.commitWatermark = 2;
+  desk.announce(0);
+  assert.is(driver.rounds, 2);
+});
+
 test.run();
