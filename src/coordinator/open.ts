@@ -2,9 +2,11 @@
  * The steps that opening a cluster and opening a node share: starting the group workers, routing their messages,
  * publishing their snapshots, and cleaning up after a failure.
  */
+
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
+import { KV_MACHINES } from '../api/state-machine.ts';
 import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/index.ts';
 import { describeNative, linuxPart, loadNative, type NativeBinding } from '../platform/addon/binding.ts';
@@ -72,7 +74,7 @@ export function openWorkers(
         memory.workers.map((row) => row.map(({ block }) => block)),
         {
           entry: moduleUrl('workers/group-worker'),
-          ...{ sharedThread, spares: factory.spares },
+          ...{ sharedThread, spares: factory.spares, reloads: !KV_MACHINES.includes(config.machine) },
           startupData: (replica, worker) =>
             factory.of(replica, worker, (place, group) => coordinator.lanesOf(place, group)),
           wakerOf: (block) => wakerOf(block, binding, runsWorkers),

@@ -7,7 +7,7 @@
  * @hot
  */
 
-import { DOORBELL_LISTENER_OFFSET } from './layout.ts';
+import { DOORBELL_LISTENER_OFFSET, DOORBELL_LOOP_OFFSET } from './layout.ts';
 import type { Waker } from './waker.ts';
 
 const listeners = new Map<number, WeakRef<() => void>>();
@@ -20,6 +20,12 @@ export function listenLocally(words: Int32Array, word: number, listener: () => v
   lastId += 1;
   listeners.set(lastId, new WeakRef(listener));
   Atomics.store(words, word + DOORBELL_LISTENER_OFFSET, lastId);
+}
+
+/** Call it, from any thread, before the sleeper moves from an event loop to a thread on which it parks. */
+export function forgetListener(words: Int32Array, word: number): void {
+  Atomics.store(words, word + DOORBELL_LISTENER_OFFSET, 0);
+  Atomics.store(words, word + DOORBELL_LOOP_OFFSET, 0);
 }
 
 /** A Waker that calls the sleeper's listener, and uses another Waker while there is none. */

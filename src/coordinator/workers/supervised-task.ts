@@ -12,6 +12,7 @@
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
+import { checkRoomForThreads } from '../../platform/address-space.ts';
 import { type ThreadOutput, writeOutput } from '../../platform/thread-output.ts';
 import { Doorbell, type Waker } from '../../rings/doorbell.ts';
 import {
@@ -25,6 +26,7 @@ import {
   WORKER_STOP_WORD,
   WORKER_THREAD_ID_WORD,
 } from '../../rings/layout.ts';
+import { forgetListener } from '../../rings/local-waker.ts';
 import type { SpareThreads } from './spare-threads.ts';
 import { CLOSE_MS_MAX, PoolThread, type TaskThread } from './task-thread.ts';
 
@@ -74,6 +76,8 @@ export interface TaskOptions<Data extends TaskStartupData, Message extends { kin
   heapBytes?: number | undefined;
   /** The thread, if the task shares it with another. */
   sharedThread?: TaskThread | undefined;
+  /** True if a restart must load the task's modules again. It then moves from the shared thread to one of its own. */
+  reloads?: boolean | undefined;
   spares?: SpareThreads | undefined;
   /**
    * True if the thread's other task may block it for long, as a group worker does during recovery. That task's
@@ -108,7 +112,7 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   /** The number of consecutive crashes, which determines the back-off. */
   deaths = 0;
   readonly #options: TaskOptions<Data, Message>;
-  readonly #thread: TaskThread;
+  #thread: TaskThread;
   readonly #watch: NodeJS.Timeout | undefined;
   #port: MessagePort | undefined;
   #run: Promise<void> | undefined;
@@ -158,8 +162,8 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     Atomics.store(this.words, WORKER_LOADED_WORD, 0);
     Atomics.store(this.words, WORKER_READY_WORD, 0);
     Atomics.store(this.words, WORKER_LONG_CALL_WORD, 0);
-    const { entry, sharedThread, isGuest, startTimeoutMs } = this.#options;
-    const launch = { ownerEpoch: this.epoch, control: port2, ...(sharedThread && { isThreadShared: true }) };
+    const { entry, isGuest, startTimeoutMs } = this.#options;
+    const launch = { ownerEpoch: this.epoch, control: port2, ...(this.#isShared && { isThreadShared: true }) };
     const data = { ...this.#options.startupData(), ...launch };
     return new Promise((resolve, reject) => {
       let heartbeat = Atomics.load(this.words, WORKER_HEARTBEAT_WORD);
@@ -235,7 +239,7 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   async terminate(): Promise<void> {
     await this.#giveUp();
     const id = Atomics.load(this.words, WORKER_THREAD_ID_WORD);
-    if (this.#options.sharedThread !== undefined && (await this.#endsByItself())) {
+    if (this.#isShared && (await this.#endsByItself())) {
       await this.#thread.reap();
       return;
     }
@@ -273,6 +277,7 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     this.#port?.close();
     if (!isOrderly) await mayEnd;
     await this.#thread.leave(isOrderly);
+    if (!this.#isShared) await this.#options.sharedThread?.leave(true);
     // If the thread crashed or had to be terminated during close, its WALs are still open. No restart follows that
     // would close them, so clean up now.
     if (!isOrderly || (await ends)[0].status === 'rejected') this.#options.cleanUp();
@@ -321,6 +326,7 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
       if (this.#isClosing) return;
       this.restarts += 1;
       try {
+        if (this.#isShared && this.#options.reloads === true) this.#moveToOwnThread();
         await this.launch();
         this.supervise();
         return;
@@ -328,6 +334,18 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
         error = failure;
       }
     }
+  }
+
+  get #isShared(): boolean {
+    return this.#thread === this.#options.sharedThread;
+  }
+
+  #moveToOwnThread(): void {
+    const { entry, heapBytes } = this.#options;
+    checkRoomForThreads(1);
+    forgetListener(this.words, WORKER_DOORBELL_WORD);
+    this.#thread = new PoolThread(entry, { heapBytes });
+    this.#thread.join((error) => this.#onPoolError(error));
   }
 
   /**

@@ -53,6 +53,8 @@ export interface SupervisorOptions {
   entry: URL;
   /** The thread that a node's only group worker shares with the transport. */
   sharedThread?: TaskThread | undefined;
+  /** True if a restarted worker must load the machine's module again (thread-sharing.ts). */
+  reloads?: boolean;
   spares?: SpareThreads | undefined;
   /** Returns a worker's startup data, except for `ownerEpoch` and `control`, which are added at each launch. */
   startupData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
@@ -78,6 +80,7 @@ export class Supervisor {
           name: `Worker ${worker} of replica ${replica}`,
           entry: options.entry,
           sharedThread: options.sharedThread,
+          reloads: options.reloads,
           spares: options.spares,
           block,
           waker: options.wakerOf(block),

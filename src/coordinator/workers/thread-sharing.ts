@@ -6,12 +6,15 @@
  *   one worker                                 application │ group worker and transport
  *   one worker and kv, under `synod node`      client endpoint, group worker and transport
  *
- * While a machine or the disk blocks the transport, a stand-in keeps its links up (transport/worker/stand-in). A raw
- * machine may keep its state in its module, so its worker must restart on a new thread.
+ * While a machine or the disk blocks the transport, a stand-in keeps its links up (transport/worker/stand-in).
+ *
+ * A worker with a user's machine restarts on a thread of its own. The module on the shared thread has captured the clock,
+ * the random numbers and the time zone of the earlier run, so a replay with it could differ from the other replicas.
  */
 import { KV_MACHINES } from '../../api/state-machine.ts';
 import type { CommonConfig, NodeConfig } from '../../config/index.ts';
 import type { MachineDescription } from '../../machine/hosting/load.ts';
+import { linuxPart, loadNative } from '../../platform/addon/binding.ts';
 import type { LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
 import { type Topology, workersAsked } from './topology.ts';
 
@@ -30,12 +33,17 @@ export function sharesThread(
 
 /**
  * True if `synod node` serves its clients on that thread too. A log in memory rules it out, because it must outlive the
- * thread. Redis scripts do not, because they have a thread of their own.
+ * thread. Redis scripts do not, because they have a thread of their own. A log that is written with node:fs does,
+ * because on a slow disk every flush would then block the liveness probe.
  */
 export function servesOnWorker(config: NodeConfig): boolean {
   const isSmall = workersAsked(config) === 1 && config.shards <= SERVING_SHARDS_MAX;
   const isDurable = config.durability !== 'memory' && config.directory !== undefined;
-  return isSmall && isDurable && KV_MACHINES.includes(config.machine);
+  return isSmall && isDurable && KV_MACHINES.includes(config.machine) && flushesInBackground(config);
+}
+
+function flushesInBackground({ durability, native }: NodeConfig): boolean {
+  return durability !== 'fs' && linuxPart(loadNative(native).binding) !== undefined;
 }
 
 /** What the supervisor of a node's only thread needs in order to keep the directory locked, and to clean up. */

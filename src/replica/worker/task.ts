@@ -12,6 +12,7 @@ import { markWorkerThread } from '../../machine/import-cycle.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { BindingScope } from '../../platform/addon/scoped-binding.ts';
 import { AllocationMeter } from '../../platform/allocation-meter.ts';
+import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { postOutput } from '../../platform/thread-output.ts';
 import {
   logEndIndexOf,
@@ -85,6 +86,8 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
   } catch (error) {
     post(describe(error));
     if (data.isThreadShared === true) built?.abandon();
+    // The worker restarts elsewhere, and the transport alone would rarely make V8 free a large plain state.
+    if (data.isThreadShared === true && isGuarded) setTimeout(freeDeadBuffers).unref();
     throw error;
   } finally {
     scope?.release();

@@ -8,8 +8,10 @@ import { NodeThread } from '../../../src/cli/commands/node-thread.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { validateNodeOptions } from '../../../src/config/index.ts';
 import { servesOnWorker } from '../../../src/coordinator/workers/thread-sharing.ts';
-import { kv, type NodeOptions } from '../../../src/index.ts';
+import { kv, type Node, type NodeOptions } from '../../../src/index.ts';
+import { linuxPart, loadNative } from '../../../src/platform/addon/binding.ts';
 import { openLocalNodes } from '../../support/local-nodes.ts';
+import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
 
@@ -30,13 +32,39 @@ test('a restarted worker keeps the links of its node, and its state', async () =
   assert.not.match(warnings.join(), /transport worker exited/);
 });
 
+test('a restarted worker loads a machine again, whose module has kept the clock and the random numbers', async () => {
+  using modules = new MachineModules();
+  const machine = modules.define(
+    `init: () => ({ drawn: [] }), apply: ({ drawn }) => drawn.push([now(), random()]), query: ({ drawn }) => drawn`,
+    'const [{ now }, { random }] = [Date, Math];',
+  );
+  await using local = await openLocalNodes({ machine, shards: 1, workers: 1 });
+  const [other, , node] = local.nodes as unknown as Node<UntypedMachine>[];
+  await node.propose('key', {}, { timeout });
+  const warnings: string[] = [];
+  node.on('warning', (text) => warnings.push(text));
+  for (const count of [1, 2]) {
+    node.terminateWorker(0);
+    await until(() => node.status().workers.every(({ restarts, isUp }) => restarts === count && isUp));
+    assert.is(await node.propose('key', {}, { timeout }), 1 + count);
+    assert.equal(await node.read('key', {}, { timeout }), await other.read('key', {}, { timeout }));
+  }
+  assert.not.match(warnings.join(), /transport worker exited/);
+});
+
 test("synod node replaces its node's thread, which locks the directory again and has lost nothing", async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-node-thread-'));
   const [peers, clients] = await freePorts(2);
   const options: NodeOptions = { id: 1, members: `1@127.0.0.1:${peers}`, directory, bootstrap: true, workers: 1 };
   const config = validateNodeOptions({ ...options, client: { listen: clients } });
-  const others = [{ machine: 'counter' }, { workers: 2 }, { shards: 1000 }];
-  assert.ok(servesOnWorker(config));
+  const others = [
+    { machine: 'counter' },
+    { workers: 2 },
+    { shards: 1000 },
+    { durability: 'fs' },
+    { native: 'off' },
+  ] as const;
+  assert.is(servesOnWorker(config), linuxPart(loadNative(config.native).binding) !== undefined);
   assert.not.ok(others.some((other) => servesOnWorker(validateNodeOptions({ ...options, ...other }))));
   const errors: string[] = [];
   const ignore = (): void => {};
