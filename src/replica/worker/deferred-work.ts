@@ -5,19 +5,23 @@
  *   iterations or replay, for one slice ─▶ Node's event loop, until the file writes have caught up ─▶ next slice
  *
  * A file stream moves only a few kilobytes per pass of that loop, so one pass per slice would let its queue grow without
- * bound. The time that writes may take follows the work of the slice, so a stalled disk hardly delays a single call.
+ * bound. The time that writes may take follows the work since they last caught up, so a slow logger slows a busy worker,
+ * and a stalled disk delays a single call only by milliseconds.
  */
-import { setImmediate as nextPass } from 'node:timers/promises';
+import { setTimeout as delay, setImmediate as nextPass } from 'node:timers/promises';
 import { deterministicSources } from '../../machine/determinism.ts';
 import { WORKER_HEARTBEAT_WORD } from '../../rings/layout.ts';
 import type { Iterations } from './shared-loop.ts';
 
 const SLICE_MS = 10;
 /** Each call of the machine and each iteration is one beat of the worker's heartbeat. */
-const WAIT_MS_PER_BEAT = 0.05;
+const WAIT_MS_PER_BEAT = 1;
 /** It is well below an election timeout. */
 const WAIT_MS_MAX = 50;
-const CLOSING_WAIT_MS = 2000;
+/** The longest wait during a replay or at close, when no peer expects an answer. */
+const LONG_WAIT_MS = 2000;
+/** A wait polls for this long, and then sleeps, which leaves the core to the threads that write. */
+const POLL_MS = 0.5;
 
 const hasFileRequests = (): boolean => process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
 
@@ -30,6 +34,8 @@ export class DeferredWork {
   readonly #readClock: () => void;
   #beats: number;
   #dueMs = 0;
+  /** The time for file writes that earlier pauses were too short to give. */
+  #owedMs = 0;
 
   constructor(block: SharedArrayBuffer, clockMs: Float64Array, readClock: () => void) {
     this.#words = new Int32Array(block);
@@ -54,29 +60,35 @@ export class DeferredWork {
   }
 
   /** Runs the deferred callbacks, and begins the next slice. */
-  pause(): Promise<void> {
+  pause(limitMs = WAIT_MS_MAX): Promise<void> {
     const beats = (this.#words[WORKER_HEARTBEAT_WORD] - this.#beats) >>> 0;
-    return this.#drain(Math.min(WAIT_MS_MAX, beats * WAIT_MS_PER_BEAT));
+    const owedMs = Math.min(LONG_WAIT_MS, this.#owedMs + beats * WAIT_MS_PER_BEAT);
+    this.#owedMs = Math.max(0, owedMs - limitMs);
+    return this.#drain(Math.min(limitMs, owedMs));
   }
 
   /** Lets the last writes finish before the thread ends. */
   finish(): Promise<void> {
-    return this.#drain(CLOSING_WAIT_MS);
+    return this.#drain(LONG_WAIT_MS);
   }
 
   async #drain(waitMs: number): Promise<void> {
-    const endMs = performance.now() + waitMs;
+    const startMs = performance.now();
+    let waitedMs = 0;
     do {
+      if (waitedMs > POLL_MS) await delay(1);
       await nextPass();
       // The end of one write may start the next from an immediate that comes after ours.
       if (this.isBehind) await nextPass();
       this.isBehind = hasFileRequests();
-    } while (this.isBehind && performance.now() < endMs);
+      waitedMs = performance.now() - startMs;
+    } while (this.isBehind && waitedMs < waitMs);
     this.#readClock();
     this.#beginSlice();
   }
 
   #beginSlice(): void {
+    if (!this.isBehind) this.#owedMs = 0;
     this.#beats = this.#words[WORKER_HEARTBEAT_WORD];
     this.#dueMs = this.#clockMs[0] + SLICE_MS;
   }
@@ -87,7 +99,7 @@ export class DeferredWork {
       const step = this.admit(() => steps.next());
       if (step.done === true) return step.value;
       this.#readClock();
-      if (this.isDue) await this.pause();
+      if (this.isDue) await this.pause(LONG_WAIT_MS);
     }
   }
 
