@@ -6,7 +6,7 @@
  * - `'linearizable'`: reflects every write acknowledged to any caller before the read. Each batch of reads costs one
  *   round trip to a quorum.
  * - `'lease'`: the same guarantee, provided that no clock drifts by more than `clockDriftPpm`. It needs no round trip
- *   while the leader holds its lease.
+ *   at the leader, and with `readGrants`, most gets need none at a follower either.
  * - `'session'`: reflects at least everything that this handle has written or read.
  * - `'stale'`: reflects whatever the local replica has applied.
  */

@@ -5,6 +5,7 @@ const INDEX = ['unit/paxos/read-index'];
 const ISSUER = ['unit/paxos/grant-issuer'];
 const HOLDER = ['unit/paxos/grant-holder'];
 const READERS = ['unit/replica/requests/granted-reads'];
+const WAKEUP = ['unit/replica/group/quorum-wakeup'];
 const MARKS = ['unit/machine/kv/unapplied-slots'];
 
 export const GRANT_MUTATIONS: readonly Mutation[] = [
@@ -82,6 +83,8 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
     ISSUER,
   ),
   m('paxos/lease-grant', 'this.#terms.readGrants === true', 'false', 'an empty directory hides earlier grants', ISSUER),
+  m('replica/group/quorum-wakeup', ' | state.holders', '', 'a write waits for a holder that was not woken', WAKEUP),
+  m('replica/group/quorum-wakeup', ' | recalled', '', 'the recall of a grant waits for a tick', WAKEUP),
   m('paxos/quiescence', 'this.#state.holders !== 0', 'false', 'a leader with grants quiesces', ISSUER),
   m('paxos/grant-holder', ' || !countsSuspend', '', 'a clock that can stop times a grant', HOLDER),
   m('paxos/grant-holder', 'state.hasState && ', '', 'a grant outlasts the state', HOLDER),

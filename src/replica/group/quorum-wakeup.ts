@@ -10,7 +10,15 @@
  * @hot
  */
 import type { Tick } from '../../base/types.ts';
-import { ACCEPTED_END, bytesOfValue, HEARTBEAT_ROUND, M_FROM, M_SLOT, M_VALUE_LENGTH } from '../../paxos/message.ts';
+import {
+  ACCEPTED_END,
+  bytesOfValue,
+  HEARTBEAT_LEASE_MS,
+  HEARTBEAT_ROUND,
+  M_FROM,
+  M_SLOT,
+  M_VALUE_LENGTH,
+} from '../../paxos/message.ts';
 import type { ReplicaView } from '../../paxos/replica-view.ts';
 
 /**
@@ -76,11 +84,12 @@ export class QuorumWakeup {
       this.#promptest |= 1 << reply[M_FROM];
   }
 
-  /** Like `spare`, but for a HEARTBEAT. The first one of each tick wakes all members. */
+  /** Like `spare`, but for a HEARTBEAT. The first one of each tick wakes all members, and a recall wakes the holders. */
   spareRound(heartbeat: Float64Array, state: QuorumWakeupState): number {
     const round = heartbeat[HEARTBEAT_ROUND];
     const isRecent = state.tick === this.#roundTick && round - this.#fullRound <= SPARED_SLOTS_MAX;
-    if (isRecent && this.#hasPromptQuorum(state)) return state.configuration.peers & ~this.#promptest;
+    const recalled = heartbeat[HEARTBEAT_LEASE_MS] === 0 ? state.holders : 0;
+    if (isRecent && this.#hasPromptQuorum(state)) return state.configuration.peers & ~(this.#promptest | recalled);
     this.#fullRound = round;
     this.#roundTick = state.tick;
     this.#promptest = 0;

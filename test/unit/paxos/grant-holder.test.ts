@@ -113,4 +113,13 @@ test('O4: a returned grant does not count again when the member next asks', () =
   assert.not.ok(group.holds(1));
 });
 
+test('a commit notice asks for no lease, but recalls no grant', () => {
+  const group = new GrantGroup().grantTo(1);
+  const slot = group.propose();
+  group.settle();
+  group.act(0, (leader) => leader.announceCommit());
+  group.settle();
+  assert.equal([group.replicas[1].commitWatermark, group.holds(1), group.holders], [slot + 1, true, 0b10]);
+});
+
 test.run();

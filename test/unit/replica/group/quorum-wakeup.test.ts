@@ -138,4 +138,15 @@ test('a holder of a read grant is always woken', () => {
   assert.is(send(), 0);
 });
 
+test('a heartbeat wakes a holder if it recalls the grant, because a transfer waits for the return', () => {
+  const wakeup = new QuorumWakeup();
+  const { state } = leaderOf();
+  const send = (aux: number, leaseMs: number): number =>
+    wakeup.spareRound(message(HEARTBEAT, { aux, aux2: leaseMs }), state);
+  state.holders = 0b100;
+  send(1, 200);
+  wakeup.recordReply(message(HEARTBEAT_REPLY, { from: 1, aux: 1 }), state);
+  assert.equal([send(2, 200), send(3, 0)], [0b100, 0]);
+});
+
 test.run();
