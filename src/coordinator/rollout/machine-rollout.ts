@@ -5,7 +5,13 @@
  *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
  */
 import { waitWithin } from '../../api/deadline.ts';
-import { type AnnouncedMachine, hasSameOptions, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
+import {
+  type AnnouncedMachine,
+  hasSameOptions,
+  isSameMachine,
+  machineConflict,
+  machineLabel,
+} from '../../api/machine-identity.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -93,6 +99,8 @@ export class MachineRollout {
   onHandshake(nodeId: number, machine: AnnouncedMachine): void {
     const { rules = 0, activeRules = RULES_06 } = machine;
     this.rules.onHandshake(nodeId, rules);
+    // A member that is refused for its machine never connects, and must keep its way back.
+    if (machineConflict(this.#deployment.announced, machine) !== undefined) this.rules.onLink(nodeId, false);
     if (rules >= this.#deployment.rulesStore.rules && activeRules <= LATEST_RULES) {
       this.#noteRules(activeRules);
       this.#noteMachine(nodeId, machine);

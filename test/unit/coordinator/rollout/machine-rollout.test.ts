@@ -85,6 +85,15 @@ test('a level is agreed only while all members are connected and support it', as
   assert.equal(levels, [RULES_06, RULES_06, RULES_06, RULES_06, RULES_07]);
 });
 
+test('a member that is refused for its machine does not count as upgraded', async () => {
+  const { rollout, setup, announced } = await rolloutOf();
+  rollout.onHandshake(1, announced);
+  rollout.onHandshake(3, { ...announced, kind: 'store' });
+  assert.is(setup.agreement.rules, RULES_06);
+  rollout.onHandshake(3, announced);
+  assert.is(setup.agreement.rules, RULES_07);
+});
+
 test('a level that a local shard or a peer has logged stays agreed, whoever is absent or outdated', async () => {
   for (const isLocal of [true, false]) {
     const { rollout, deployment, setup, announced } = await rolloutOf();
