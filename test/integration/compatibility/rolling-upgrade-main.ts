@@ -14,14 +14,13 @@ const { values } = parseArgs({ options: { from: { type: 'string', default: '../s
 for (const machine of [undefined, 'plain', 'store'] as const) {
   console.log(machine === undefined ? 'with the store alone' : `with a user's machine of the kind '${machine}'`);
   const directory = mkdtempSync(join(tmpdir(), 'synod-upgrade-'));
-  const { acknowledged, silentMs, lost, recipeFaults, said } = await upgradeUnderLoad({
+  const { acknowledged, silentMs, lost, recipeFaults } = await upgradeUnderLoad({
     earlier: resolve(values.from, 'dist/src/cli/main.js'),
     earlierApi: await loadRelease(resolve(values.from)),
     directory,
     machine,
     onStep: (text) => console.log(text),
   });
-  for (const text of said) console.log(text);
   console.log(`${acknowledged} commands acknowledged, ${lost.length} lost; the longest pause was ${silentMs} ms`);
   for (const text of lost.slice(0, 10)) console.log(`lost: ${text}`);
   for (const text of recipeFaults.slice(0, 10)) console.log(`recipes: ${text}`);

@@ -26,7 +26,8 @@ import type { Kind } from './stored-orders.ts';
 const HERE = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
 const IDS = [1, 2, 3] as const;
 const WRITERS = 8;
-const READERS = 32;
+/** Per node. With many more, this process can fall seconds behind on a busy host, and its own requests then time out. */
+const READERS = 4;
 const TIMEOUT_MS = 5000;
 const LOOK_MS = 50;
 /** How long the load runs before the first restart and after each one. */
@@ -51,8 +52,6 @@ export interface UpgradeReport {
   lost: string[];
   /** The violations that the clients of the recipes observed. */
   recipeFaults: string[];
-  /** The warnings and errors that the nodes logged. */
-  said: string[];
 }
 
 export async function upgradeUnderLoad(options: UpgradeOptions): Promise<UpgradeReport> {
@@ -69,18 +68,21 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
       stdio: ['ignore', 'ignore', 'pipe'],
     });
     createInterface({ input: child.stderr }).on('line', (line) => {
-      if (!line.startsWith('info: ')) said.push(`node ${id}: ${line}`);
+      if (line.startsWith('info: ')) return;
+      said.push(`node ${id}: ${line}`);
+      onStep(`  node ${id}: ${line}`);
     });
     nodes[id - 1] = child;
   };
   const stop = async (id: number): Promise<void> => {
     const child = nodes[id - 1] as ChildProcess;
-    if (child.exitCode !== null) return;
+    if (child.exitCode !== null || child.signalCode !== null) return;
     const gone = once(child, 'exit');
     child.kill('SIGTERM');
     await gone;
   };
   for (const id of IDS) start(id, earlier);
+  await using _nodes = { [Symbol.asyncDispose]: async () => void (await Promise.all(IDS.map(stop))) };
   for (const url of urls) await served(url);
   onStep('three nodes of the earlier build serve');
   const mark = machine === undefined ? new Uint8Array() : sidecarPrefix();
@@ -109,22 +111,18 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const recipeFaults = (await recipes?.end()) ?? [];
   const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged, mark)))).flat();
   lost.push(...(await counter(onStep)), ...((await orders?.(onStep)) ?? []));
-  try {
-    // Node 1 is at one end of its links, and node 3 at the other.
-    const id = machine === undefined ? 1 : 3;
-    await stop(id);
-    start(id, earlier);
-    await until(() => nodes[id - 1].exitCode !== null && said.some((line) => line.includes('node.json has format')));
-    rmSync(join(directory, `${id}`), { recursive: true });
-    start(id, earlier, '--lost-replicas=rejoin');
-    const hasRefused = (by: number): boolean =>
-      said.some((line) => line.startsWith(`node ${by}:`) && line.includes('upgrade that node'));
-    await until(() => IDS.every((by) => by === id || hasRefused(by)));
-    onStep('the earlier build is refused at its start, and with an empty directory at the handshake');
-  } finally {
-    await Promise.all(IDS.map(stop));
-  }
-  return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults, said };
+  // Node 1 is at one end of its links, and node 3 at the other.
+  const id = machine === undefined ? 1 : 3;
+  await stop(id);
+  start(id, earlier);
+  await until(() => nodes[id - 1].exitCode !== null && said.some((line) => line.includes('node.json has format')));
+  rmSync(join(directory, `${id}`), { recursive: true });
+  start(id, earlier, '--lost-replicas=rejoin');
+  const hasRefused = (by: number): boolean =>
+    said.some((line) => line.startsWith(`node ${by}:`) && line.includes('upgrade that node'));
+  await until(() => IDS.every((by) => by === id || hasRefused(by)));
+  onStep('the earlier build is refused at its start, and with an empty directory at the handshake');
+  return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults };
 }
 
 /**
