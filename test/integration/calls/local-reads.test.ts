@@ -220,7 +220,9 @@ withAddon('a node answers stale and session gets at once, and lease gets while i
 withAddon(
   'with read grants, a follower answers lease gets at once, beside writes and expiry of other keys',
   async () => {
-    await using cluster = await openLocalNodes({ shards: 1, readGrants: true, timeoutMs: 60_000 });
+    // On a busy host, default grants lapse, and a heartbeat announces each commit before the gets begin.
+    const timing = { heartbeatTicks: 50, electionTimeoutTicks: 600, timeoutMs: 60_000 };
+    await using cluster = await openLocalNodes({ shards: 1, readGrants: true, ...timing });
     const leaderId = Math.max(1, cluster.nodes[0].status().shards[0].leader);
     const [leader, follower] = [true, false].map(
       (leads) => cluster.nodes.find((node) => (node.id === leaderId) === leads) as Node,
