@@ -8,7 +8,7 @@ import { NodeThread } from '../../../src/cli/commands/node-thread.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { validateNodeOptions } from '../../../src/config/index.ts';
 import { servesOnWorker } from '../../../src/coordinator/workers/thread-sharing.ts';
-import { kv, type Node, type NodeOptions } from '../../../src/index.ts';
+import { kv, type NodeOptions, type openNode } from '../../../src/index.ts';
 import { linuxPart, loadNative } from '../../../src/platform/addon/binding.ts';
 import { openLocalNodes } from '../../support/local-nodes.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
@@ -39,7 +39,7 @@ test('a restarted worker loads a machine again, whose module has kept the clock 
     'const [{ now }, { random }] = [Date, Math];',
   );
   await using local = await openLocalNodes({ machine, shards: 1, workers: 1 });
-  const [other, , node] = local.nodes as unknown as Node<UntypedMachine>[];
+  const [other, , node] = local.nodes as unknown as Awaited<ReturnType<typeof openNode<UntypedMachine>>>[];
   await node.propose('key', {}, { timeout });
   const warnings: string[] = [];
   node.on('warning', (text) => warnings.push(text));

@@ -34,6 +34,7 @@ export interface Call {
     id?: string;
     consistency?: 'linearizable' | 'lease' | 'stale';
     reverse?: boolean;
+    timeout?: number;
   };
   /** The codec returns the same buffer for every value. That buffer, or the command, is overwritten after the call. */
   reusesBuffer?: boolean;

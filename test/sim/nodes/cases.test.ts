@@ -462,7 +462,9 @@ for (const isRestarted of [false, true])
       operator.machine = releases[2];
       const added = await operator.offer(2);
       await operator.change(host, { voters: [host, added], standbys: [] });
-      const read = () => added.perform([{ name: 'read', keys: [key], command: { key, value: '' } }]);
+      // A member's first read can take over a second just after it has joined.
+      const options = { timeout: 5000 };
+      const read = () => added.perform([{ name: 'read', keys: [key], command: { key, value: '' }, options }]);
       const [{ result }] = await added.execute(read);
       assert.equal((result as Account).versions, [0, 1]);
     };
