@@ -7,7 +7,7 @@ import { tooLarge } from '../../../../src/api/command-size.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { canReroute } from '../../../../src/client/store/rerouting.ts';
-import { OVERDUE_TICKS, TICK_MS } from '../../../../src/client/store/tick-clock.ts';
+import { OVERDUE_TICKS, TICK_MS, TickClock } from '../../../../src/client/store/tick-clock.ts';
 import type { Store } from '../../../../src/client/store/types.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
@@ -228,8 +228,10 @@ test('a chain sends nothing behind a write that is overdue', async () => {
   beforeNextCommand(host, () => Object.assign(host, { isCut: true }));
   const first = store.update('n', add, { timeout: 60_000 });
   await until(() => host.isCut);
-  // Timers of one duration fire in order, so each of these follows a tick.
-  for (let i = 0; i < OVERDUE_TICKS; i++) await new Promise((resolve) => setTimeout(resolve, TICK_MS));
+  // Timers of one duration fire in order, so this clock is behind that of the handle.
+  const ticks = new TickClock();
+  const due = ticks.nextDue();
+  await until(() => ticks.hasReached(due));
   let runs = 0;
   assert.equal([await codeOf(store.update('n', () => ++runs, { timeout: 20 })), runs], ['ERR_SYNOD_TIMEOUT', 0]);
   host.isCut = false;
