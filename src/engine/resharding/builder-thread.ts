@@ -44,7 +44,7 @@ export interface BuilderTask<Input> {
   port: MessagePort;
 }
 
-export interface BuilderOptions<Progress> {
+export interface BuilderOptions<Progress, Result = unknown> {
   /** The settings from which the limit of the thread's heap is derived. */
   config: MemoryConfig;
   /** If it throws, the task is ended and rejects with that error. */
@@ -52,6 +52,8 @@ export interface BuilderOptions<Progress> {
   signal?: AbortSignal | undefined;
   /** A second input, for a task that waits for one. */
   sequel?: Promise<unknown>;
+  /** Receives the result before the thread exits, which takes longer the more memory it holds. */
+  onResult?(result: Result): void;
 }
 
 /**
@@ -61,7 +63,7 @@ export interface BuilderOptions<Progress> {
 export async function runOnBuilder<Input, Progress, Result>(
   name: 'build' | 'restore',
   input: Input,
-  { config, onProgress, signal, sequel }: BuilderOptions<Progress>,
+  { config, onProgress, signal, sequel, onResult }: BuilderOptions<Progress, Result>,
 ): Promise<Result> {
   if (signal?.aborted === true) throw aborted(signal);
   const planned = planMemory({ ...config, shards: 1 }, { replicas: 1, workers: 1, logs: 0 }).heapBytes;
@@ -81,7 +83,7 @@ export async function runOnBuilder<Input, Progress, Result>(
   let onAbort = (): void => {};
   let threads: typeof pool.threads = [];
   try {
-    return await new Promise<Result>((resolve, reject) => {
+    const result = await new Promise<Result>((resolve, reject) => {
       const handle = (message: Message<Progress, Result>): void => {
         try {
           if (message.kind === 'output') writeOutput(message);
@@ -105,6 +107,8 @@ export async function runOnBuilder<Input, Progress, Result>(
       pool.run({ input, port } satisfies BuilderTask<Input>, { name, transferList: [port] }).catch(onFailure);
       threads = [...pool.threads];
     });
+    onResult?.(result);
+    return result;
   } finally {
     signal?.removeEventListener('abort', onAbort);
     own.removeAllListeners('message');

@@ -90,6 +90,7 @@ export class EarlyBuild {
   readonly #ending = new AbortController();
   #thread: Promise<number> | undefined;
   #complete: (completion: Completion) => void = () => {};
+  #onChecksum: (checksum: number) => void = () => {};
   #progress: ReshardProgress | undefined;
   #captured: TrackedShard[] = [];
   #offered: string[] = [];
@@ -192,6 +193,7 @@ export class EarlyBuild {
         onProgress,
         signal: this.#ending.signal,
         sequel,
+        onResult: (checksum: number) => this.#onChecksum(checksum),
       });
       this.#thread.then(resolve, reject);
     });
@@ -220,7 +222,7 @@ export class EarlyBuild {
     return undefined;
   }
 
-  /** Completes the build with the last capture. The outcome is that of `buildGeneration`. */
+  /** Completes the build with the last capture, like `buildGeneration`. After a success, the thread may still be exiting. */
   async finish({
     next,
     clocks,
@@ -242,7 +244,10 @@ export class EarlyBuild {
     signal?.addEventListener('abort', abort);
     this.#complete({ clusterId, shards, clocks, names: this.#offered });
     try {
-      return await (this.#thread as Promise<number>);
+      return await new Promise<number>((resolve, reject) => {
+        this.#onChecksum = resolve;
+        this.#thread?.catch(reject);
+      });
     } finally {
       signal?.removeEventListener('abort', abort);
     }

@@ -33,9 +33,33 @@ export function changeFrom(layout: StoredLayout | undefined, config: NodeConfig)
   return layout && planLayout(config, layout).change;
 }
 
-/** Returns the settings with which a node runs `layout` until it is resharded. `canLead` speaks of the new shards. */
+/**
+ * `canLead` speaks of the new shards, and may allow no leader for an old one. So it bars a node from an old shard only
+ * if it returns false for that number and for every new shard.
+ */
+function canLeadOldShards({ canLead, shards }: NodeConfig): NodeConfig['canLead'] {
+  if (canLead === undefined) return undefined;
+  const forbids = (shard: number, node: number): boolean => {
+    try {
+      return canLead(shard, node) === false;
+    } catch {
+      // reason: it may not know the number of an old shard.
+      return false;
+    }
+  };
+  let leadsNone: boolean | undefined;
+  return (shard, node) => {
+    // Each round of calls begins with shard 0.
+    if (shard === 0) leadsNone = undefined;
+    if (!forbids(shard, node)) return true;
+    leadsNone ??= Array.from({ length: shards }).every((_, next) => forbids(next, node));
+    return !leadsNone;
+  };
+}
+
+/** Returns the settings with which a node runs `layout` until it is resharded. */
 export function configFor({ shards, logs }: StoredLayout, config: NodeConfig): NodeConfig {
-  const canLead = shards === config.shards ? config.canLead : undefined;
+  const canLead = shards === config.shards ? config.canLead : canLeadOldShards(config);
   return { ...config, shards, canLead, workers: Math.min(logs, workersAsked(config)) };
 }
 

@@ -12,7 +12,7 @@ import { EarlyBuild, readClocks } from './early-build.ts';
 import type { DurableConfig } from './node-layout.ts';
 import { ReshardProgress } from './progress.ts';
 import { SourceNode } from './source-node.ts';
-import { clockKeeper } from './wishes.ts';
+import { CATCHING_UP, clockKeeper } from './wishes.ts';
 
 /** A node that is ready checks at this interval that it keeps up, for as long as it waits for the others. */
 const REPEAT_MS = 500;
@@ -47,7 +47,7 @@ export class Preparation {
   /** Says what the node still does before it can pause, if anything. */
   get pending(): string | undefined {
     if (this.#stage === 'ready') return undefined;
-    if (this.#stage === 'lagging') return 'is catching up';
+    if (this.#stage === 'lagging') return CATCHING_UP;
     if (this.spares !== undefined) return 'is starting the new workers';
     return this.build === undefined ? UNPREPARED : `is ${this.build.detail}`;
   }

@@ -34,6 +34,7 @@ import {
   finishGeneration,
   prepareGeneration,
 } from '../../storage/datadir/node-generation.ts';
+import { retireFiles } from '../../storage/datadir/retired-files.ts';
 import { type NodeFile, type PreparedGeneration, readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import type { Pause } from '../pause.ts';
@@ -58,7 +59,7 @@ import { ReshardProgress } from './progress.ts';
 import { afterSwitch, cannotReshard, SINGLE_SHARD_WARNING } from './refusals.ts';
 import type { Failure } from './retries.ts';
 import { SourceNode } from './source-node.ts';
-import { clockKeeper } from './wishes.ts';
+import { clockKeeper, declines } from './wishes.ts';
 
 /** The delay between two polls of the members grows with the length of a step, and while one does not take part. */
 const FIRST_POLL_MS = 4;
@@ -232,6 +233,8 @@ export class NodeResharding {
       this.#waiting = undefined;
       passed = nonces;
       const slots = await this.#awaitSnapshots(node);
+      // A capture that is still under way will replace the changes that belong to the last cut.
+      if (node.early !== undefined) cut = undefined;
       if (slots.length < this.#from) continue;
       cut = slots;
       this.#publish({ step: 'captured', attempt: attemptName(about.clusterId, nonces, cut) });
@@ -292,9 +295,7 @@ export class NodeResharding {
 
   /** True if the node has paused its callers, and one of the absent members is not about to follow. */
   #isDeclined(absent: readonly Answer[]): boolean {
-    const declines = ({ about }: Answer): boolean =>
-      about !== undefined && (about.wish?.shards !== this.#report.shards || about.wish.obstacle !== undefined);
-    return this.#ports.pause !== undefined && absent.some(declines);
+    return this.#ports.pause !== undefined && absent.some(({ about }) => declines(about, this.#report.shards));
   }
 
   #describeAbsent(absent: readonly Answer[]): string {
@@ -415,6 +416,7 @@ export class NodeResharding {
       peer?.reshard?.step === 'prepared' && peer.reshard.attempt === this.#report.attempt;
     await this.#linger(about, SILENT_POLLS.committed, (answers) => answers.some(isBehind)).finally(() => {
       this.#checkLock();
+      if (this.#ports.pause !== undefined) retireFiles(directory, this.#next.logs);
       finishGeneration(directory);
     });
     this.#progress.begin('done');

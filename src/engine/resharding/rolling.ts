@@ -17,6 +17,7 @@ import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import type { HeldDirectory } from '../../storage/datadir/lock.ts';
 import { isResharding } from '../../storage/datadir/node-generation.ts';
+import { deleteRetiredFiles } from '../../storage/datadir/retired-files.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { Pause } from '../pause.ts';
 import type { Answer } from './agreement.ts';
@@ -36,7 +37,9 @@ import { judgeWishes, type WishVerdict } from './wishes.ts';
 const POLL_MS = { quick: 25, slow: 500 };
 const CHECK_MS = 2000;
 /** A build is dropped if the members cannot pause for this long, because it holds memory and its changes pile up. */
-const STALE_BUILD_MS = 5000;
+const STALE_BUILD_MS = 20_000;
+/** The old files are freed this long after the pause, so that the first elections and writes have the disk. */
+const RETIRED_MS = 1000;
 
 /** The handle of the node, as resharding sees it. */
 export interface RollingHost {
@@ -67,21 +70,22 @@ export class RollingResharding {
   #attempt: NodeResharding | undefined;
   #host: RollingHost | undefined;
   #preparation: Preparation | undefined;
-  /** Resolves when the earlier preparations have freed their threads and files. */
+  /** Resolves when the threads and files of earlier preparations and generations are freed. */
   #discarded: Promise<unknown> | undefined;
   readonly #retries: Retries;
   readonly #run = mintId();
   /** The result of checking that the machine's state can be split. */
   #machineCheck: Promise<ImageOwner> | undefined;
   #buildsInPause: string | undefined;
-  /** When a survey last found that no member had an obstacle. */
-  #clearAtMs = 0;
+  /** Since when every survey has found a member that cannot pause. */
+  #blockedSinceMs: number | undefined;
   #refusal: Error | undefined;
   #checkAtMs = 0;
   #isWilling: boolean;
   #hasNewLink = true;
   #wake: () => void = () => {};
   #running: Promise<void> | undefined;
+  #deletion: NodeJS.Timeout | undefined;
 
   constructor(config: DurableConfig, ports: RollingPorts, held: HeldDirectory | undefined) {
     this.#config = config;
@@ -129,6 +133,7 @@ export class RollingResharding {
 
   start(host: RollingHost): void {
     this.#host = host;
+    this.#deleteRetired();
     this.#running = this.#watch(host).catch((error) => (this.#closing.signal.aborted ? undefined : host.fail(error)));
   }
 
@@ -145,6 +150,7 @@ export class RollingResharding {
     this.#wake();
     if (this.#isPaused) await this.#running;
     this.#endPreparation();
+    this.#deleteRetired();
     await this.#discarded;
     if (this.#isPaused) this.#held?.release();
   }
@@ -205,9 +211,10 @@ export class RollingResharding {
   /** Starts, continues or ends this node's preparation, and publishes how far it has come. */
   #getReady(coordinator: NodeCoordinator, verdict: WishVerdict | undefined, answers: readonly Answer[]): void {
     const { build, failure } = this.#preparation ?? {};
-    if (verdict?.isClear === true) this.#clearAtMs = performance.now();
+    const now = performance.now();
+    this.#blockedSinceMs = verdict?.isClear === true ? undefined : (this.#blockedSinceMs ?? now);
     const isStale =
-      build === undefined ? verdict?.isAlike !== true : performance.now() > this.#clearAtMs + STALE_BUILD_MS;
+      build === undefined ? verdict?.isAlike !== true : now > (this.#blockedSinceMs ?? now) + STALE_BUILD_MS;
     if (failure !== undefined) {
       const waitMs = this.#retries.noteBuild(failure.message);
       coordinator.reporter.warn(`Resharding waits, and is checked again in ${waitMs / 1000} s. ${failure.message}`);
@@ -225,6 +232,11 @@ export class RollingResharding {
     if (this.#preparation === undefined) return;
     this.#discarded = Promise.allSettled([this.#discarded, this.#preparation.discard()]).then(() => {});
     this.#preparation = undefined;
+  }
+
+  #deleteRetired(): void {
+    clearTimeout(this.#deletion);
+    this.#discarded = Promise.allSettled([this.#discarded, deleteRetiredFiles(this.#config.directory)]).then(() => {});
   }
 
   #publish({ peers }: NodeCoordinator, change: Partial<ReshardWish>): void {
@@ -319,6 +331,7 @@ export class RollingResharding {
     if (outcome === true) this.#verdict = undefined;
     this.#hasNewLink = true;
     host.resume(next);
+    if (outcome === true) this.#deletion = setTimeout(() => this.#deleteRetired(), RETIRED_MS).unref();
     this.#endPreparation();
   }
 }

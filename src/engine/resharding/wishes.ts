@@ -28,6 +28,16 @@ export function wishOf(about: AboutCluster | undefined): ReshardWish | undefined
   return isPursuing(about, wish.shards) ? wish : { ...wish, obstacle: 'the end of an earlier attempt' };
 }
 
+/** What a member has pending if its build is ready, but its last check that it keeps up has failed. */
+export const CATCHING_UP = 'is catching up';
+
+/** True if a member that serves will not soon follow one that has paused, for example because it must build again. */
+export function declines(about: AboutCluster | undefined, shards: number): boolean {
+  if (about === undefined) return false;
+  const { wish } = about;
+  return wish?.shards !== shards || wish.obstacle !== undefined || (wish.pending ?? CATCHING_UP) !== CATCHING_UP;
+}
+
 /** Returns the answer of the member whose `clocks` all builds use, or undefined if that is this node, `id`. */
 export function clockKeeper(id: number, answers: readonly Answer[]): Answer | undefined {
   return answers.filter((answer) => answer.id < id).sort((a, b) => a.id - b.id)[0];

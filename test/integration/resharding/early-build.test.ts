@@ -1,5 +1,5 @@
 /** A node builds and loads its new shards while it serves, and moves only the changes in the pause. */
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { suite } from 'uvu';
@@ -39,6 +39,7 @@ test('writes during the build reach both the stores that the new workers adopt a
       [],
     );
   };
+  const retired = (home: string): string => join(home, 'snapshots', 'retired.tmp');
   let atSwitch: Map<string, string> | undefined;
   const log = ({ step }: { step?: string }): void => {
     if (step !== 'done') return;
@@ -59,8 +60,11 @@ test('writes during the build reach both the stores that the new workers adopt a
     }
     await until(() => node.status().reshard === undefined);
     await check(node, expected);
+    await until(() => !existsSync(retired(directory)));
     await node.close();
+    assert.ok(existsSync(retired(copy)), 'the old WAL is not freed in the pause');
     node = await open({ shards: 3, directory: copy });
+    await until(() => !existsSync(retired(copy)));
     assert.ok(atSwitch);
     await check(node, atSwitch);
   } finally {

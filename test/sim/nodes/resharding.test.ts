@@ -275,7 +275,11 @@ scripted('prepared members return to the old count if one has not prepared', asy
   const stored = await Promise.all(
     operator.members.map((host) => host.tool(() => readNodeFile(DIRECTORY) as NodeFile)),
   );
-  assert.equal(stored.map(({ format }) => format).sort(), [1, 3], 'release 0.4 refuses the prepared directory');
+  assert.equal(
+    stored.map(({ format }) => format).sort(),
+    [4, 5],
+    'only one directory has the format of a prepared one',
+  );
   for (const host of [first, second]) start(operator, host, {});
   await expectCount(operator, 2);
 });

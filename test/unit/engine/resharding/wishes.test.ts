@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { AboutCluster } from '../../../../src/coordinator/membership/description.ts';
-import { judgeWishes } from '../../../../src/engine/resharding/wishes.ts';
+import { CATCHING_UP, declines, judgeWishes } from '../../../../src/engine/resharding/wishes.ts';
 
 const wish = (change: object = {}) => ({
   wish: { shards: 8, workers: 2, machine: 'kv', needsChange: true, ...change },
@@ -40,6 +40,13 @@ test('the members pause only if all agree and none has an obstacle', () => {
     const verdict = judge(wish(), other);
     assert.equal([verdict?.detail, verdict?.awaited], [detail, detail === '' ? [] : [2]]);
   }
+});
+
+test('a node that has paused waits for a member that catches up, but not for one that builds again', () => {
+  const isDeclined = (change: object): boolean => declines({ wish: { shards: 3, ...change } } as AboutCluster, 3);
+  assert.not.ok(declines(undefined, 3));
+  assert.equal([{}, { pending: CATCHING_UP }].filter(isDeclined), []);
+  assert.ok([{ pending: 'is reading the old shards' }, { obstacle: 'a backup' }, { shards: 2 }].every(isDeclined));
 });
 
 test.run();
