@@ -11,6 +11,7 @@ import { type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
 import { SimDisk } from './sim-disk.ts';
 import { SimMachine } from './sim-machine.ts';
 import { SimMember } from './sim-member.ts';
+import type { SimOptions } from './sim-options.ts';
 import { Simulator } from './simulator.ts';
 
 const SEEDS = 20;
@@ -20,7 +21,7 @@ const test = suite('sim sabotage');
 const more = effort(test.skip, test);
 
 /** Asserts that at least one seed ends in a violation that matches `pattern`. */
-function expectFound(faults: Partial<FaultMix>, pattern: RegExp): void {
+function expectFound(faults: Partial<FaultMix>, pattern: RegExp, options: Partial<SimOptions> = {}): void {
   const found: string[] = [];
   for (let seed = 1; seed <= SEEDS; seed++) {
     const mix = { ...NO_FAULTS, ...faults };
@@ -31,6 +32,7 @@ function expectFound(faults: Partial<FaultMix>, pattern: RegExp): void {
       clients: 3,
       swarm: false,
       faults: mix,
+      ...options,
     }).run();
     if (pattern.test(violation)) return;
     found.push(violation.slice(0, 80));
@@ -51,13 +53,13 @@ more('linearizability: a leader that confirms its own reads', () => {
         leaseTicks: 0,
         pause: 0.004,
         pauseTicks: 150,
-        drift: 0.5,
-        partition: 0.01,
+        drift: 0.8,
+        partition: 0.03,
         partitionTicks: 100,
-        misroute: 0.3,
-        holdTicks: 30,
       },
       /stale read|is not linearizable|the order says/,
+      // A node's clients stay with a leader that is cut off, and a slow clock keeps it from stepping down in time.
+      { nodes: true, clients: 6 },
     ),
   );
 });
