@@ -43,6 +43,14 @@ export class Backlog {
     return this.#outbox.deferredBytes + this.#failed.bytes >= 4 * this.limit;
   }
 
+  /**
+   * How many messages a handler may still send if it is admitted with 'fail'. One only replaces its cause, so a plain
+   * chain continues, unless its growing size or the failed messages leave no room.
+   */
+  get toleratedSends(): number {
+    return this.#failed.bytes < 4 * this.limit && this.bytes < 8 * this.limit ? 1 : 0;
+  }
+
   /** Timers rank last. They stay due instead of failing. */
   get admitsTimers(): boolean {
     return this.admit(0, Number.POSITIVE_INFINITY) === 'send';

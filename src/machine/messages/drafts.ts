@@ -99,6 +99,10 @@ export class Drafts {
     this.#parts = parts;
   }
 
+  get count(): number {
+    return this.#count;
+  }
+
   get isEmpty(): boolean {
     return this.#count === 0;
   }
