@@ -203,14 +203,15 @@ test('an in-process cluster restarts from a copy of its directory, or with one r
   };
   try {
     await withCluster({ directory }, put('a'));
-    cpSync(directory, join(root, 'copy'), { recursive: true });
+    // A copy that has been opened has a history of its own, so the old replica comes from a second one.
+    for (const name of ['copy', 'old']) cpSync(directory, join(root, name), { recursive: true });
     warnings.length = 0;
     await withCluster({ directory: join(root, 'copy') }, (cluster) => has(cluster, 'a'));
     assert.equal(warnings, [], 'it was closed: nothing can be missing');
     await withCluster({ directory }, put('b'));
     const home = join(directory, 'replica-1');
     renameSync(home, join(root, 'aside'));
-    cpSync(join(root, 'copy', 'replica-1'), home, { recursive: true });
+    cpSync(join(root, 'old', 'replica-1'), home, { recursive: true });
     await withCluster({ directory }, (cluster) => has(cluster, 'a', 'b'));
     assert.match(warnings.join(), /replica 1 is a copy of .* catches up from the other replicas/);
   } finally {
