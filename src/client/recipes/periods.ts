@@ -65,8 +65,8 @@ async function cronPeriods(cron: string, timeZone = 'UTC'): Promise<PeriodOf> {
   try {
     const times = new Cron(cron, { timezone: timeZone });
     const periodOf: PeriodOf = (unixMs) => ({
-      // `previousRuns` excludes the second of its argument.
-      start: times.previousRuns(1, new Date(unixMs + 1000))[0]?.getTime(),
+      // `previousRuns` finds the matches before its argument, which is the next whole second.
+      start: times.previousRuns(1, new Date(1000 * Math.floor(unixMs / 1000 + 1)))[0]?.getTime(),
       end: times.nextRun(new Date(unixMs))?.getTime() ?? Number.POSITIVE_INFINITY,
     });
     const { start, end } = periodOf(Date.now());
