@@ -68,13 +68,13 @@ test('automatic workers follow the cores for a new directory or count, and other
   const user = { machine: './ledger.mjs', memoryBytesMax: 0 };
   assert.is(validateOptions({ directory: '/d' }).workers, 1);
   assert.is(validateOptions({ directory: '/d', ...user, replicas: 1, shards: 2 }).workers, cores > 2 ? 2 : 1);
-  assert.is(validateNodeOptions({ ...NODE, ...user, shards: 2 }).workers, Math.min(2, cores));
+  assert.is(validateNodeOptions({ ...NODE, ...user, shards: 2 }).workers, cores >= 4 ? 2 : 1);
   assert.is(validateNodeOptions({ ...NODE, ...user, memoryBytesMax: '256 MiB' }).workers, 1);
   const directory = mkdtempSync(join(tmpdir(), 'synod-workers-'));
   const stored = { ...NODE, ...user, directory, reshard: true };
   writeFileSync(join(directory, 'node.json'), JSON.stringify({ shards: 4, logs: 1 }));
   assert.is(validateNodeOptions(stored).workers, 1);
-  assert.is(validateNodeOptions({ ...stored, shards: 2 }).workers, Math.min(2, cores));
+  assert.is(validateNodeOptions({ ...stored, shards: 2 }).workers, cores >= 4 ? 2 : 1);
   writeFileSync(join(directory, 'node.json'), JSON.stringify({ shards: 4, logs: 2 }));
   assert.is(validateNodeOptions({ ...NODE, directory }).workers, Math.min(2, cores));
   rmSync(directory, { recursive: true });
