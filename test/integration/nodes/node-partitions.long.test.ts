@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../../src/index.ts';
 import { FaultStage } from '../../support/fault-stage.ts';
+import { until } from '../../support/until.ts';
 
 const test = suite('integration/nodes/node-partitions');
 const TIMEOUT = { timeout: 20_000 };
@@ -19,7 +20,9 @@ test.after(() => stage.close());
 
 test('a node that lost only its link to the leader still serves writes and linearizable reads', () =>
   stage.play(async () => {
-    const at = await stage.leader();
+    // Any other leader would soon hand over to the first voter.
+    const at = 0;
+    await until(async () => (await stage.leader()) === at);
     const cutOff = stage.cluster.node((at + 1) % 3);
     stage.mesh.between(at, (at + 1) % 3).block();
     for (const value of ['one', 'two']) {
