@@ -246,6 +246,7 @@ export class StatusWriter {
     assert(error > 0, 'an error code must be positive');
     storeNumber(this.words, STATUS_ERROR_SLOT_WORD, slot);
     Atomics.store(this.words, STATUS_ERROR_MEMBER_WORD, errorMember);
+    KeyMarks.of(this.words.buffer)?.setFigures(false, 0, 0);
     Atomics.store(this.words, STATUS_ROLE_WORD, ROLE_STOPPED);
     Atomics.store(this.words, STATUS_ERROR_WORD, error);
   }
@@ -259,6 +260,7 @@ export class StatusWriter {
     Atomics.store(this.words, STATUS_ERROR_WORD, 0);
     Atomics.store(this.words, STATUS_FORKED_WORD, 0);
     Atomics.store(this.words, STATUS_LEADER_HINT_WORD, 0);
+    KeyMarks.of(this.words.buffer)?.setFigures(false, 0, 0);
     Atomics.store(this.words, STATUS_ROLE_WORD, ROLE_STARTING);
   }
 }

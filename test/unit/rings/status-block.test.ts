@@ -127,4 +127,14 @@ test('refuses unknown roles, errors without code, serials that do not grow and f
   assert.throws(() => new StatusWriter(new SharedArrayBuffer(STATUS_WORDS)), /expected size/);
 });
 
+test('a stopped or restarting group shows no grant and no holders, and keeps its counters', () => {
+  const block = createStatusBlock(true);
+  const [writer, { marks }] = [new StatusWriter(block), new StatusReader(block)];
+  for (const [n, end] of [() => writer.setError(GROUP_ERROR_NONDETERMINISTIC, 0, 1), () => writer.clear()].entries()) {
+    marks?.setFigures(true, 2, 1);
+    end();
+    assert.equal(marks?.figures, { isHeld: false, localReads: 0, holders: 0, stalls: n + 1 });
+  }
+});
+
 test.run();
