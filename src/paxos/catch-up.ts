@@ -195,8 +195,8 @@ export class CatchUp {
   }
 
   /**
-   * Requests the chosen values that this replica lacks without waiting for a tick, because it cannot campaign for
-   * leadership until it has them.
+   * Requests the chosen values that this replica lacks without waiting for a tick, because a campaign or a read
+   * needs them.
    */
   fetchNow(): void {
     if (this.#askTick < 0) this.#begin(false);

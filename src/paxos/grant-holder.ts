@@ -131,6 +131,17 @@ export class GrantHolder {
   }
 
   /**
+   * Gives up the grant because its readers are gone: the node closes, or pauses for resharding.
+   *
+   * ensures O5: the grant is returned at once, and none is asked for or taken until the next read
+   */
+  release(): void {
+    this.setUsed(false);
+    this.review();
+    if (CONTRACTS) ensures(!this.hasAsked && !this.needsRenewal, 'O5: a replica without readers must hold no grant');
+  }
+
+  /**
    * Returns the grant if this replica may no longer hold it. If the notice is lost, the leader waits for the expiry.
    *
    * ensures O4: a recall, a vote for a stop-sign, a new ballot and a violation of O1 each end the grant, and those that

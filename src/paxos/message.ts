@@ -279,7 +279,7 @@ export const GRANT_RETURN = 2;
 
 /**
  * Answers READ_INDEX, and repeats its mode, serial number and nonce. BALLOT is the leader's if all slots below the
- * index are committed, or 0.
+ * index are committed, also at the sender, or 0. With nonce 0, it only announces such a commit.
  */
 export const READ_INDEX_REPLY = 21;
 export const READ_INDEX_ANSWER = M_COMMIT;

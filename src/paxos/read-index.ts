@@ -17,7 +17,7 @@
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
-import type { MemberIndex, Slot, Tick } from '../base/types.ts';
+import type { Ballot, MemberIndex, Slot, Tick } from '../base/types.ts';
 import type { GrantHolder } from './grant-holder.ts';
 import type { GrantIssuer } from './grant-issuer.ts';
 import {
@@ -106,7 +106,8 @@ export class ReadIndex {
    * stored them as a follower in order to relay them.
    */
   #keptFor = PASSED_ON;
-  /** The highest index that this leader returned before it was committed, or 0 once that commit is announced. */
+  /** The mask of the members that got an index before it was committed here, and the highest such index. */
+  #uninformed = 0;
   #unannounced: Slot = 0;
 
   constructor(state: ReplicaState, prng: Prng, holder?: GrantHolder, issuer?: GrantIssuer) {
@@ -229,14 +230,24 @@ export class ReadIndex {
   }
 
   /**
-   * Returns true, once, when an index that was returned before its commit is committed.
+   * Announces the commit of the indexes that were returned before it, in a response that answers no request.
    *
-   * ensures X10: a follower need not wait for a periodic heartbeat to learn that its read index is committed
+   * ensures X10: a follower waits for neither a heartbeat nor a poll to learn that its read index is committed
    */
-  takeAnnouncement(): boolean {
-    if (this.#unannounced === 0 || this.#state.commitWatermark < this.#unannounced) return false;
+  announce(): void {
+    const members = this.#uninformed;
+    if (members === 0 || this.#commitBallot(this.#unannounced) === 0) return;
+    this.#reply(members, READ_BY_ROUND, this.#unannounced, 0, 0);
+    this.#uninformed = 0;
     this.#unannounced = 0;
-    return true;
+  }
+
+  /** Returns the ballot of a leader that has committed all slots below `index`, if this replica has too, or else 0. */
+  #commitBallot(index: Slot): Ballot {
+    const state = this.#state;
+    if (index > state.commitWatermark) return 0;
+    if (state.role === LEADER) return state.promisedBallot;
+    return index <= state.heardCommit ? state.heardBallot : 0;
   }
 
   /**
@@ -258,7 +269,7 @@ export class ReadIndex {
       this.#keep(message, mode, round, index);
       return;
     }
-    const at = this.#reply(from, mode, index, message[READ_INDEX_SERIAL], message[READ_INDEX_NONCE]);
+    const at = this.#reply(1 << from, mode, index, message[READ_INDEX_SERIAL], message[READ_INDEX_NONCE]);
     if (message[READ_INDEX_GRANT] !== GRANT_ASK || index > state.commitWatermark) return;
     state.outbox.words[at + READ_INDEX_GRANT_MS] = this.#issuer?.issue(message) ?? 0;
     state.outbox.words[at + READ_INDEX_OPEN_SLOTS] = state.window.nextSlot - index;
@@ -309,27 +320,28 @@ export class ReadIndex {
       }
       this.#round[place] = 0;
       const mode = Math.floor(place / DEPTH) % MODES;
-      this.#reply(from, mode, this.#roundIndex[place], this.#theirSerial[place], this.#theirNonce[place]);
+      this.#reply(1 << from, mode, this.#roundIndex[place], this.#theirSerial[place], this.#theirNonce[place]);
     }
     this.#pending = pending;
   }
 
   /**
-   * Sends a response, and returns its offset in the outbox.
+   * Sends a response to the members in the mask `to`, and returns its offset in the outbox.
    *
-   * ensures X9: a response names a ballot only if its leader has committed all slots below the index (S5)
+   * ensures X9: a response names a ballot only if its leader and the sender have committed all slots below the index (S5)
    */
-  #reply(to: MemberIndex, mode: number, index: Slot, serial: number, nonce: number): number {
+  #reply(to: number, mode: number, index: Slot, serial: number, nonce: number): number {
     const state = this.#state;
-    const at = state.send(READ_INDEX_REPLY, 1 << to, 0);
+    const at = state.send(READ_INDEX_REPLY, to, 0);
     const words = state.outbox.words;
     words[at + READ_INDEX_MODE] = mode;
     words[at + READ_INDEX_ANSWER] = index;
     words[at + READ_INDEX_SERIAL] = serial;
     words[at + READ_INDEX_NONCE] = nonce;
-    if (state.role !== LEADER) return at;
-    if (index <= state.commitWatermark) words[at + M_BALLOT] = state.promisedBallot;
-    else if (index > this.#unannounced) this.#unannounced = index;
+    words[at + M_BALLOT] = this.#commitBallot(index);
+    if (words[at + M_BALLOT] > 0) return at;
+    this.#uninformed |= to;
+    if (index > this.#unannounced) this.#unannounced = index;
     return at;
   }
 
@@ -357,7 +369,7 @@ export class ReadIndex {
         const serial = this.#round[place];
         if (serial === 0 || serial > this.#answered[mode]) continue;
         this.#round[place] = 0;
-        this.#reply(from, mode, this.#index[mode] as Slot, this.#theirSerial[place], this.#theirNonce[place]);
+        this.#reply(1 << from, mode, this.#index[mode] as Slot, this.#theirSerial[place], this.#theirNonce[place]);
       }
     }
   }
@@ -366,6 +378,7 @@ export class ReadIndex {
   clear(): void {
     this.#round.fill(0);
     this.#pending = 0;
+    this.#uninformed = 0;
     this.#unannounced = 0;
   }
 }

@@ -227,8 +227,7 @@ export class Replica {
         else this.#onReadIndex(message);
         break;
       case READ_INDEX_REPLY:
-        if (!this.#state.isRejoining) this.#followerHeartbeat.learnCommit(message);
-        this.reads.onReply(message);
+        this.#onReadIndexReply(message);
         break;
       case TRANSFER:
         if (this.#state.isRejoining) break;
@@ -322,6 +321,16 @@ export class Replica {
     this.reads.onRequest(message, this.readIndex, isConfirmed ? 0 : this.#election.heartbeat());
   }
 
+  /** A follower behind a relay receives no ACCEPT, so it fetches the slots below a committed index at once. */
+  #onReadIndexReply(message: Float64Array): void {
+    const state = this.#state;
+    if (!state.isRejoining) this.#followerHeartbeat.learnCommit(message);
+    this.reads.onReply(message);
+    if (message[M_BALLOT] === 0) return;
+    this.#noteCommit(message);
+    if (message[M_FROM] === state.relay && message[M_COMMIT] > state.commitWatermark) this.catchUp.fetchNow();
+  }
+
   #onGrantReturn(message: Float64Array): void {
     this.#issuer.onReturn(message);
     this.#proposer.recount();
@@ -338,9 +347,9 @@ export class Replica {
     const state = this.#state;
     this.epochs.afterStep();
     this.grant.review();
+    this.reads.announce();
     if (state.role !== LEADER) return;
     if (state.leadershipSerial !== this.#serialSeen) this.#beginLeadership();
-    else if (this.reads.takeAnnouncement()) this.#election.heartbeat();
     if (this.#successor >= 0 && state.holders === 0) this.#handOver(this.#successor, this.#appointsSuccessor);
   }
 

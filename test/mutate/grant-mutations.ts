@@ -6,6 +6,8 @@ const ISSUER = ['unit/paxos/grant-issuer'];
 const HOLDER = ['unit/paxos/grant-holder'];
 const READERS = ['unit/replica/requests/granted-reads'];
 const WAKEUP = ['unit/replica/group/quorum-wakeup'];
+const PUBLISHER = ['unit/replica/requests/lease-publisher'];
+const NODES = ['sim/nodes/read-grants'];
 const MARKS = ['unit/machine/kv/unapplied-slots'];
 
 export const GRANT_MUTATIONS: readonly Mutation[] = [
@@ -21,12 +23,24 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
   m('paxos/read-index', 'selfBit | (1 << message[M_FROM])', '-1', 'two of five voters confirm a read', INDEX),
   m(
     'paxos/read-index',
-    'if (index <= state.commitWatermark)',
-    'if (true)',
+    'if (index > state.commitWatermark)',
+    'if (false)',
     'an open read index is announced as committed',
     INDEX,
   ),
   m('paxos/read-index', 'this.#unannounced = index;', ';', 'the commit of a read index waits for a heartbeat', INDEX),
+  m('paxos/read-index', 'index <= state.heardCommit', 'true', 'a relay credits a ballot with fetched slots', INDEX),
+  m('paxos/replica', 'message[M_FROM] === state.relay', 'false', 'a read behind a relay waits for a poll', INDEX),
+  m('paxos/grant-holder', 'this.setUsed(false);', '', 'a grant outlasts the pause for resharding', HOLDER),
+  m('replica/worker/group-runner', 'this.driver.returnGrant();', ';', 'a grant outlasts its last lane', NODES),
+  m(
+    'replica/requests/lease-publisher',
+    'this.#lanes.splice(at, 1);',
+    '',
+    'a lane that resharding has removed shows a lease',
+    PUBLISHER,
+  ),
+  m('replica/group/driver', 'if (kind === ACCEPT)', 'if (false)', 'a holder votes without marking', READERS),
   m(
     'replica/group/frame-sender',
     'kind === READ_INDEX && hasDiverged',

@@ -26,6 +26,8 @@ class CheckedGroup extends GrantGroup {
   /** The messages delivered after the first election, and for each member the slots of the ACCEPTs among them. */
   declare delivered: Float64Array[] | undefined;
   readonly received = this.replicas.map(() => new Set<number>());
+  /** The members that have had no read since their readers left. */
+  readonly released = new Set<number>();
   held = 0;
 
   override deliver(message: Float64Array): void {
@@ -44,6 +46,7 @@ class CheckedGroup extends GrantGroup {
       this.held += 1;
       const others = this.replicas.map((replica) => replica.state);
       assert.not.ok(state.isBurdened, 'O1');
+      assert.not.ok(this.released.has(member), 'O5');
       assert.ok(
         others.some(({ holders }) => (holders >>> member) & 1),
         'F2, F3, F4, O2: its leader counts it',
@@ -72,7 +75,11 @@ function play(members: number, prng: Prng): number {
     if (leaders.length > 0 && prng.chance(chance)) input(prng.pick(leaders));
   };
   const steps: ((member: number) => unknown)[] = [
-    (member) => group.ask(member),
+    (member) => {
+      group.released.delete(member);
+      group.ask(member);
+    },
+    (member) => prng.chance(0.1) && group.released.add(member) && group.act(member, ({ grant }) => grant.release()),
     (member) => group.tick(member),
     (member) => group.tick(member),
     (member) => group.replicas[member].inputs.setBurdened(prng.chance(0.1)),

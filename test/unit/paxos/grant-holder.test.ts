@@ -113,6 +113,18 @@ test('O4: a returned grant does not count again when the member next asks', () =
   assert.not.ok(group.holds(1));
 });
 
+test('O5: a member whose readers are gone returns its grant, takes no late one, and delays no write', () => {
+  const group = new GrantGroup().grantTo(1);
+  const reply = delayedGrant(group);
+  group.act(1, ({ grant }) => grant.release());
+  group.settle();
+  assert.is(group.holders, 0);
+  group.deliver(reply);
+  group.run(leaseMs / 2);
+  assert.equal([group.holds(1), group.timeWrite([], without(1))], [false, 0]);
+  assert.ok(group.grantTo(1).holds(1), 'the old shard opens again');
+});
+
 test('a commit notice asks for no lease, but recalls no grant', () => {
   const group = new GrantGroup().grantTo(1);
   const slot = group.propose();

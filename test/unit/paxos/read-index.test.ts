@@ -2,11 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Prng } from '../../../src/base/prng.ts';
-import { M_BALLOT, READ_INDEX, READ_INDEX_REPLY } from '../../../src/paxos/message.ts';
+import { M_BALLOT, M_FROM, M_TO, READ_INDEX, READ_INDEX_REPLY } from '../../../src/paxos/message.ts';
 import { READ_BY_LEASE, READ_BY_ROUND, ReadIndex } from '../../../src/paxos/read-index.ts';
 import { FOLLOWER, LEADER } from '../../../src/paxos/replica-state.ts';
 import { drain, LEASE, makeState, message, stateOf } from '../../support/core.ts';
-import { CoreGroup, ofKind } from '../../support/core-group.ts';
+import { CoreGroup, type Filter, ofKind } from '../../support/core-group.ts';
 
 const NONCE = 77;
 const drawing = (number: number): Prng => ({ range: () => number }) as unknown as Prng;
@@ -311,8 +311,36 @@ test('X9, X10: an index above the commit watermark commits nothing, and its comm
   for (const accept of group.take()) group.deliver(accept);
   assert.ok(takesOneTrip(group));
   assert.is(group.replicas[1].commitWatermark, slot);
-  group.settle();
+  assert.equal(group.settle(), ['ACCEPTED', 'ACCEPTED', 'READ_INDEX_REPLY']);
   assert.is(group.replicas[1].commitWatermark, slot + 1);
+});
+
+test('X9, X10: a follower behind a relay gets the slots below its index without a tick', () => {
+  const isLinked: Filter = (message) => message[M_FROM] === 2 || message[M_TO] === 2;
+  for (const isOpen of [false, true]) {
+    const group = new CoreGroup(3);
+    const follower = group.replicas[1];
+    stateOf(follower).relay = 2;
+    const slot = group.propose();
+    if (isOpen) group.replicas[0].holdReads();
+    else group.settle(isLinked);
+    assert.ok(takesOneTrip(group));
+    assert.is(follower.catchUp.commitOf(2), isOpen ? 0 : slot + 1);
+    group.settle(isLinked);
+    assert.equal([follower.reads.indexOf(READ_BY_ROUND), follower.commitWatermark], [slot + 1, slot + 1]);
+  }
+});
+
+test('X9: a relay names no ballot for slots that it has fetched, which that ballot may not have chosen', () => {
+  const { state, reads, reply } = make();
+  Object.assign(state, { heardBallot: 9, heardCommit: 2 });
+  state.window.advance(3);
+  const ballots = [2, 3].map((index, n) => {
+    reads.passOn(message(READ_INDEX, { from: 2 }));
+    reply(n + 1, index);
+    return drain(state.outbox).at(-1)?.ballot;
+  });
+  assert.equal(ballots, [9, 0]);
 });
 
 test.run();
