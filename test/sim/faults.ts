@@ -252,6 +252,20 @@ export function drawFaults(prng: Prng): FaultMix {
   return mix;
 }
 
+/**
+ * Adapts most mixes to read grants. These exist only while a round trip is shorter than a lease, and are endangered
+ * most by drift, pauses, partitions and transfers.
+ */
+export function favorGrants(drawn: FaultMix, prng: Prng): FaultMix {
+  if (prng.chance(0.2)) return drawn;
+  const mix = { ...drawn, distanceTicks: drawn.distanceTicks >> 3, delayTicksMax: Math.floor(drawn.delayTicksMax / 3) };
+  for (const name of ['drift', 'pause', 'pauseTicks', 'partition', 'partitionTicks', 'transfer'] as const)
+    mix[name] ||= MODERATE_FAULTS[name];
+  for (const name of ['pause', 'partition', 'mesh', 'crash', 'crashPoint', 'restartTicks', 'nodeInput'] as const)
+    mix[name] = Math.min(mix[name], MODERATE_FAULTS[name]);
+  return mix;
+}
+
 function extreme(name: keyof FaultMix, moderate: number): number {
   if (name === 'linkBytesPerTick') return moderate / 4;
   if (name.endsWith('Ticks') || name.endsWith('TicksMax')) return moderate * 4;

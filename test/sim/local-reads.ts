@@ -3,11 +3,13 @@
  * has published, even while that worker is paused. It checks every moment at which such a read could begin: the read
  * must wait for every slot that any member has committed (rules W5, W6).
  */
+import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, Slot } from '../../src/base/types.ts';
 import { MARK_ANY } from '../../src/rings/key-marks.ts';
 import { LEASE_END, LEASE_INDEX, loadLease } from '../../src/rings/lane-lease.ts';
 import { LANE_READS_LEASE } from '../../src/rings/layout.ts';
 import type { FaultCounts } from './fault-counts.ts';
+import type { FaultMix } from './faults.ts';
 import type { SimClient } from './sim-client.ts';
 import type { SimMember } from './sim-member.ts';
 
@@ -22,6 +24,16 @@ export class LocalReadChecker {
     this.#members = members;
     this.#clients = clients;
     this.#counts = counts;
+  }
+
+  /** Starts the clocks at the limits of their drift. Most runs mostly read, so that workers too answer under grants. */
+  prepare({ drift }: FaultMix, prng: Prng): void {
+    for (const { clock } of this.#members) clock.rate = 1 + prng.pick([-drift, drift]);
+    const share = prng.pick([1, 0.25, 0.1]);
+    for (const client of this.#clients) {
+      client.writeChance *= share;
+      client.readChance /= share;
+    }
   }
 
   onCommit(group: GroupId, watermark: Slot): void {

@@ -84,6 +84,8 @@ export class SimClient implements ReadingClient {
   readonly dropped: number[] = [];
   /** The chance that a command is large. */
   largeChance = 0;
+  writeChance = WRITE_CHANCE;
+  readChance = READ_CHANCE;
   readonly history: History;
   readonly counts: FaultCounts;
   readonly now: () => number;
@@ -257,8 +259,8 @@ export class SimClient implements ReadingClient {
 
   /** Polls for responses and, if `isAsking`, sometimes sends requests. Returns the number of responses. */
   turn(isAsking: boolean): number {
-    if (isAsking && this.#prng.chance(WRITE_CHANCE)) this.#write();
-    if (isAsking && this.#prng.chance(READ_CHANCE)) this.#read();
+    if (isAsking && this.#prng.chance(this.writeChance)) this.#write();
+    if (isAsking && this.#prng.chance(this.readChance)) this.#read();
     if (this.#held > 0 && this.#holdsUntil <= this.now()) this.#release();
     const answers = this.writes.poll(this.#onWritten, 64) + this.reads.poll();
     this.violation ||= this.session.look(this.writes, this.now());

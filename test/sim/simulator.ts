@@ -11,7 +11,7 @@ import { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
 import { FaultCounts } from './fault-counts.ts';
 import { FaultStrikes, type Struck } from './fault-strikes.ts';
-import { drawFaults, type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
+import { drawFaults, type FaultMix, favorGrants, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
 import { Judges } from './judges.ts';
 import { LinkWatch } from './link-watch.ts';
 import { LocalReadChecker } from './local-reads.ts';
@@ -34,6 +34,8 @@ const HEAL_TICKS = 10 * 70;
 const HEAL_WAYS = 40;
 const LULL = 1 / 600;
 const LULL_TICKS_MAX = 200;
+/** A group quiesces only after its holders have returned their unused grants. */
+const GRANT_LULL_TICKS_MIN = 140;
 /** The number of ticks for which clients send new requests after the faults are healed. */
 const ASK_TICKS = 100;
 
@@ -69,6 +71,7 @@ export class Simulator {
     this.#lullPrng = this.#prng.fork('lulls');
     this.#faults = options.faults ?? (options.swarm ? drawFaults(this.#prng.fork('faults')) : MODERATE_FAULTS);
     if (options.grants === true && options.nodes === true) {
+      if (options.faults === undefined) this.#faults = favorGrants(this.#faults, this.#prng.fork('grants'));
       this.#faults = { ...this.#faults, leaseTicks: this.#faults.leaseTicks || NO_FAULTS.leaseTicks };
       this.#localReads = new LocalReadChecker(this.#members, this.#clients, this.#counts);
     }
@@ -116,6 +119,7 @@ export class Simulator {
       if (options.nodes === true) client.home = c % options.replicas;
       this.#clients.push(client);
     }
+    this.#localReads?.prepare(this.#faults, this.#prng.fork('readers'));
     this.#links = new LinkWatch(this.#members, this.#network.cuts);
     this.#settling = new Settling(this.#members, this.#clients, groups);
     const struck = this.#struck(now);
@@ -221,7 +225,8 @@ export class Simulator {
 
   /** True during the random periods in which clients send nothing, so that groups can quiesce. */
   #isLull(): boolean {
-    if (this.#lullPrng.chance(LULL)) this.#lullUntil = this.#tick + this.#lullPrng.range(1, LULL_TICKS_MAX);
+    const least = this.#localReads === undefined ? 1 : GRANT_LULL_TICKS_MIN;
+    if (this.#lullPrng.chance(LULL)) this.#lullUntil = this.#tick + this.#lullPrng.range(least, LULL_TICKS_MAX);
     return this.#tick < this.#lullUntil;
   }
 

@@ -27,6 +27,6 @@ export function swarmShape(seed: number, fixed?: FixedShape): Required<SwarmShap
     groups: fixed?.groups || (seed % 4 === 0 ? 3 : 1),
     nodes: fixed?.grants === 1 || seed % 3 === 0,
     grants: fixed?.grants === 1 || seed % 9 === 3,
-    changes: fixed?.changes === 1 || seed % 7 === 3,
+    changes: fixed?.changes === 1 || seed % 7 === 3 || (fixed?.grants === 1 && seed % 7 === 5),
   };
 }

@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ReadGrantsStatus } from '../../../src/api/status.ts';
+import { openClient } from '../../../src/client/remote/client.ts';
 import { kv, type Node } from '../../../src/index.ts';
 import { expectToPass } from './expect.ts';
 import { checkedCall } from './grant-workload.ts';
@@ -30,6 +31,7 @@ function untilGranted(operator: Operator): Promise<void> {
 /** The script gets the leader and then the followers, which hold grants. */
 function scripted(title: string, voters: number, script: (operator: Operator, hosts: Host[]) => Promise<void>): void {
   const run = async (operator: Operator): Promise<void> => {
+    operator.around.hasEndpoints = true;
     const hosts = await operator.bootstrap(new Array<number>(voters).fill(0));
     // Each client's first write follows an upgrade command, which marks all keys.
     for (const host of hosts) await checkedCall(host, KEYS[0], true);
@@ -64,6 +66,22 @@ scripted(
     }
   },
 );
+
+scripted("a remote client's write marks only its key", 3, async (_, [leader, holder]) => {
+  await using client = openClient({ url: leader.url });
+  await kv(client).put('k', '');
+  await get(holder, 'k');
+  let besideWrites = 0;
+  for (let n = 0; n < 10; n++) {
+    await kv(client).put('k', `${n}`, { ttlMs: 60_000 });
+    const { localReads } = grantsAt(holder);
+    for (const key of ['other', 'absent']) await get(holder, key);
+    assert.is(grantsAt(holder).localReads, localReads + 2);
+    if (shardAt(holder).commitWatermark < shardAt(leader).commitWatermark) besideWrites += 1;
+    assert.is((await get(holder, 'k'))?.value, `${n}`);
+  }
+  assert.ok(besideWrites > 0);
+});
 
 async function timeWrite({ around }: Operator, host: Host): Promise<number> {
   const start = around.world.now;
