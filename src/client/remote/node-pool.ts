@@ -12,6 +12,7 @@
 import { abortedUnsent, onAbort, timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
 import { rejected } from '../../base/promises.ts';
+import { SILENCE_STEP_MS } from './silence-timer.ts';
 
 /** The health record of one connection to an address. */
 export interface PoolNode {
@@ -232,6 +233,12 @@ class PoolCall<T> {
     this.#timer = delayMs < remainingMs ? setTimeout(step, delayMs) : setTimeout(this.#onDeadline, remainingMs);
   }
 
+  /** The last STALL_MS pass in steps, so that a client whose thread was blocked first reads the waiting answers. */
+  #awaitStall(onStall: () => void, delayMs: number): void {
+    const laterMs = Math.min(delayMs, STALL_MS) - SILENCE_STEP_MS;
+    this.#schedule(laterMs > 0 ? () => this.#awaitStall(onStall, laterMs) : onStall, delayMs - laterMs);
+  }
+
   #awaitDeadline(): void {
     this.#schedule(this.#onDeadline, Number.POSITIVE_INFINITY);
   }
@@ -302,7 +309,7 @@ class PoolCall<T> {
       this.#request.onStall?.();
     };
     if (this.#pool.nodes.length === 1) this.#awaitDeadline();
-    else this.#schedule(kind === 'write' ? onStall : this.#next, holdMs + this.#pool.stallMs);
+    else this.#awaitStall(kind === 'write' ? onStall : this.#next, holdMs + this.#pool.stallMs);
     this.#request.send(node, attempt, this.#deadline - start).then(
       (value) => this.#onAnswer(node, value, performance.now() - start),
       (error) => this.#onError(node, error),

@@ -84,6 +84,8 @@ export interface ClientEndpointOptions {
  */
 const CALLS_MAX = 1024;
 const STREAMS_MAX = 1024;
+/** All clients of a failed node connect at once, and one that does not fit the queue waits a second or more. */
+const BACKLOG = 4096;
 const HEADER_BYTES_MAX = 8192;
 const HEADERS_MS_MAX = 5000;
 /** The time a client has to send a whole request, and to read a response. */
@@ -243,7 +245,7 @@ export class HttpServer {
       const fail = (cause: Error): void => reject(listenError(setting, listen, cause));
       this.#server.once('error', fail);
       // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
-      this.#server.listen({ host, port, exclusive: true }, () => {
+      this.#server.listen({ host, port, backlog: BACKLOG, exclusive: true }, () => {
         this.#server.off('error', fail);
         this.#server.on('error', () => {});
         resolve();

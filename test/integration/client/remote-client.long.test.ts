@@ -53,11 +53,8 @@ test('no increment fails or counts twice, and a watch sees each, while nodes are
 
 test('one node serves 1,000 clients', async () => {
   const { nodes, urls } = await startServedNodes();
-  const clients = Array.from({ length: 1000 }, () => openClient({ url: urls[0], timeout: 180_000 }));
+  const clients = Array.from({ length: 1000 }, () => openClient({ url: urls[0], timeout: 60_000 }));
   try {
-    // All clients share this thread, which on a busy host cannot make 1,000 handshakes within their time limit.
-    for (let at = 0; at < clients.length; at += 25)
-      await Promise.all(clients.slice(at, at + 25).map((client) => kv(client).increment('connected')));
     assert.is(Math.max(...(await Promise.all(clients.map((client) => kv(client).increment('n'))))), 1000);
   } finally {
     await Promise.all(clients.map((client) => client.close()));

@@ -1,8 +1,10 @@
 /** The client over real HTTP, with nodes and proxies that misbehave. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { pipeline } from 'node:stream';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ReadOptions } from '../../../../src/api/options.ts';
@@ -49,6 +51,25 @@ test('concurrent writes leave a silent node and are applied once', async () => {
   first.target.propose = () => new Promise(() => {});
   assert.equal((await Promise.all([1, 2, 3].map(() => store.increment('n')))).sort(), [1, 2, 3]);
   assert.is(typeof store.shardOf('n'), 'number');
+});
+
+test('a client whose own thread was blocked opens no further connection', async () => {
+  const node = await serve();
+  let sockets = 0;
+  const count = (): number => sockets++;
+  subscribe('net.client.socket', count);
+  cleanups.push(
+    () => unsubscribe('net.client.socket', count),
+    () => node.endpoint.close(10),
+  );
+  await using client = openClient({ url: node.url, timeout: 60_000 });
+  const answer = kv(client).get('key');
+  while (sockets === 0) await setImmediate();
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+  // The overdue timers run before this one.
+  await setTimeout(1);
+  assert.is(sockets, 1);
+  assert.is(await answer, undefined);
 });
 
 test('calls leave a node that is closing or out of disk space', async () => {
