@@ -1,10 +1,8 @@
-/**
- * Runs the manual's disaster drills exactly as written, in one shell, and checks the output that their comments
- * promise.
- */
+/** Follows the runbooks with the `synod` command in one shell, and checks the output that the script's comments promise. */
+import { readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { blocksOf, paste } from '../../support/pasted-shell.ts';
+import { paste } from '../../support/pasted-shell.ts';
 
 const test = suite('integration/durability/drills');
 
@@ -13,8 +11,8 @@ function promisesOf(script: string): string[] {
   return [...script.matchAll(/# → (.*)$/gm)].map(([, words]) => words as string);
 }
 
-test('every disaster drill of the manual prints the expected output', async () => {
-  const script = blocksOf('Disaster drills').join('\n');
+test('every disaster drill prints the expected output', async () => {
+  const script = readFileSync(new URL('../../../../test/integration/durability/drills.sh', import.meta.url), 'utf8');
   const promises = promisesOf(script);
   assert.ok(promises.length >= 8, `${promises.length} promises`);
   const output = await paste(script);

@@ -33,8 +33,8 @@ test.after(async () => {
 
 test('the examples print the output that their comments show', async () => {
   const schema = { '~standard': { validate: (value: unknown) => ({ value }) } };
-  const around = { cluster, id: 'a', today: 'mon', z: { object: () => schema, array() {}, string() {} } };
-  const store = ['Values and types', 'Values and types 2', 'Keys that expire', 'Keys that expire 2', 'Leases'];
+  const around = { cluster, id: 'a', z: { object: () => schema, array() {}, string() {} } };
+  const store = ['Values and types', 'Values and types 2', 'Keys that expire', 'Leases'];
   for (const name of [...store, 'Transactions 2', 'Shared lock', 'Live configuration']) await manual.run(name, around);
   await cluster.advance(1_800_000);
   assert.is(await kv(cluster).get('session/a'), undefined);
@@ -162,13 +162,6 @@ test('the fast wallets keep their rules and balances, and allocate nothing per p
     [10, 0, 20],
   );
   assert.is(await codeOf(wallets.read('wallets', query(-1))), 'ERR_SYNOD_MACHINE_FAILED');
-});
-
-test('the tracing example times calls', async () => {
-  const seen: object[] = [];
-  await manual.run('Measuring call latency', { latency: { observe: (labels: object) => seen.push(labels) } });
-  await kv(cluster).put('timed', 'yes');
-  assert.equal(seen.at(-1), { operation: 'put', outcome: 'ok' });
 });
 
 test('every example in the manual is covered', () => assert.equal([...manual.unused], []));

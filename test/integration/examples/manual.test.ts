@@ -100,16 +100,17 @@ more('the raw machine of the manual keeps its counts across runs', () => {
   assert.is(run(program), '2\n');
 });
 
-more('the batch example gives the same replies through apply and applyBatch', () => {
-  const [machine, program] = machineExample('total.mjs');
-  const without = (method: string): string => {
-    assert.ok(machine.includes(method));
-    return machine.replace(method, `${method} throw new Error('not this way');`);
+more('a raw machine gets batches only if it declares the contract', () => {
+  const [machine, program] = machineExample('tally.mjs');
+  const applyBatch = `applyBatch(batch, replies) {
+    for (let i = 0; i < batch.count; i++) { replies.words[replies.offset >> 2] = 77; replies.end(4); }
+  },`;
+  const runWith = (members: string): string => {
+    rmSync(join(home, 'tallies'), { recursive: true, force: true });
+    writeFileSync(join(home, 'tally.mjs'), machine.replace('return {', `return { ${members}`));
+    return run(program);
   };
-  writeFileSync(join(home, 'total.mjs'), without('apply(command, reply) {'));
-  assert.is(run(program), '1 3 6\n');
-  writeFileSync(join(home, 'total.mjs'), without('applyBatch(batch, replies) {').replace('contract: 2,', ''));
-  assert.is(run(program), '7 9 12\n');
+  assert.equal([runWith(`contract: 2, ${applyBatch}`), runWith(applyBatch)], ['77\n', '1\n']);
 });
 
 more('the first program of each page prints what its comments say', () => {

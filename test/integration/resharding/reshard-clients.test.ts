@@ -151,12 +151,11 @@ const blocksOf = (language: string): string[] =>
 long('the programs of the manual print what their comments say', () => {
   mkdirSync(join(root, 'node_modules'));
   symlinkSync(ROOT, join(root, 'node_modules', 'synod'));
-  writeFileSync(join(root, 'synod.yaml'), blocksOf('yaml')[0]);
   for (const block of blocksOf('js')) {
     writeFileSync(join(root, 'program.mjs'), block);
     const { status, stdout, stderr } = spawnSync(process.execPath, ['program.mjs'], { cwd: root, encoding: 'utf8' });
     assert.is(status, 0, stderr);
-    assert.match(stdout, /console\.log\(.*\/\/ (.*)/.exec(block)?.[1] ?? 'Resharding from 8 to 12 shards: done.');
+    assert.match(stdout, /console\.log\(.*\/\/ (.*)/.exec(block)![1]);
   }
 });
 
