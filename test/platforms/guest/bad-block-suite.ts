@@ -67,8 +67,10 @@ test('a store to a block that has gone bad restarts only the worker, and no writ
   const keys = Array.from({ length: 24 }, (_, n) => `key-${n}`);
   const first = await open(directory);
   await kv(first).put('a', 'kept');
-  // The kernel checks its list only when it maps a page for writing, and the first huge page is mapped already.
-  spoil(filesIn(directory, /\.seg$/)[0], 2 * MIB + MIB / 8);
+  const [segment] = filesIn(directory, /\.seg$/);
+  // The kernel checks its list only when it maps a page for writing. Writeback makes it map the segment's pages again.
+  execFileSync('sync', [segment]);
+  spoil(segment, 2 * MIB + MIB / 8);
   // Without another replica, calls fail until the worker is back.
   for (const key of keys)
     await until(
