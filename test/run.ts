@@ -41,7 +41,11 @@ const CHILD_FLAGS = ['--v8-pool-size=1'];
 const TUNED_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=128', '--single-threaded-gc'];
 const TUNED_FLAGS_BY_PREFIX: Record<string, string[]> = {
   // These tests mostly start threads, each of which would optimize Node's module loader again.
+  'faults/resharding/': ['--no-opt'],
+  'integration/compatibility/stored': ['--no-opt'],
   'integration/machines/': ['--no-opt'],
+  'integration/nodes/members.': ['--no-opt'],
+  'integration/open/': ['--no-opt'],
   // All objects die at the end of a simulation. V8 would then discard the code that it has optimized for them.
   'sim/': ['--retain-maps-for-n-gc=1000000', '--no-flush-bytecode', '--no-allocation-site-pretenuring'],
 };

@@ -145,6 +145,8 @@ export class MemberMachine {
   readonly #tables: Tables;
   readonly #replica: Replica;
   readonly #cells: Cells;
+  readonly #scratch: Buffer;
+  readonly #configurations = new Map<number, Configuration>();
   readonly #newborn: Float64Array;
   /**
    * The indexes of the replica fields that can still be read, for each role and for whether the member may campaign
@@ -170,6 +172,7 @@ export class MemberMachine {
     ]);
     this.#cells = new Cells(this.#replica, limits);
     this.#newborn = this.#cells.save();
+    this.#scratch = Buffer.alloc(2 + 9 * this.#newborn.length);
     const always = scope.jumpsMax === 0 ? UNREAD_WITHOUT_TIME : [];
     for (const role of [FOLLOWER, CANDIDATE, LEADER]) {
       const byRole = role === FOLLOWER ? UNREAD_BY_FOLLOWER : role === LEADER ? UNREAD_BY_LEADER : [];
@@ -208,7 +211,8 @@ export class MemberMachine {
     const { outbox } = this.#replica;
     const state = stateOf(this.#replica);
     this.#cells.load(cells);
-    state.configuration = this.#configurationBehind(stop);
+    state.configuration = this.#configurations.get(stop) ?? this.#configurationBehind(stop);
+    this.#configurations.set(stop, state.configuration);
     outbox.epoch = state.configuration.epoch;
   }
 
@@ -379,7 +383,7 @@ export class MemberMachine {
   #intern(draft: Draft): number {
     const { cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, inputs, stop } = draft;
     const used = `${durable} ${campaigns} ${proposals} ${crashes} ${jumps} ${changes} ${inputs} ${stop}`;
-    const key = `${this.#fingerprint(cells, campaigns)}|${records.join(';')}|${held.join(';')}|${sent.join()}|${used}`;
+    const key = `${this.#fingerprint(cells, campaigns)}|${records.map(textOf).join(';')}|${held.map(textOf).join(';')}|${sent.join()}|${used}`;
     return this.states.idOf(key, () => {
       const { state } = this.#replica;
       return {
@@ -400,9 +404,16 @@ export class MemberMachine {
   #fingerprint(cells: Float64Array, campaigns: number): string {
     const isDone = campaigns >= this.#scope.campaigns[this.#index];
     const read = this.#readCells[2 * this.#replica.state.role + (isDone ? 1 : 0)] as Int32Array;
-    let text = '';
-    for (let i = 0; i < read.length; i++) text += `${cells[read[i]]} `;
-    return text;
+    // A small integer takes one byte, and any other number follows the byte 255.
+    const bytes = this.#scratch;
+    let end = bytes.writeUInt16LE(read.length);
+    for (let i = 0; i < read.length; i++) {
+      const value = cells[read[i]];
+      const isSmall = Number.isInteger(value) && value >= -1 && value < 254;
+      bytes[end++] = isSmall ? value + 1 : 255;
+      if (!isSmall) end = bytes.writeDoubleLE(value, end);
+    }
+    return bytes.toString('latin1', 0, end);
   }
 
   #profileOf(role: number, campaigns: number): number {
@@ -450,4 +461,13 @@ export class MemberMachine {
     const applied = Array.from({ length: commit }, (_, slot) => lastValue(records, slot));
     return this.#tables.facts.idOf(`${this.#index}|${votes.join(';')}|${applied.join()}`, () => ({ votes, applied }));
   }
+}
+
+const texts = new WeakMap<Float64Array, string>();
+
+/** An action never changes, and is a part of many states. */
+function textOf(action: Float64Array): string {
+  let text = texts.get(action);
+  if (text === undefined) texts.set(action, (text = action.join()));
+  return text;
 }

@@ -50,13 +50,14 @@ interface Cell {
 /** The strings that replicas have held, such as voting states. A string is saved as its index. */
 const NAMES: string[] = [];
 
-function toNumber(value: number | boolean | string): number {
-  if (typeof value !== 'string') return Number(value);
+function toNumber(value: string): number {
   return NAMES.includes(value) ? NAMES.indexOf(value) : NAMES.push(value) - 1;
 }
 
 /** Saves and restores the whole state of a replica as an array of numbers. */
 export class Cells {
+  readonly load: (saved: Float64Array) => void;
+  readonly #store: (saved: Float64Array) => void;
   readonly #cells: Cell[] = [];
   readonly #seen = new Set<object>();
   readonly #limits: ReadonlyMap<number, number>;
@@ -65,6 +66,10 @@ export class Cells {
   constructor(replica: Replica, limits: ReadonlyMap<number, number>) {
     this.#limits = limits;
     this.#collect(replica, []);
+    this.#store = this.#compile((field, saved, type) => `${saved} = ${type === 'string' ? 'toNumber' : '+'}(${field})`);
+    this.load = this.#compile((field, saved, type) =>
+      type === 'string' ? `${field} = NAMES[${saved}]` : `${field} = ${saved}${type === 'boolean' ? ' === 1' : ''}`,
+    );
   }
 
   #collect(holder: object, path: readonly string[]): void {
@@ -88,17 +93,20 @@ export class Cells {
     for (let key = 0; key < limit; key++) this.#cells.push({ holder, key, path });
   }
 
-  save(): Float64Array {
-    return Float64Array.from(this.#cells, ({ holder, key }) => toNumber(holder[key]));
+  /** Generates one statement per cell, because a loop over holders of all shapes takes most of a search's time. */
+  #compile(statement: (field: string, saved: string, type: string) => string): (saved: Float64Array) => void {
+    const holders = [...new Set(this.#cells.map(({ holder }) => holder))];
+    const lines = this.#cells.map(({ holder, key }, index) =>
+      statement(`h${holders.indexOf(holder)}[${JSON.stringify(key)}]`, `saved[${index}]`, typeof holder[key]),
+    );
+    const names = ['NAMES', 'toNumber', ...holders.map((_, index) => `h${index}`)];
+    return new Function(...names, `'use strict'; return (saved) => {${lines.join(';')}}`)(NAMES, toNumber, ...holders);
   }
 
-  load(saved: Float64Array): void {
-    for (let i = 0; i < saved.length; i++) {
-      const { holder, key } = this.#cells[i] as Cell;
-      const number = saved[i];
-      const type = typeof holder[key];
-      holder[key] = type === 'number' ? number : type === 'boolean' ? number === 1 : NAMES[number];
-    }
+  save(): Float64Array {
+    const saved = new Float64Array(this.#cells.length);
+    this.#store(saved);
+    return saved;
   }
 
   /**
