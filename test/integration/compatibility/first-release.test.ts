@@ -41,14 +41,7 @@ export type Old = [
   ...[api.LaneOptions, api.ReadOptions, api.SessionOptions, api.ProposeOptions, api.OnCompleted, api.MachineModule],
 ];
 type ReplicaField =
-  | 'role'
-  | 'ballot'
-  | 'commitWatermark'
-  | 'appliedWatermark'
-  | 'commands'
-  | 'elections'
-  | 'digest'
-  | 'snapshot';
+  'role' | 'ballot' | 'commitWatermark' | 'appliedWatermark' | 'commands' | 'elections' | 'digest' | 'snapshot';
 const REPLICA: (ReplicaField | 'replica' | 'error')[] = [
   ...(['replica', 'role', 'ballot', 'commitWatermark', 'appliedWatermark'] as const),
   ...(['commands', 'elections', 'digest', 'error', 'snapshot'] as const),
