@@ -86,8 +86,10 @@ if (process.argv[1] === SELF) {
   const batch = JSON.parse(process.argv[2]) as Batch;
   let sent: Promise<unknown> | undefined;
   let usedMs = 0;
+  // The simulator replaces this function.
+  const { cpuUsage } = process;
   const send = (result: NodesResult): boolean => {
-    const { user, system } = process.cpuUsage();
+    const { user, system } = cpuUsage();
     const trace = batch.hasTraces || result.violation !== '' ? result.trace : [];
     const cpuMs = (user + system) / 1000 - usedMs;
     const message: BatchResult = { ...result, trace, cpuMs, residentBytes: process.memoryUsage.rss() };

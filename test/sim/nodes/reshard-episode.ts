@@ -289,7 +289,10 @@ class Resharding {
       isReached = true;
       if (cutAt !== Infinity) host.cutPowerAt(cutAt);
     });
-    for (const end = world.now + this.#operator.allow(STRIKE_MS); !isReached; await world.sleep(5)) {
+    const end = world.now + this.#operator.allow(STRIKE_MS);
+    for (let polls = 0; !isReached; await world.sleep(5)) {
+      // Reading every member's status is expensive.
+      if (polls++ % 10 !== 0) continue;
       if (world.now > end || (this.#isRolling ? this.#hasSwitched(host) : host.node !== undefined)) break;
       await this.#repair();
     }

@@ -29,8 +29,8 @@ import { type Process, SHORT_INTERVAL_MS, Timer, type World } from './world.ts';
 /** The wall-clock time at which every run starts. */
 const START_MS = Date.UTC(2030, 0, 1);
 
-/** No run changes the files of this folder, which hold the user machine. */
-const HERE = fileURLToPath(new URL('.', import.meta.url));
+/** No run changes the files of this folder, which hold the user machine and what it imports. */
+const BUILD = fileURLToPath(new URL('../../..', import.meta.url));
 /** Only `countShared` makes a plain ArrayBuffer of this size. */
 const BALLAST_BYTES = 1 << 16;
 
@@ -223,7 +223,7 @@ export class System {
       const [real, results] = [fs[name] as Call, new Map<string, unknown>()];
       const call: Call = (...args) => {
         const [path] = args;
-        if (args.length > 1 || typeof path !== 'string' || !path.startsWith(HERE)) return real(...args);
+        if (args.length > 1 || typeof path !== 'string' || !path.startsWith(BUILD)) return real(...args);
         if (!results.has(path)) results.set(path, real(path));
         return results.get(path);
       };
