@@ -112,6 +112,8 @@ type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
 
 class World {
   readonly shards: Shard[];
+  /** The changes of each shard in each round before the last. */
+  readonly #rounds: Uint8Array[][] = [];
 
   constructor(count: number) {
     this.shards = Array.from({ length: count }, (_, i) =>
@@ -126,6 +128,19 @@ class World {
   track(): Clocks {
     for (const { machines } of this.shards) for (const machine of machines) machine.trackChanges(2 ** 20);
     return this.shards.map(({ logTimeMs }) => logTimeMs);
+  }
+
+  #changes(): Uint8Array[] {
+    return this.shards.map(({ machines }) => {
+      const [records, native = records] = machines.map((machine) => machine.changes() ?? NOTHING);
+      assert.is(Buffer.compare(records, native), 0, 'both machines report the same changes');
+      return records;
+    });
+  }
+
+  endRound(): void {
+    this.#rounds.push(this.#changes());
+    this.track();
   }
 
   run({ kind, name, other, n, ms }: Step): void {
@@ -204,11 +219,15 @@ class World {
       'build',
       agreed,
     );
-    const changed = this.shards.map(({ machines, logTimeMs }) => {
-      const [records, native = records] = machines.map((machine) => machine.changes() ?? NOTHING);
-      assert.is(Buffer.compare(records, native), 0, 'both machines report the same changes');
-      return { head: imageOf(logTimeMs, [])[0], sessionSerial: 0, records };
+    const earlier = this.#rounds.map((records) => {
+      finish(early.repartition.catchUp(records));
+      return early.images.map((_, shard) => finish(early.repartition.patch(shard)).changes);
     });
+    const changed = this.#changes().map((records, shard) => ({
+      head: imageOf(this.shards[shard].logTimeMs, [])[0],
+      sessionSerial: 0,
+      records,
+    }));
     finish(early.repartition.update(changed, agreed));
     let patchBytes = 0;
     for (const [shard, base] of early.images.entries()) {
@@ -222,9 +241,12 @@ class World {
       if (addon === undefined) continue;
       const [adopting, loaded] = [...openNative(), ...openNative()];
       finish(loaded.restore(storeChunks(base)));
-      addon.machineOffer(opened[opened.length - 1], changes, 'property');
-      const claimed = addon.machineClaim('property');
-      assert.ok(claimed);
+      let claimed = opened[opened.length - 1];
+      for (const patch of [...earlier.map((round) => round[shard]), changes]) {
+        addon.machineOffer(claimed, patch, 'property');
+        claimed = addon.machineClaim('property') as NativeMachineState;
+        assert.ok(claimed);
+      }
       adopting.adoptAtRestore(claimed);
       finish(adopting.restore(storeChunks(withoutKeys(edited))));
       assert.ok(whole(adopting.snapshot()).equals(expected), 'the store that was loaded early');
@@ -240,8 +262,9 @@ const test = suite('property: resharding with changes');
 test('a build plus its changes equals a build of the final state', () => {
   const count = fc.integer({ min: 1, max: 6 });
   const steps = fc.array(step, { maxLength: 50, size: 'max' });
+  const rounds = fc.array(steps, { maxLength: 4 });
   fc.assert(
-    fc.property(count, count, steps, steps, fc.boolean(), (from, to, before, after, isPlanned) => {
+    fc.property(count, count, steps, steps, rounds, fc.boolean(), (from, to, before, after, later, isPlanned) => {
       const world = new World(from);
       for (const next of before) world.run(next);
       const clocks = world.track();
@@ -251,13 +274,17 @@ test('a build plus its changes equals a build of the final state', () => {
         return shard.image();
       });
       for (const next of after.slice(2 * from)) world.run(next);
+      for (const round of later) {
+        world.endRound();
+        for (const next of round) world.run(next);
+      }
       world.compare(bases, to, isPlanned ? clocks : undefined, clocks);
     }),
     { numRuns: effort(30, 300) },
   );
 });
 
-test('many expiries stay out of the patch unless the clocks drift, and none comes early or much later', () => {
+test('many expiries and earlier rounds stay out of the last patch unless the clocks drift, and none comes early or much later', () => {
   for (const driftMs of [300, 6000]) {
     const world = new World(2);
     const put = (key: string, ttlMs: number): void =>
@@ -268,6 +295,8 @@ test('many expiries stay out of the patch unless the clocks drift, and none come
     put(late, HOUR_MS);
     const clocks = world.track();
     const bases = world.shards.map((shard) => shard.image());
+    for (let n = 0; n < 100; n++) put(`moved-in-a-round-${n}`, HOUR_MS);
+    world.endRound();
     world.wait(10_000);
     world.shards[1].logTimeMs += driftMs;
     const { images, patchBytes } = world.compare(bases, 1, clocks, clocks);

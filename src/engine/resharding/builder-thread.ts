@@ -50,8 +50,8 @@ export interface BuilderOptions<Progress, Result = unknown> {
   /** If it throws, the task is ended and rejects with that error. */
   onProgress(progress: Progress): void;
   signal?: AbortSignal | undefined;
-  /** A second input, for a task that waits for one. */
-  sequel?: Promise<unknown>;
+  /** Receives the function that sends a further input to a task that waits for one. */
+  onStart?(send: (sequel: unknown) => void): void;
   /** Receives the result before the thread exits, which takes longer the more memory it holds. */
   onResult?(result: Result): void;
 }
@@ -63,7 +63,7 @@ export interface BuilderOptions<Progress, Result = unknown> {
 export async function runOnBuilder<Input, Progress, Result>(
   name: 'build' | 'restore',
   input: Input,
-  { config, onProgress, signal, sequel, onResult }: BuilderOptions<Progress, Result>,
+  { config, onProgress, signal, onStart, onResult }: BuilderOptions<Progress, Result>,
 ): Promise<Result> {
   if (signal?.aborted === true) throw aborted(signal);
   const planned = planMemory({ ...config, shards: 1 }, { replicas: 1, workers: 1, logs: 0 }).heapBytes;
@@ -102,7 +102,7 @@ export async function runOnBuilder<Input, Progress, Result>(
       onAbort = () => reject(aborted(signal));
       signal?.addEventListener('abort', onAbort);
       own.on('message', handle);
-      sequel?.then((value) => own.postMessage(value)).catch(reject);
+      onStart?.((sequel) => own.postMessage(sequel));
       pool.on('error', onFailure);
       pool.run({ input, port } satisfies BuilderTask<Input>, { name, transferList: [port] }).catch(onFailure);
       threads = [...pool.threads];
@@ -158,7 +158,7 @@ export async function serveTask<Input, Progress, Result, Sequel>(
     checkHeap();
     post({ kind: 'progress', progress });
   };
-  const sequel = (): Promise<Sequel> => new Promise((resolve) => port.on('message', resolve));
+  const sequel = (): Promise<Sequel> => new Promise((resolve) => port.once('message', resolve));
   postOutput(post);
   try {
     post({ kind: 'result', result: await work(input, onProgress, sequel) });

@@ -1,7 +1,7 @@
 /**
  * Builds and loads a node's new shards while its old ones serve, so that only their changes move in the pause.
  *
- *   track changes ─▶ snapshots ─▶ check, write, load ─▶ ready ┊ capture ─▶ finish ┊ discard
+ *   track changes ─▶ snapshots ─▶ check, write, load ─▶ ready ┊ { catch up } ┊ capture ─▶ finish ┊ discard
  *
  * Tracking begins before the snapshots and reports present values, so any later snapshot will do as the base. A node
  * that has to build in the pause only checks here that the new shards will fit.
@@ -22,7 +22,7 @@ import { mintId } from '../../storage/datadir/files.ts';
 import { stageOf } from '../../storage/datadir/generation-switch.ts';
 import { snapshotFailure } from '../capture/barrier.ts';
 import { aborted, runOnBuilder } from './builder-thread.ts';
-import { type BuildProgress, type Completion, type GenerationTask, latestOf } from './generation-writer.ts';
+import { type BuildProgress, type GenerationTask, latestOf, type Sequel } from './generation-writer.ts';
 import { type ImageOwner, loadImageOwner } from './keyed-machine.ts';
 import { type GenerationBuild, storeLimit } from './next-generation.ts';
 import type { DurableConfig } from './node-layout.ts';
@@ -33,6 +33,8 @@ import type { Clocks } from './time-shift.ts';
 /** The builder's copy of the old records with its indexes, as a multiple of the store's size. */
 const BUILDER_FACTOR = 1.5;
 const TRACKED_BYTES_MIN = 8 << 20;
+/** The builder keeps this multiple of each round's changes, and this much more for each old and new shard. */
+const ROUND_COST = { factor: 3, shardBytes: 1024 };
 /** The clocks travel in the answers to probes. */
 const CLOCKS_MAX = 256;
 const SHARDS_AT_ONCE = 16;
@@ -89,7 +91,13 @@ export class EarlyBuild {
   readonly #draftId = mintId();
   readonly #ending = new AbortController();
   #thread: Promise<number> | undefined;
-  #complete: (completion: Completion) => void = () => {};
+  #send: (sequel: Sequel) => void = () => {};
+  #onWaiting: () => void = () => {};
+  /** The latest round of catching up. */
+  #round: Promise<number> | undefined;
+  /** The memory for the changed keys of one shard, and what is left for further rounds. */
+  #trackedBytes = 0;
+  #roundBytes = 0;
   #onChecksum: (checksum: number) => void = () => {};
   #progress: ReshardProgress | undefined;
   #captured: TrackedShard[] = [];
@@ -126,10 +134,9 @@ export class EarlyBuild {
     // The state fits even if all of it is copied to every new shard.
     if (!isEarly && usedBytes * config.shards <= storeBytesMax) return;
     this.#checkEnded();
-    const tracked = await askAll(
-      coordinator,
-      isEarly ? { bytesMax: Math.max(TRACKED_BYTES_MIN, usedBytes / from) } : {},
-    );
+    this.#trackedBytes = Math.max(TRACKED_BYTES_MIN, usedBytes / from);
+    this.#roundBytes = Math.min(roomBytes - usedBytes, 2 * ROUND_COST.factor * Math.max(TRACKED_BYTES_MIN, usedBytes));
+    const tracked = await askAll(coordinator, isEarly ? { bytesMax: this.#trackedBytes } : {});
     const slots = tracked.map((shard) => Math.max(1, shard?.applied ?? 0));
     await this.#takeSnapshots(slots);
     await this.#startThread({
@@ -177,26 +184,56 @@ export class EarlyBuild {
 
   /** Resolves once the builder waits for the changes, or has finished its check. */
   #startThread(task: GenerationTask): Promise<unknown> {
-    const sequel = new Promise<Completion>((resolve) => {
-      this.#complete = resolve;
+    const onProgress = ({ step, done, isWaiting }: BuildProgress): void => {
+      const [text, total] =
+        step === 'read' ? ['reading the old', task.old.shards] : ['writing the new', task.next.shards];
+      this.detail = `${text} shards (${done} of ${total} done)`;
+      this.#progress?.advance(step, done);
+      if (isWaiting === true) this.#onWaiting();
+    };
+    this.#thread = runOnBuilder('build', task, {
+      config: this.#config,
+      onProgress,
+      signal: this.#ending.signal,
+      onStart: (send) => {
+        this.#send = send;
+      },
+      onResult: (checksum: number) => this.#onChecksum(checksum),
     });
+    return this.#builderIdle();
+  }
+
+  #builderIdle(): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const onProgress = ({ step, done, isWaiting }: BuildProgress): void => {
-        const [text, total] =
-          step === 'read' ? ['reading the old', task.old.shards] : ['writing the new', task.next.shards];
-        this.detail = `${text} shards (${done} of ${total} done)`;
-        this.#progress?.advance(step, done);
-        if (isWaiting === true) resolve(undefined);
-      };
-      this.#thread = runOnBuilder('build', task, {
-        config: this.#config,
-        onProgress,
-        signal: this.#ending.signal,
-        sequel,
-        onResult: (checksum: number) => this.#onChecksum(checksum),
-      });
-      this.#thread.then(resolve, reject);
+      this.#onWaiting = () => resolve(undefined);
+      this.#thread?.then(resolve, reject);
     });
+  }
+
+  /**
+   * Moves what has changed so far, so that the pause need not, and resolves with its size in bytes. It does nothing once
+   * the rounds have used up their memory. Calls must neither overlap nor follow `capture`.
+   */
+  catchUp(): Promise<number> {
+    this.#round = this.#moveChanges();
+    return this.#round;
+  }
+
+  async #moveChanges(): Promise<number> {
+    if (this.inPause !== undefined || this.#roundBytes <= 0) return 0;
+    const shards = await askAll(this.#coordinator, { bytesMax: this.#trackedBytes, wantsChanges: true });
+    const records = shards.flatMap((shard) => (shard?.changes === undefined ? [] : [shard.changes.records]));
+    if (records.length < shards.length) return this.#fallBack().then(() => 0);
+    const bytes = records.reduce((sum, { length }) => sum + length, 0);
+    this.#roundBytes -= ROUND_COST.factor * bytes + ROUND_COST.shardBytes * (shards.length + this.#config.shards);
+    this.#send(records);
+    await this.#builderIdle();
+    return bytes;
+  }
+
+  #fallBack(): Promise<void> {
+    this.inPause = 'too many keys have changed since the build, or a shard was loaded again';
+    return this.discard();
   }
 
   /**
@@ -204,21 +241,22 @@ export class EarlyBuild {
    * Resolves with undefined if the shards must be built from new snapshots.
    */
   async capture(): Promise<Slot[] | undefined> {
+    // reason: if the builder has failed, `finish` rejects.
+    await this.#round?.catch(() => {});
     if (this.inPause !== undefined) return undefined;
     const coordinator = this.#coordinator;
     const shards = await Promise.all(
       Array.from({ length: coordinator.config.shards }, (_, shard) => {
         const last: TrackedShard | undefined = this.#captured[shard];
         const isCurrent = last?.applied === coordinator.calls.router.statusOf(shard, 0).applied;
-        return isCurrent ? last : coordinator.track(shard, { isFinal: true });
+        return isCurrent ? last : coordinator.track(shard, { isFinal: true, wantsChanges: true });
       }),
     );
     if (shards.every((shard): shard is TrackedShard => shard?.changes !== undefined)) {
       this.#captured = shards;
       return shards.map(({ applied }) => applied);
     }
-    this.inPause = 'too many keys have changed since the build, or a shard was loaded again';
-    await this.discard();
+    await this.#fallBack();
     return undefined;
   }
 
@@ -242,7 +280,7 @@ export class EarlyBuild {
     const abort = (): void => this.#ending.abort(signal?.reason);
     if (signal?.aborted === true) abort();
     signal?.addEventListener('abort', abort);
-    this.#complete({ clusterId, shards, clocks, names: this.#offered });
+    this.#send({ clusterId, shards, clocks, names: this.#offered });
     try {
       return await new Promise<number>((resolve, reject) => {
         this.#onChecksum = resolve;
@@ -265,12 +303,14 @@ export class EarlyBuild {
     void askAll(this.#coordinator, { bytesMax: 0 });
     await this.#thread?.catch(() => {});
     const { binding } = loadNative(this.#config.native);
-    for (const name of this.#offered) {
+    const stage = stageOf(this.#config.directory, this.#draftId);
+    // A thread that was ended in a round may have left a store under the name of the stage.
+    for (const name of [stage, ...this.#offered]) {
       const unused = binding?.machineClaim(name);
       if (unused !== undefined) binding?.machineClose(unused);
     }
     try {
-      rmSync(stageOf(this.#config.directory, this.#draftId), { recursive: true, force: true });
+      rmSync(stage, { recursive: true, force: true });
     } catch {
       // reason: the next attempt or start deletes what is left.
     }

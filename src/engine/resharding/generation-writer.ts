@@ -52,7 +52,9 @@ export interface GenerationTask {
   roomBytes?: number;
 }
 
-/** What a base waits for. */
+/** What a base waits for: any number of times the changes of each old store, and then its completion. */
+export type Sequel = Uint8Array[] | Completion;
+
 export interface Completion {
   clusterId: number;
   shards: readonly TrackedShard[];
@@ -65,7 +67,7 @@ export interface BuildProgress {
   step: 'read' | 'write';
   /** The number of shards that the step has finished. */
   done: number;
-  /** True once a base waits for its completion. */
+  /** True when a base begins to wait for a sequel. */
   isWaiting?: boolean;
 }
 
@@ -73,7 +75,7 @@ export interface BuildProgress {
 export async function writeGeneration(
   task: GenerationTask,
   onProgress: (progress: BuildProgress) => void,
-  completion?: () => Promise<Completion>,
+  sequel?: () => Promise<Sequel>,
 ): Promise<number> {
   let latest: BuildProgress = { step: 'read', done: 0 };
   const report = (progress: BuildProgress): void => {
@@ -87,10 +89,15 @@ export async function writeGeneration(
     const writer = new GenerationWriter({ ...task, owner }, report);
     await runner.run(writer.read());
     if (task.purpose === 'check') return 0;
-    if (task.purpose === undefined || completion === undefined) return await runner.run(writer.write());
+    if (task.purpose === undefined || sequel === undefined) return await runner.run(writer.write());
     await runner.run(writer.writeBase());
-    report({ step: 'write', done: task.next.shards, isWaiting: true });
-    return await runner.run(writer.complete(await completion()));
+    latest = { step: 'write', done: task.next.shards };
+    for (;;) {
+      onProgress({ ...latest, isWaiting: true });
+      const next = await sequel();
+      if (!Array.isArray(next)) return await runner.run(writer.complete(next));
+      await runner.run(writer.catchUp(next));
+    }
   } catch (error) {
     throw asTyped(task.dataDir, error);
   }
@@ -203,6 +210,19 @@ class GenerationWriter {
       else for (const _chunk of written) yield;
     }
     syncDirectory(this.#stage);
+  }
+
+  /** Patches the loaded stores. The files get the edits of all rounds in `complete`. */
+  *catchUp(records: readonly Uint8Array[]): Generator<void> {
+    const repartition = this.#repartition as Repartition;
+    yield* repartition.catchUp(records);
+    for (const [group, draft] of this.#drafts.entries()) {
+      const { changes } = yield* repartition.patch(group);
+      if (draft.store === undefined) continue;
+      // An offer applies the changes. If that fails, nothing can be claimed, and the new worker reads the file.
+      this.#addon?.machineOffer(draft.store, changes, this.#stage);
+      draft.store = this.#addon?.machineClaim(this.#stage);
+    }
   }
 
   /** Brings the drafts and the loaded stores up to date, and moves the files to the stage of the attempt. */

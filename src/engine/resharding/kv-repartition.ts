@@ -11,9 +11,9 @@
  * - The keys that hold messages between shards are rewritten (message-repartition.ts).
  *
  * The old shards may change after the build. A changed record is then retired, its successor is added, and the merge is
- * repeated for these keys alone:
+ * repeated for these keys alone. The rounds before the last keep the time shifts and messages of the base.
  *
- *   read each ─▶ settle ─▶ image of each [ ─▶ update each ─▶ settle ─▶ patch of each ]
+ *   read each ─▶ settle ─▶ image of each [ ─▶ { update ─▶ patch of each } ─▶ update ─▶ settle ─▶ patch of each ]
  */
 import { assert } from '../../base/assert.ts';
 import { highWord } from '../../base/bits.ts';
@@ -27,6 +27,7 @@ import { BuiltIndex, hashRecord, OutputChunk } from './built-records.ts';
 import { ChunkStore } from './chunk-store.ts';
 import { type KvHead, nextChunk, openKvImage, readKvHead, wordsOf } from './kv-source.ts';
 import { MessageRepartition } from './message-repartition.ts';
+import { PatchIndex } from './patch-index.ts';
 import { type Placement, textOfKey, UNROUTED } from './placement.ts';
 import {
   compareRecords,
@@ -62,20 +63,20 @@ const NOTHING = new Uint8Array(0);
 export type Purpose = 'build' | 'base' | 'check';
 
 export interface KvPatch {
-  /** For the image's chunks. */
+  /** For the chunks of the base. They include all earlier patches. */
   edits: Iterable<Edit>;
-  /** The same for a machine that has loaded the image (machine/kv/image). */
+  /** For a machine that has loaded the base and all earlier patches (machine/kv/image). */
   changes: Uint8Array;
 }
 
 interface KvSource extends KvHead {
   logTimeMs: number;
   shift: TimeShift;
-  /** For a base, all records of the snapshot, and those with an expiry that are not in `exact`. */
+  /** For a base, all records of the snapshot, and the latest record of each key that has changed since. */
   all: RecordList;
-  expiring: RecordList;
-  /** The expiry of each record in `expiring`. */
-  expiries: Float64Array;
+  changed: RecordList;
+  /** For a base and each of its updates, the records with an expiry that are not in `exact`, and their expiries. */
+  expiring: { records: RecordList; expiries: Float64Array }[];
   /** The leases and rate limiters. */
   exact: RecordList;
   messages: RecordList;
@@ -86,6 +87,8 @@ interface BuiltShard {
   /** The sum of the records' hashes. */
   sum: number;
   index: BuiltIndex | undefined;
+  patched: PatchIndex;
+  patches: Int32Array[];
 }
 
 export class KvRepartition {
@@ -172,14 +175,14 @@ export class KvRepartition {
    */
   *read(shard: number, logTimeMs: number, first: Uint8Array, rest: Iterator<Uint8Array>): Generator<void> {
     const { head, chunks } = yield* openKvImage(first, rest);
-    const [all, expiring, exact, messages] = Array.from({ length: 4 }, () => new RecordList());
+    const [all, changed, expiring, exact, messages] = Array.from({ length: 5 }, () => new RecordList());
     const source = {
       ...head,
       logTimeMs,
       shift: new TimeShift(0, 0),
       all,
-      expiring,
-      expiries: new Float64Array(0),
+      changed,
+      expiring: [],
       exact,
       messages,
     };
@@ -188,14 +191,19 @@ export class KvRepartition {
     for (let left = head.keys; left > 0; yield) {
       const [bytes, before] = [nextChunk(chunks), needed()];
       const chunk = this.#addChunk(shard, this.#purpose === 'check' ? bytes.slice() : this.#store.keep(bytes));
-      left -= this.#distribute(source, chunk);
+      left -= this.#distribute(source, chunk, expiring);
       if (this.#purpose === 'check' && needed() === before)
         [this.#bytes[chunk], this.#chunks[chunk]] = [NOTHING, wordsOf(NOTHING)];
     }
-    source.expiries = new Float64Array(expiring.count);
-    expiring.forEach((chunk, at, index) => {
-      source.expiries[index] = expiryOf(this.#chunks[chunk], at);
+    this.#noteExpiring(source, expiring);
+  }
+
+  #noteExpiring(source: KvSource, records: RecordList): void {
+    const expiries = new Float64Array(records.count);
+    records.forEach((chunk, at, index) => {
+      expiries[index] = expiryOf(this.#chunks[chunk], at);
     });
+    if (records.count > 0) source.expiring.push({ records, expiries });
   }
 
   #addChunk(shard: number, bytes: Uint8Array): number {
@@ -205,17 +213,17 @@ export class KvRepartition {
   }
 
   /** Admits the records of a snapshot's chunk, and returns their number. */
-  #distribute(source: KvSource, chunk: number): number {
+  #distribute(source: KvSource, chunk: number, expiring: RecordList): number {
     const words = this.#chunks[chunk];
     let count = 0;
     for (let at = 0; at < words.length; at += recordWords(words, at), count++) {
       if (this.#purpose === 'base') source.all.add(0, chunk, at);
-      this.#admit(source, chunk, at);
+      this.#admit(source, chunk, at, expiring);
     }
     return count;
   }
 
-  #admit(source: KvSource, chunk: number, at: number): void {
+  #admit(source: KvSource, chunk: number, at: number, expiring: RecordList): void {
     const words = this.#chunks[chunk];
     if (this.#messageAt(chunk, at) !== undefined) {
       source.messages.add(0, chunk, at);
@@ -225,7 +233,7 @@ export class KvRepartition {
     if (expiryOf(words, at) === 0) return;
     this.#expiring += 1;
     if (exactKind(words, at) !== undefined) source.exact.add(0, chunk, at);
-    else if (this.#purpose === 'base' && !this.#isUpdated) source.expiring.add(0, chunk, at);
+    else if (this.#purpose === 'base') expiring.add(0, chunk, at);
   }
 
   #messageAt(chunk: number, at: number): MessageEntry | undefined {
@@ -250,16 +258,25 @@ export class KvRepartition {
     list.memoryBytes += blockBytes(words, at);
   }
 
-  /** Reads the changes of an old shard (machine/kv/image), which may have begun before its snapshot. */
-  *update(shard: number, logTimeMs: number, changes: Uint8Array): Generator<void> {
-    if (!this.#isUpdated) this.#clearLists();
+  /**
+   * Reads the changes of every old shard (machine/kv/image), which may have begun before its snapshot. The last update
+   * must give the shards' log times.
+   */
+  *update(changes: readonly Uint8Array[], logTimes?: Clocks): Generator<void> {
+    this.#clearLists();
     this.#isUpdated = true;
+    for (const [shard, records] of changes.entries()) yield* this.#updateShard(shard, records, logTimes?.[shard]);
+  }
+
+  *#updateShard(shard: number, changes: Uint8Array, logTimeMs: number | undefined): Generator<void> {
     const source = this.#sources.get(shard) as KvSource;
     const chunk = this.#addChunk(shard, new Uint8Array(changes));
     const words = this.#chunks[chunk];
-    const { all } = source;
+    const { all, changed: earlier } = source;
+    const [changed, expiring] = [new RecordList(), new RecordList()];
+    let copied = 0;
     let { keys } = source;
-    Object.assign(source, readKvHead(words), { logTimeMs });
+    Object.assign(source, readKvHead(words), { logTimeMs: logTimeMs ?? source.logTimeMs, changed });
     source.messages.endRun();
     source.exact.endRun();
     for (
@@ -267,25 +284,36 @@ export class KvRepartition {
       at < words.length;
       at += recordWords(words, at), count++
     ) {
-      index = all.seek(this.#chunks, index, words, at);
-      if (all.compare(this.#chunks, index, words, at) === 0) {
-        this.#retire(all.references[2 * index], all.references[2 * index + 1]);
-        keys -= 1;
+      const found = earlier.seek(this.#chunks, copied, words, at);
+      changed.copy(earlier, copied, found);
+      changed.add(0, chunk, at);
+      copied = found;
+      if (earlier.compare(this.#chunks, found, words, at) === 0) keys -= this.#retire(earlier, copied++);
+      else {
+        index = all.seek(this.#chunks, index, words, at);
+        if (all.compare(this.#chunks, index, words, at) === 0) keys -= this.#retire(all, index);
       }
       if (isLive(words, at)) {
-        this.#admit(source, chunk, at);
+        this.#admit(source, chunk, at, expiring);
         keys += 1;
       }
       if (count % CHANGES_PER_STEP === 0) yield;
     }
+    changed.copy(earlier, copied, earlier.count);
+    this.#noteExpiring(source, expiring);
     assert(keys === source.keys, "a shard's snapshot and changes must add up to its keys");
   }
 
-  #retire(chunk: number, at: number): void {
+  /** Returns the number of keys that the old shard loses, which is 0 for a tombstone. */
+  #retire({ references }: RecordList, index: number): number {
+    const chunk = references[2 * index];
+    const at = references[2 * index + 1];
+    if (!isLive(this.#chunks[chunk], at)) return 0;
     retire(this.#chunks[chunk], at);
-    if (this.#messageAt(chunk, at) !== undefined) return;
+    if (this.#messageAt(chunk, at) !== undefined) return 1;
     if (expiryOf(this.#chunks[chunk], at) !== 0) this.#expiring -= 1;
     this.#route(chunk, at);
+    return 1;
   }
 
   /** Decides what depends on all old shards. `logTimeMs` is the log time at which the new shards start. */
@@ -308,17 +336,18 @@ export class KvRepartition {
   #shift(source: KvSource, shift: TimeShift): void {
     const before = source.shift;
     source.shift = shift;
-    const repeats = this.#isUpdated && source.exact.count + source.expiring.count > 0;
+    const repeats = this.#isUpdated && source.exact.count + source.expiring.length > 0;
     if (repeats) this.#endRuns();
     for (const { words, chunk, at } of this.#liveRecords(source.exact)) {
       if (exactKind(words, at) === 'lease') shift.noteLease(words, at);
       if (repeats) this.#route(chunk, at);
     }
     if (!repeats) return;
-    this.#endRuns();
-    const { references } = source.expiring;
-    for (const index of shift.differences(before, source.expiries))
-      this.#route(references[2 * index], references[2 * index + 1]);
+    for (const { records, expiries } of source.expiring) {
+      this.#endRuns();
+      for (const index of shift.differences(before, expiries))
+        this.#route(records.references[2 * index], records.references[2 * index + 1]);
+    }
   }
 
   *#liveRecords(list: RecordList): Generator<SourceRecord> {
@@ -369,7 +398,7 @@ export class KvRepartition {
   *image(shard: number): Generator<Uint8Array> {
     const lists = [this.#routed[shard], this.#unroutedOf(shard)];
     const index = this.#purpose === 'base' ? new BuiltIndex(lists[0].count + lists[1].count) : undefined;
-    const built = { keys: this.#countKeys(shard), sum: 0, index };
+    const built = { keys: this.#countKeys(shard), sum: 0, index, patched: new PatchIndex(), patches: [] };
     this.#built[shard] = built;
     yield this.#head(built.keys);
     const merge = new RecordMerge(this.#chunks, lists);
@@ -414,38 +443,66 @@ export class KvRepartition {
     }
   }
 
-  /** Returns what brings a new shard up to date, which is valid until the next call. Its head is chunk `headChunk`. */
+  /** Returns what brings a new shard up to date. Its head is chunk `headChunk`. */
   *patch(shard: number, headChunk: number): Generator<void, KvPatch> {
     const built = this.#built[shard];
     const index = built.index as BuiltIndex;
     const { records } = index;
     const merge = new RecordMerge(this.#chunks, [this.#routed[shard], this.#unroutedOf(shard)]);
     const record = blankRecord();
-    const places: number[] = [];
+    const { patched: earlier, patches } = built;
+    const patched = new PatchIndex();
+    let copied = 0;
     const output = this.#output;
     output.size = IMAGE_HEAD_BYTES / 4;
     for (let next = 0, count = 1; merge.current !== undefined; count++) {
-      this.#takeNext(merge, record);
-      const first = records.seek(this.#chunks, next, record.words, record.at);
-      for (next = first; records.compare(this.#chunks, next, record.words, record.at) === 0; next++) {
-        const chunk = records.references[2 * next];
-        this.#prefer(
-          { source: this.#sourceOf[chunk], chunk, words: this.#chunks[chunk], at: records.references[2 * next + 1] },
-          record,
-        );
-      }
-      const { chunk, at, size, hash } = index.placeOf(first);
-      const existed = next > first;
+      const { words, at } = merge.current;
+      const found = earlier.records.seek(this.#chunks, copied, words, at);
+      patched.copy(earlier, copied, found);
+      const entry = patched.records.count;
+      this.#takeNext(merge, record, patched);
+      copied = this.#preferAll(earlier.records, found, record, patched);
+      const first = records.seek(this.#chunks, next, words, at);
+      next = this.#preferAll(records, first, record);
+      const last = copied > found ? earlier.resultOf(found) : undefined;
+      const existed = last === undefined ? next > first : isLive(patches[last.patch], last.at);
+      const hash = last?.hash ?? index.placeOf(first).hash;
       const exists = isLive(record.words, record.at);
-      if (!exists) output.appendTombstone(record.words, record.at);
-      built.sum = (built.sum + (exists ? this.#write(record) : 0) - (existed ? hash : 0)) | 0;
+      const result = { base: next > first ? first : ~first, patch: patches.length, at: output.size, hash: 0 };
+      if (exists) result.hash = this.#write(record);
+      else output.appendTombstone(words, at);
+      patched.setResult(entry, result);
+      built.sum = (built.sum + result.hash - (existed ? hash : 0)) | 0;
       built.keys += Number(exists) - Number(existed);
-      places.push(headChunk + 1 + chunk, 4 * at, existed ? 4 * size : 0);
       if (count % CHANGES_PER_STEP === 0) yield;
     }
-    const changes = output.take();
-    changes.set(this.#head(built.keys));
-    return { changes, edits: editsOf(changes, headChunk, places) };
+    patched.copy(earlier, copied, earlier.records.count);
+    built.patched = patched;
+    const [head, changes] = [this.#head(built.keys), output.take().slice()];
+    changes.set(head);
+    patches.push(wordsOf(changes));
+    function* edits(): Generator<Edit> {
+      yield { chunk: headChunk, offset: 0, removed: IMAGE_HEAD_BYTES, inserted: head };
+      yield* patched.edits(index, patches, headChunk + 1);
+    }
+    return { changes, edits: edits() };
+  }
+
+  /** Compares `kept` with the records of its key from `first` on, adds the live ones to `index`, and returns their end. */
+  #preferAll(list: RecordList, first: number, kept: SourceRecord, index?: PatchIndex): number {
+    let next = first;
+    for (; list.compare(this.#chunks, next, kept.words, kept.at) === 0; next++) {
+      const chunk = list.references[2 * next];
+      const one = {
+        source: this.#sourceOf[chunk],
+        chunk,
+        words: this.#chunks[chunk],
+        at: list.references[2 * next + 1],
+      };
+      this.#prefer(one, kept);
+      if (isLive(one.words, one.at)) index?.add(one);
+    }
+    return next;
   }
 
   /** The checksum of a new shard, as of its image or its patch. */
@@ -458,7 +515,7 @@ export class KvRepartition {
    * Consumes all records that have the next key in the merge. If several old shards have a record with that key, only
    * one is kept; it is returned through the `kept` argument.
    */
-  #takeNext(merge: RecordMerge, kept: SourceRecord, index?: BuiltIndex): void {
+  #takeNext(merge: RecordMerge, kept: SourceRecord, index?: BuiltIndex | PatchIndex): void {
     copyRecord(merge.current as SourceRecord, kept);
     index?.add(kept);
     merge.advance();
@@ -539,14 +596,4 @@ function copyRecord(from: SourceRecord, to: SourceRecord): void {
 function blockBytes(words: Int32Array, at: number): number {
   const size = recordWords(words, at);
   return 4 * classWords(classOf(expiryOf(words, at) === 0 ? size - EXPIRY_WORDS : size, true));
-}
-
-/** `places` has the chunk, the offset and the removed bytes for each record of `changes`. */
-function* editsOf(changes: Uint8Array, headChunk: number, places: readonly number[]): Generator<Edit> {
-  yield { chunk: headChunk, offset: 0, removed: IMAGE_HEAD_BYTES, inserted: changes.subarray(0, IMAGE_HEAD_BYTES) };
-  const words = wordsOf(changes);
-  for (let at = IMAGE_HEAD_BYTES / 4, i = 0; at < words.length; at += recordWords(words, at), i += 3) {
-    const inserted = isLive(words, at) ? changes.subarray(4 * at, 4 * (at + recordWords(words, at))) : NOTHING;
-    yield { chunk: places[i], offset: places[i + 1], removed: places[i + 2], inserted };
-  }
 }

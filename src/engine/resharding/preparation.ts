@@ -14,8 +14,10 @@ import { ReshardProgress } from './progress.ts';
 import { SourceNode } from './source-node.ts';
 import { CATCHING_UP, clockKeeper } from './wishes.ts';
 
-/** A node that is ready checks at this interval that it keeps up, for as long as it waits for the others. */
+/** A node that is ready updates its build and checks that it keeps up at this interval, for as long as it waits for the others. */
 const REPEAT_MS = 500;
+/** Changes of this size take only milliseconds of the pause. */
+const FEW_BYTES = 256 << 10;
 export const UNPREPARED = 'is about to build the new shards';
 
 export class Preparation {
@@ -28,7 +30,7 @@ export class Preparation {
   readonly #coordinator: NodeCoordinator;
   readonly #config: DurableConfig;
   readonly #onChange: () => void;
-  #stage: 'behind' | 'waiting' | 'building' | 'lagging' | 'ready' = 'behind';
+  #stage: 'behind' | 'waiting' | 'building' | 'updating' | 'lagging' | 'ready' = 'behind';
   #isStopped = false;
 
   /** `config` has the new settings. */
@@ -48,6 +50,7 @@ export class Preparation {
   get pending(): string | undefined {
     if (this.#stage === 'ready') return undefined;
     if (this.#stage === 'lagging') return CATCHING_UP;
+    if (this.#stage === 'updating') return 'is moving the latest changes to the new shards';
     if (this.spares !== undefined) return 'is starting the new workers';
     return this.build === undefined ? UNPREPARED : `is ${this.build.detail}`;
   }
@@ -92,9 +95,21 @@ export class Preparation {
     if (this.#isStopped) return;
     this.spares = new SpareThreads(config, (coordinator.parts.machine as MachineDeployment).machine);
     await this.spares.loaded;
+    this.#stage = 'updating';
     for (; !this.#isStopped; await delay(REPEAT_MS, undefined, { ref: false })) {
+      await this.#update(this.build);
+      if (this.#isStopped) return;
       this.#stage = (await this.#isCaughtUp()) ? 'ready' : 'lagging';
       this.#onChange();
+    }
+  }
+
+  /** Each round moves what has changed during the one before. They end when they are small or no longer shrink. */
+  async #update(build: EarlyBuild): Promise<void> {
+    for (let before = Number.POSITIVE_INFINITY; !this.#isStopped; ) {
+      const bytes = await build.catchUp();
+      if (bytes <= FEW_BYTES || bytes > 0.75 * before) return;
+      before = bytes;
     }
   }
 

@@ -77,6 +77,11 @@ export class RecordList {
     this.count += 1;
   }
 
+  /** In a list of one run, appends the references of another from `first` up to `end`. */
+  copy({ references }: RecordList, first: number, end: number): void {
+    for (let i = first; i < end; i++) this.add(0, references[2 * i], references[2 * i + 1]);
+  }
+
   /** Lets the next reference begin a run, even if it is from the same shard. */
   endRun(): void {
     this.#source = -1;

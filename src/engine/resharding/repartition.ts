@@ -211,20 +211,26 @@ export class Repartition {
     );
   }
 
-  /** Reads the changes of all old shards. Call it once, after every `image` of a base and before the first `patch`. */
+  /** Reads the changes of all old stores, which still serve. Each new shard must then be patched. */
+  catchUp(records: readonly Uint8Array[]): Generator<void> {
+    return this.#kv.update(records);
+  }
+
+  /** Reads the last changes of all old shards. Each new shard must then be patched. */
   *update(shards: readonly ShardChanges[], clocks?: Clocks): Generator<void> {
     this.#states.clear();
     this.#machine = undefined;
-    this.#sessionSerial = 0;
-    for (const [shard, { head, sessionSerial, records }] of shards.entries()) {
-      this.#sessionSerial = Math.max(this.#sessionSerial, sessionSerial);
-      yield* this.#kv.update(shard, this.#readHead(new Uint8Array(head)), records);
-    }
+    this.#sessionSerial = shards.reduce((highest, { sessionSerial }) => Math.max(highest, sessionSerial), 0);
+    const logTimes = shards.map(({ head }) => this.#readHead(new Uint8Array(head)));
+    yield* this.#kv.update(
+      shards.map(({ records }) => records),
+      logTimes,
+    );
     this.#kv.settle(this.#logTimeMs, clocks);
     this.#placement.strays.check(this.#placement.plan.from);
   }
 
-  /** Returns what turns the image of a base into that of the final state. It is valid until the next call. */
+  /** Returns what turns the image of a base into that of the latest state. */
   *patch(shard: number): Generator<void, KvPatch> {
     const [before, after] = [this.#front, this.#frontChunks()];
     const store = yield* this.#kv.patch(shard, before.length);

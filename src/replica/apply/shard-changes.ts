@@ -15,7 +15,9 @@ export interface ShardChanges {
 export interface TrackingRequest {
   /** Begins to track changed keys in this much memory, or stops if it is 0. */
   bytesMax?: number;
-  /** Stops the shard's timers, and asks for its changes. */
+  /** Asks for the changes so far, which are read before `bytesMax` takes effect. */
+  wantsChanges?: boolean;
+  /** Stops the shard's timers. */
   isFinal?: boolean;
 }
 

@@ -139,15 +139,15 @@ export class ControlHandler {
     group?.snapshots?.request(isFinal);
   }
 
-  #track({ requestId, groupId, bytesMax, isFinal = false }: Extract<ControlMessage, { kind: 'track' }>): void {
+  #track({ requestId, groupId, bytesMax, wantsChanges, isFinal }: Extract<ControlMessage, { kind: 'track' }>): void {
     const driver = this.#worker.host.group(groupId)?.driver;
     let shard: TrackedShard | undefined;
     if (driver !== undefined) {
       const { applier, appliedWatermark: applied, border } = driver;
       const isWhole = !applier.isRestoring && !applier.isMigrating && !driver.replica.state.lacksImage;
-      if (bytesMax !== undefined) applier.trackChanges(isWhole ? bytesMax : 0);
       if (isFinal) applier.beforeFinalSnapshot();
-      const changes = isFinal && isWhole ? applier.changes() : undefined;
+      const changes = wantsChanges && isWhole ? applier.changes() : undefined;
+      if (bytesMax !== undefined) applier.trackChanges(isWhole ? bytesMax : 0);
       shard = { applied, logTimeMs: applier.logTimeMs, members: border.applied, changes };
     }
     this.#post({ kind: 'inspected', requestId, status: REPLY_OK, applied: 0, reply: serialize(shard) });

@@ -117,10 +117,10 @@ export class Operator implements Members {
     return ms * (this.around.slowness ?? 1);
   }
 
-  async until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
+  async until(what: string, holds: () => Promise<boolean> | boolean, patienceMs = PATIENCE_MS): Promise<void> {
     const { world } = this.around;
     world.deadline = { wait: what, time: world.now + this.allow(HANG_MS) };
-    for (const end = world.now + this.allow(PATIENCE_MS); !(await holds()); await world.sleep(POLL_MS))
+    for (const end = world.now + this.allow(patienceMs); !(await holds()); await world.sleep(POLL_MS))
       if (world.now > end) {
         for (const host of this.members) this.around.trace(`  node ${host.id} is at ${host.describe()}`);
         world.fail(`no progress: waited in vain until ${what}`);

@@ -13,6 +13,7 @@ import { interrupt } from './episodes.ts';
 import { type CommandLine, DIRECTORY, type Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import type { StoryEpisode } from './stage.ts';
+import { THREAD_FAILURE } from './threads.ts';
 
 /** The log line with which a node begins each step. */
 export const STEPS = {
@@ -42,7 +43,9 @@ type Fault = HoldUp | (typeof FAULTS)[number] | (typeof DISK_FAULTS)[number];
 const STEP_WRITES = 24;
 const STEP_MS = 250;
 const ABSENCE_MS = 2000;
-const DELAYS_MAX = 4;
+const DELAYS_MAX = 8;
+/** Each of a story's four worker crashes can fail a build, after which the node waits for 10, 20, 40 and 80 s. */
+const DELAY_MS_MAX = 90_000;
 /** Most episodes set this limit, because waiting for the default one takes long. */
 const MAX_PAUSE_MS = 4000;
 /** The time in which a node that gives up has opened its old shards again. */
@@ -180,14 +183,17 @@ class Resharding {
     // The delays after failed attempts can add up to more than the operator's patience, so each starts a new wait.
     const isDelayed = (): boolean =>
       operator.members.some(({ id, node }) =>
-        node?.status().reshard?.detail.includes(`node ${id} waits for the delay`),
+        new RegExp(`node ${id} waits for (the delay|a problem[^;]*${THREAD_FAILURE})`).test(
+          node?.status().reshard?.detail ?? '',
+        ),
       );
     for (let [isDone, delays] = [false, 0]; !isDone; delays++) {
       await operator.until('all members are resharded', async () => {
         isDone = await isFinished();
         return isDone || (delays < DELAYS_MAX && isDelayed());
       });
-      if (!isDone) await operator.until('the delay ends', async () => (await isFinished()) || !isDelayed());
+      if (!isDone)
+        await operator.until('the delay ends', async () => (await isFinished()) || !isDelayed(), DELAY_MS_MAX);
     }
   }
 

@@ -11,6 +11,7 @@ import type { Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { holdUp, onStep, type Request, STEPS } from './reshard-episode.ts';
 import { type Script, seedsFrom } from './simulate.ts';
+import type { Process } from './world.ts';
 
 const THROWING = new URL('./unsplit-machine.js?throws', import.meta.url).href;
 await loadHostedMachine(THROWING);
@@ -119,6 +120,45 @@ scripted('a slow build delays the pause, and the status shows it', async (operat
   await switched(operator, 3);
   assert.is(pauses(), 1);
 });
+
+scripted('a node whose worker restarts after its build says that it must build in the pause', async (operator) => {
+  const hosts = await operator.bootstrap([1, 2]);
+  const [first, second] = hosts;
+  const pauses = countPauses(first);
+  onStep(second, 'ahead', () => holdUp(operator, second, 'stuck builder', 4000));
+  await deploy(operator, hosts, ROLLING);
+  await operator.until('node 1 has built', () => /^node 2 is .* done\)$/.test(statusOf(first)?.reshard?.detail ?? ''));
+  await first.execute(() => first.crashWorker());
+  (first.process as Process).failsThreadStart = false;
+  await operator.until('node 1 says so', () => /loaded again/.test(statusOf(first)?.reshard?.buildsInPause ?? ''));
+  assert.is(pauses(), 0);
+  await switched(operator, 3);
+  await operator.expectService(first);
+});
+
+scripted(
+  'the voter does not pause until a standby has caught up',
+  async (operator) => {
+    const { world } = operator.around;
+    const [voter] = await operator.bootstrap([1]);
+    const standby = await operator.offer(2);
+    await operator.change(voter, { voters: [voter], standbys: [standby] });
+    await operator.ready();
+    await deploy(operator, [standby], ROLLING);
+    await operator.ready();
+    // Only the group workers stand still, so the standby keeps its link and answers probes.
+    const end = world.now + 6000;
+    (standby.process as Process).blockedUntil = ({ shards }) => (shards > 0 ? end : 0);
+    const pauses = countPauses(voter);
+    await deploy(operator, [voter], ROLLING);
+    await operator.expectService(voter);
+    await world.sleep(end - 100 - world.now);
+    assert.equal([pauses(), statusOf(voter)?.reshard?.detail], [0, 'node 2 waits for its replicas to catch up']);
+    await switched(operator, 3, 2);
+    assert.is(pauses(), 1);
+  },
+  { workers: 2 },
+);
 
 scripted('session and stale reads do not go backward when the old shards open again', async (operator) => {
   const hosts = await operator.bootstrap([1, 2, 3]);
