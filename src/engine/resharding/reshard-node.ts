@@ -448,9 +448,9 @@ export class NodeResharding {
     });
   }
 
-  /** Keeps answering probes until `isNeeded` has been false for `polls` polls in a row. */
+  /** Keeps answering probes until `isNeeded` has been false for `polls` polls in a row, or the pause is overdue. */
   async #linger(about: AboutCluster, polls: number, isNeeded: (answers: Answer[]) => boolean): Promise<void> {
-    for (let left = polls; left > 0; ) {
+    for (let left = polls; left > 0 && this.#ports.pause?.isOverdue !== true; ) {
       left = isNeeded(await this.#ask(about)) ? polls : left - 1;
       if (left > 0) await delay(polls > 1 ? POLL_MS : this.#pollMs);
     }

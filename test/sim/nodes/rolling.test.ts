@@ -107,6 +107,17 @@ for (const [how, limit, warning] of [
     await switched(operator, 3);
   });
 
+scripted('a node that refuses does not wait beyond the deadline for a stuck one to hear of it', async (operator) => {
+  const hosts = await operator.bootstrap([1, 2]);
+  const [first, second] = hosts;
+  onStep(first, 'recover', () => Object.assign(first.process as Process, { failsThreadStart: true }));
+  onStep(second, 'recover', () => holdUp(operator, second, 'stuck application', 600_000));
+  await deploy(operator, hosts, { reshard: 'rolling', workers: 2, maxPauseMs: 2000 });
+  await operator.until('node 1 ends its pause', () =>
+    /node 1 waits for its restart.*The snapshot of shard \d failed/.test(statusOf(first)?.reshard?.detail ?? ''),
+  );
+});
+
 scripted('a slow build delays the pause, and the status shows it', async (operator) => {
   const hosts = await operator.bootstrap([1, 2, 3]);
   const [first, , third] = hosts;
