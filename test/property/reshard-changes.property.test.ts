@@ -33,7 +33,7 @@ import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/machine/kv/prot
 import { NativeMachine } from '../../src/machine/native-machine.ts';
 import { loadNative, type NativeMachineState } from '../../src/platform/addon/binding.ts';
 import { storeChunks, withoutKeys } from '../../src/replica/apply/preloaded-store.ts';
-import { applyEdits, decodeEdits, encodeEdits } from '../../src/storage/snapshot/edits.ts';
+import { applyEdits, decodeEdits } from '../../src/storage/snapshot/edits.ts';
 import { effort } from '../support/effort.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';
 
@@ -233,7 +233,7 @@ class World {
     for (const [shard, base] of early.images.entries()) {
       const { edits, changes } = finish(early.repartition.patch(shard));
       patchBytes += changes.length;
-      const edited = copyChunks(applyEdits(lent(base), decodeEdits(copyChunks(encodeEdits(edits)))));
+      const edited = copyChunks(applyEdits(lent(base), decodeEdits(copyChunks(edits))));
       assert.ok(whole(edited).equals(whole(final.images[shard])), 'the edited image');
       const [restored, expected] = [new KvMachine(), whole(storeChunks(final.images[shard]))];
       finish(restored.restore(storeChunks(edited)));

@@ -3,7 +3,6 @@ import { closeSync, fsyncSync, openSync, renameSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import { mintId, syncDirectory } from '../../storage/datadir/files.ts';
-import { type Edit, encodeEdits } from '../../storage/snapshot/edits.ts';
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, SnapshotEncoder, startOfBody } from '../../storage/snapshot/format.ts';
 import type { SnapshotHeader } from '../capture/snapshot-file.ts';
@@ -42,12 +41,12 @@ export class DraftSnapshot {
     }
   }
 
-  /** Makes the file a durable snapshot. */
-  *complete(header: SnapshotHeader, edits: Iterable<Edit>): Generator<void> {
+  /** Appends the encoded edits (storage/snapshot/edits.ts), and makes the file a durable snapshot. */
+  *complete(header: SnapshotHeader, edits: Iterable<Uint8Array>): Generator<void> {
     const file = openSync(this.#path, 'r+');
     const encoder = new SnapshotEncoder(this.#end, this.#crc, writerAt(file, this.#end.offset));
     try {
-      for (const chunk of encodeEdits(edits)) yield encoder.putWhole(chunk);
+      for (const chunk of edits) yield encoder.putWhole(chunk);
       encoder.end();
       new SnapshotEncoder(header, this.#crc, writerAt(file, 0), header.members).join(this.#seed, this.#end);
       fsyncSync(file);

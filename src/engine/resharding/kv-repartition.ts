@@ -21,7 +21,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../machine/kv/block.ts';
 import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_VERSION } from '../../machine/kv/protocol/layout.ts';
-import type { Edit } from '../../storage/snapshot/edits.ts';
+import { encodeEdits } from '../../storage/snapshot/edits.ts';
 import { type MessageEntry, messageEntryAt } from '../capture/message-channels.ts';
 import { BuiltIndex, hashRecord, OutputChunk } from './built-records.ts';
 import { ChunkStore } from './chunk-store.ts';
@@ -63,8 +63,8 @@ const NOTHING = new Uint8Array(0);
 export type Purpose = 'build' | 'base' | 'check';
 
 export interface KvPatch {
-  /** For the chunks of the base. They include all earlier patches. */
-  edits: Iterable<Edit>;
+  /** The encoded edits of the base, including those of earlier patches. Each chunk is valid until the next is requested. */
+  edits: Iterable<Uint8Array>;
   /** For a machine that has loaded the base and all earlier patches (machine/kv/image). */
   changes: Uint8Array;
 }
@@ -481,8 +481,8 @@ export class KvRepartition {
     const [head, changes] = [this.#head(built.keys), output.take().slice()];
     changes.set(head);
     patches.push(wordsOf(changes));
-    function* edits(): Generator<Edit> {
-      yield { chunk: headChunk, offset: 0, removed: IMAGE_HEAD_BYTES, inserted: head };
+    function* edits(): Generator<Uint8Array> {
+      yield encodeEdits([{ chunk: headChunk, offset: 0, removed: IMAGE_HEAD_BYTES, inserted: head }]);
       yield* patched.edits(index, patches, headChunk + 1);
     }
     return { changes, edits: edits() };

@@ -3,7 +3,7 @@
  * the last index into a new one, so that the shard's file needs only one sorted series of edits.
  */
 import { doubled } from '../../base/bits.ts';
-import type { Edit } from '../../storage/snapshot/edits.ts';
+import { EditEncoder } from '../../storage/snapshot/edits.ts';
 import type { BuiltIndex } from './built-records.ts';
 import { isLive, RecordList, recordWords, type SourceRecord } from './record-merge.ts';
 
@@ -21,7 +21,6 @@ export interface Patched {
 const WORDS = 4;
 /** The `patch` of a record that has the same key as the one before. */
 const REPEATED = -1;
-const NOTHING = new Uint8Array(0);
 
 export class PatchIndex {
   /** The old records of each key, of which the first has the result. Those of the base may be left out. */
@@ -60,16 +59,18 @@ export class PatchIndex {
     return { base: results[from], patch: results[from + 1], at: results[from + 2], hash: results[from + 3] };
   }
 
-  /** Yields the edits of the base's keys, which begin in chunk `firstChunk`. Each of `patches` has its own buffer. */
-  *edits(built: BuiltIndex, patches: readonly Int32Array[], firstChunk: number): Generator<Edit> {
-    const buffers = patches.map(({ buffer }) => buffer);
+  /** Yields the encoded edits of the base's keys, which begin in chunk `firstChunk`. */
+  *edits(built: BuiltIndex, patches: readonly Int32Array[], firstChunk: number): Generator<Uint8Array> {
+    const encoder = new EditEncoder();
     for (let index = 0; index < this.records.count; index++) {
       const { base, patch, at } = this.resultOf(index);
       if (patch === REPEATED) continue;
+      if (encoder.isFull) yield encoder.take();
       const words = patches[patch];
       const place = built.placeOf(base < 0 ? ~base : base);
-      const inserted = isLive(words, at) ? new Uint8Array(buffers[patch], 4 * at, 4 * recordWords(words, at)) : NOTHING;
-      yield { chunk: firstChunk + place.chunk, offset: 4 * place.at, removed: base < 0 ? 0 : 4 * place.size, inserted };
+      const length = isLive(words, at) ? 4 * recordWords(words, at) : 0;
+      encoder.add(firstChunk + place.chunk, 4 * place.at, base < 0 ? 0 : 4 * place.size, length, words, at);
     }
+    if (this.records.count > 0) yield encoder.take();
   }
 }

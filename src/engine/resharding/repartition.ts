@@ -20,7 +20,7 @@ import {
 } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import type { ShardChanges } from '../../replica/apply/shard-changes.ts';
-import type { Edit } from '../../storage/snapshot/edits.ts';
+import { encodeEdits } from '../../storage/snapshot/edits.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import { type KvPatch, KvRepartition, type Purpose } from './kv-repartition.ts';
@@ -234,9 +234,10 @@ export class Repartition {
   *patch(shard: number): Generator<void, KvPatch> {
     const [before, after] = [this.#front, this.#frontChunks()];
     const store = yield* this.#kv.patch(shard, before.length);
-    function* edits(): Generator<Edit> {
-      for (const [chunk, inserted] of after.entries())
-        yield { chunk, offset: 0, removed: before[chunk].length, inserted };
+    function* edits(): Generator<Uint8Array> {
+      yield encodeEdits(
+        after.map((inserted, chunk) => ({ chunk, offset: 0, removed: before[chunk].length, inserted })),
+      );
       yield* store.edits;
     }
     return { changes: store.changes, edits: edits() };

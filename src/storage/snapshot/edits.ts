@@ -4,7 +4,7 @@
  *
  *   edit   CHUNK │ OFFSET │ REMOVED bytes │ INSERTED bytes │ those bytes, padded to a multiple of 4
  */
-import { align } from '../../base/bits.ts';
+import { align, doubled } from '../../base/bits.ts';
 
 /** Edits are sorted by position. An edited chunk may be split before or after an insertion, and is dropped if empty. */
 export interface Edit {
@@ -18,28 +18,46 @@ export interface Edit {
 const HEADER_BYTES = 16;
 const CHUNK_BYTES = 1 << 16;
 
-/** Packs edits into chunks, each of which is valid until the next is requested. */
-export function* encodeEdits(edits: Iterable<Edit>): Generator<Uint8Array> {
-  let bytes = new Uint8Array(CHUNK_BYTES);
-  let words = new Int32Array(bytes.buffer);
-  let end = 0;
-  for (const { chunk, offset, removed, inserted } of edits) {
-    const size = HEADER_BYTES + align(inserted.length, 4);
-    if (end + size > bytes.length) {
-      yield bytes.subarray(0, end);
-      end = 0;
-      bytes = new Uint8Array(Math.max(size, CHUNK_BYTES));
-      words = new Int32Array(bytes.buffer);
-    }
-    const at = end >> 2;
-    words[at] = chunk;
-    words[at + 1] = offset;
-    words[at + 2] = removed;
-    words[at + 3] = inserted.length;
-    bytes.set(inserted, end + HEADER_BYTES);
-    end += size;
+/** Packs edits into chunks. A pause may have to write many, so adding one allocates nothing. */
+export class EditEncoder {
+  #words = new Int32Array(256);
+  #end = 0;
+
+  get isFull(): boolean {
+    return 4 * this.#end >= CHUNK_BYTES;
   }
-  yield bytes.subarray(0, end);
+
+  /** The edit inserts `length` bytes, which begin at word `at` of `source`. */
+  add(chunk: number, offset: number, removed: number, length: number, source: Int32Array, at: number): void {
+    const start = this.#end;
+    const count = (length + 3) >> 2;
+    this.#end += HEADER_BYTES / 4 + count;
+    while (this.#end > this.#words.length) this.#words = doubled(this.#words);
+    const words = this.#words;
+    words[start] = chunk;
+    words[start + 1] = offset;
+    words[start + 2] = removed;
+    words[start + 3] = length;
+    for (let i = 0, to = this.#end - count; i < count; i++) words[to + i] = source[at + i];
+  }
+
+  /** The chunk is valid until the next edit is added. */
+  take(): Uint8Array {
+    const chunk = new Uint8Array(this.#words.buffer, 0, 4 * this.#end);
+    this.#end = 0;
+    return chunk;
+  }
+}
+
+/** Packs a few edits into one chunk. */
+export function encodeEdits(edits: readonly Edit[]): Uint8Array {
+  const encoder = new EditEncoder();
+  for (const { chunk, offset, removed, inserted } of edits) {
+    const padded = new Uint8Array(align(inserted.length, 4));
+    padded.set(inserted);
+    encoder.add(chunk, offset, removed, inserted.length, new Int32Array(padded.buffer), 0);
+  }
+  return encoder.take();
 }
 
 export function* decodeEdits(chunks: Iterable<Uint8Array>): Generator<Edit> {

@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { DraftSnapshot } from '../../../../src/engine/resharding/draft-snapshot.ts';
+import { encodeEdits } from '../../../../src/storage/snapshot/edits.ts';
 import { snapshotFileName } from '../../../../src/storage/snapshot/file-store.ts';
 import {
   FRONT_BYTES,
@@ -40,14 +41,17 @@ function write(): Buffer {
     inserted: Buffer.from(text),
   });
   finish(
-    draft.complete(NAME, [
-      edit(0, 0, 4, 'new head'),
-      edit(2, 1, 1, 'BB'),
-      edit(2, 2, 1, ''),
-      edit(3, 0, 4, ''),
-      edit(4, 0, 0, LONG),
-      edit(4, 0, 0, 'end'),
-    ]),
+    draft.complete(
+      NAME,
+      [
+        edit(0, 0, 4, 'new head'),
+        edit(2, 1, 1, 'BB'),
+        edit(2, 2, 1, ''),
+        edit(3, 0, 4, ''),
+        edit(4, 0, 0, LONG),
+        edit(4, 0, 0, 'end'),
+      ].map((edit) => encodeEdits([edit])),
+    ),
   );
   return readFileSync(join(stage, 'group-3', snapshotFileName(NAME.watermark)));
 }
