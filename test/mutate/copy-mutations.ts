@@ -70,6 +70,14 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     "copies: a patch keeps the base's messages",
     CHANGES,
   ),
+  m('engine/resharding/kv-repartition', 'last?.hash ??', '', 'copies: the checksum depends on the rounds', CHANGES),
+  m(
+    'engine/resharding/reshard-node',
+    '&& this.#ports.pause?.isOverdue !== true',
+    '',
+    'copies: a refusal holds the pause beyond its deadline',
+    ['sim/nodes/rolling'],
+  ),
   m('engine/resharding/time-shift', 'lateMs >= 0 &&', '', 'copies: a planned shift shortens a time to live', CHANGES),
   m(
     'machine/request-records',

@@ -34,8 +34,7 @@ const withoutReserve = (limit: number): number => Math.max(limit / 3, limit - TA
 export type MemoryConfig = Parameters<typeof planMemory>[0];
 
 type Outcome<Result> =
-  | { kind: 'result'; result: Result }
-  | { kind: 'failure'; code: ErrorCode; message: string; cause?: unknown };
+  { kind: 'result'; result: Result } | { kind: 'failure'; code: ErrorCode; message: string; cause?: unknown };
 
 type Message<Progress, Result> = ThreadOutput | { kind: 'progress'; progress: Progress } | Outcome<Result>;
 
