@@ -7,7 +7,7 @@ const HOLDER = ['unit/paxos/grant-holder'];
 const READERS = ['unit/replica/requests/granted-reads'];
 const WAKEUP = ['unit/replica/group/quorum-wakeup'];
 const PUBLISHER = ['unit/replica/requests/lease-publisher'];
-const NODES = ['sim/nodes/read-grants'];
+const RUNNER = ['unit/replica/worker/group-runner'];
 const MARKS = ['unit/machine/kv/unapplied-slots'];
 
 export const GRANT_MUTATIONS: readonly Mutation[] = [
@@ -32,7 +32,7 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
   m('paxos/read-index', 'index <= state.heardCommit', 'true', 'a relay credits a ballot with fetched slots', INDEX),
   m('paxos/replica', 'message[M_FROM] === state.relay', 'false', 'a read behind a relay waits for a poll', INDEX),
   m('paxos/grant-holder', 'this.setUsed(false);', '', 'a grant outlasts the pause for resharding', HOLDER),
-  m('replica/worker/group-runner', 'this.driver.returnGrant();', ';', 'a grant outlasts its last lane', NODES),
+  m('replica/worker/group-runner', 'this.driver.returnGrant();', ';', 'a grant outlasts its last lane', RUNNER),
   m(
     'replica/requests/lease-publisher',
     'this.#lanes.splice(at, 1);',

@@ -6,8 +6,10 @@ import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
 import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
 import { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { loadLease, publishLease } from '../../../../src/rings/lane-lease.ts';
 import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
+  LANE_READS_LEASE,
   LANE_WRITES,
   REPLY_OK,
   REPLY_SESSION_EXPIRED,
@@ -102,6 +104,23 @@ test('a removed read lane is no longer read', () => {
   put(reads.writer, 0, TYPE_QUERY);
   cluster.settle();
   assert.is(takeCompletions(reads.rings[0]).replies.length, 0);
+});
+
+test('O5: a removed lane shows no read grant, and the grant is released after the last one', () => {
+  const group = groupOf(new InThreadCluster(1, () => new ListMachine(), 1, true), 0);
+  const lanes = [1, 2].map((id) => {
+    const lane = new Int32Array(createLane(1 << 12, LANE_READS_LEASE, id));
+    group.addLane(new LaneServer(id, lane.buffer, createRing(1 << 16), true));
+    publishLease(lane, Float64Array.of(100, 0));
+    return lane;
+  });
+  const shown = (): boolean[] => lanes.map((lane) => loadLease(lane, new Float64Array(2)));
+  const atRelease: boolean[][] = [];
+  group.driver.replica.grant.release = () => void atRelease.push(shown());
+  group.removeLane(1);
+  assert.equal(shown(), [false, true]);
+  group.removeLane(2);
+  assert.equal(atRelease, [[false, false]]);
 });
 
 test('a command larger than a batch waits until there is space for it', () => {
