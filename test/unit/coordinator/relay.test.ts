@@ -13,8 +13,12 @@ import { encodeNumbers } from '../../../src/machine/kv/protocol/message-format.t
 
 const test = suite('coordinator/relay');
 const { now } = Date;
+const { setTimeout, clearTimeout } = globalThis;
 const START_MS = 1_000_000;
-test.after.each(() => void Object.assign(Date, { now }));
+test.after.each(() => {
+  Object.assign(Date, { now });
+  Object.assign(globalThis, { setTimeout, clearTimeout });
+});
 
 function scene() {
   Date.now = () => START_MS;
@@ -58,6 +62,30 @@ test('a channel whose messages are all deferred pauses only while their number s
   const freed = [await carry({ count: 3 })];
   for (const count of [3, 2]) freed.push(await carry({ count, bytes: 0 }));
   assert.equal(freed, [true, false, true]);
+});
+
+test('a parcel without an answer is logged after ten seconds, and one with an answer is not', async () => {
+  const timers = new Set<{ run(): void; ms: number }>();
+  Object.assign(globalThis, {
+    setTimeout(run: () => void, ms: number) {
+      const timer = { run, ms, unref: () => timer };
+      timers.add(timer);
+      return timer;
+    },
+    clearTimeout: (timer: never) => timers.delete(timer),
+  });
+  const warnings: string[] = [];
+  const relay = new Relay({
+    send: (shard) => new Promise((resolve) => shard !== 2 && resolve(Uint8Array.of(DONE))),
+    warn: (text) => warnings.push(text),
+  });
+  const commands = [new Uint8Array(DELIVER_HEADER_BYTES + 64)];
+  const parcels = [1, 2].map((target) => ({ target, commands, oldestMs: Date.now() }));
+  await new Promise((post) => relay.carry({ post }, 0, parcels));
+  assert.equal([warnings, [...timers].map(({ ms }) => ms)], [[], [10_000]]);
+  for (const { run } of timers) run();
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], /from shard 0 to shard 2 .* does not answer/);
 });
 
 test.run();
