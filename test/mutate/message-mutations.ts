@@ -71,6 +71,8 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m(OUTBOX, 'report.through < channel.trimmed.number', 'false', 'messages: a late report counts (U10)', WAITING),
   m(BACKLOG, 'deferredRank < rankOf(depth, atMs)', 'false', 'messages: a handler ignores those it sent (U10)', WAITING),
   m(BACKLOG, 'deferredRank < rankOf(depth, atMs)', 'true', 'messages: a cycle deadlocks (U10)', WAITING),
+  m(BACKLOG, 'growth <= 0', 'true', 'messages: a late fan-out outruns its work (U10)', WAITING),
+  m(BACKLOG, 'depth < DEPTH_MAX', 'true', 'messages: a cascade grows without end (U10)', WAITING),
   m(DRAFTS, 'toSelf.length === 1', 'false', 'messages: a loop outruns its work (U10)', WAITING),
   m(DRAFTS, 'this.refusal = error;', ';', 'messages: an id keeps a caught backlog error (U10)', WAITING),
   m(

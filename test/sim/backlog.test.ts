@@ -132,7 +132,8 @@ for (let seed = 1; seed <= effort(1, 4); seed++) {
     for (let i = 0; i < 10; i++) run.propose(drawStep(run.prng));
     run.finish();
     assert.ok(run.failures.length > 0);
-    assert.ok(run.seen.bytesMax < 10 * BACKLOG_BYTES);
+    // The counted depths, the crowded ones and the failed messages may each take about four times the limit.
+    assert.ok(run.seen.bytesMax < 12 * BACKLOG_BYTES);
   });
 }
 

@@ -9,19 +9,24 @@
  *
  * Outboxes always drain and ranks are ordered, so the cluster's first-ranked message never waits for another, and cycles
  * cannot deadlock. A message ranks before the one that caused it, so a cascade is worked off from its end, and each of
- * its steps adds about one window. That holds up to DEPTH_MAX steps. Deeper messages take turns by age, and fail if they
- * have multiplied to four times the limit.
+ * its steps adds about one window.
+ *
+ * A chain may have any length, so after DEPTH_COUNTED steps its messages keep their depth and take turns by age. They go
+ * deeper only if they grow while that depth is crowded. At DEPTH_MAX, growth fails once that depth and the failed
+ * messages take four times the limit. The rest of the backlog does not count, since merged shards can have any amount.
  *
  * None of these numbers may change without a new level of rules, because a replayed log must decide alike.
  */
 import type { Admission } from '../hosting/hosted-machine.ts';
-import { DEPTH_MAX, rankOf } from '../kv/protocol/message-format.ts';
+import { DEPTH_COUNTED, DEPTH_MAX, rankOf } from '../kv/protocol/message-format.ts';
 import type { FailedMessages } from './failed.ts';
 import type { Outbox } from './outbox.ts';
 
 export const BACKLOG_BYTES_MAX = 1 << 24;
 /** The window is what a channel carries in one round trip. */
 const WINDOWS_PER_LIMIT = 16;
+/** A depth is crowded if its deferred messages take this share of the limit. */
+const CROWDED_SHARE = 1 / 4;
 
 export class Backlog {
   /** The limit for callers, and the most that one call may send. */
@@ -43,14 +48,6 @@ export class Backlog {
     return this.#outbox.deferredBytes + this.#failed.bytes >= 4 * this.limit;
   }
 
-  /**
-   * How many messages a handler may still send if it is admitted with 'fail'. One only replaces its cause, so a plain
-   * chain continues, unless its growing size or the failed messages leave no room.
-   */
-  get toleratedSends(): number {
-    return this.#failed.bytes < 4 * this.limit && this.bytes < 8 * this.limit ? 1 : 0;
-  }
-
   /** Timers rank last. They stay due instead of failing. */
   get admitsTimers(): boolean {
     return this.admit(0, Number.POSITIVE_INFINITY) === 'send';
@@ -61,6 +58,19 @@ export class Backlog {
     if (this.bytes < 2 * this.limit) return 'send';
     const { storedBytes, deferredRank } = this.#outbox;
     if (storedBytes >= this.limit / WINDOWS_PER_LIMIT || deferredRank < rankOf(depth, atMs)) return 'wait';
-    return this.#failed.bytes >= 4 * this.limit || (depth === DEPTH_MAX && this.isOverflowing) ? 'fail' : 'send';
+    return this.#failed.bytes >= 4 * this.limit ? 'fail' : 'send';
+  }
+
+  /** False if a handler at this depth must not send what takes more room than its own message. */
+  mayGrowAt(depth: number): boolean {
+    return depth < DEPTH_MAX || this.#outbox.deferredBytesAt(depth) + this.#failed.bytes < 4 * this.limit;
+  }
+
+  /** Returns the depth of what a handler sends at `depth`, which takes `growth` bytes more than its own message. */
+  depthAfter(depth: number, growth: number): number {
+    if (depth < DEPTH_COUNTED) return depth + 1;
+    const room = CROWDED_SHARE * this.limit;
+    if (growth <= 0 || this.#outbox.deferredBytesAt(depth) < room) return depth;
+    return Math.min(depth + Math.ceil(growth / room), DEPTH_MAX);
   }
 }

@@ -7,6 +7,8 @@ import { crc32c } from '../../base/crc32c.ts';
 import { item } from '../kv/protocol/encode.ts';
 import { type DeferredReport, NONE_DEFERRED } from '../kv/protocol/message-commands.ts';
 import {
+  DEPTH_AT,
+  DEPTH_COUNTED,
   DEPTH_MAX,
   deferredKey,
   deferredRange,
@@ -34,7 +36,7 @@ export interface Turn extends Position {
 
 interface Source {
   count: number;
-  bytes: number;
+  bytesByDepth: number[];
   first: Turn | undefined;
 }
 
@@ -42,7 +44,7 @@ interface Source {
 const pairOf = ({ bytes, fromAt, extraAt }: RecordReader): number => crc32c(bytes, fromAt, extraAt - fromAt, 0) >>> 0;
 
 const orderKey = (source: number, depth: number, position: Position): Uint8Array =>
-  deferredKey(RESERVED_DEFERRED_ORDER, source, DEPTH_MAX - depth, position);
+  deferredKey(RESERVED_DEFERRED_ORDER, source, DEPTH_COUNTED - depth, position);
 
 export class DeferredMessages {
   /** The first-ranked message of all sources. */
@@ -98,33 +100,41 @@ export class DeferredMessages {
 
   /** Describes the deferred messages of `source`, all of which have numbers up to `through`. */
   report(source: number, through: number): DeferredReport {
-    const { count = 0, bytes = 0, first } = this.#sources.get(source) ?? {};
+    const { count = 0, bytesByDepth = [], first } = this.#sources.get(source) ?? {};
     if (first === undefined) return { ...NONE_DEFERRED, through };
-    let oldestMs = first.atMs;
-    for (let depth = 0; depth < first.depth; depth++) {
-      const entry = this.#store.first(deferredRange(RESERVED_DEFERRED_ORDER, source, DEPTH_MAX - depth));
-      if (entry !== undefined) oldestMs = Math.min(oldestMs, readDeferredKey(entry.key).atMs);
-    }
-    return { through, count, bytes, rank: first.rank, oldestMs };
+    const oldestMs = Math.min(...Array.from(this.#oldestByDepth(source), ({ atMs }) => atMs));
+    const bytes = bytesByDepth.reduce((sum, part) => sum + part);
+    return { through, count, bytes, rank: first.rank, oldestMs, deepestBytes: bytesByDepth[first.depth] };
   }
 
   #note(source: number, record: Uint8Array, sign: 1 | -1): Source {
-    const figures = this.#sources.get(source) ?? { count: 0, bytes: 0, first: undefined };
+    const figures = this.#sources.get(source) ?? {
+      count: 0,
+      bytesByDepth: new Array<number>(DEPTH_MAX + 1).fill(0),
+      first: undefined,
+    };
     this.#sources.set(source, figures);
     figures.count += sign;
-    figures.bytes += sign * (record.length + MESSAGE_OVERHEAD_BYTES);
+    figures.bytesByDepth[Math.min(record[DEPTH_AT] ?? 0, DEPTH_MAX)] += sign * (record.length + MESSAGE_OVERHEAD_BYTES);
     return figures;
+  }
+
+  /** Yields the oldest message of each depth, beginning with the greatest. */
+  *#oldestByDepth(source: number): Generator<Turn> {
+    const { bytesByDepth } = this.#sources.get(source) as Source;
+    for (let depth = DEPTH_MAX; depth >= 0; depth--) {
+      if (bytesByDepth[depth] === 0) continue;
+      const entry = this.#store.first(deferredRange(RESERVED_DEFERRED_ORDER, source, DEPTH_COUNTED - depth));
+      if (entry === undefined) continue;
+      const { number, atMs } = readDeferredKey(entry.key);
+      yield { source, pair: readNumbers(entry.value, 1)[0], depth, number, atMs, rank: rankOf(depth, atMs) };
+    }
   }
 
   #findFirst(source: number): void {
     const figures = this.#sources.get(source) as Source;
-    const entry = this.#store.first(deferredRange(RESERVED_DEFERRED_ORDER, source));
-    if (entry === undefined || figures.count <= 0) this.#sources.delete(source);
-    else {
-      const { group, number, atMs } = readDeferredKey(entry.key);
-      const depth = DEPTH_MAX - group;
-      figures.first = { source, pair: readNumbers(entry.value, 1)[0], depth, number, atMs, rank: rankOf(depth, atMs) };
-    }
+    [figures.first] = this.#oldestByDepth(source);
+    if (figures.first === undefined || figures.count <= 0) this.#sources.delete(source);
     // The order of the map differs after a restore, so it must not break a tie.
     let next: Turn | undefined;
     for (const { first } of this.#sources.values())

@@ -23,7 +23,7 @@ import { mixReply } from '../command-batch.ts';
 import type { HostedCommand } from '../hosting/hosted-machine.ts';
 import {
   DEPTH_AT,
-  DEPTH_MAX,
+  KIND_AT,
   MESSAGE_COMMAND,
   MESSAGE_JOB,
   type Message,
@@ -84,6 +84,9 @@ function copy(at: number, source: Uint8Array, from: number, to: number): number 
   return at + to - from;
 }
 
+/** Rounds a record's size up to a power of two, so that a longer key or number seldom counts as growth. */
+const roomFor = (size: number): number => 1 << (32 - Math.clz32(size + MESSAGE_OVERHEAD_BYTES - 1));
+
 export class Drafts {
   readonly #parts: DraftsParts;
   #protocol: TypedProtocol | undefined;
@@ -99,12 +102,16 @@ export class Drafts {
     this.#parts = parts;
   }
 
-  get count(): number {
-    return this.#count;
-  }
-
   get isEmpty(): boolean {
     return this.#count === 0;
+  }
+
+  /** Returns how much more room the messages take than `cause`. Jobs do not count, because they are never deferred. */
+  growthOver(cause: RecordReader): number {
+    let growth = -roomFor(cause.end - cause.start);
+    for (let i = 0, at = 0; i < this.#count; at += align(this.#sizes[i++], 4))
+      if (bytes[at + KIND_AT] !== MESSAGE_JOB) growth += roomFor(this.#sizes[i]);
+    return growth;
   }
 
   /**
@@ -116,9 +123,10 @@ export class Drafts {
     if (backlog.bytes + this.#end < backlog.limit) return;
     const draft = new RecordReader(bytes);
     const mayLoop = this.#count > 1 && cause.isToSelf && !backlog.isOverflowing;
+    const next = backlog.depthAfter(depth, this.growthOver(cause));
     const toSelf: number[] = [];
     for (let i = 0, at = 0; i < this.#count; at += align(this.#sizes[i++], 4)) {
-      bytes[at + DEPTH_AT] = Math.min(depth + 1, DEPTH_MAX);
+      bytes[at + DEPTH_AT] = next;
       if (mayLoop && draft.read(at, at + this.#sizes[i]) && draft.isToSelf) toSelf.push(at);
     }
     if (toSelf.length === 1) bytes[toSelf[0] + DEPTH_AT] = depth;

@@ -215,8 +215,9 @@ export class Inbox {
   /** Commits an attempt that has succeeded, unless it sends and must not. */
   #finish(message: RecordReader, source: number, position: Position, depth: number, admission: Admission): number {
     const { recipient, drafts, backlog } = this.#parts;
-    if (admission === 'fail' && drafts.count > backlog.toleratedSends)
-      return this.#refuse(message, source, position, depth, 'ERR_SYNOD_FULL', MESSAGE_FAILURE);
+    const hasNoRoom =
+      admission === 'fail' ? !drafts.isEmpty : !backlog.mayGrowAt(depth) && drafts.growthOver(message) > 0;
+    if (hasNoRoom) return this.#refuse(message, source, position, depth, 'ERR_SYNOD_FULL', MESSAGE_FAILURE);
     drafts.deepen(message, depth);
     return recipient.commit(call);
   }

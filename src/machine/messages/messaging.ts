@@ -150,6 +150,8 @@ export class Messaging implements MessageSource {
         status,
         Buffer.concat([encodeCursor(cursor), deferred === undefined ? NOTHING : encodeReport(deferred)]),
       );
+      // The earliest logs with RULES_07 have digests of a report without its last figure.
+      if (deferred !== undefined) reply.digestedLength = reply.length - Float64Array.BYTES_PER_ELEMENT;
       reply.writesDigest = digest;
     } else if (operation === OP_TRIM) {
       const [target, number, atMs] = readNumbers(rest, 3);

@@ -28,6 +28,7 @@ import {
   RESERVED_MESSAGE,
   RESERVED_TRIMMED,
   rangeOfKind,
+  rankOf,
   readCursor,
   readNumbers,
   rewriteMessageKey,
@@ -170,7 +171,8 @@ export class Outbox {
   #noteDeferred(target: number, report: DeferredReport): boolean {
     const channel = this.#channelTo(target);
     if (report.count === 0 && channel.deferred.count === 0) return false;
-    if (!Object.values(report).every((figure) => Number.isSafeInteger(figure) && figure >= 0)) return false;
+    const figures = Object.values({ ...report, rank: Math.abs(report.rank) });
+    if (!figures.every((figure) => Number.isSafeInteger(figure) && figure >= 0)) return false;
     this.pending += report.count - channel.deferred.count;
     this.deferredBytes += report.bytes - channel.deferred.bytes;
     channel.deferred = report;
@@ -180,6 +182,14 @@ export class Outbox {
     for (const { deferred } of this.#channels.values())
       if (deferred.count > 0) this.deferredRank = Math.min(this.deferredRank, deferred.rank);
     return true;
+  }
+
+  /** Returns the size of the deferred messages with this depth, provided that none is deeper. */
+  deferredBytesAt(depth: number): number {
+    let bytes = 0;
+    for (const { deferred } of this.#channels.values())
+      if (deferred.rank < rankOf(depth - 1, 0)) bytes += deferred.deepestBytes;
+    return bytes;
   }
 
   #redate(target: number, { trimmed, dates }: Channel): void {

@@ -35,13 +35,6 @@ const at = <Result>(host: Host, run: (node: Opened<Node, typeof cascade>) => Pro
 const pendingAt = ({ node }: Host): number =>
   sumOf((node as Node).status().shards, ({ messages }) => messages?.pending ?? 0);
 
-const listFailures = (host: Host): Promise<Failure[]> =>
-  at(host, async (node) => {
-    const failures: Failure[] = [];
-    for await (const failure of failedMessages<Step>(node).list()) failures.push(failure);
-    return failures;
-  });
-
 /** Proposes steps until some are refused, and resolves with the accepted ones. */
 async function overload({ prng }: Operator, host: Host): Promise<Step[]> {
   const accepted: Step[] = [];
@@ -64,14 +57,16 @@ function scripted(title: string, disturb: (operator: Operator, hosts: Host[]) =>
     await operator.until('the backlogs are full', () => pendingAt(hosts[0]) > 60);
     const host = await disturb(operator, hosts);
     const countJobs = async () => (await at(host, (node) => queue(node, JOBS, options).status())).waiting;
-    // Merged backlogs can exceed the limit at which deep messages are kept as failed.
-    const countSettled = async () =>
-      (await countJobs()) + sumOf(await listFailures(host), ({ command }) => jobsOf(command));
-    for (let jobs = await countSettled(); jobs < sumOf(steps, jobsOf); jobs = await countSettled())
-      await operator.until('more jobs arrive or fail', async () => (await countSettled()) > jobs);
+    for (let jobs = await countJobs(); jobs < sumOf(steps, jobsOf); jobs = await countJobs())
+      await operator.until('more jobs arrive', async () => (await countJobs()) > jobs);
     await operator.until('nothing is pending', () => pendingAt(host) === 0);
-    const tallies = await at(host, (node) => Promise.all(CASCADE_KEYS.map((key) => node.read(key, null, options))));
-    expectEveryEffect(steps, tallies, await listFailures(host), await countJobs());
+    const failures: Failure[] = [];
+    const tallies = await at(host, async (node) => {
+      for await (const failure of failedMessages<Step>(node).list()) failures.push(failure);
+      return Promise.all(CASCADE_KEYS.map((key) => node.read(key, null, options)));
+    });
+    assert.equal(failures, []);
+    expectEveryEffect(steps, tallies, failures, await countJobs());
   };
   test(title, async () => void (await expectToPass(seedsFrom(1, effort(1, 2)), play, { shards: 2, machine })));
 }

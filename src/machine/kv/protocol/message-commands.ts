@@ -69,17 +69,19 @@ export interface DeferredReport {
   /** The lowest rank among them. */
   rank: number;
   oldestMs: number;
+  /** The size of those that have the greatest depth. */
+  deepestBytes: number;
 }
 
-export const NONE_DEFERRED: DeferredReport = { through: 0, count: 0, bytes: 0, rank: 0, oldestMs: 0 };
+export const NONE_DEFERRED: DeferredReport = { through: 0, count: 0, bytes: 0, rank: 0, oldestMs: 0, deepestBytes: 0 };
 
-export const encodeReport = ({ through, count, bytes, rank, oldestMs }: DeferredReport): Uint8Array =>
-  encodeNumbers(through, count, bytes, rank, oldestMs);
+export const encodeReport = ({ through, count, bytes, rank, oldestMs, deepestBytes }: DeferredReport): Uint8Array =>
+  encodeNumbers(through, count, bytes, rank, oldestMs, deepestBytes);
 
 /** Reads the report that follows `skipped` doubles. If there is none, the result covers no message. */
 export function readReport(numbers: Uint8Array, skipped: number): DeferredReport {
-  const [through, count, bytes, rank, oldestMs] = readNumbers(numbers.subarray(8 * skipped), 5);
-  return { through, count, bytes, rank, oldestMs };
+  const [through, count, bytes, rank, oldestMs, deepestBytes] = readNumbers(numbers.subarray(8 * skipped), 6);
+  return { through, count, bytes, rank, oldestMs, deepestBytes };
 }
 
 export const encodeTrim = (target: number, { number, atMs }: Position, deferred = NONE_DEFERRED): Uint8Array =>

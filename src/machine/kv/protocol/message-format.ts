@@ -7,7 +7,7 @@
  *                                                                  the target's report while it defers messages
  *   in the target   DELIVERED │ source, 4 bytes                 ─▶ the cursor: the position of the last message taken
  *                   DEFERRED │ source │ pair of keys │ position ─▶ a record that the cursor has passed, and that waits
- *                   DEFERRED_ORDER │ source │ DEPTH_MAX − depth │ position ─▶ its pair of keys
+ *                   DEFERRED_ORDER │ source │ DEPTH_COUNTED − depth │ position ─▶ its pair of keys
  *   in any shard    FAILED │ id, 24 bytes                       ─▶ the record of a return that the sender did not take
  *                   HOLD │ id                                   ─▶ nothing, with an expiry
  *
@@ -35,13 +35,18 @@ export const MESSAGE_RETURN = 3;
 /** A return that its sender keeps as failed without calling `onReturn`, because Synod has refused it. From RULES_07 on. */
 export const MESSAGE_FAILURE = 4;
 
-/** A message's depth counts the handlers that have led to it while their shards had a backlog. It is 0 before RULES_07. */
-export const DEPTH_MAX = 8;
-export const DEPTH_AT = 17;
+/**
+ * Up to this value, a message's depth counts the handlers that have led to it while their shards had a backlog. Beyond
+ * it, only growth counts (machine/messages/backlog). The depth is 0 before RULES_07.
+ */
+export const DEPTH_COUNTED = 8;
+export const DEPTH_MAX = 24;
 
 /** The deferred message with the lowest rank runs first: the deepest, and among those the oldest. */
-export const rankOf = (depth: number, atMs: number): number => (DEPTH_MAX - depth) * 2 ** 48 + atMs;
+export const rankOf = (depth: number, atMs: number): number => (DEPTH_COUNTED - depth) * 2 ** 48 + atMs;
 
+export const KIND_AT = 16;
+export const DEPTH_AT = 17;
 export const RECORD_HEADER_BYTES = 24;
 export const FAILED_ID_BYTES = 24;
 const SHARD_BYTES = 4;
@@ -149,13 +154,13 @@ export const deferredKey = (
   { atMs, number }: Position,
 ): Uint8Array => keyOfWords(kind, [source, group, highWord(atMs), atMs, highWord(number), number]);
 
-/** Returns the range of a source's keys, or of one group of them. */
-export function deferredRange(kind: DeferredKind, ...prefix: [number] | [number, number]): KeyRange {
-  return { from: keyOfWords(kind, prefix), to: keyOfWords(kind, [...prefix, -1]) };
+/** Returns the range of one group of a source's keys. */
+export function deferredRange(kind: DeferredKind, source: number, group: number): KeyRange {
+  return { from: keyOfWords(kind, [source, group]), to: keyOfWords(kind, [source, group, -1]) };
 }
 
-export function readDeferredKey(key: Uint8Array): Position & { group: number } {
-  return { group: readWord(key, NUMBER_AT), atMs: readLong(key, NUMBER_AT + 4), number: readLong(key, NUMBER_AT + 12) };
+export function readDeferredKey(key: Uint8Array): Position {
+  return { atMs: readLong(key, NUMBER_AT + 4), number: readLong(key, NUMBER_AT + 12) };
 }
 
 /** Returns the key of a failed message or of a hold. */
@@ -209,7 +214,7 @@ export function writeRecordHeader(
   extraLength: number,
 ): void {
   view.setFloat64(at + 8, version, true);
-  view.setUint16(at + 16, kind, true);
+  view.setUint16(at + KIND_AT, kind, true);
   view.setUint16(at + 18, fromLength, true);
   view.setUint16(at + 20, toLength, true);
   view.setUint16(at + 22, extraLength, true);
@@ -250,7 +255,7 @@ export class RecordReader {
     const { view } = this;
     this.atMs = view.getFloat64(start, true);
     this.version = view.getFloat64(start + 8, true);
-    this.kind = view.getUint8(start + 16);
+    this.kind = view.getUint8(start + KIND_AT);
     this.depth = view.getUint8(start + DEPTH_AT);
     this.start = start;
     this.fromAt = start + RECORD_HEADER_BYTES;

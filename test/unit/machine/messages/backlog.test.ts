@@ -159,6 +159,48 @@ test('U10: while failed messages fill the backlog, timers wait, and a message th
   assert.equal((bob.read(BOB) as number[]).sort(), [1, 2, 3, 5]);
 });
 
+/** Each step sends `fans[step]` messages to random ones of `keys` keys, and the last step adds a job. */
+function runCascade(fans: number[], { keys = 1e6, padding = (_step: number): number => 0 } = {}): MessageShard {
+  const cascade = defineMachine({
+    state: 'store',
+    apply(_state, [step]: [number, string], { send, enqueue, random }) {
+      if (step === fans.length) enqueue('done', 0);
+      for (let i = 0; i < (fans[step] ?? 0); i++)
+        send(`${keys + Math.floor(random() * keys)}`, [step + 1, 'x'.repeat(padding(step))]);
+    },
+    query: () => 0,
+  });
+  const shard = new MessageShard(withSmallBacklog(cascade), 0, 1).withLatestRules();
+  shard.propose(ANN, [0, '']);
+  for (let round = 0; shard.messages.outbox.pending > 0; round++) {
+    assert.ok(round < 5000 && shard.messages.backlog.bytes < 16 * BACKLOG_BYTES, 'it ends in bounded memory');
+    shard.logTimeMs += 1;
+    if (round % 100 === 99) shard.restart(withSmallBacklog(cascade));
+    exchange([shard], 1);
+  }
+  return shard;
+}
+
+const chain = (steps: number): number[] => new Array<number>(steps).fill(1);
+
+test('U10: a fan-out at the end of long chains is worked off from its end', () => {
+  const shard = runCascade([8, 3, ...chain(30), 4, 4]);
+  assert.equal([shard.messages.failed, shard.countJobs('done')], [0, 8 * 3 * 4 * 4]);
+});
+
+test('U10: chains proceed however large the backlog is', () => {
+  // The messages of one key keep their order, so all 192 are pending at once, as after a merge of full shards.
+  const shard = runCascade([1, 16, 12, ...chain(12)], { keys: 1 });
+  assert.equal([shard.messages.failed, shard.countJobs('done')], [0, 192]);
+});
+
+test('U10: chains whose messages keep growing are kept as failed', () => {
+  const shard = runCascade([12, 3, ...chain(30)], { keys: 1, padding: (step) => 50 * step });
+  assert.ok(shard.messages.failed > 0);
+  const missing = shard.failed<[number]>().reduce((jobs, { command: [step] }) => jobs + (step === 1 ? 3 : 1), 0);
+  assert.is(missing + shard.countJobs('done'), 36);
+});
+
 test('a source stops counting the deferred messages of a target that has lost them', () => {
   const [ann] = withDeferred();
   ann.relayTo(shardsOf()[1]);
