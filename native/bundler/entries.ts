@@ -7,6 +7,7 @@ export const ENTRIES: readonly string[] = [
   ...['src/adapters/keyv', 'src/adapters/unstorage', 'src/adapters/session'],
   ...['workers/group-worker', 'workers/transport-worker', 'workers/snapshot-worker', 'workers/node-worker'],
   ...['workers/probe-worker', 'workers/script-worker', 'workers/stand-in-worker', 'workers/reshard-worker'],
+  'workers/flush-worker',
 ];
 
 /**

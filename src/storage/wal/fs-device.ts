@@ -1,9 +1,8 @@
 /**
  * The WAL device that needs no native addon. It writes synchronously with node:fs, so the data is durable when `submit`
- * returns, and the worker blocks for the whole write.
+ * returns, and the worker blocks for the whole write. While the disk is slow, a thread performs the writes instead.
  */
 import * as nodeFs from 'node:fs';
-import { constants as osConstants } from 'node:os';
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -12,17 +11,25 @@ import type { LogPosition } from '../../base/types.ts';
 import { FSYNC_STRATEGY, type FsyncStrategy } from '../../platform/os.ts';
 import { dataFileMode } from '../../platform/private-files.ts';
 import { deviceError, errnoOf, isTransient } from './device-errors.ts';
+import { writeAll, writeDurably } from './file-writes.ts';
+import { type FlushThread, WRITING } from './flush-thread.ts';
+import type { FlushTimer } from './flush-timer.ts';
 import { FILL_NAME, type FileCalls, keepHeadroom, SegmentPool, syncDirectory } from './segment-pool.ts';
 import { segmentFileName } from './segment-reader.ts';
 import type { WalDevice } from './wal.ts';
 
 const { constants } = nodeFs;
-const { EIO } = osConstants.errno;
 const ZEROS = new Uint8Array(1 << 20);
 /**
  * The maximum number of segment files that are kept open. A few suffice, because old segments are read one at a time.
  */
 const OPEN_FILES_MAX = 8;
+
+/** What a device needs in order to notice a slow disk, and to write to it without blocking. */
+export interface SlowDiskPorts {
+  timer: FlushTimer;
+  startThread(): FlushThread;
+}
 
 export class FsDevice implements WalDevice {
   readonly name = 'fs';
@@ -34,6 +41,10 @@ export class FsDevice implements WalDevice {
   readonly #spares: SegmentPool;
   /** The open file descriptors, keyed by the WAL position at which their segment starts, least recently used first. */
   readonly #files = new Map<LogPosition, number>();
+  readonly #slowDisk: SlowDiskPorts | undefined;
+  #thread: FlushThread | undefined;
+  /** True from the start of a write on the thread until its result has been taken. */
+  #isWriting = false;
   #count = 0;
   #error = 0;
   #isClosed = false;
@@ -44,7 +55,9 @@ export class FsDevice implements WalDevice {
     durable: boolean,
     fs: FileCalls = nodeFs,
     flush: FsyncStrategy = FSYNC_STRATEGY,
+    slowDisk?: SlowDiskPorts,
   ) {
+    this.#slowDisk = slowDisk;
     this.#directory = directory;
     this.#chunks = chunks.map((chunk) => new Uint8Array(chunk, 0, chunk.byteLength));
     this.durable = durable;
@@ -53,20 +66,24 @@ export class FsDevice implements WalDevice {
     this.#spares = new SegmentPool(directory, fs);
   }
 
+  get isSerial(): boolean {
+    return this.#isWriting;
+  }
+
   submit(chunkIndex: number, offset: number, size: number, segment: number, _alone: boolean): boolean {
     assert(offset % LOG_BLOCK_BYTES === 0 && size % LOG_BLOCK_BYTES === 0, 'a submission must consist of whole blocks');
     assert(segment >= 0, 'a segment number must not be negative');
     assert(offset + size <= LOG_SEGMENT_BYTES, 'a submission must not cross a segment boundary');
-    if (this.#error !== 0 || this.#isClosed) return false;
+    if (this.#error !== 0 || this.#isClosed || this.#isWriting) return false;
     try {
-      this.#write(
-        this.#file(segment * LOG_SEGMENT_BYTES),
-        this.#chunks[chunkIndex] as Uint8Array,
-        offset,
-        size,
-        offset,
-      );
-      this.#count = (this.#count + 1) | 0;
+      const file = this.#file(segment * LOG_SEGMENT_BYTES);
+      const bytes = this.#chunks[chunkIndex] as Uint8Array;
+      const thread = this.#threadIfSlow();
+      this.#slowDisk?.timer.onSubmit((this.#count + 1) | 0);
+      this.#isWriting = thread?.write(file, bytes, offset, size, this.#needsSync) === true;
+      if (this.#isWriting) return true;
+      writeDurably(this.#fs, file, bytes, offset, size, this.#needsSync);
+      this.#countDurable();
     } catch (error) {
       this.#error = errnoOf(error);
     }
@@ -74,7 +91,28 @@ export class FsDevice implements WalDevice {
   }
 
   durableCount(): number {
+    if (!this.#isWriting) return this.#count;
+    const { result } = this.#thread as FlushThread;
+    if (result === WRITING) return this.#count;
+    this.#isWriting = false;
+    this.#error ||= result;
+    if (this.#error === 0) this.#countDurable();
     return this.#count;
+  }
+
+  #countDurable(): void {
+    this.#count = (this.#count + 1) | 0;
+    this.#slowDisk?.timer.onDurable(this.#count);
+  }
+
+  #threadIfSlow(): FlushThread | undefined {
+    if (this.#slowDisk?.timer.isSlow !== true) return undefined;
+    this.#thread ??= this.#slowDisk.startThread();
+    return this.#thread;
+  }
+
+  get #needsSync(): boolean {
+    return this.#flush.openFlag === 0;
   }
 
   error(): number {
@@ -118,7 +156,7 @@ export class FsDevice implements WalDevice {
       this.#forget(base);
       const isRecycled = this.#spares.take(base);
       if (!isRecycled) this.#makeZeroed(base, bytes);
-      this.#write(this.#file(base), header, 0, header.length, 0);
+      writeDurably(this.#fs, this.#file(base), header, 0, header.length, this.#needsSync);
       syncDirectory(this.#directory, this.#fs);
       return isRecycled ? LOG_SEGMENT_BYTES : bytes;
     } catch (error) {
@@ -152,6 +190,7 @@ export class FsDevice implements WalDevice {
 
   close(): void {
     this.#isClosed = true;
+    this.#thread?.close();
     for (const file of this.#files.values()) this.#fs.closeSync(file);
     this.#files.clear();
   }
@@ -169,7 +208,7 @@ export class FsDevice implements WalDevice {
       // The small first segment of a start may use any space.
       const isWhole = end === LOG_SEGMENT_BYTES;
       if (isWhole) keepHeadroom(this.#directory, end - from);
-      for (let at = from; at < end; at += ZEROS.length) this.#put(file, ZEROS, 0, ZEROS.length, at);
+      for (let at = from; at < end; at += ZEROS.length) writeAll(this.#fs, file, ZEROS, 0, ZEROS.length, at);
       // Another WAL may have allocated a segment at the same time.
       if (isWhole) keepHeadroom(this.#directory, 0);
       this.#fs.fdatasyncSync(file);
@@ -206,6 +245,8 @@ export class FsDevice implements WalDevice {
     const file = this.#files.get(base);
     if (file === undefined) return;
     this.#files.delete(base);
+    // A write in flight must not reach another file under the same descriptor.
+    this.#thread?.wait();
     this.#fs.closeSync(file);
   }
 
@@ -216,19 +257,5 @@ export class FsDevice implements WalDevice {
 
   #pathOf(base: LogPosition): string {
     return join(this.#directory, segmentFileName(base));
-  }
-
-  /** Writes the bytes to the file at offset `at`, and returns once they are durable. */
-  #write(file: number, bytes: Uint8Array, offset: number, size: number, at: number): void {
-    this.#put(file, bytes, offset, size, at);
-    if (this.#flush.openFlag === 0) this.#fs.fdatasyncSync(file);
-  }
-
-  #put(file: number, bytes: Uint8Array, offset: number, size: number, at: number): void {
-    for (let done = 0; done < size; ) {
-      const count = this.#fs.writeSync(file, bytes, offset + done, size - done, at + done);
-      if (count === 0) throw Object.assign(new Error('the disk accepted no bytes of the write'), { errno: -EIO });
-      done += count;
-    }
   }
 }

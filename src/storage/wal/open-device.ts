@@ -3,12 +3,16 @@
  *
  *   auto: dax (MAP_SYNC works) → direct (O_DIRECT works) → buffered; fs without the addon
  */
-import { statfsSync } from 'node:fs';
+import * as nodeFs from 'node:fs';
+import { isMainThread } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import { linuxPart, type NativeBinding, type PathProbe } from '../../platform/addon/binding.ts';
 import { FSYNC_STRATEGY } from '../../platform/os.ts';
 import { makeDataDirectory } from '../../platform/private-files.ts';
-import { FsDevice } from './fs-device.ts';
+import { performance } from '../../platform/real-timers.ts';
+import { FlushThread } from './flush-thread.ts';
+import { FlushTimer } from './flush-timer.ts';
+import { FsDevice, type SlowDiskPorts } from './fs-device.ts';
 import { NativeDevice, type NativeMode } from './native-device.ts';
 import type { WalDevice } from './wal.ts';
 
@@ -55,7 +59,11 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
       options.binding === undefined ? 'the native addon is not loaded' : 'the only mode on this operating system';
     const why = durability === 'fs' ? 'set by the durability option' : absence;
     const reason = `${why} (${FSYNC_STRATEGY.means})${where}`;
-    return { device: new FsDevice(directory, chunks, durable), durable, reason };
+    return {
+      device: new FsDevice(directory, chunks, durable, nodeFs, FSYNC_STRATEGY, slowDiskPorts()),
+      durable,
+      reason,
+    };
   }
   if (binding === undefined) {
     throw new SynodError(
@@ -73,6 +81,16 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
   return probe.locks === false
     ? { device, durable, reason, warning: withoutLocks(directory) }
     : { device, durable, reason };
+}
+
+/** Only tools and simulators write a log on the main thread. They serve nobody, and must not depend on timing. */
+function slowDiskPorts(): SlowDiskPorts | undefined {
+  if (isMainThread) return undefined;
+  const nowMs = new Float64Array(1);
+  const readClock = (): void => {
+    nowMs[0] = performance.now();
+  };
+  return { timer: new FlushTimer(nowMs, readClock), startThread: () => new FlushThread() };
 }
 
 function withoutLocks(directory: string): string {
@@ -109,7 +127,7 @@ function refuseUnless(probe: PathProbe, mode: NativeMode, directory: string): vo
 }
 
 function isVolatile(directory: string): boolean {
-  const { type } = statfsSync(directory);
+  const { type } = nodeFs.statfsSync(directory);
   return type === TMPFS_MAGIC || type === RAMFS_MAGIC;
 }
 

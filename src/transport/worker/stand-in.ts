@@ -7,9 +7,8 @@
  * The stand-in opens connections of its own, because the TLS state of a link belongs to the blocked thread. A paused
  * process stops the stand-in too, so peers still detect it. Active groups have their own heartbeats and timeouts.
  */
-import { Worker } from 'node:worker_threads';
-import { CODE_RANGE_MB, checkRoomForThreads } from '../../platform/address-space.ts';
-import { moduleUrl } from '../../platform/module-url.ts';
+import type { Worker } from 'node:worker_threads';
+import { startSmallThread } from '../../platform/small-thread.ts';
 import type { Credentials, Target } from '../connection/dialer.ts';
 import type { Identity } from '../connection/hello.ts';
 
@@ -53,12 +52,7 @@ export class StandIn {
 
   /** Opening counts this thread in place of a separate transport thread, but lanes may have taken its room since. */
   #start(): void {
-    checkRoomForThreads(1);
-    // Node.js refuses a module file as the entry point of a thread that has inherited `--input-type`.
-    const entry = `import ${JSON.stringify(moduleUrl('workers/stand-in-worker').href)};`;
-    const thread = new Worker(new URL(`data:text/javascript,${encodeURIComponent(entry)}`), {
-      resourceLimits: { maxYoungGenerationSizeMb: 2, codeRangeSizeMb: CODE_RANGE_MB },
-    });
+    const thread = startSmallThread('workers/stand-in-worker');
     thread.on('error', (error) => this.#warn(error));
     this.#thread = thread;
     this.#exit = new Promise((resolve) => thread.once('exit', resolve));
