@@ -9,7 +9,6 @@ import { SynodError } from '../../base/errors.ts';
 import { linuxPart, type NativeBinding, type PathProbe } from '../../platform/addon/binding.ts';
 import { FSYNC_STRATEGY } from '../../platform/os.ts';
 import { makeDataDirectory } from '../../platform/private-files.ts';
-import { performance } from '../../platform/real-timers.ts';
 import { FlushThread } from './flush-thread.ts';
 import { FlushTimer } from './flush-timer.ts';
 import { FsDevice, type SlowDiskPorts } from './fs-device.ts';
