@@ -24,6 +24,7 @@ import { DeferredWork } from './deferred-work.ts';
 import { type AgentPorts, CLOCK_INDEX } from './event-loop.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
 import type { GroupRunner } from './group-runner.ts';
+import { watchLoggerThreads } from './logger-threads.ts';
 import { MultiWalScheduler } from './multi-wal-scheduler.ts';
 import { type OpenedLog, openHostedLog, readyMessage } from './open-wal.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
@@ -64,6 +65,7 @@ export async function buildWorker(
   // Tests and simulators build workers in the main thread, whose globals are not ours.
   if (data.machineSetup?.environment !== undefined && !isMainThread)
     installEnvironment(data.machineSetup.environment.timeZone, (message) => post({ kind: 'warning', message }));
+  if (hostsUserCode(data)) watchLoggerThreads();
   const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
   const binding = addon ?? loadNative(data.native).binding;
   onLoaded();

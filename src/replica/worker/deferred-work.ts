@@ -11,6 +11,7 @@
 import { setTimeout as delay, setImmediate as nextPass } from 'node:timers/promises';
 import { deterministicSources } from '../../machine/determinism.ts';
 import { WORKER_HEARTBEAT_WORD } from '../../rings/layout.ts';
+import { flushLoggers, isLoggerBehind } from './logger-threads.ts';
 import type { Iterations } from './shared-loop.ts';
 
 const SLICE_MS = 10;
@@ -23,7 +24,8 @@ const LONG_WAIT_MS = 2000;
 /** A wait polls for this long, and then sleeps, which leaves the core to the threads that write. */
 const POLL_MS = 0.5;
 
-const hasFileRequests = (): boolean => process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
+const hasWrites = (): boolean =>
+  isLoggerBehind() || process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
 
 export class DeferredWork {
   /** True if file writes were left at the end of the last pause. The next slice then has only one step. */
@@ -69,6 +71,7 @@ export class DeferredWork {
 
   /** Lets the last writes finish before the thread ends. */
   finish(): Promise<void> {
+    flushLoggers();
     return this.#drain(LONG_WAIT_MS);
   }
 
@@ -80,7 +83,7 @@ export class DeferredWork {
       await nextPass();
       // The end of one write may start the next from an immediate that comes after ours.
       if (this.isBehind) await nextPass();
-      this.isBehind = hasFileRequests();
+      this.isBehind = hasWrites();
       waitedMs = performance.now() - startMs;
     } while (this.isBehind && waitedMs < waitMs);
     this.#readClock();
@@ -121,7 +124,7 @@ export class DeferredWork {
         if (isPaused) return 1;
         const work = this.admit(turn);
         if (work === 0 || !this.isDue) return work;
-        isPaused = this.isBehind = hasFileRequests();
+        isPaused = this.isBehind = hasWrites();
         if (isPaused) void this.pause().then(resume);
         else this.#beginSlice();
         return work;
