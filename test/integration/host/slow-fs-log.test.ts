@@ -24,7 +24,7 @@ function slowDevice(startThread = () => new FlushThread(60_000)) {
     disk.inlineWrites += 1;
     return nodeFs.writeSync(...args);
   };
-  const calls = { ...nodeFs, writeSync } as FileCalls;
+  const calls = { ...nodeFs, writeSync } as unknown as FileCalls;
   const device = new FsDevice(directory, [chunk], true, calls, FSYNC_STRATEGY, { timer, startThread });
   cleanups.push(() => {
     device.close();

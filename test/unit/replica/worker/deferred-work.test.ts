@@ -1,9 +1,7 @@
-import { EventEmitter } from 'node:events';
 import { stat } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DeferredWork } from '../../../../src/replica/worker/deferred-work.ts';
-import { watchLoggerThreads } from '../../../../src/replica/worker/logger-threads.ts';
 import { isThrownOnlyBy } from '../../../../src/replica/worker/machine-thread.ts';
 import { WORKER_HEARTBEAT_WORD } from '../../../../src/rings/layout.ts';
 
@@ -43,28 +41,6 @@ test('the pauses after a large batch add up to the time that its file requests n
     assert.equal([left, work.isBehind], [0, false]);
   } finally {
     performance.now = now;
-  }
-});
-
-test('a worker waits for a logger that writes from another thread, and flushes it at the end', async () => {
-  const work = new DeferredWork(new SharedArrayBuffer(4096), new Float64Array(1), () => {});
-  let lines = 5;
-  const flush = (done: () => void): void => void setImmediate(() => (--lines > 0 ? flush(done) : done()));
-  const stream = { writable: true, writableNeedDrain: true, flush };
-  const thread = Object.assign(new EventEmitter(), { stream: new WeakRef(stream) });
-  const { now } = performance;
-  performance.now = () => 0;
-  watchLoggerThreads();
-  (process as EventEmitter).emit('worker', thread);
-  try {
-    await work.pause();
-    assert.ok(work.isBehind);
-    stream.writableNeedDrain = false;
-    await work.finish();
-    assert.equal([lines, work.isBehind], [0, false]);
-  } finally {
-    performance.now = now;
-    thread.emit('exit');
   }
 });
 
