@@ -56,7 +56,9 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   // With these flags, a script may be reading the JSON of `/readyz` in the message.
   const isRaw = isJson || values['ready'] === true;
   if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S, isRaw);
-  if (values['ready'] === true) return await printReadiness(client, isJson);
+  // After a wait, another probe could meet a change of leader and fail with time to spare.
+  if (values['ready'] === true)
+    return printReadiness(wait === undefined ? await whyNotReady(client) : undefined, isJson);
   if (values['metrics'] === true) {
     process.stdout.write(await client.get('/metrics'));
     return EXIT_OK;
@@ -72,8 +74,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
-async function printReadiness(client: HttpClient, isJson: boolean): Promise<number> {
-  const failure = await whyNotReady(client);
+function printReadiness(failure: SynodError | undefined, isJson: boolean): number {
   if (failure?.code === 'ERR_SYNOD_UNREACHABLE') throw failure;
   if (isJson) console.log(JSON.stringify({ ready: failure === undefined }));
   else console.log(failure === undefined ? 'ready' : failure.message);

@@ -2,6 +2,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -74,6 +75,22 @@ test('a node prints one startup line, and shuts down cleanly on a signal', async
   assert.is(await end(node.child, 'SIGTERM'), 0);
   assert.is(await end((await start(1)).child, 'SIGINT'), 130);
   assert.is(await end((await start(1)).child, 'SIGHUP'), 130, 'its terminal was closed');
+});
+
+test('status --wait --ready reports the readiness that it waited for', async () => {
+  let probes = 0;
+  const server = createServer((request, response) => {
+    if (request.url === '/readyz' && ++probes > 1) response.statusCode = 503;
+    response.end('{}');
+  });
+  const [port] = await freePorts(1);
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  try {
+    const { code, stdout } = await runCli(['status', '--wait', '60', '--ready', '--url', `http://127.0.0.1:${port}`]);
+    assert.equal([code, stdout, probes], [0, 'ready\n', 1]);
+  } finally {
+    server.close();
+  }
 });
 
 test('a node does not start on an empty directory without bootstrap', async () => {
