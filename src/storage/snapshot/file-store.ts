@@ -5,22 +5,13 @@
  *
  *   <directory>/<watermark, 16 hex digits>.snap.<id>.tmp ──published──▶ <watermark>.snap ──damaged──▶ <watermark>.snap.damaged
  */
-import {
-  closeSync,
-  fstatSync,
-  openSync,
-  readdirSync,
-  readSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, fstatSync, openSync, readdirSync, readSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
+import { writeWhole } from '../datadir/files.ts';
 import {
   type OpenSnapshot,
   SNAPSHOT_FAILED,
@@ -244,7 +235,7 @@ class FileTarget implements SnapshotTarget {
 
   append(bytes: Uint8Array): void {
     assert(this.#file >= 0, 'a snapshot file must be open to be appended to');
-    for (let done = 0; done < bytes.length; ) done += writeSync(this.#file, bytes, done, bytes.length - done);
+    writeWhole(this.#file, bytes);
     this.size += bytes.length;
     if (this.size - this.#asked >= FLUSH_BYTES && this.#flushes < FLUSHES_MAX) this.#flush();
   }
