@@ -56,7 +56,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   // With these flags, a script may be reading the JSON of `/readyz` in the message.
   const isRaw = isJson || values['ready'] === true;
   if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S, isRaw);
-  // After a wait, another probe could meet a change of leader and fail with time to spare.
+  // A successful wait has shown readiness. A second probe could fail during a leader change.
   if (values['ready'] === true)
     return printReadiness(wait === undefined ? await whyNotReady(client) : undefined, isJson);
   if (values['metrics'] === true) {

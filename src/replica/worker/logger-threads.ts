@@ -1,7 +1,7 @@
 /**
- * Finds the transports of pino that a machine has started. They write from threads of their own, so their queues show up
- * as no file request of this thread. Each is reached through an undocumented member of its thread; without that member,
- * the worker does not wait for it.
+ * Finds the transports of pino that a machine has started. They write from threads of their own, so this thread's file
+ * requests do not include their writes. Each is reached through an undocumented member of its thread; without that
+ * member, the worker does not wait for it.
  */
 import type { Worker } from 'node:worker_threads';
 

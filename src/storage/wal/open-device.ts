@@ -82,7 +82,7 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
     : { device, durable, reason };
 }
 
-/** Only tools and simulators write a log on the main thread. They serve nobody, and must not depend on timing. */
+/** Returns undefined on the main thread, where offline tools may block and simulators must stay deterministic. */
 function slowDiskPorts(): SlowDiskPorts | undefined {
   if (isMainThread) return undefined;
   const nowMs = new Float64Array(1);
