@@ -15,6 +15,7 @@ import { openTestCluster } from '../../../src/testing/index.ts';
 import { judgeUniqueWrites, type RegisterOperation } from '../../sim/linearizability.ts';
 import { effort } from '../../support/effort.ts';
 import { openLocalNodes } from '../../support/local-nodes.ts';
+import { whenLed } from '../../support/transfer.ts';
 import { until } from '../../support/until.ts';
 
 type Reader = Pick<Cluster, 'sendQuery'>;
@@ -175,7 +176,7 @@ withAddon('histories are linearizable under snapshots, transfers, killed workers
           const restarted = new Promise((resolve) => cluster.once('restart', resolve));
           cluster.terminateWorker(Math.max(0, leader()), 0);
           await Promise.all([restarted, progress(history)]);
-          cluster.transferLeadership(0, (leader() + 1) % 3);
+          await whenLed(() => cluster.transferLeadership(0, (leader() + 1) % 3));
           await progress(history);
         }
       });
@@ -265,15 +266,13 @@ effort(test.skip, withAddon)('lease gets at nodes are linearizable under transfe
   await using cluster = await openLocalNodes({ shards: 1, timeoutMs: 60_000, readGrants: true });
   const { nodes } = cluster;
   const history: History = { operations: [], tick: 0, writes: 0, localReads: 0 };
-  const leader = async (): Promise<Node> => {
-    await progress(history);
-    return nodes[Math.max(1, nodes[0].status().shards[0].leader) - 1];
-  };
+  const leader = (): Node => nodes[Math.max(1, nodes[0].status().shards[0].leader) - 1];
   await record(history, nodes, nodes, 'lease', async () => {
     for (let round = 0; round < effort(1, 4); round++) {
-      const old = await leader();
-      old.transferLeadership(0, (old.id % 3) + 1);
-      const next = await leader();
+      await progress(history);
+      await whenLed(() => leader().transferLeadership(0, (leader().id % 3) + 1));
+      await progress(history);
+      const next = leader();
       for (const node of [nodes[next.id % 3], next]) {
         const restarted = once(node, 'restart');
         node.terminateWorker(0);

@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, type ClusterOptions, type Consistency, kv, openCluster } from '../../../src/index.ts';
 import { effort } from '../../support/effort.ts';
+import { whenLed } from '../../support/transfer.ts';
 
 const ALL: readonly Consistency[] = ['linearizable', 'lease', 'session', 'stale'];
 const KEY = 'account';
@@ -51,8 +52,8 @@ test('reads stay correct while the leader is transferred and killed, with and wi
   for (const leaseMs of effort([100], [0, 100])) {
     await withCluster({ directory: join(directory, `${leaseMs}`), leaseMs }, async (cluster) => {
       for (let n = 1; n <= 40; n++) {
-        if (n === 10) cluster.transferLeadership(0, 1);
-        if (n === 25) cluster.terminateWorker(cluster.status().shards[0]?.leader ?? 0, 0);
+        if (n === 10) await whenLed(() => cluster.transferLeadership(0, 1));
+        if (n === 25) cluster.terminateWorker(Math.max(0, cluster.status().shards[0].leader), 0);
         await put(cluster, n);
         for (const consistency of ['linearizable', 'lease', 'session'] as const)
           assert.is(await readValue(cluster, consistency), n, consistency);

@@ -11,6 +11,7 @@ import { readAtomic, readInfo, readInspection } from '../../../src/machine/kv/pr
 import { calendar, encodeAtomic, encodeInfo, item } from '../../../src/machine/kv/protocol/encode.ts';
 import { effort } from '../../support/effort.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
+import { whenLed } from '../../support/transfer.ts';
 import { until } from '../../support/until.ts';
 
 const test = suite('kv version 3: stored data');
@@ -120,7 +121,7 @@ test('the time that a quiet shard has run counts against a time to live after a 
     await kv(cluster).put('code', '4711', { ttlMs });
     await until(async () => (await usedMs()) >= 1000);
     const former = cluster.status().shards[0].leader ?? 0;
-    await cluster.transferLeadership(0, (former + 1) % 3);
+    await whenLed(() => cluster.transferLeadership(0, (former + 1) % 3));
     await until(() => cluster.status().shards[0].leader !== former);
     assert.ok((await usedMs()) >= 1000);
     await cluster.close();

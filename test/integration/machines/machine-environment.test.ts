@@ -20,6 +20,7 @@ import {
 import { kv as protocol } from '../../../src/machine/kv/protocol/single-key.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { freePorts } from '../../support/node-process.ts';
+import { whenLed } from '../../support/transfer.ts';
 import { until } from '../../support/until.ts';
 
 type AnyMachine = Machine<unknown, unknown, unknown>;
@@ -69,7 +70,7 @@ test("references taken at import are deterministic, and the application's global
   await using cluster = await open(machine, { replicas: 3, durability: 'memory', directory: undefined });
   const drawn = await cluster.propose('k', 0);
   for (const replica of [0, 1, 2]) {
-    await cluster.transferLeadership(0, replica);
+    await whenLed(() => cluster.transferLeadership(0, replica));
     assert.equal(await cluster.read('k', 0), drawn);
   }
   assert.equal([Date, Date.now, Math.random, new Date().constructor], before);
