@@ -258,6 +258,8 @@ export class ReadIndex {
    * requires X3: this replica leads
    * ensures  X4: the index is taken after the request arrived, and is sent only once it is confirmed (S20)
    * ensures  X11: a grant's floor lies above every slot proposed so far, since an open slot may be chosen already
+   * ensures  X12: no grant is issued while the index is open, because a holder cannot vote again for a recovered slot
+   *          that it has committed
    */
   onRequest(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;

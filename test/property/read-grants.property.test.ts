@@ -40,8 +40,9 @@ class CheckedGroup extends GrantGroup {
 
   check(): void {
     const commit = Math.max(...this.replicas.map((replica) => replica.commitWatermark));
-    for (const [member, { grant, state }] of this.replicas.entries()) {
+    for (const [member, { grant, state, recoveryEnd }] of this.replicas.entries()) {
       if (state.holders !== 0) assert.not.ok(state.isQuiesced, 'Z5');
+      if (state.holders !== 0) assert.ok(state.commitWatermark >= recoveryEnd, 'X12');
       if (!this.holds(member)) continue;
       this.held += 1;
       const others = this.replicas.map((replica) => replica.state);

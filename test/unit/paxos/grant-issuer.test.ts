@@ -50,6 +50,14 @@ test('F1: no grant goes to a standby, a lagging member, another ballot or a drif
   }
 });
 
+test('X12: no grant is issued while the read index is open, as it is at a new leader', () => {
+  const group = new GrantGroup();
+  group.propose();
+  group.take();
+  group.replicas[0].holdReads();
+  assert.equal([group.grantTo(1).holds(1), group.holders], [false, 0]);
+});
+
 test('a leader without the setting answers the request, but grants nothing', () => {
   const group = new GrantGroup(3, LEASE);
   group.ask(1);
