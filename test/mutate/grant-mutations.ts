@@ -8,6 +8,7 @@ const READERS = ['unit/replica/requests/granted-reads'];
 const WAKEUP = ['unit/replica/group/quorum-wakeup'];
 const PUBLISHER = ['unit/replica/requests/lease-publisher'];
 const RUNNER = ['unit/replica/worker/group-runner'];
+const CALLER = ['unit/coordinator/calls/local-reads'];
 const MARKS = ['unit/machine/kv/unapplied-slots'];
 
 export const GRANT_MUTATIONS: readonly Mutation[] = [
@@ -19,6 +20,7 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
     'a request with another promise confirms the leader',
     INDEX,
   ),
+  m('paxos/read-index', " || voting !== 'trusted'", '', 'a request confirms an unverified leader', INDEX),
   m('paxos/read-index', ' || hasProposedStop', '', 'a request confirms a leader that has proposed a stop-sign', INDEX),
   m('paxos/read-index', 'selfBit | (1 << message[M_FROM])', '-1', 'two of five voters confirm a read', INDEX),
   m(
@@ -56,6 +58,28 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
     "a slot is chosen without a grant's holder",
     ISSUER,
   ),
+  m('paxos/read-index', ' || index > state.commitWatermark)', ')', 'a leader grants before it has recovered', ISSUER),
+  m(
+    'paxos/read-index',
+    ' || message[READ_INDEX_NONCE] !== this.#nonce',
+    '',
+    'a restarted member takes an old grant',
+    INDEX,
+  ),
+  m(
+    'paxos/replica',
+    'this.#issuer.onTick()',
+    'this.#issuer.onTick() && false',
+    'a write waits for an expired grant',
+    ISSUER,
+  ),
+  m(
+    'paxos/grant-issuer',
+    'request[M_COMMIT] + timing.windowSlotsMax < commitWatermark',
+    'false',
+    'a lagging member gets a grant',
+    ISSUER,
+  ),
   m('paxos/grant-issuer', 'configuration.quorums.voters & ', '', 'a standby gets a grant', ISSUER),
   m('paxos/grant-issuer', '~this.#lease.doubtedMembers & ', '', 'a drifting clock gets a grant', ISSUER),
   m('paxos/grant-issuer', '(MILLION - driftPpm)', '(MILLION + driftPpm)', 'a read grant ignores clock drift', ISSUER),
@@ -81,6 +105,20 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
     ISSUER,
   ),
   m('paxos/grant-issuer', 'this.#bar(issued);', ';', 'a holder that cannot vote keeps its grant', ISSUER),
+  m(
+    'paxos/grant-issuer',
+    '2 * issued.barredForMs',
+    'issued.barredForMs',
+    'a slow holder gets its next grant as soon as before',
+    ISSUER,
+  ),
+  m(
+    'paxos/grant-holder',
+    'message[HEARTBEAT_LEASE_MS] > 0',
+    'true',
+    'a holder ignores the recall of its grant',
+    HOLDER,
+  ),
   m('paxos/replica', 'state.holders !== 0 && member', 'false && member', 'a transfer recalls no grant', ISSUER),
   m(
     'paxos/lease-grant',
@@ -101,6 +139,9 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
   m('replica/group/quorum-wakeup', ' | recalled', '', 'the recall of a grant waits for a tick', WAKEUP),
   m('paxos/quiescence', 'this.#state.holders !== 0', 'false', 'a leader with grants quiesces', ISSUER),
   m('paxos/grant-holder', ' || !countsSuspend', '', 'a clock that can stop times a grant', HOLDER),
+  m('paxos/grant-holder', 'readGrants !== true || ', '', 'a node asks for a grant without the setting', ISSUER),
+  m('paxos/grant-holder', ' && !state.isBurdened', '', 'a burdened member keeps its grant', HOLDER),
+  m('paxos/grant-holder', '>= UNUSED_MS', '>= Infinity', 'an unused grant is kept', HOLDER),
   m('paxos/grant-holder', 'state.hasState && ', '', 'a grant outlasts the state', HOLDER),
   m(
     'paxos/grant-holder',
@@ -147,6 +188,41 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
     READERS,
   ),
   m('replica/requests/lease-publisher', 'replica.grant.floor', '0', 'a grant is published without its floor', READERS),
+  m(
+    'replica/requests/lease-publisher',
+    'divergence.isInDoubt ? 0 : ',
+    '',
+    'a replica in doubt shows its grant',
+    READERS,
+  ),
+  m(
+    'replica/requests/granted-reads',
+    'this.#isGet(bytes, words, query, size)',
+    'true',
+    "a machine's query asks for a grant",
+    READERS,
+  ),
+  m(
+    'replica/requests/slot-marker',
+    'dueMs === Number.POSITIVE_INFINITY',
+    'true',
+    'a grant overlooks every expiry',
+    MARKS,
+  ),
+  m(
+    'machine/kv/unapplied-slots',
+    'expiry >= -LEASE_ID_MAX',
+    'false',
+    "a grant ignores the date of a key's lease",
+    MARKS,
+  ),
+  m(
+    'machine/kv/unapplied-slots',
+    ', marks.load(markOfKey(bytes, key, length))',
+    '',
+    'a grant ignores the mark of its key',
+    MARKS,
+  ),
   m('machine/kv/unapplied-slots', 'marks.load(MARK_ALL), ', '', 'a grant ignores the mark of all keys', MARKS),
   m('machine/kv/unapplied-slots', '<= spanMs', '< spanMs', 'a grant serves a key at its expiry', MARKS),
   m('machine/kv/unapplied-slots', 'expiry > 0 || ', 'true || ', 'a grant ignores the calendar', MARKS),
@@ -178,6 +254,34 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
     'if (unapplied !== undefined)',
     'if (false)',
     'a caller reads under a grant without marks',
-    ['integration/calls/local-reads'],
+    CALLER,
+  ),
+  m(
+    'coordinator/calls/local-reads',
+    'this.#clock[0] >= lease[LEASE_END]',
+    'false',
+    'a caller reads under an expired grant',
+    CALLER,
+  ),
+  m(
+    'coordinator/calls/local-reads',
+    '!loadLease(words, lease)',
+    'loadLease(words, lease) && false',
+    'a caller reads under a withdrawn grant',
+    CALLER,
+  ),
+  m(
+    'coordinator/calls/local-reads',
+    'status.applied < lease[LEASE_INDEX]',
+    'false',
+    "a caller reads below a grant's floor",
+    CALLER,
+  ),
+  m(
+    'coordinator/calls/local-reads',
+    'Math.max(seen[0], lease[LEASE_INDEX])',
+    'seen[0]',
+    'a caller takes any state under a grant',
+    CALLER,
   ),
 ];
