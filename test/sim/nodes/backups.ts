@@ -90,7 +90,7 @@ async function reshard(stage: Stage): Promise<void> {
   const host = operator.newHost({ members: [] });
   host.backup = backup.file;
   await operator.runTool(host, { name: 'restore' });
-  const { transport: _transport, ...common } = around.settings;
+  const { transport: _transport, readGrants: _readGrants, ...common } = around.settings;
   const settings = { ...common, shards, machine: backup.machine as string, replicas: prng.pick([1, 3]) };
   await operator.runTool(host, { name: 'reshard', settings });
   await restoreAll(stage, { ...backup, file: host.backup, shards });
