@@ -1,7 +1,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';
-import { obstacleIn } from '../../../../src/engine/resharding/source-node.ts';
+import { RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
+import type { NodeCoordinator } from '../../../../src/coordinator/coordinator.ts';
+import { obstacleIn, SourceNode } from '../../../../src/engine/resharding/source-node.ts';
 
 const test = suite('engine/resharding/source-node');
 const machine = { isInstalled: true, version: 2, activeVersion: 2 };
@@ -15,6 +17,15 @@ test('R2: a node captures nothing while a link is down, it cannot vote, or membe
   assert.is(obstacle({ isChanging: true }), 'the change of members to end');
   for (const change of [{ activeVersion: 1 }, { isInstalled: false }])
     assert.is(obstacle({ machine: { ...machine, ...change } }), 'the switch to version 2 of the machine');
+});
+
+test('a node captures nothing until its shards have reached the rules of 0.7', () => {
+  const obstacleAt = (applied: number): string | undefined => {
+    const coordinator = { peers: { status: () => ({ ...READY, shards: [] }) }, rollout: { rules: { applied } } };
+    return new SourceNode(coordinator as unknown as NodeCoordinator).obstacle();
+  };
+  assert.is(obstacleAt(RULES_06), 'every member to run release 0.7 or later');
+  assert.is(obstacleAt(RULES_07), undefined);
 });
 
 test.run();
