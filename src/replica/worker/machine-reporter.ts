@@ -3,6 +3,7 @@
  * all of its state, and hashes of its state. It also requests the snapshots that spare changed code a replay.
  */
 import { RULES_06 } from '../../base/rules.ts';
+import type { Slot } from '../../base/types.ts';
 import { VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import type { StateHash, StateScanner } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
@@ -27,6 +28,8 @@ export class MachineReporter {
   #level = RULES_06;
   #wasHashable = true;
   #hadDrifted = false;
+  /** The shard's commit watermark when this replica first had a leader. */
+  #joinedAt: Slot | undefined;
   readonly #idle: IdleSnapshots | undefined;
 
   constructor(
@@ -81,9 +84,22 @@ export class MachineReporter {
     if (this.#wasHashable && !scanner.isHashable && (plainState.keepsOnlyData ?? plainState.mustBeExact))
       this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${UNSTORABLE}` });
     this.#wasHashable = scanner.isHashable;
-    if (scanner.result !== undefined) this.#reportHash(scanner.result);
-    scanner.result = undefined;
+    this.#reportResult(scanner);
     if (scanner.isAsked && !scanner.isBusy) this.#answerWithoutHashing(scanner);
+  }
+
+  /** A hash that lacks the commands which this node has missed would confirm code that applies them wrongly. */
+  #reportResult(scanner: StateScanner): void {
+    this.#joinedAt ??= this.#leaderCommit;
+    if (this.#joinedAt === undefined || scanner.result === undefined) return;
+    if (scanner.result.watermark >= this.#joinedAt) this.#reportHash(scanner.result);
+    scanner.result = undefined;
+  }
+
+  get #leaderCommit(): Slot | undefined {
+    const { isLeader, commitWatermark, recoveryEnd, state } = this.#driver.replica;
+    if (isLeader) return commitWatermark >= recoveryEnd ? commitWatermark : undefined;
+    return state.heardBallot > 0 ? state.heardCommit : undefined;
   }
 
   /** Ends a request for a hash if the last one is current, or if there can be none. */

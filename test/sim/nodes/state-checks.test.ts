@@ -10,6 +10,7 @@ import { deploy, expectSum, scripted, sum } from './sum-scene.ts';
 const test = suite('sim state checks');
 
 const GOOD = sum('kind=plain&factor=1&version=1&large');
+const UNVERSIONED = sum('kind=plain&factor=1&large');
 const CHANGED = sum('kind=plain&factor=2&version=1&large');
 
 /** Returns three nodes, of which the first has a wrong state that no comparison has found yet. */
@@ -43,6 +44,19 @@ test('a node that restarts with a wrong state never becomes ready', () =>
     await launch(operator, bad);
     assert.is(await codeOf(bad, (node) => node.ready(30_000)), 'ERR_SYNOD_NONDETERMINISTIC');
     assert.ok(hasStopped(bad));
+  }));
+
+test('a node that finds its peers late is not confirmed by the state that it had before it stopped', () =>
+  scripted([UNVERSIONED, CHANGED], async (operator) => {
+    const { network, around } = operator;
+    const [busy, , late] = await startVoters(operator, 3);
+    await propose(busy, 5);
+    await around.world.sleep(500);
+    await late.stop('close');
+    await propose(busy, 7);
+    network.latencyMs = 100;
+    await launch(operator, late, CHANGED);
+    assert.is(await codeOf(late, (node) => node.ready(30_000)), 'ERR_SYNOD_NONDETERMINISTIC');
   }));
 
 test('a restarted node becomes ready while commands keep arriving', () =>
