@@ -185,7 +185,10 @@ export class WalHealthMonitor {
   #beginSample(): void {
     assert(this.#sampleTick < 0, 'only one flush may be sampled at a time');
     this.#sampleTick = this.#tick;
-    this.#sample[0] = this.#log.appendedPosition;
+    // On a serial device, only the write in flight counts. Later records wait for two flushes, and equally slow members
+    // whose flushes begin at other moments would outrun them.
+    const log = this.#log;
+    this.#sample[0] = log.device.isSerial === true ? log.durablePosition + 1 : log.appendedPosition;
     this.#sampledCount = this.#attended.length;
     for (let i = 0; i < this.#sampledCount; i++) {
       this.#sampled[i] = this.#attended[i];

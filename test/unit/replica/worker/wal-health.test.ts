@@ -104,6 +104,21 @@ test('a slow flush alone causes no transfer, because the others may be equally s
   assert.equal([states, led.transfers], [[], []]);
 });
 
+test('a serial log is slow only if a single one of its writes is outrun', () => {
+  const { log, led, states, ticks } = make();
+  Object.assign(log.device, { isSerial: true });
+  log.appendedPosition = 300;
+  ticks(SLOW_LOG_TICKS);
+  log.durablePosition = 200;
+  led.driver.replica.state.window.nextSlot = 12;
+  led.driver.replica.commitWatermark = 11;
+  ticks(2 * SLOW_LOG_TICKS);
+  assert.equal(states, []);
+  led.driver.replica.commitWatermark = 13;
+  ticks(1);
+  assert.equal(states, [LOG_SLOW]);
+});
+
 test('a flush is timed from its submission until it is durable, once per tick at most', () => {
   const { log, flushes, watch, ticks } = make();
   watch.beforeSubmit();
