@@ -9,7 +9,7 @@ import { Seat } from './member-seat.ts';
 
 const test = suite('sim member changes');
 
-test('a member is restarted with the current members only once all the peers that it knows have left', () => {
+test('a member is restarted with the current members only once no peer that it knows can tell it more', () => {
   const state = { configuration: { epoch: 1 }, hasLeft: false };
   const life = { groups: [{ driver: { border: {}, replica: { state } } }] };
   const members = [0, 1, 2, 3, 4].map((index) => ({
@@ -21,10 +21,11 @@ test('a member is restarted with the current members only once all the peers tha
   const changes = new MemberChanges(struck as unknown as Struck, 3, new Prng(1));
   const entries = [1, 4, 5].map((id, place) => ({ id, place, incarnation: 0, isVoter: true, host: '', port: 0 }));
   changes.onMembers({ epoch: 3, members: entries, removed: [2, 3] });
-  members[1].isOut = true;
+  members[1].seat.epoch = 2;
   changes.tick(false);
   assert.equal(restarted, []);
-  members[2].isOut = true;
+  // The other removed member still runs, but has missed the changes too.
+  members[1].isOut = true;
   changes.tick(false);
   assert.equal([restarted, members[0].seat.idsByPlace], [[0], [1, 4, 5]]);
 });

@@ -90,7 +90,7 @@ export class MemberChanges {
         for (const { group, set } of dueSteps(newest, epochs, this.#members.length))
           groups[group]?.host.change?.want(set, true);
       const mayGo = groups.every(({ driver: { replica } }) => replica.state.hasLeft && replica.epochs.isFounded);
-      if (!this.#members.some((other) => areLinked(member, other))) this.#wake(member);
+      if (this.#isCutOff(member)) this.#wake(member);
       const isStranded = !this.#newest.members.some(({ id }) => areLinked(member, this.#members[id - 1]));
       if (!mayGo && !(isStranded && this.#newest.removed.includes(member.index + 1))) continue;
       member.isOut = true;
@@ -108,10 +108,19 @@ export class MemberChanges {
     else if (this.#newest.epoch > 1) member.seat.join(this.#newest);
   }
 
-  /**
-   * Restarts a member with the current member set, as an operator would, if all the peers that it knows have been
-   * removed.
-   */
+  /** True if the member's links, followed to any depth, lead only to removed members that know no later epoch. */
+  #isCutOff(member: SimMember): boolean {
+    const reached = new Set([member]);
+    for (const one of reached)
+      for (const other of this.#members) {
+        if (reached.has(other) || !areLinked(one, other)) continue;
+        if (!this.#newest.removed.includes(other.index + 1) || other.seat.epoch > member.seat.epoch) return false;
+        reached.add(other);
+      }
+    return true;
+  }
+
+  /** Restarts a member that is cut off with the current member set, as an operator would. */
   #wake({ index, seat }: SimMember): void {
     const { epoch, members } = this.#newest;
     if (seat.epoch >= epoch || members.every(({ id }) => id !== index + 1)) return;
