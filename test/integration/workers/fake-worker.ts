@@ -40,17 +40,20 @@ export async function run(data: WorkerData): Promise<void> {
     else post({ kind: 'progress', what: 'log', bytes: n, total: TELLS });
     Atomics.wait(words, WORKER_STOP_WORD, 0, TELLING_MS / TELLS);
   }
-  if (data.machine !== 'late') {
-    post({
-      kind: 'ready',
-      device: 'fake',
-      deviceReason: 'asked for',
-      durable: false,
-      native: false,
-      recoveredRecords: data.ownerEpoch,
-      recoveredBytes: 0,
-    });
+  if (data.machine === 'late') {
+    // It must not update the heartbeat, which counts as progress during a start.
+    Atomics.wait(words, WORKER_STOP_WORD, 0);
+    return;
   }
+  post({
+    kind: 'ready',
+    device: 'fake',
+    deviceReason: 'asked for',
+    durable: false,
+    native: false,
+    recoveredRecords: data.ownerEpoch,
+    recoveredBytes: 0,
+  });
   if (data.machine === 'crashes' && data.ownerEpoch <= CRASHES) throw new Error('again');
   if (data.machine === 'returns' && isFirst) return;
   if (data.machine === 'stands still' && isFirst) Atomics.wait(words, WORKER_STOP_WORD, 0);
