@@ -41,6 +41,7 @@ export class TestCertificates {
   async list(revoked: string[]): Promise<string> {
     this.#count += 1;
     const path = join(this.directory, `${this.#count}-revoked.pem`);
+    // Its version follows that of selfsigned, so that the process has one copy of its global registry of algorithms.
     const { X509Certificate, X509CrlGenerator } = await import('@peculiar/x509');
     const signingAlgorithm = { name: 'ECDSA', hash: 'SHA-256', namedCurve: 'P-256' };
     const der = createPrivateKey(this.authority.key).export({ type: 'pkcs8', format: 'der' });
