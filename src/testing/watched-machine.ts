@@ -60,6 +60,8 @@ export class WatchedMachines {
   #isUpgrade = false;
   /** The expected replies by request number. */
   readonly #replies = new Map<number, { reply: Uint8Array; writesDigest: number; version: number }>();
+  /** The first checksum of each step before a switch, and the version of the code that computed it. */
+  readonly #checksums = new Map<string, { checksum: number; version: number }>();
   /** The machine instance that each replica created at its most recent start. */
   readonly #machines: { machine: KvSidecar; own: TypedMachine }[] = [];
   /**
@@ -92,6 +94,12 @@ export class WatchedMachines {
       if (version !== declaredBy(this.#module).version || this.#invariant?.(own.state) !== false) return;
       throw new Error('The invariant returned false.');
     };
+    // The migration can hide an early change from the comparison at the end, but a cluster would stop at it.
+    const compareEarly = (call: Command, what: string, checksum: () => number | undefined): void => {
+      if (this.#isUpgrade && (call.version ?? 0) < declaredBy(this.#module).version)
+        this.#compareVersions(what, call.slot, checksum(), declaredBy(module).version);
+    };
+    const hash = () => own.plainState && finishSteps(own.plainState.fingerprint()).hash;
     const watch = this.#watch.bind(this);
     const messages = machine.messages as Messaging | undefined;
     const user: UserMachine = {
@@ -100,8 +108,11 @@ export class WatchedMachines {
         // reproduce from its seed.
         batch.calendarMs &&= START_MS + batch.logTimeMs;
         watch(() => {
-          if (machine.beginBatch(batch) === 0) return;
+          const digest = machine.beginBatch(batch);
           if (machine.timerFailure !== undefined) throw new Error(machine.timerFailure);
+          compareEarly(batch, 'The effects of timers', () => digest);
+          if (digest === 0) return;
+          compareEarly(batch, 'The states after timers', hash);
           check(batch);
         });
         return 0;
@@ -134,6 +145,7 @@ export class WatchedMachines {
           const handled = messages?.handled;
           machine.apply(command, reply);
           this.#compare(command.number, reply, declaredBy(module).version);
+          compareEarly(command, `The states after command ${command.number}`, hash);
           if (messages?.lastFailure !== undefined) throw new Error(`In the simulation, ${messages.lastFailure}`);
           if (!isRelayed || messages.handled !== handled) check(command);
           if (!isRelayed && options.replicaIndex === 0 && module === this.#module)
@@ -175,6 +187,17 @@ export class WatchedMachines {
     if (version === first.version) throw differs(`the reply to command ${number}`, ` (${one} and ${other})`);
     throw new Error(
       `The reply to command ${number} differs between version ${first.version} (${one}) and version ${version} (${other}). Keep the old rules until context.version changes.`,
+    );
+  }
+
+  /** Throws if the other version has computed another checksum for the same step. */
+  #compareVersions(what: string, slot: number, checksum: number | undefined, version: number): void {
+    if (checksum === undefined) return;
+    const first = this.#checksums.get(`${slot} ${what}`) ?? { checksum, version };
+    this.#checksums.set(`${slot} ${what}`, first);
+    if (version === first.version || checksum === first.checksum) return;
+    throw new Error(
+      `${what} differ between version ${first.version} and version ${version}. Keep the old rules until context.version changes, also in onTimer and in any init.`,
     );
   }
 

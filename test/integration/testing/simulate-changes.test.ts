@@ -54,4 +54,41 @@ test('an upgrade may add a type and reorder writes, but not change them early', 
   assert.match(await upgrade('bc'), /differ between version/);
 });
 
+test('a timer that writes the new shape early is found, although the migration evens that out', async () => {
+  const holds = (version: number, newFrom: number) =>
+    defineMachine({
+      state: 'store',
+      version,
+      migrations: version < 2 ? {} : { 2: (state) => state.put('status', 'lapsed') },
+      apply: (_state, _command: null, { key, setTimer }) => setTimer(key + Math.random(), 1),
+      onTimer: (state, _timer, context) => state.put('status', context.version < newFrom ? 'expired' : 'lapsed'),
+      query: () => 0,
+    });
+  const options = { seeds: 3, upgradeFrom: holds(1, 2), command: () => null };
+  assert.is(await outcomeOf(simulate(holds(2, 2), options)), 'it passed');
+  assert.match(await outcomeOf(simulate(holds(2, 1), options)), /^The effects of timers differ between version/);
+});
+
+test('a plain state that takes the new shape early is found, although the migration evens that out', async () => {
+  type Lots = { fee?: number }[];
+  const auction = (version: number, early?: 'apply' | 'onTimer') => {
+    const add = (lots: Lots, isNew: boolean): number => lots.push(isNew ? { fee: 1 } : {});
+    return defineMachine<null, null, unknown, Lots>({
+      version,
+      init: () => [],
+      migrations: version < 2 ? {} : { 2: (lots) => lots.map(() => ({ fee: 1 })) },
+      apply(lots, _command, context) {
+        context.setTimer(String(lots.length), 1);
+        return add(lots, context.version > 1 || early === 'apply');
+      },
+      onTimer: (lots, _timer, context) => void add(lots, context.version > 1 || early === 'onTimer'),
+      query: () => 0,
+    });
+  };
+  const options = { seeds: 3, upgradeFrom: auction(1), command: () => null };
+  assert.is(await outcomeOf(simulate(auction(2), options)), 'it passed');
+  assert.match(await outcomeOf(simulate(auction(2, 'apply'), options)), /^The states after command \d+ differ between/);
+  assert.match(await outcomeOf(simulate(auction(2, 'onTimer'), options)), /^The states after timers differ between/);
+});
+
 test.run();
