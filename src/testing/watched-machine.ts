@@ -87,13 +87,7 @@ export class WatchedMachines {
     // fails.
     if (own.plainState !== undefined) own.plainState.mustBeExact = true;
     this.#machines[options.replicaIndex] = { machine, own };
-    // Check the invariant only after the shard has switched to the new machine version, because it is written for that
-    // version's state.
-    const check = ({ version = 0 }: Command): void => {
-      if (options.replicaIndex === 0) checkStorable(own, module);
-      if (version !== declaredBy(this.#module).version || this.#invariant?.(own.state) !== false) return;
-      throw new Error('The invariant returned false.');
-    };
+    const check = this.#installCheck(own, module, options.replicaIndex);
     // The migration can hide an early change from the comparison at the end, but a cluster would stop at it.
     const compareEarly = (call: Command, what: string, checksum: () => number | undefined): void => {
       if (this.#isUpgrade && (call.version ?? 0) < declaredBy(this.#module).version)
@@ -158,6 +152,27 @@ export class WatchedMachines {
       restore: (chunks) => watch(() => void [...machine.restore(chunks)]),
     };
   };
+
+  /**
+   * Returns the function that checks a replica's state, and has it called after each timer. The timers of one batch may
+   * belong to different routing keys, and the invariant sees only the current one.
+   */
+  #installCheck(own: TypedMachine, module: MachineModule, replicaIndex: number): (call: Command) => void {
+    // Check the invariant only after the shard has switched to the new machine version, because it is written for that
+    // version's state.
+    const check = ({ version = 0 }: Command): void => {
+      if (replicaIndex === 0) checkStorable(own, module);
+      if (version !== declaredBy(this.#module).version || this.#invariant?.(own.state) !== false) return;
+      throw new Error('The invariant returned false.');
+    };
+    const fire = own.fire.bind(own);
+    own.fire = (timer, call) => {
+      const digest = fire(timer, call);
+      if (own.timerFailure === undefined) check(call);
+      return digest;
+    };
+    return check;
+  }
 
   #watch(step: () => void): void {
     try {

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
-import type { StoreState } from '../../../src/machine/store-transaction.ts';
+import type { StoreState, StoreView } from '../../../src/machine/store-transaction.ts';
 import { type Random, simulate } from '../../../src/testing/simulate.ts';
 
 const test = suite('testing/simulate-changes');
@@ -89,6 +89,22 @@ test('a plain state that takes the new shape early is found, although the migrat
   assert.is(await outcomeOf(simulate(auction(2), options)), 'it passed');
   assert.match(await outcomeOf(simulate(auction(2, 'apply'), options)), /^The states after command \d+ differ between/);
   assert.match(await outcomeOf(simulate(auction(2, 'onTimer'), options)), /^The states after timers differ between/);
+});
+
+test('the invariant sees the key of each timer that fires in one batch', async () => {
+  const WEEK_MS = 7 * 86_400_000;
+  const lending = defineMachine({
+    state: 'store',
+    apply(_state, _command: null, { sender, send, setTimer }) {
+      setTimer('due', WEEK_MS + (sender === undefined ? 0 : WEEK_MS));
+      if (sender === undefined) send('lender', null);
+    },
+    onTimer: (state, _timer, { key }) => state.put('balance', key === 'lender' ? 1 : -1),
+    query: () => 0,
+  });
+  const invariant = (state: StoreView): boolean => (state.get('balance') ?? 0) >= 0;
+  const outcome = await outcomeOf(simulate(lending, { seeds: 2, command: () => null, invariant }));
+  assert.match(outcome, /^The invariant returned false/);
 });
 
 test.run();
