@@ -8,7 +8,8 @@
  *      └─ frame, lane, control message, tick
  *
  * If thousands of groups held elections at once, they would exceed their timeouts. They therefore start quiesced and
- * wake a few at a time, in the same order on all members. A group that gets a request wakes at once.
+ * wake a few at a time, in the same order on all members. They wake in the same way for a switch of the machine's
+ * version or of the level of rules. A group that gets a request wakes at once.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -63,10 +64,7 @@ export class ActiveGroups {
   readonly phases: number;
   #phase = 0;
   #ticks = 0;
-  /**
-   * The index of the next group that the `wake` method checks for a missing leader. The scan restarts at 0 when a
-   * member is suspected to have failed.
-   */
+  /** The index of the next group that the `wake` method checks. `resetWakeScan` sets it back to 0. */
   #woken = 0;
   /**
    * The `sweep` method scans all groups for those that block WAL truncation. `#unswept` is the number of groups left in
@@ -91,21 +89,21 @@ export class ActiveGroups {
   }
 
   /**
-   * Restarts the scan that wakes leaderless groups. It is called when a member is suspected to have failed, because the
-   * groups that the member led now need an election.
+   * Restarts the scan of `wake`. It is called when a member is suspected to have failed, because the groups that the
+   * member led now need an election, and when a switch may have become due.
    */
   resetWakeScan(): void {
     this.#woken = 0;
   }
 
-  /**
-   * Called once per tick. Wakes a few of the quiesced (idle) groups that have no leader, so that they hold elections.
-   */
+  /** Called once per tick. Wakes a few of the quiesced (idle) groups that have no leader or must switch. */
   wake(): void {
     const groups = this.#groups;
     for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
-      const { replica } = (groups[this.#woken] as GroupRunner).driver;
-      if (isLost(replica)) replica.quiescence.wake();
+      const group = groups[this.#woken] as GroupRunner;
+      const { replica } = group.driver;
+      if (group.isSwitchDue) replica.quiescence.recordActivity();
+      else if (isLost(replica)) replica.quiescence.wake();
       this.#woken += 1;
     }
   }

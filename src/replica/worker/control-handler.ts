@@ -65,7 +65,7 @@ export class ControlHandler {
         }
         break;
       case 'machineAgreed':
-        for (const group of host.groups) if (group.agreeOnMachine(message.agreement)) host.group(group.groupId);
+        host.agreeOnMachine(message.agreement);
         break;
       case 'change':
         host.group(message.groupId)?.change?.want(message.set, message.isAsking);

@@ -10,6 +10,7 @@ import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { FRAME_GROUP_WORD, isFrame } from '../../transport/frame.ts';
 import type { FrameHandler, Transport } from '../../transport/transport.ts';
 import type { GroupRunner } from './group-runner.ts';
+import type { Agreement } from './protocol.ts';
 import { framesPerTurn, type GroupScheduler, type Scheduler } from './scheduler.ts';
 
 export class MultiWalScheduler implements Scheduler {
@@ -66,6 +67,10 @@ export class MultiWalScheduler implements Scheduler {
 
   suspect(member: MemberIndex): void {
     for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as GroupScheduler).suspect(member);
+  }
+
+  agreeOnMachine(agreement: Agreement): void {
+    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as GroupScheduler).agreeOnMachine(agreement);
   }
 
   stop(group: GroupRunner, error: unknown): void {

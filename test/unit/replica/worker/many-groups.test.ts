@@ -2,11 +2,14 @@
 import { MessageChannel } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { QUIESCE_TICKS } from '../../../../src/base/limits.ts';
+import { AWAKE_AT_START, QUIESCE_TICKS } from '../../../../src/base/limits.ts';
+import { RULES_07 } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { WorkerDataFactory } from '../../../../src/coordinator/workers/worker-data.ts';
 import { volatileDirectory } from '../../../../src/open/open-cluster.ts';
+import { AllocationMeter } from '../../../../src/platform/allocation-meter.ts';
 import { buildWorker } from '../../../../src/replica/worker/build.ts';
+import { ControlHandler } from '../../../../src/replica/worker/control-handler.ts';
 import { ROLE_LEADER } from '../../../../src/rings/layout.ts';
 import { StatusReader } from '../../../../src/rings/status-block.ts';
 
@@ -16,11 +19,9 @@ const MEMBERS = [0, 1, 2];
 const TIMING = { heartbeatTicks: 2, electionTimeoutTicks: 16, electionJitterTicks: 12, leaseMs: 0 };
 const TICKS_PER_TURN = 2;
 
-const test = suite('runtime, many groups');
-
-test('each group elects a leader once, and then quiesces', async () => {
+async function build(shards: number, timing: object) {
   const memory = { durability: 'memory', memoryLogBytes: 1 << 25, native: 'off' } as const;
-  const config = validateOptions({ replicas: 3, shards: SHARDS, workers: 1, machine: 'counter', ...memory, ...TIMING });
+  const config = validateOptions({ replicas: 3, shards, workers: 1, machine: 'counter', ...memory, ...timing });
   const topology = { logs: 1, workers: 1, nodeIds: MEMBERS.map((member) => member + 1), hosted: MEMBERS };
   const births = new WorkerDataFactory(config, topology, volatileDirectory());
   const { port1: control } = new MessageChannel();
@@ -30,13 +31,20 @@ test('each group elects a leader once, and then quiesces', async () => {
   );
   const pass = (ticks: number): void => {
     for (let tick = 0; tick < ticks; tick++) {
-      for (const { host } of workers) {
+      for (const { host, ports } of workers) {
         if (tick % TICKS_PER_TURN === 0) host.doWork();
+        ports.report();
         host.tick();
       }
     }
   };
-  const replicas = births.memory.status.flat().map((block) => new StatusReader(block));
+  return { workers, pass, replicas: births.memory.status.flat().map((block) => new StatusReader(block)) };
+}
+
+const test = suite('runtime, many groups');
+
+test('each group elects a leader once, and then quiesces', async () => {
+  const { workers, pass, replicas } = await build(SHARDS, TIMING);
   pass(QUIESCE_TICKS);
   assert.is(replicas.filter(({ role }) => role === ROLE_LEADER).length, SHARDS);
   pass(QUIESCE_TICKS);
@@ -47,5 +55,25 @@ test('each group elects a leader once, and then quiesces', async () => {
   assert.ok(workers.every(({ host }) => host.isQuiet));
   for (const { close } of workers) close();
 });
+
+for (const [moment, ticksBefore] of [
+  ['before the first elections', 0],
+  ['in an idle cluster', 3 * QUIESCE_TICKS],
+] as const) {
+  test(`an agreement on a switch ${moment} wakes only some groups at once, and all switch`, async () => {
+    const { workers, pass } = await build(AWAKE_AT_START + 32, { leaseMs: 0 });
+    const groups = workers[0].host.groups.map(({ driver }) => driver);
+    pass(ticksBefore);
+    for (const worker of workers) {
+      const waiting = [{ kind: 'machineAgreed', agreement: { isAgreed: true, rules: RULES_07 } }];
+      const receive = (): unknown => waiting.shift();
+      new ControlHandler(worker, new AllocationMeter(), () => {}, receive).handleAll();
+    }
+    assert.is(groups.filter(({ replica }) => !replica.state.isQuiesced).length, AWAKE_AT_START);
+    pass(2 * QUIESCE_TICKS);
+    assert.ok(groups.every(({ applier }) => applier.version.level === RULES_07));
+    for (const { close } of workers) close();
+  });
+}
 
 test.run();
