@@ -7,7 +7,7 @@
  *   follower   has all chosen values and waits for nothing ─▶ quiesces, and says so in its response
  *
  * An election does not count as activity, so a new leader with nothing to do quiesces at once. That keeps the startup
- * of thousands of groups cheap.
+ * of thousands of groups cheap. Nor does the record of a level of rules, which every group logs once.
  *
  * A quiesced group would be slow to notice a dead member, so the worker calls `suspect` when a link's own pings fail.
  * This file affects only liveness: ballots and votes ignore it, and leases use the clock.
@@ -17,6 +17,8 @@ import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import type { MemberIndex, Tick } from '../base/types.ts';
 import type { CatchUp } from './catch-up.ts';
 import {
+  ACCEPT,
+  ACCEPTED,
   HEARTBEAT,
   HEARTBEAT_QUIESCE,
   HEARTBEAT_REPLY,
@@ -51,6 +53,8 @@ export class Quiescence {
   #activityTick: Tick;
   /** The mask of members that have reported that they are quiesced. */
   #quiescedMembers = 0;
+  /** True if this replica's last proposal did not count as activity, so that the votes for it do not either. */
+  #discountsVotes = false;
   /**
    * Called when quiescence ends, so that the worker thread resumes polling this group on every iteration of its event
    * loop.
@@ -65,12 +69,20 @@ export class Quiescence {
 
   /**
    * Ends quiescence when a message arrives, unless it is a heartbeat or a heartbeat response. Election messages wake
-   * the group but do not restart its idle timer.
+   * the group but do not restart its idle timer. Nor does an ACCEPT, because the leader's timer covers it.
    */
   recordMessage(kind: number): void {
     switch (kind) {
       case HEARTBEAT:
       case HEARTBEAT_REPLY:
+        break;
+      case ACCEPT:
+        this.#discountsVotes = false;
+        this.wake();
+        break;
+      case ACCEPTED:
+        if (this.#discountsVotes) this.wake();
+        else this.recordActivity();
         break;
       case PREPARE:
       case PROMISE_VOTE:
@@ -94,6 +106,20 @@ export class Quiescence {
   recordActivity(): void {
     this.wake();
     this.#activityTick = this.#state.tick;
+    this.#discountsVotes = false;
+  }
+
+  /** True if there has been no activity for `quiesceTicks`. */
+  get isUnused(): boolean {
+    const { tick, timing } = this.#state;
+    return tick - this.#activityTick >= timing.quiesceTicks;
+  }
+
+  /** Lets a leader that was unused before its last proposal quiesce as soon as that slot is chosen. */
+  discountProposal(): void {
+    const { tick, timing } = this.#state;
+    this.#activityTick = tick - timing.quiesceTicks;
+    this.#discountsVotes = true;
   }
 
   /**
@@ -129,8 +155,8 @@ export class Quiescence {
 
   /** True if no slot is undecided, all WAL records are durable, and there has been no activity for `quiesceTicks`. */
   get #isIdle(): boolean {
-    const { tick, timing, window, commitWatermark, nextEpochSlot, voting } = this.#state;
-    if (timing.quiesceTicks === 0 || tick - this.#activityTick < timing.quiesceTicks) return false;
+    const { timing, window, commitWatermark, nextEpochSlot, voting } = this.#state;
+    if (timing.quiesceTicks === 0 || !this.isUnused) return false;
     if (this.#state.holders !== 0) return false;
     const isSettled = window.nextSlot === commitWatermark && nextEpochSlot === 0 && voting === 'trusted';
     return isSettled && this.#state.hasState && this.#state.persistedSequence === this.#state.lastSequence;

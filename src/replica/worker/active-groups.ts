@@ -102,8 +102,7 @@ export class ActiveGroups {
     for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
       const group = groups[this.#woken] as GroupRunner;
       const { replica } = group.driver;
-      if (group.isSwitchDue) replica.quiescence.recordActivity();
-      else if (isLost(replica)) replica.quiescence.wake();
+      if (isLost(replica) || (replica.state.isQuiesced && group.isSwitchDue)) replica.quiescence.wake();
       this.#woken += 1;
     }
   }

@@ -65,9 +65,12 @@ export class VersionSwitcher {
 
   /** Does not wait for the slots of earlier leaders, because a second record of a level changes nothing. */
   #raiseLevel(): boolean {
-    const { leadershipSerial } = this.#driver.replica.state;
+    const { state, quiescence } = this.#driver.replica;
+    const { leadershipSerial } = state;
     if (this.#raisedIn === leadershipSerial) return true;
+    const { isUnused } = quiescence;
     if (!this.#propose(Buffer.from(JSON.stringify(rulesRecord(this.agreement.rules ?? 0))))) return false;
+    if (isUnused) quiescence.discountProposal();
     this.#raisedIn = leadershipSerial;
     return true;
   }

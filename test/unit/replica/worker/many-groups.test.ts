@@ -70,8 +70,9 @@ for (const [moment, ticksBefore] of [
       new ControlHandler(worker, new AllocationMeter(), () => {}, receive).handleAll();
     }
     assert.is(groups.filter(({ replica }) => !replica.state.isQuiesced).length, AWAKE_AT_START);
-    pass(2 * QUIESCE_TICKS);
+    pass(1.75 * QUIESCE_TICKS);
     assert.ok(groups.every(({ applier }) => applier.version.level === RULES_07));
+    assert.ok(workers[0].host.isQuiet, 'the switch does not keep the later groups awake');
     for (const { close } of workers) close();
   });
 }
