@@ -95,6 +95,14 @@ for (const [protocol, options] of [
     assert.is((await store.get('n'))?.value, '2');
   });
 
+  test('writes continue in order after a restore of a shard that had never been written', async () => {
+    const { store, intercept } = await open();
+    const restored = new KvCluster(1);
+    intercept(async (key, command) => restored.apply(key, command));
+    const sums = await Promise.all(range(4).map((i) => store.increment('n', 1, { timeout: 60_000 / (i + 1) })));
+    assert.equal(sums, [1, 2, 3, 4]);
+  });
+
   test('the records of a client do not grow with its writes, and expire', async () => {
     const { cluster, store } = await open();
     const all = { from: Uint8Array.of(0xff), to: new Uint8Array(), flags: RANGE_COUNT };
