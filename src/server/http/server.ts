@@ -20,6 +20,7 @@ import {
 } from '../../api/cluster-identity.ts';
 import { renderMetrics, type Sample } from '../../api/prometheus.ts';
 import { SynodError } from '../../base/errors.ts';
+import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import type { Authorizer, RequiredRole } from '../auth.ts';
@@ -45,7 +46,7 @@ export interface ClientEndpointOptions {
   cluster?: ClusterIdentity | undefined;
   listen: Address;
   payloadBytesMax: number;
-  /** The default deadline of a request, in milliseconds. */
+  /** The default deadline of a request, in milliseconds. 0 means none. */
   timeoutMs: number;
   /**
    * The TLS settings. They are required on a non-loopback address unless `insecure` is set. Client certificates must be
@@ -177,7 +178,8 @@ export class HttpServer {
           target.session?.(place) ?? Promise.reject(new HttpError(404, 'This endpoint does not support sessions.')),
       ),
       payloadBytesMax,
-      timeoutMs,
+      // The routes pass this on as the timeout of a call, where 0 would be an immediate deadline.
+      timeoutMs: timeoutMs || TIMER_MS_MAX,
       keyOfCommand,
       ownMetrics: options.ownMetrics ?? (() => this.metrics()),
     };

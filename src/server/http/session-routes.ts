@@ -52,7 +52,7 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
     if (key === undefined || target.shardOf(key) === shard) return;
     throw new SynodError('ERR_SYNOD_KEY', "The body names a key that is not in the session's shard.");
   };
-  const timer = timeout === 0 ? undefined : setTimeout(() => exchange.fail(late()), timeout);
+  const timer = setTimeout(() => exchange.fail(late()), timeout);
   try {
     const request = { number, command, checkShard, input: target.rollout?.gate?.basicForm(body) };
     const reply = await sessions.propose(token, request, Math.max(timeout, AWAITED_MS));

@@ -36,6 +36,22 @@ test('a value comes back as it was put, with its revision as ETag', () =>
     assert.is((await fetch(at, { method: 'DELETE' })).status, 404);
   }));
 
+test('with timeoutMs 0, a request has no limit instead of an immediate deadline', async () => {
+  const { target, endpoint, url } = await serve(undefined, { timeoutMs: 0 });
+  const propose = target.propose.bind(target);
+  target.propose = (key, command, options) =>
+    options?.timeout === 0
+      ? Promise.reject(new SynodError('ERR_SYNOD_TIMEOUT', 'The deadline has passed.'))
+      : propose(key, command, options);
+  try {
+    assert.is((await fetch(`${url}/kv/a`, { method: 'PUT', body: 'x' })).status, 200);
+    const post = { method: 'POST', body: 'x', headers: { 'content-type': 'application/octet-stream' } };
+    assert.is((await fetch(`${url}/propose?key=a`, post)).status, 200);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
 test('If-Match and If-None-Match follow RFC 9110', () =>
   withServer(async (url) => {
     const put = async (headers: Record<string, string>, method = 'PUT') =>
