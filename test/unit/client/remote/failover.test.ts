@@ -114,6 +114,18 @@ test("a proxy's 5xx is a broken connection", async () => {
   assert.is(await codeOf(client.get('/status')), 'ERR_SYNOD_TIMEOUT');
 });
 
+test('an address that refuses the handshake does not stay the preferred one', async () => {
+  const node = await serve();
+  cleanups.push(() => node.endpoint.close(10));
+  const denial = JSON.stringify({ error: { code: 'ERR_SYNOD_ACCESS', message: 'Unknown token.', retryable: false } });
+  for (const [status, body] of [[404, ''] as const, [401, denial] as const]) {
+    const stranger = await proxy((_request, response) => response.writeHead(status).end(body));
+    await using client = openClient({ url: [stranger, node.url], timeout: 60_000 });
+    await codeOf(kv(client).get('key'));
+    assert.is(await codeOf(kv(client).get('key')), 'none');
+  }
+});
+
 test('the path prefix of a URL is kept, and a token is trimmed', async () => {
   const url = await proxy((request, response) => {
     const echo = `${request.url} ${request.headers.authorization}`;
