@@ -54,7 +54,7 @@ export interface Client {
   readonly nil: string;
   readonly payloadBytesMax: number;
   readonly isAuthenticated: boolean;
-  /** True until a new node has first connected to its peers and so knows how keys map to shards. */
+  /** True while the node does not know how keys map to shards: before it has met its peers, and during resharding. */
   readonly isLoading: boolean;
   authenticate(token: string): void;
   authorize(command: string, role: Role): void;

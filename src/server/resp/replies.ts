@@ -11,7 +11,7 @@ export type Reply = string | Buffer;
 /** The longest reply that is kept as a string while it waits. */
 export const TEXT_BYTES_MAX = 512;
 export const OK = '+OK\r\n';
-export const LOADING = 'LOADING this new node has not connected to its peers yet';
+export const LOADING = 'LOADING this node has not connected to its peers yet, or is being resharded';
 export const REJECTED = 'ERR the kv machine rejected the command';
 export const SYNTAX = 'ERR syntax error';
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
