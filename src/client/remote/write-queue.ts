@@ -26,6 +26,7 @@ interface Waiting {
 
 const isOpen = ({ batch, next }: Waiting): boolean => next < batch.payloads.length;
 const isUnknown = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
+const isMisrouted = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_CROSS_SHARD';
 
 function hasLimitsOf(batch: Batch, first: Batch): boolean {
   const slackMs = batch.deadline - first.deadline;
@@ -174,7 +175,8 @@ export class WriteQueue {
         }),
       )
       .catch((error: SynodError) => {
-        for (const entry of entries) this.#fail(entry, error);
+        for (const entry of entries)
+          this.#fail(entry, isMisrouted(error) && entry.doubts > 0 ? (despiteOtherCopy(error) as SynodError) : error);
       });
     const left = entries.filter(isOpen);
     if (isOvertaken) for (const entry of left) this.#fail(entry, timedOutUnsent());
@@ -204,6 +206,8 @@ export class WriteQueue {
       sent.map(() => error),
     );
     for (const entry of carried) entry.doubts -= 1;
+    // The pool awaits the other copies. If they are refused too, the commands can be routed by the new shard count.
+    if (results.every(isMisrouted) && [...carried].some(({ doubts }) => doubts > 0)) throw results[0];
     // Repeating a command after a later one has been applied would change their order.
     const repeatFrom = results.findLastIndex((result) => !mayRepeat(result)) + 1;
     for (const [i, { entry, index }] of sent.slice(0, repeatFrom).entries()) {

@@ -1,7 +1,7 @@
 /** The client over real HTTP, with nodes and proxies that misbehave. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { createServer, type RequestListener } from 'node:http';
+import { createServer, type RequestListener, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { setImmediate, setTimeout } from 'node:timers/promises';
@@ -296,6 +296,28 @@ test('a write with two open attempts counts as refused for its shard count only 
     open[0](refusal);
     open[1](last);
     assert.is(await code, last.code);
+  }
+});
+
+test('a repeatable command is routed again if all its attempts were refused for their shard count', async () => {
+  for (const isLost of [false, true]) {
+    const routing = { shards: 2, byTag: true };
+    const held: ServerResponse[] = [];
+    const url = await proxy((request, response) => {
+      if (request.method !== 'POST') response.end(JSON.stringify(routing));
+      else if (request.url?.includes('shards=3')) response.end('done');
+      else held.push(response);
+    });
+    await using client = openClient({ url, timeout: 60_000 });
+    const code = codeOf(client.propose('key', Uint8Array.of(KV_UPGRADE)));
+    await until(() => held.length === 3);
+    routing.shards = 3;
+    const refusal = JSON.stringify({ error: { code: 'ERR_SYNOD_CROSS_SHARD', message: 'There are 3 shards.' } });
+    for (const [i, response] of held.entries()) {
+      if (isLost && i === 1) response.destroy();
+      else response.writeHead(400).end(refusal);
+    }
+    assert.is(await code, isLost ? 'ERR_SYNOD_OUTCOME_UNKNOWN' : 'none');
   }
 });
 
