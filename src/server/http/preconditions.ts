@@ -39,7 +39,8 @@ function parseTags(name: string, header: string | undefined, acceptsWeak: boolea
       const expected = `* or up to ${TAGS_MAX} entity tags in quotes, such as "7"`;
       throw new HttpError(400, `Invalid ${name}: expected ${expected}, got ${header.slice(0, 100)}`);
     }
-    if ((acceptsWeak || weak === undefined) && /^[1-9]\d{0,14}$/.test(opaque)) revisions.add(Number(opaque));
+    const isRevision = /^[1-9]\d*$/.test(opaque) && Number.isSafeInteger(Number(opaque));
+    if (isRevision && (acceptsWeak || weak === undefined)) revisions.add(Number(opaque));
   } while (tag.lastIndex < header.length);
   return [...revisions].sort((one, other) => one - other);
 }

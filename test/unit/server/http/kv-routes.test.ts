@@ -1,4 +1,5 @@
 /** The typed store over HTTP: values, ETags, conditions, and changes as events. */
+import type { IncomingMessage } from 'node:http';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
@@ -7,6 +8,7 @@ import { SynodError } from '../../../../src/base/errors.ts';
 import { readRange } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeRange, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { readPreconditions } from '../../../../src/server/http/preconditions.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { until } from '../../../support/until.ts';
@@ -74,6 +76,13 @@ test('If-Match and If-None-Match follow RFC 9110', () =>
     assert.is(await put({ 'if-match': `"x,y", ${etag}, "1"` }), 200);
     assert.is(await put({ 'if-none-match': etag }), 200);
   }));
+
+test('an entity tag may have the 16 digits that revisions have after a restore', () => {
+  const tags = '"1800000000000001", "9007199254740991", "9007199254740993"';
+  const request = { headers: { 'if-match': tags, 'if-none-match': tags } } as IncomingMessage;
+  const revisions = [1_800_000_000_000_001, Number.MAX_SAFE_INTEGER];
+  assert.equal(readPreconditions(request), { match: revisions, noneMatch: revisions });
+});
 
 test('a range query on a shard that was never written returns no keys', () =>
   withServer(async (url) => {
