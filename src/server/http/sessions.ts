@@ -159,7 +159,13 @@ export class HttpSessions {
     if (number < next) throw appliedBefore(number);
     if (number > next)
       throw new SynodError('ERR_SYNOD_CONFIG', `Number ${number} leaves a gap. The next number is ${next}.`);
-    checkShard(session.shard);
+    try {
+      checkShard(session.shard);
+    } catch (error) {
+      // Resharding moves keys and ends all sessions, but only resuming a cached session reveals that it has ended.
+      if (isNext) await this.#attach(cacheEntry, { token, timeout: RESUME_MS });
+      throw error;
+    }
     return session.propose(command, { timeout }).catch((error) => {
       throw isExpired(error) ? overtaken(error) : error;
     });

@@ -54,6 +54,19 @@ test('a session moves between nodes, and its previous node can still close it', 
   assert.is(await sum(), 4);
 });
 
+test('a session that has ended says so, even if resharding has moved its key to another shard', async () => {
+  const [one, two] = [new HttpSessions(open), new HttpSessions(open)];
+  const checkShard = (): never => {
+    throw new SynodError('ERR_SYNOD_KEY', 'The key is in another shard.');
+  };
+  const send = (token: string) => codeOf(one.propose(token, { number: 1, command: new Uint8Array(8), checkShard }, MS));
+  assert.is(await send((await one.begin('sum', MS)).token), 'ERR_SYNOD_KEY');
+  const { token } = await one.begin('sum', MS);
+  await two.end(token, MS);
+  for (let i = 0; i < 2; i++) await cluster.propose('sum', new Uint8Array(8));
+  assert.is(await send(token), 'ERR_SYNOD_SESSION_EXPIRED');
+});
+
 test('a number that is sent to several nodes at once is applied once', async () => {
   const nodes = Array.from({ length: effort(2, 3) }, () => new HttpSessions(open));
   const { token } = await nodes[0].begin('sum', MS);
