@@ -43,7 +43,9 @@ const PRECONDITION = failure('If-Match or If-None-Match does not hold.');
 const REUSED = failure('The Idempotency-Key was used for a different request. Nothing was changed.');
 const etag = { headers: { ETag: { description: 'The revision, in quotes.', schema: STRING } } };
 const BODY = { required: true, content: { 'application/octet-stream': { schema: BINARY } } };
-const FAILED = { default: failure('Nothing was done, unless the code is ERR_SYNOD_OUTCOME_UNKNOWN.') };
+const FAILED = {
+  default: failure('Nothing was done, unless the code is ERR_SYNOD_OUTCOME_UNKNOWN or ERR_SYNOD_REPLY_EVICTED.'),
+};
 
 const operation = (operationId: string, summary: string, parameters: object[], responses: object) => ({
   operationId,
