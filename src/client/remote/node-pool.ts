@@ -338,8 +338,10 @@ class PoolCall<T> {
       this.#outcome.reject(error);
       return;
     }
-    // A write is routed by a new shard count only if no attempt can have applied it, so wait for the other answers.
-    if (error.code === 'ERR_SYNOD_CROSS_SHARD' && this.#request.kind !== 'read' && this.#attempts.size > 0) {
+    // A caller routes a write by a new shard count, or opens a new session, only if it sees these codes. They would be
+    // hidden by an unknown outcome, so wait for the other answers.
+    const needsRenewal = error.code === 'ERR_SYNOD_CROSS_SHARD' || error.code === 'ERR_SYNOD_SESSION_EXPIRED';
+    if (needsRenewal && this.#request.kind !== 'read' && this.#attempts.size > 0) {
       this.#hasOnlyHandshakeErrors = false;
       this.#awaitDeadline();
       return;

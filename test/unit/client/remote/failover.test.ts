@@ -299,6 +299,18 @@ test('a write with two open attempts counts as refused for its shard count only 
   }
 });
 
+test("a session's command with two open attempts reports the session as expired if both do", async () => {
+  const expired = new SynodError('ERR_SYNOD_SESSION_EXPIRED', 'The session has expired.');
+  const urls = [1, 2].map((port) => new URL(`http://127.0.0.1:${port}`));
+  const { pool } = new HttpClient({ urls, timeoutMs: 60_000, tls: {} });
+  const open: ((error: SynodError) => void)[] = [];
+  const send = () => new Promise((_, fail) => open.push(fail));
+  const code = codeOf(pool.run({ kind: 'idempotent', timeoutMs: 60_000, send }));
+  await until(() => open.length === 2);
+  for (const fail of open) fail(expired);
+  assert.is(await code, expired.code);
+});
+
 test('a repeatable command is routed again if all its attempts were refused for their shard count', async () => {
   for (const isLost of [false, true]) {
     const routing = { shards: 2, byTag: true };
