@@ -5,6 +5,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { backupStopped } from '../../engine/backup/offline-source.ts';
+import { reserveOutput, tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { writeBackup } from '../../engine/backup/writer.ts';
 import { describeMessageLosses, type MessageLoss } from '../../engine/capture/message-channels.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp, MACHINE_FLAG } from '../args/client-flags.ts';
@@ -41,11 +42,14 @@ export async function runBackup(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const [file = ''] = words;
+  const isReplayed = values['directory'] !== undefined;
+  if (isReplayed) tolerateCallbacks();
+  const target = file !== '-' ? file : isReplayed ? reserveOutput() : process.stdout;
   let messageLosses: MessageLoss[] | undefined;
   const parts = await partsOf(values, (losses) => {
     messageLosses = losses;
   });
-  const bytes = await writeBackup(counted(parts), file === '-' ? process.stdout : file);
+  const bytes = await writeBackup(counted(parts), target);
   if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
   if (values['json'] === true)
     (file === '-' ? console.error : console.log)(JSON.stringify({ file, bytes, messageLosses }));

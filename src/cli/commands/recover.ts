@@ -7,6 +7,7 @@ import type { Member } from '../../config/index.ts';
 import { formatAddress, SETTINGS } from '../../config/index.ts';
 import { listOf } from '../../coordinator/availability.ts';
 import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
+import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
@@ -67,6 +68,7 @@ export async function runRecover(args: readonly string[]): Promise<number> {
   const machine = values['machine'] as string | undefined;
   const others = (values['with'] as string | undefined)?.split(',');
   const minRevision = values['minRevision'] as number | undefined;
+  tolerateCallbacks();
   const recovery = await withShardProgress((onProgress) =>
     forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),
   );
