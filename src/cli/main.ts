@@ -35,6 +35,11 @@ try {
 // A supervisor such as pm2 listens on the IPC channel inside this process, which would keep it alive after the command.
 process.channel?.unref();
 
+// So would a timer or socket that the module of a machine holds. Its logger first gets some time to finish.
+const LOADS_MACHINE = ['node', 'backup', 'recover', 'restore'];
+const EXIT_DELAY_MS = 2000;
+if (LOADS_MACHINE.includes(args[0])) setTimeout(() => process.exit(), EXIT_DELAY_MS).unref();
+
 // At exit, Node.js waits for V8's background compiler jobs, and deadlocks if one of them waits for a garbage collection
 // (nodejs/node#54918). A collection now leaves them room to allocate.
 collectGarbage();

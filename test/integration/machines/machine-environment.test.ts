@@ -258,4 +258,12 @@ test('the output and the failing callbacks of a machine spoil neither an offline
   }
 });
 
+test("a command of the CLI ends although the machine's module holds a timer", async () => {
+  const machine = define(HOURS, "if (process.argv.includes('--directory')) setInterval(() => {}, 1000);");
+  await (await (await nodeOpener(1))(1, { machine })).close();
+  const main = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
+  const args = [main, 'backup', at('backup'), '--directory', at('node-1'), '--machine', machine];
+  assert.is(spawnSync(process.execPath, args, { timeout: SETTINGS.timeoutMs }).status, 0);
+});
+
 test.run();
