@@ -2,6 +2,7 @@
 import type { Consistency } from '../api/options.ts';
 import { SynodError } from '../base/errors.ts';
 import type { StoreOptions } from '../client/store/open.ts';
+import { TTL_MS_MAX } from '../client/store/operations.ts';
 import type { PutOptions } from '../client/store/types.ts';
 
 /** The options that the adapters for Keyv, unstorage and web sessions share. */
@@ -33,10 +34,10 @@ export function checkAdapterOptions(options: AdapterOptions, defaultPrefix: stri
 
 /**
  * Converts a time to live from a third-party library, such as Keyv or unstorage, to the options of `store.put`. In
- * those libraries, a missing value, zero and Infinity all mean that the key does not expire. Fractions of a millisecond
- * are rounded up.
+ * those libraries, a missing value, zero and Infinity all mean that the key does not expire, and programs also pass
+ * `Number.MAX_SAFE_INTEGER` for that. Fractions of a millisecond are rounded up.
  */
 export function expiryAfter(ttlMs: number | null | undefined): Pick<PutOptions, 'ttlMs'> {
-  if (ttlMs === undefined || ttlMs === null || ttlMs === 0 || ttlMs === Number.POSITIVE_INFINITY) return {};
+  if (ttlMs === undefined || ttlMs === null || ttlMs === 0 || ttlMs > TTL_MS_MAX) return {};
   return { ttlMs: Math.max(1, Math.ceil(ttlMs)) };
 }

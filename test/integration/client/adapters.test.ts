@@ -127,4 +127,11 @@ test('in Keyv, a key that is too long is a miss of its own, and a value that is 
   assert.is(await cache.get('k'), 'later');
 });
 
+test('a ttl beyond the longest that the store takes means that the entry does not expire', async () => {
+  const host = new KvCluster().process();
+  await new KeyvSynod(host).set('k', 'v', Number.MAX_SAFE_INTEGER);
+  await synodDriver(host).setItem('k', 'v', { ttl: Number.MAX_SAFE_INTEGER });
+  for (const key of ['keyv//k', 'unstorage/k']) assert.is(await kv(host).ttl(key), Number.POSITIVE_INFINITY);
+});
+
 test.run();
