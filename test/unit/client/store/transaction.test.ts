@@ -76,6 +76,19 @@ test('the first key of another shard causes a cross-shard error', async () => {
   assert.is(await codeOf(mixed), 'ERR_SYNOD_CROSS_SHARD');
 });
 
+test('a transaction writes nothing if resharding has moved an absent key that it read to another shard', async () => {
+  const cluster = new KvCluster(64);
+  const host = Object.assign(cluster.process(), { routing: { shards: 1, byTag: true } });
+  const booked = kv(host).transaction(async (tx) => {
+    await tx.get('a');
+    if ((await tx.get('b')) !== undefined) return;
+    Object.assign(host, { routing: cluster.routing });
+    await kv(cluster.process()).put('b', 'taken');
+    tx.put('a', 'booked');
+  });
+  assert.equal([await codeOf(booked), await kv(host).get('a')], ['ERR_SYNOD_CROSS_SHARD', undefined]);
+});
+
 test('the function never sees a state that did not exist', async () => {
   const store = accounts(new KvCluster());
   await store.atomic().put('checking', 100).put('savings', 0).commit();
