@@ -14,6 +14,7 @@ import {
 import { FAILED_ID_BYTES, RESERVED_FAILED, rangeOfKind, readMessage } from '../machine/kv/protocol/message-format.ts';
 import { invalid } from './store/check-options.ts';
 import { type Host, KvCalls, keysOfShards } from './store/kv-calls.ts';
+import { isRerouted } from './store/rerouting.ts';
 
 /** A message that its receiver refused, and that `onReturn` did not take back. */
 export interface FailedMessage<Command> {
@@ -74,12 +75,27 @@ export function failedMessages<Command = any>(
     throw new SynodError('ERR_SYNOD_UPGRADING', `${text} Nothing was done.`);
   };
   return {
-    async *list() {
-      for (const route of keysOfShards(await calls.host.routing)) yield* listShard(calls, route, codec);
-    },
+    list: () => listAll(calls, codec),
     retry: (id) => apply(OP_RETRY, id),
     remove: (id) => apply(OP_REMOVE, id),
   };
+}
+
+/** Starts over if the shard count changes. A remote client may learn of an earlier change only from this listing. */
+async function* listAll<Command>(calls: KvCalls, codec: Codec<Command>): AsyncGenerator<FailedMessage<Command>> {
+  const { host } = calls;
+  const listed = new Set<string>();
+  for (;;) {
+    const routing = await host.routing;
+    for (const route of keysOfShards(routing))
+      for await (const message of listShard(calls, route, codec)) {
+        if (isRerouted(host, routing)) break;
+        if (listed.has(message.id)) continue;
+        listed.add(message.id);
+        yield message;
+      }
+    if (!isRerouted(host, routing)) return;
+  }
 }
 
 async function* listShard<Command>(
