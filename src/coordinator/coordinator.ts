@@ -368,6 +368,16 @@ export class Coordinator implements DispatcherHost, PeersHost {
     return answer && deserialize(answer.reply);
   }
 
+  /** Both ends learn of a cut, as nodes do. A quiesced group would otherwise not elect a leader for minutes. */
+  setLink(one: number, other: number, isUp: boolean): void {
+    this.parts.memory.innerLinks.set(one, other, isUp);
+    if (isUp) return;
+    for (const slot of this.workers.slots) {
+      if (slot.replica !== one && slot.replica !== other) continue;
+      slot.post({ kind: 'suspect', memberIndex: this.topology.hosted[slot.replica === one ? other : one] });
+    }
+  }
+
   /** Asks every replica of the shard in this process to take a snapshot. */
   snapshot(shard: number): void {
     for (const slot of this.slotsOf(shard)) slot.post({ kind: 'snapshot', groupId: shard });

@@ -59,7 +59,7 @@ export class Cluster extends Engine {
 
   /** Cuts or restores the link between two replicas, to test how a program handles a partition. */
   setLink(replica: number, other: number, isUp: boolean): void {
-    this.coordinator.parts.memory.innerLinks.set(replica, other, isUp);
+    this.coordinator.setLink(replica, other, isUp);
   }
 
   /** @internal Returns the replicas whose link to `replica` has been cut with `setLink`. */
