@@ -16,6 +16,7 @@ import {
   ITEM_HEADER_BYTES,
   ITEM_MOVE,
   ITEM_PUT,
+  ITEM_TOUCH,
   KV_ATOMIC,
   KV_IDEMPOTENT,
   KV_ONCE,
@@ -43,6 +44,9 @@ const END = reservedKey(0x20, 0);
 const PARKED_BYTES = RESERVED_BYTES + 4;
 /** A run may hold a command with an id. Any deeper command is malformed. */
 const WRAPPERS_MAX = 2;
+/** The shortest time to live that a remote session of any release gives to the record of an id. */
+const RECORD_TTL_MS_MIN = 120_000;
+const ITEM_TTL_BYTE = 16;
 
 const padded = (length: number): number => (length + 3) & ~3;
 const wordAt = (bytes: Uint8Array, at: number): number =>
@@ -113,7 +117,7 @@ function isInItems(bytes: Uint8Array, from: number, end: number, idAt = -1): boo
     if (kind === ITEM_CLEAR) {
       const endsLater = valueLength === 0 || compare(bytes, value, valueLength, FIRST) > 0;
       if (endsLater && compare(bytes, key, keyLength, END) < 0) return true;
-    } else if (isProtected(bytes, key, keyLength) && !isReadingKind(kind)) {
+    } else if (isProtected(bytes, key, keyLength) && !isReadingKind(kind) && !isAcknowledgment(bytes, at)) {
       if ((kind !== ITEM_PUT && kind !== ITEM_DELETE) || !isOwnRecord(bytes, key, keyLength, idAt)) return true;
     }
     if ((kind === ITEM_COPY || kind === ITEM_MOVE) && isProtected(bytes, value, valueLength)) return true;
@@ -127,9 +131,21 @@ function isInItems(bytes: Uint8Array, from: number, end: number, idAt = -1): boo
  * because the command runs only while that record is absent, and its reply then replaces the value.
  */
 function isOwnRecord(bytes: Uint8Array, key: number, length: number, idAt: number): boolean {
-  if (idAt < 0 || length !== RESERVED_BYTES + ONCE_ID_BYTES) return false;
+  if (idAt < 0 || !isRecordOfId(bytes, key, length)) return false;
   for (let i = 0; i < ONCE_ID_BYTES; i++) if (bytes[key + RESERVED_BYTES + i] !== bytes[idAt + i]) return false;
-  return compare(bytes, key, RESERVED_BYTES, FIRST) === 0;
+  return true;
+}
+
+/** True for the item with which a remote session shortens the life of a reply that it has received. */
+function isAcknowledgment(bytes: Uint8Array, item: number): boolean {
+  if (bytes[item] !== ITEM_TOUCH || !isRecordOfId(bytes, item + ITEM_HEADER_BYTES, wordAt(bytes, item) >>> 8))
+    return false;
+  const high = wordAt(bytes, item + ITEM_TTL_BYTE + 4);
+  return high > 0 || (high === 0 && wordAt(bytes, item + ITEM_TTL_BYTE) >>> 0 >= RECORD_TTL_MS_MIN);
+}
+
+function isRecordOfId(bytes: Uint8Array, key: number, length: number): boolean {
+  return length === RESERVED_BYTES + ONCE_ID_BYTES && compare(bytes, key, RESERVED_BYTES, FIRST) === 0;
 }
 
 /** A parked key counts as the key that it becomes when it expires. */

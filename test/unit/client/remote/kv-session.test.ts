@@ -2,6 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../../src/client/remote/client.ts';
+import { forged } from '../../../../src/coordinator/calls/errors.ts';
+import { forgeryTest } from '../../../../src/coordinator/calls/forgery.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
@@ -95,6 +97,22 @@ test('the number of a definitely rejected command is used again', async () => {
     assert.is(numberIn(await session.propose(kv.increment('n'))), 1);
     for (let n = 2; n <= 250; n++) await session.propose(kv.increment('n'));
     assert.is((await client.session({ token: session.token })).lastApplied, 250);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('a long session passes the guard of reserved keys, and so do the writes that share its requests', async () => {
+  const { target, endpoint, url } = await serve();
+  const isForged = forgeryTest('kv', undefined);
+  const propose = target.propose.bind(target);
+  target.propose = (key, command, options) =>
+    isForged(command, 0, command.length) ? Promise.reject(forged()) : propose(key, command, options);
+  try {
+    await using client = openClient({ url });
+    const session = await client.session({ key: 'n' });
+    for (let n = 1; n <= 101; n++) await session.propose(kv.increment('n'));
+    assert.is(numberIn(await client.propose('n', kv.increment('n'))), 102);
   } finally {
     await endpoint.close(10);
   }

@@ -67,6 +67,15 @@ test('a command may write the record of its own id, as a remote session does, an
     assert.ok(isForged(encodeOnce(ID, 1, sign(other))));
 });
 
+test('the record of an id may be given a time to live of at least two minutes, and no other record', () => {
+  const touches = (key: Uint8Array, ttl: number): boolean => isForged(encodeAtomic([], [item.touch(key, ttl)]));
+  const record = reservedKey(0, ID.length);
+  for (const ttl of [120_000, 2 ** 31, 2 ** 32]) assert.not(touches(record, ttl), `${ttl}`);
+  for (const ttl of [119_999, 0, -1, -(2 ** 40)]) assert.ok(touches(record, ttl), `${ttl}`);
+  for (const other of [reservedKey(3, ID.length), reservedKey(0, ID.length + 1), parkedKey(1, record)])
+    assert.ok(touches(other, 120_000));
+});
+
 test('a range cannot be cleared if it covers such records', () => {
   const clears = (from: Uint8Array, to: Uint8Array): boolean => isForged(encodeAtomic([], [item.clear(from, to)]));
   assert.ok(
