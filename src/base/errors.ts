@@ -147,11 +147,12 @@ export function asRetryable(error: SynodError): SynodError {
 
 /**
  * Recreates an error that a node has sent. Release 0.4 reports a divergence also for commands that may take effect, so
- * that code is retryable only if the node says so.
+ * the error of a stopped replica is retryable only if the node says so.
  */
 export function reportedError(code: ErrorCode, message: string, retryable: unknown): SynodError {
   const error = new SynodError(code, message);
-  return code === 'ERR_SYNOD_NONDETERMINISTIC' && retryable === true ? asRetryable(error) : error;
+  const isStopped = code === 'ERR_SYNOD_NONDETERMINISTIC' || code === 'ERR_SYNOD_MACHINE_FAILED';
+  return isStopped && retryable === true ? asRetryable(error) : error;
 }
 
 type Globals = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> & { TextEncoder?: unknown };

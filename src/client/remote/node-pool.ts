@@ -208,7 +208,8 @@ class PoolCall<T> {
   /** A single timer, set for the next attempt or for the deadline, whichever comes first. */
   #timer: NodeJS.Timeout | undefined;
   #unsubscribe: (() => void) | undefined;
-  #hasOnlyHandshakeErrors = true;
+  /** True while every failure has been one that waiting does not cure: a failed handshake or a stopped machine. */
+  #hasOnlyLastingErrors = true;
   #retryMs = RETRY_MS_MIN;
   #lastError: SynodError | undefined;
   #unknown: SynodError | undefined;
@@ -278,7 +279,7 @@ class PoolCall<T> {
 
   readonly #next = (): void => {
     const node = this.#pool.best((one) => this.#attempts.has(one) || this.#failed.has(one));
-    const isLastPass = this.#request.isSinglePass || this.#hasOnlyHandshakeErrors;
+    const isLastPass = this.#request.isSinglePass || this.#hasOnlyLastingErrors;
     if (node !== undefined) this.#attempt(node);
     else if (isLastPass && this.#attempts.size === 0) this.#giveUp();
     else if (isLastPass || this.#failed.size === 0) this.#awaitDeadline();
@@ -342,7 +343,7 @@ class PoolCall<T> {
     // hidden by an unknown outcome, so wait for the other answers.
     const needsRenewal = error.code === 'ERR_SYNOD_CROSS_SHARD' || error.code === 'ERR_SYNOD_SESSION_EXPIRED';
     if (needsRenewal && this.#request.kind !== 'read' && this.#attempts.size > 0) {
-      this.#hasOnlyHandshakeErrors = false;
+      this.#hasOnlyLastingErrors = false;
       this.#awaitDeadline();
       return;
     }
@@ -358,7 +359,7 @@ class PoolCall<T> {
     }
     const isBetter = this.#lastError === undefined || specificity(error) >= specificity(this.#lastError);
     if (isBetter && !('isDuplicate' in error)) this.#lastError = error;
-    this.#hasOnlyHandshakeErrors &&= 'isHandshake' in error;
+    this.#hasOnlyLastingErrors &&= 'isHandshake' in error || error.code === 'ERR_SYNOD_MACHINE_FAILED';
     this.#failed.add(node);
     this.#next();
   }

@@ -3,7 +3,7 @@
  * go into a single buffer, which is sent to the client as one RESP push message (api/resp-runs.ts).
  */
 import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES, type WireError } from '../../api/resp-runs.ts';
-import { SynodError } from '../../base/errors.ts';
+import { ERROR_CODES, SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../rejections.ts';
 
 /**
@@ -95,7 +95,7 @@ export class RunReplies {
 export function encodeError(error: unknown): Buffer {
   const code = error instanceof SynodError || error instanceof AccessDenied ? error.code : 'ERR_SYNOD_INVARIANT';
   const message = (error instanceof Error ? error.message : String(error)).slice(0, MESSAGE_LENGTH_MAX);
-  const retryable = code === 'ERR_SYNOD_NONDETERMINISTIC' && (error as SynodError).retryable;
+  const retryable = error instanceof SynodError && error.retryable && !ERROR_CODES[error.code].retryable;
   return Buffer.from(JSON.stringify({ code, message, ...(retryable && { retryable }) } satisfies WireError));
 }
 

@@ -9,7 +9,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ReadOptions } from '../../../../src/api/options.ts';
 import { keysOfShards } from '../../../../src/api/routing.ts';
-import { SynodError } from '../../../../src/base/errors.ts';
+import { asRetryable, SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
@@ -77,6 +77,25 @@ test('calls leave a node that is closing or out of disk space', async () => {
     const { first, store } = await twoNodes();
     first.target.read = () => Promise.reject(new SynodError(code, 'Not here.'));
     assert.is((await store.get('key'))?.value, 'before');
+  }
+});
+
+test('calls leave a node whose machine has stopped, and end after one round if it has stopped at all nodes', async () => {
+  for (const options of [{}, { upgrade: false }] as const) {
+    const first = await serve(undefined, options);
+    const nodes = [first, await serve(first.cluster, options), await serve(first.cluster, options)];
+    cleanups.push(() => Promise.all(nodes.map(({ endpoint }) => endpoint.close(10))));
+    await using client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
+    let refusals = 0;
+    const stopped = async (): Promise<never> => {
+      refusals += 1;
+      throw asRetryable(new SynodError('ERR_SYNOD_MACHINE_FAILED', 'The machine threw.'));
+    };
+    first.target.read = stopped;
+    assert.is(await codeOf(kv(client).get('key')), 'none');
+    for (const { target } of nodes) target.read = stopped;
+    refusals = 0;
+    assert.equal([await codeOf(kv(client).get('key')), refusals], ['ERR_SYNOD_MACHINE_FAILED', 3]);
   }
 });
 
