@@ -13,6 +13,7 @@
  */
 
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
+import { isPromise } from '../../base/promises.ts';
 import { RULES_07 } from '../../base/rules.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import type { CommonConfig } from '../../config/index.ts';
@@ -212,7 +213,10 @@ export class LeaderPlacement {
     if (this.#isBarred) return false;
     const { canLead } = this.#config;
     try {
-      return canLead === undefined || canLead(shard, node) === true;
+      const result: unknown = canLead === undefined || canLead(shard, node);
+      if (!isPromise(result)) return result === true;
+      Promise.resolve(result).catch(() => {});
+      throw new TypeError('canLead must return a boolean, not a promise.');
     } catch (error) {
       if (!this.#hasWarned)
         this.#ports?.warn(`canLead threw, so node ${node} does not lead shard ${shard}: ${String(error)}`);

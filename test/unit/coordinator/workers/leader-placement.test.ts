@@ -95,6 +95,13 @@ test('if canLead throws, other nodes lead and one warning is emitted', () => {
   assert.match(warnings[0], /canLead threw.*node 10.*asleep/);
 });
 
+test('an async canLead bars the node, with a warning that names the mistake', () => {
+  const { places, warnings, run } = make({ canLead: (async () => true) as never });
+  assert.ok(places.every(({ mayLead }) => !mayLead));
+  run(2);
+  assert.match(warnings.join(), /must return a boolean, not a promise/);
+});
+
 test('preferredNodes follows the voters, but neither the load nor the releases', () => {
   const { placement, voters, run } = make({ preferredNodes: [20, 30] });
   assert.equal(run(8, HEAVY), [1, 2, 1]);
