@@ -247,6 +247,8 @@ async function backup(exchange: HttpExchange, { target, timeoutMs }: RouteContex
     yield* parts;
   }
   await pipeline(all, exchange.stream(BINARY)).catch(() => {});
+  // If the client left before `all` reached `parts`, the backup would stay open and keep resharding from starting.
+  await parts.return(undefined);
 }
 
 async function changeMembers(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {

@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,6 +14,7 @@ import { HttpServer } from '../../../../src/server/http/server.ts';
 import { backupOf, KvShard } from '../../../support/backup-kit.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { unpackFixture } from '../../../support/stored-directory.ts';
+import { until } from '../../../support/until.ts';
 import { FakeTarget } from '../../../unit/engine/fake-target.ts';
 
 const test = suite<{ root: string; target: FakeTarget; endpoint: HttpServer }>('cli/commands/backup');
@@ -108,6 +110,25 @@ test('a backup that ends early blames the full disk of the node, if its snapshot
     assert.match((await run(endpoint, root, 'file')).stderr, `${code}: `);
     assert.equal(readdirSync(root), []);
   }
+});
+
+test('a backup is ended if its client leaves before the first part is sent', async ({ target, endpoint }) => {
+  let isOpen = false;
+  target.backupParts = async function* (options?: { signal?: AbortSignal }) {
+    isOpen = true;
+    try {
+      await once(options?.signal as AbortSignal, 'abort');
+      yield new Uint8Array(1);
+    } finally {
+      isOpen = false;
+    }
+  };
+  const headers = { 'content-type': 'application/octet-stream' };
+  const call = request(new URL('/backup', endpoint.url), { method: 'POST', headers }).on('error', () => {});
+  call.end();
+  await until(() => isOpen);
+  call.destroy();
+  await until(() => !isOpen);
 });
 
 test.run();
