@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** The entry point of the `synod` command. Each subcommand is loaded on demand. */
 import { createRequire } from 'node:module';
+import { isMainThread } from 'node:worker_threads';
 import { collectGarbage } from '../platform/memory/gc-pressure.ts';
 import { dispatch } from './args/dispatch.ts';
 import { describeError, exitCodeOf } from './args/exit-codes.ts';
@@ -38,7 +39,11 @@ process.channel?.unref();
 // So would a timer or socket that the module of a machine holds. Its logger first gets some time to finish.
 const LOADS_MACHINE = ['node', 'backup', 'recover', 'restore'];
 const EXIT_DELAY_MS = 2000;
-if (LOADS_MACHINE.includes(args[0])) setTimeout(() => process.exit(), EXIT_DELAY_MS).unref();
+if (isMainThread && LOADS_MACHINE.includes(args[0]))
+  setInterval(() => {
+    // A slow reader of the output must still get its end.
+    if (process.stdout.writableLength === 0) process.exit();
+  }, EXIT_DELAY_MS).unref();
 
 // At exit, Node.js waits for V8's background compiler jobs, and deadlocks if one of them waits for a garbage collection
 // (nodejs/node#54918). A collection now leaves them room to allocate.

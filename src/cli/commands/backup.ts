@@ -1,5 +1,6 @@
 /** `synod backup <file>` streams a backup of all shards to a file or to standard output. */
 
+import { Console } from 'node:console';
 import type { ClusterStatus, NodeStatus, SnapshotStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
@@ -44,15 +45,15 @@ export async function runBackup(args: readonly string[]): Promise<number> {
   const [file = ''] = words;
   const isReplayed = values['directory'] !== undefined;
   if (isReplayed) tolerateCallbacks();
-  const target = file !== '-' ? file : isReplayed ? reserveOutput() : process.stdout;
+  const isJson = values['json'] === true;
+  const output = isReplayed && (isJson || file === '-') ? reserveOutput() : process.stdout;
   let messageLosses: MessageLoss[] | undefined;
   const parts = await partsOf(values, (losses) => {
     messageLosses = losses;
   });
-  const bytes = await writeBackup(counted(parts), target);
+  const bytes = await writeBackup(counted(parts), file === '-' ? output : file);
   if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
-  if (values['json'] === true)
-    (file === '-' ? console.error : console.log)(JSON.stringify({ file, bytes, messageLosses }));
+  if (isJson) new Console(file === '-' ? process.stderr : output).log(JSON.stringify({ file, bytes, messageLosses }));
   else if (file !== '-') console.log(`${file}: ${sizeOf(bytes)}`);
   return EXIT_OK;
 }

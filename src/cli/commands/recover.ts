@@ -3,11 +3,12 @@
  * permanently lost. Without the flag it only reports the node's state.
  */
 
+import { Console } from 'node:console';
 import type { Member } from '../../config/index.ts';
 import { formatAddress, SETTINGS } from '../../config/index.ts';
 import { listOf } from '../../coordinator/availability.ts';
 import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
-import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
+import { reserveOutput, tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
@@ -69,10 +70,11 @@ export async function runRecover(args: readonly string[]): Promise<number> {
   const others = (values['with'] as string | undefined)?.split(',');
   const minRevision = values['minRevision'] as number | undefined;
   tolerateCallbacks();
+  const output = values['json'] === true ? new Console(reserveOutput()) : console;
   const recovery = await withShardProgress((onProgress) =>
     forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),
   );
-  if (values['json'] === true) console.log(JSON.stringify({ ok: isForced, ...recovery }));
+  if (values['json'] === true) output.log(JSON.stringify({ ok: isForced, ...recovery }));
   else for (const line of isForced ? describeRecovery(recovery) : dryRunLines(recovery)) console.log(line);
   return isForced ? EXIT_OK : EXIT_NO;
 }

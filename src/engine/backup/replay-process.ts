@@ -9,7 +9,7 @@ export function tolerateCallbacks(): void {
 
 /**
  * Returns a stream to standard output, and sends all other output to standard error for the rest of the process. A line
- * that the machine logs would otherwise corrupt the backup.
+ * that the machine logs would otherwise corrupt a backup or a JSON result.
  */
 export function reserveOutput(): Writable {
   const { stdout, stderr } = process;

@@ -252,8 +252,9 @@ test('the output and the failing callbacks of a machine spoil neither an offline
     ['backup', at('backup'), '--directory', at('failing')],
     ['recover', at('failing'), '--force-new-cluster'],
   ]) {
-    const { status, stderr } = synod(...args);
+    const { status, stdout, stderr } = synod(...args, '--json');
     assert.is(status, 0, String(stderr));
+    assert.type(JSON.parse(String(stdout)), 'object');
     assert.match(String(stderr), 'warning: A callback of the machine threw outside any command: no log server');
   }
 });
