@@ -26,7 +26,8 @@ export class Cluster extends Engine {
 
   /**
    * Asks the leader of a shard to transfer leadership. The call returns at once, and a `leader` event follows if the
-   * leader changes. The request is not repeated, so it has no effect if the replica cannot be reached or may not lead.
+   * leader changes. The request is not repeated. If the replica cannot be reached or may not lead, the leader
+   * stays, but has no lease until the next election.
    *
    * @param replica The new leader's index, from 0.
    * @param last A command that is applied after all other commands of the old leader, or not at all.
