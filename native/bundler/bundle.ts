@@ -13,6 +13,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { withoutDocComments } from './comments.ts';
 import { inlineConstants } from './constants.ts';
 import { pruneDeclarations } from './declarations.ts';
 import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
@@ -24,7 +25,7 @@ const joined = join(dist, 'joined');
 const constants = inlineConstants();
 
 async function bundle(entries: readonly string[]): Promise<void> {
-  await build({
+  const { metafile } = await build({
     absWorkingDir: dist,
     entryPoints: entries.map((entry) => `${entry}.js`),
     outbase: dist,
@@ -46,7 +47,10 @@ async function bundle(entries: readonly string[]): Promise<void> {
     alias: { 'node:timers/promises': './src/platform/real-timer-promises.js' },
     plugins: [shipLua(joined), constants],
     logLevel: 'warning',
+    metafile: true,
   });
+  for (const path of Object.keys(metafile.outputs).map((output) => join(dist, output)))
+    writeFileSync(path, withoutDocComments(readFileSync(path, 'utf8')));
 }
 
 /** Returns the source of the stub that replaces an entry module and forwards to that module's bundle. */

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { withoutDocComments } from '../../../native/bundler/comments.ts';
 import { ENTRIES, MACHINES } from '../../../native/bundler/entries.ts';
 
 const PROGRAMS = fileURLToPath(new URL('../../../native/bundler/', import.meta.url));
@@ -55,6 +56,12 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
   } finally {
     rmSync(root, { recursive: true });
   }
+});
+
+test('doc comments are removed, but not text that looks like one', () => {
+  assert.is(withoutDocComments('class A {\n  /**\n   * B\n   */\n  b = 1;\n}\n'), 'class A {\n  b = 1;\n}\n');
+  const template = 'export const a = `\n  /** B */\n`;\n';
+  assert.is(withoutDocComments(template), template);
 });
 
 test.run();
