@@ -102,7 +102,9 @@ export class ActiveGroups {
     for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
       const group = groups[this.#woken] as GroupRunner;
       const { replica } = group.driver;
-      if (isLost(replica) || (replica.state.isQuiesced && group.isSwitchDue)) replica.quiescence.wake();
+      // A follower that woke long before its leader would start an election, so the leader's proposal wakes it.
+      const mustSwitch = replica.isLeader && replica.state.isQuiesced && group.isSwitchDue;
+      if (mustSwitch || isLost(replica)) replica.quiescence.wake();
       this.#woken += 1;
     }
   }

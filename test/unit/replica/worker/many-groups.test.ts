@@ -77,4 +77,19 @@ for (const [moment, ticksBefore] of [
   });
 }
 
+test('followers that wake their groups for a switch long before the leaders do start no election', async () => {
+  const { workers, pass } = await build(AWAKE_AT_START + 32, { leaseMs: 0 });
+  const late = workers[2].host;
+  const ballots = () => late.groups.slice(AWAKE_AT_START).map(({ driver }) => driver.replica.state.promisedBallot);
+  pass(3 * QUIESCE_TICKS);
+  const before = ballots();
+  for (const { host } of workers.slice(0, 2)) host.agreeOnMachine({ isAgreed: true, rules: RULES_07 });
+  pass(3 * QUIESCE_TICKS);
+  assert.equal(ballots(), before);
+  late.agreeOnMachine({ isAgreed: true, rules: RULES_07 });
+  pass(2 * QUIESCE_TICKS);
+  assert.ok(late.groups.every(({ driver }) => driver.applier.version.level === RULES_07));
+  for (const { close } of workers) close();
+});
+
 test.run();
