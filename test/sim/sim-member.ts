@@ -253,9 +253,9 @@ export class SimMember {
 
   #observerOf(group: GroupId, status: GroupObserver, driver: () => GroupDriver): GroupObserver {
     return {
-      onRole: (role, serial, leader) => {
+      onRole: (role, serial, leader, ballot) => {
         // The next start continues the leadership serials from the status block.
-        status.onRole(role, serial, leader);
+        status.onRole(role, serial, leader, ballot);
         if (role === LEADER && this.life !== undefined)
           this.#events.onLeader(this.index, group, driver().replica.state.promisedBallot);
       },

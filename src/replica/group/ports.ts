@@ -48,7 +48,7 @@ export interface GrantReaders {
  * status to shared memory, and in the simulator it feeds the correctness checkers.
  */
 export interface GroupObserver {
-  onRole(role: number, leadershipSerial: number, leader: MemberIndex): void;
+  onRole(role: number, leadershipSerial: number, leader: MemberIndex, ballot: number): void;
   onCommit(commitWatermark: Slot, ballot: number): void;
   /** Called with the commit watermark in a leader's message, before this replica starts to follow that leader. */
   onLeaderCommit?(commitWatermark: Slot): void;

@@ -30,13 +30,15 @@ export class StatusObserver implements GroupObserver {
     this.#onDivergence = onDivergence;
   }
 
-  onRole(role: number, leadershipSerial: number, leader: MemberIndex): void {
+  onRole(role: number, leadershipSerial: number, leader: MemberIndex, ballot: number): void {
     const status = this.#status;
     if (role === CANDIDATE) {
       this.#elections += 1;
       status.setElections(this.#elections);
     }
     status.setLeaderHint(leader);
+    // While a deposed leader still claims the role, the router chooses by ballot.
+    status.setBallot(ballot);
     if (role === LEADER) status.setLeadership(leadershipSerial);
     status.setRole(role);
     this.#ringClient();

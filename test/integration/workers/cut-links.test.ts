@@ -14,8 +14,13 @@ test('cutting the links of a leader starts an election, without waiting for a ti
     const store = kv(cluster);
     await store.put('a', '1');
     const { leader } = cluster.status().shards[0];
-    for (const other of [0, 1, 2]) if (other !== leader) cluster.setLink(leader, other, false);
-    await store.put('a', '2');
+    const cut = (): void => {
+      for (const other of [0, 1, 2]) if (other !== leader) cluster.setLink(leader, other, false);
+    };
+    cut();
+    // A frame that was already under way can end a follower's suspicion, so the cut is repeated.
+    const repeats = setInterval(cut, 1000);
+    await store.put('a', '2').finally(() => clearInterval(repeats));
     assert.is.not(cluster.status().shards[0].leader, leader);
   } finally {
     await cluster.close();

@@ -28,10 +28,11 @@ function make() {
 
 const test = suite('replica/worker/status-reporter');
 
-test('a role is published with its leadership serial, and the client is woken', () => {
+test('a role is published with its leadership serial and ballot, and the client is woken', () => {
   const { observer, reader, rung } = make();
-  observer.onRole(CANDIDATE, 0, -1);
-  observer.onRole(LEADER, 1, 0);
+  observer.onRole(CANDIDATE, 0, -1, 7);
+  observer.onRole(LEADER, 1, 0, 9);
+  assert.is(reader.ballot, 9);
   assert.equal([reader.role, reader.leadership, reader.leaderHint, reader.elections, rung()], [LEADER, 1, 0, 1, 2]);
 });
 
