@@ -41,8 +41,8 @@ const LOADS_MACHINE = ['node', 'backup', 'recover', 'restore'];
 const EXIT_DELAY_MS = 2000;
 if (isMainThread && LOADS_MACHINE.includes(args[0]))
   setInterval(() => {
-    // A slow reader of the output must still get its end.
-    if (process.stdout.writableLength === 0) process.exit();
+    // A slow reader must still get the end of the output, but a node does not wait for a stalled reader of its log.
+    if (args[0] === 'node' || process.stdout.writableLength + process.stderr.writableLength === 0) process.exit();
   }, EXIT_DELAY_MS).unref();
 
 // At exit, Node.js waits for V8's background compiler jobs, and deadlocks if one of them waits for a garbage collection
