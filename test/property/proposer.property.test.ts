@@ -360,6 +360,18 @@ test('a proposer behaves like the model (P1, P2, P3, P4, P5, P6, P7, P9, P10, P1
   );
 });
 
+test('P6: a slot whose value an earlier leadership still awaited is filled, although nobody reports it again', () => {
+  const elect = (votes: Answer['votes']): PlanCommand[] => [
+    campaign(),
+    persist(),
+    answer({ from: 1, votes: [], lost: 0, commit: 0 }),
+    answer({ from: votes.length > 0 ? 2 : 3, votes, lost: 0, commit: 0 }),
+  ];
+  const { model, real } = make();
+  for (const step of [...elect([[2, 1]]), stepDown(), ...elect([])]) step.run(model, real);
+  assert.equal([real.state.role, model.proposals.get(2)?.isAwaited], [LEADER, false]);
+});
+
 test('P18: a member that may have lost votes counts in phase 1 only if all members promise', () => {
   const members = fc.uniqueArray(fc.integer({ min: 1, max: MEMBERS - 1 }), { maxLength: MEMBERS - 1 });
   fc.assert(
