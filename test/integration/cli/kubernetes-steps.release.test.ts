@@ -16,6 +16,10 @@ import { until } from '../../support/until.ts';
 
 const test = suite('integration/cli/kubernetes-steps');
 
+const COMMAND_MS_MAX = 120_000;
+
+class Stalled extends Error {}
+
 const home = mkdtempSync(join(tmpdir(), 'synod-k8s-'));
 const ports = await freePorts(12);
 const pods: ChildProcess[] = [];
@@ -66,7 +70,15 @@ function ready(ordinal: number): Promise<void> {
 
 async function run(command: string, ordinal = 0): Promise<string> {
   const env = { PATH, SYNOD_URL: `http://127.0.0.1:${ports[4 + ordinal]}` };
-  return (await promisify(execFile)('sh', ['-c', localize(command, ordinal)], { cwd: home, env })).stdout;
+  const options = { cwd: home, env, timeout: COMMAND_MS_MAX };
+  try {
+    return (await promisify(execFile)('sh', ['-c', `exec ${localize(command, ordinal)}`], options)).stdout;
+  } catch (error) {
+    const { killed, stdout, stderr } = error as { killed: boolean; stdout: string; stderr: string };
+    // The output tells a command that still waits from a process that does not exit.
+    if (killed) throw new Stalled(`${command} did not end, and had written: ${stdout}${stderr}`);
+    throw error;
+  }
 }
 
 const commandIn = (file: string, name: string): string => new RegExp(`synod ${name} .*`).exec(file)?.[0] ?? 'false';
@@ -92,7 +104,8 @@ test('the set starts, grows, replaces a volume and shrinks', async () => {
   startPod(grown, 2);
   await ready(2);
   // The command is rejected until the new node listens, and may be repeated.
-  await until(() => run(commandIn(first, 'member add')).then(Boolean, () => false));
+  const unlessStalled = (error: unknown) => (error instanceof Stalled ? Promise.reject(error) : false);
+  await until(() => run(commandIn(first, 'member add')).then(Boolean, unlessStalled));
   await ready(3);
 
   await stopPod(1);
