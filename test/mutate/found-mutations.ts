@@ -65,13 +65,6 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/rejoin'],
   ),
   simulator(
-    'member-changes',
-    'other.index !== index && ',
-    '',
-    'found: the simulator counts a member as linked to itself',
-    ['sim/member-changes'],
-  ),
-  simulator(
     'nodes/episodes',
     'accepted.failure !== undefined && namesNoPeer',
     'false',

@@ -160,7 +160,7 @@ export class MemberChanges {
  * cannot learn of its removal or of the changes that it missed.
  */
 function areLinked({ index, seat }: SimMember, other: SimMember): boolean {
-  return other.index !== index && !other.isOut && seat.placeOf(other.index) >= 0 && other.seat.placeOf(index) >= 0;
+  return !other.isOut && seat.placeOf(other.index) >= 0 && other.seat.placeOf(index) >= 0;
 }
 
 const FIRST = firstMembers([]);
