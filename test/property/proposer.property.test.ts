@@ -360,7 +360,7 @@ test('a proposer behaves like the model (P1, P2, P3, P4, P5, P6, P7, P9, P10, P1
   );
 });
 
-test('P6: a slot whose value an earlier leadership still awaited is filled, although nobody reports it again', () => {
+test('P6: a new leader fills a slot that it left unfinished earlier, even if no acceptor reports it', () => {
   const elect = (votes: Answer['votes']): PlanCommand[] => [
     campaign(),
     persist(),
