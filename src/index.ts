@@ -90,7 +90,7 @@ export {
   type StoreMachineDefinition,
   type Timer,
 } from './machine/define-machine.ts';
-export type { StoreState, StoreView } from './machine/store-transaction.ts';
+export type { StoreState, StoreView } from './machine/definition/store-state.ts';
 export { openCluster } from './open/open-cluster.ts';
 export { openNode } from './open/open-node.ts';
 export { type MetricsRegistry, registerMetrics } from './server/metrics/prom-client.ts';

@@ -426,7 +426,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
   /**
    * Makes the handles of all threads hold back new calls, waits until the deadline for those in flight, and takes their
    * lanes away. A worker has dropped those lanes before it serves a later one, so a read through a new lane sees every
-   * command that this node has acknowledged (rule R1 in engine/resharding/agreement.ts).
+   * command that this node has acknowledged (rule R1 in engine/resharding/nodes/agreement.ts).
    */
   async retire(deadline: number): Promise<void> {
     void this.relay.stop();
@@ -503,7 +503,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
         : [],
     );
     const isComplete = await snapshotBeforeClose(shards, (groupId, replica, kind) =>
-      this.slot(replica, groupId).post(kind === 'stir' ? { kind, groupId } : { kind, groupId, isFinal: true }),
+      this.slot(replica, groupId).post(kind === 'wake' ? { kind, groupId } : { kind, groupId, isFinal: true }),
     );
     if (isComplete || !isRequired) return isComplete;
     this.reporter.warn(

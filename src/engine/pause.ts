@@ -1,5 +1,5 @@
 /**
- * The pause of a handle while its node is being resharded. A node's handle gets it from resharding/rolling.ts, and the
+ * The pause of a handle while its node is being resharded. A node's handle gets it from resharding/nodes/rolling.ts, and the
  * handle of another thread creates its own once its dispatcher is retired.
  *
  *   draining ─▶ moving ─▶ prepared ─▶ opening

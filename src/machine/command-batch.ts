@@ -24,7 +24,7 @@ import {
   REPLY_TOO_LARGE,
   TYPE_COMMAND,
 } from '../rings/layout.ts';
-import type { HostedCommand, HostedReply } from './hosting/hosted-machine.ts';
+import type { HostedCommand, HostedReply } from './hosted-machine.ts';
 
 export class GatheredCommands implements CommandBatch {
   bytes: Uint8Array = new Uint8Array(0);

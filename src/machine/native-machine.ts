@@ -19,7 +19,7 @@ import {
   REPLY_STATUS_WORD,
 } from '../rings/layout.ts';
 import { GatheredCommands, ReplyRun } from './command-batch.ts';
-import type { HostedBatch, HostedMachine, HostedStore } from './hosting/hosted-machine.ts';
+import type { HostedBatch, HostedMachine, HostedStore } from './hosted-machine.ts';
 
 /** The maximum size of one snapshot chunk. It must equal SYNOD_CHUNK_BYTES_MAX in the C header. */
 const CHUNK_BYTES = 1 << 21;

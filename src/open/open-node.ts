@@ -19,13 +19,13 @@ import { awaitDirectory, closeOnFailure, compileEarly } from '../coordinator/ope
 import { MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
 import { keepThreadResponsive } from '../coordinator/workers/thread-sharing.ts';
 import { Node } from '../engine/node.ts';
-import { reshardAtStart } from '../engine/resharding/at-start.ts';
-import { changeFrom, configFor, isDurable, presentLayout } from '../engine/resharding/node-layout.ts';
-import { storedStateBytes } from '../engine/resharding/old-snapshot.ts';
-import { RollingResharding } from '../engine/resharding/rolling.ts';
+import { storedStateBytes } from '../engine/resharding/build/old-snapshot.ts';
+import { reshardAtStart } from '../engine/resharding/nodes/at-start.ts';
+import { changeFrom, configFor, isDurable, presentLayout } from '../engine/resharding/nodes/node-layout.ts';
+import { RollingResharding } from '../engine/resharding/nodes/rolling.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
+import { refuseOpenInWorker } from '../machine/environment/import-cycle.ts';
 import { definitionOf, describeMachine } from '../machine/hosting/load.ts';
-import { refuseOpenInWorker } from '../machine/import-cycle.ts';
 import { openNodeEndpoint } from '../server/open.ts';
 import { loadNodeTls } from '../server/tls.ts';
 import { prepareDirectory } from '../storage/datadir/files.ts';

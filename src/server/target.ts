@@ -50,7 +50,7 @@ export interface ClientTarget {
   ): Promise<void>;
 }
 
-/** Validates a command or query before it is submitted, and returns the bytes to submit (machine/command-gate). */
+/** Validates a command or query before it is submitted, and returns the bytes to submit (machine/hosting/command-gate). */
 interface PayloadGate {
   basicForm(payload: Uint8Array): Uint8Array;
   admit(payload: Uint8Array, isCommand: boolean, to: Destination): Uint8Array;

@@ -3,9 +3,9 @@ import type { Command } from '../api/state-machine.ts';
 import { type CallerDefinition, typedProtocol } from '../api/typed-protocol.ts';
 import { REPLY_BYTES_MAX } from '../base/limits.ts';
 import { emptyReply } from '../machine/command-batch.ts';
-import { isTable } from '../machine/machine-definition.ts';
+import { isTable } from '../machine/definition/machine-definition.ts';
+import type { PlainMachine } from '../machine/plain-state/plain-machine.ts';
 import { describeChangingQuery, QueryCheck } from '../machine/plain-state/query-check.ts';
-import type { TypedMachine } from '../machine/plain-state/typed-machine.ts';
 
 interface Trial {
   query: unknown;
@@ -36,7 +36,7 @@ export class QueryTrials {
   }
 
   /** Runs one query on the state that `command` has left. */
-  runAfter(command: Command, machine: TypedMachine): void {
+  runAfter(command: Command, machine: PlainMachine): void {
     if (machine.plainState === undefined || this.#trials.length === 0) return;
     const { query, bytes, length } = this.#trials[command.number % this.#trials.length];
     const before = this.#check.before(machine.state);

@@ -7,6 +7,7 @@ import { json } from '../api/codecs.ts';
 import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { Command, MachineModule, MachineOptions } from '../api/state-machine.ts';
 import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
+import { finishSteps } from '../base/steps.ts';
 import type { Machine } from '../machine/define-machine.ts';
 import type {
   HostedFactory,
@@ -14,15 +15,14 @@ import type {
   HostedReply,
   MessageSource,
   UserMachine,
-} from '../machine/hosting/hosted-machine.ts';
+} from '../machine/hosted-machine.ts';
 import { KvSidecar } from '../machine/hosting/sidecar.ts';
 import { IMAGE_HEAD_BYTES, IMAGE_VERSION, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
 import { operationOf } from '../machine/kv/protocol/message-commands.ts';
 import { startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
 import type { Messaging } from '../machine/messages/messaging.ts';
+import type { PlainMachine } from '../machine/plain-state/plain-machine.ts';
 import { decodeState, encodeState, stateProblem } from '../machine/plain-state/state-image.ts';
-import { finishSteps } from '../machine/plain-state/state-walk.ts';
-import type { TypedMachine } from '../machine/plain-state/typed-machine.ts';
 import { isDeepEqual } from '../platform/realm.ts';
 import { checkExport } from './check-export.ts';
 import type { QueryTrials } from './query-trials.ts';
@@ -63,7 +63,7 @@ export class WatchedMachines {
   /** The first checksum of each step before a switch, and the version of the code that computed it. */
   readonly #checksums = new Map<string, { checksum: number; version: number }>();
   /** The machine instance that each replica created at its most recent start. */
-  readonly #machines: { machine: KvSidecar; own: TypedMachine }[] = [];
+  readonly #machines: { machine: KvSidecar; own: PlainMachine }[] = [];
   /**
    * Maps each replica that has not been upgraded yet to the previous version of the machine, which it loads when it
    * starts.
@@ -81,7 +81,7 @@ export class WatchedMachines {
   readonly create: HostedFactory = (options: MachineOptions): HostedMachine => {
     const module = this.previous.get(options.replicaIndex) ?? this.#module;
     this.#isUpgrade ||= module !== this.#module;
-    const own = module.createMachine(options) as TypedMachine;
+    const own = module.createMachine(options) as PlainMachine;
     const machine = new KvSidecar(own, options, declaredBy(module));
     // Make a snapshot throw if it cannot preserve the whole state. `compareStates` takes a snapshot, so the run then
     // fails.
@@ -157,7 +157,7 @@ export class WatchedMachines {
    * Returns the function that checks a replica's state, and has it called after each timer. The timers of one batch may
    * belong to different routing keys, and the invariant sees only the current one.
    */
-  #installCheck(own: TypedMachine, module: MachineModule, replicaIndex: number): (call: Command) => void {
+  #installCheck(own: PlainMachine, module: MachineModule, replicaIndex: number): (call: Command) => void {
     // Check the invariant only after the shard has switched to the new machine version, because it is written for that
     // version's state.
     const check = ({ version = 0 }: Command): void => {
@@ -279,7 +279,7 @@ function withMember<Target extends object>(object: Target, name: keyof Target, m
 }
 
 /** Throws if a snapshot would lose a part of a plain state. Only a state that cannot be hashed needs encoding for that. */
-function checkStorable(own: TypedMachine, module: MachineModule): void {
+function checkStorable(own: PlainMachine, module: MachineModule): void {
   if (own.plainState === undefined || finishSteps(own.plainState.fingerprint()).hash !== undefined) return;
   const problem = stateProblem(own.state, (module as AnyMachine).definition.codec ?? json);
   if (problem !== undefined) throw new Error(problem);

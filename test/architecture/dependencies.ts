@@ -66,11 +66,46 @@ function crossesApart(from: string, to: string): boolean {
   return one !== undefined && other !== undefined && one !== other;
 }
 
+/** The parts of an area, from the lowest to the highest. A part imports only itself and the rows above its own. */
+const PARTS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  'machine/': [
+    ['hosted-machine.ts', 'migration-result.ts', 'counter.ts'],
+    ['command-batch.ts', 'environment/'],
+    ['native-machine.ts'],
+    ['kv/'],
+    ['kv-port.ts'],
+    ['timers.ts', 'messages/'],
+    ['definition/', 'hosting/'],
+    ['plain-state/', 'store-backed/'],
+    ['define-machine.ts'],
+  ],
+  'engine/resharding/': [
+    ['progress.ts', 'refusals.ts', 'source-cluster.ts'],
+    ['build/'],
+    ['nodes/', 'reshard-directory.ts'],
+  ],
+};
+
+function partOf(path: string): { area: string; name: string | undefined; row: number } | undefined {
+  const area = Object.keys(PARTS).find((prefix) => belowSrc(path).startsWith(prefix));
+  if (area === undefined) return undefined;
+  const name = PARTS[area].flat().find((part) => belowSrc(path).startsWith(area + part));
+  return { area, name, row: PARTS[area].findIndex((row) => name !== undefined && row.includes(name)) };
+}
+
+function importsUpward(from: string, to: string): boolean {
+  const [one, other] = [from, to].map(partOf);
+  return one !== undefined && one.area === other?.area && one.name !== other.name && other.row >= one.row;
+}
+
 export function dependencyViolations(file: SourceFile): string[] {
   const area = Object.keys(MAY_IMPORT).findLast((prefix) => belowSrc(file.path).startsWith(prefix));
   if (area === undefined) return [`${file.path}: belongs to no area`];
+  if (partOf(file.path)?.row === -1) return [`${file.path}: belongs to no part of its area`];
   return file.imports
-    .filter(({ target }) => !isAllowed(area, target) || crossesApart(file.path, target))
+    .filter(
+      ({ target }) => !isAllowed(area, target) || crossesApart(file.path, target) || importsUpward(file.path, target),
+    )
     .map(({ target, line }) => `${file.path}:${line}: may not import ${target}`);
 }
 

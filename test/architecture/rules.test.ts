@@ -56,6 +56,22 @@ test('an import from a forbidden area or package is reported', () => {
   assert.match(dependencyViolations(parse('src/stray/file.ts', ''))[0] as string, /no area/);
 });
 
+test('an import from a higher or equal part of an area is reported', () => {
+  separates(
+    dependencyViolations,
+    'src/machine/store-backed/file.ts',
+    ["import { a } from '../define-machine.ts';", "import { a } from '../plain-state/state-image.ts';"],
+    ["import { a } from '../definition/store-state.ts';", "import { a } from './stored-json.ts';"],
+  );
+  separates(
+    dependencyViolations,
+    'src/engine/resharding/build/file.ts',
+    ["import { a } from '../nodes/wishes.ts';"],
+    ["import { a } from '../refusals.ts';"],
+  );
+  assert.match(dependencyViolations(parse('src/machine/loose.ts', ''))[0] as string, /no part/);
+});
+
 test('a test for a promise that depends on the global Promise is reported', () => {
   separates(rules.sourceViolations, 'src/api/calls.ts', ['if (a instanceof Promise) b();'], ['if (isPromise(a)) b();']);
 });

@@ -2,9 +2,9 @@
 import { type Mutation, m } from './mutation.ts';
 
 const HOLD = ['unit/engine/backup/message-hold'];
-const IMAGES = ['unit/engine/resharding/message-repartition'];
+const IMAGES = ['unit/engine/resharding/build/message-repartition'];
 const CHANGES = ['property/reshard-changes'];
-const IDS = ['unit/engine/resharding/placement'];
+const IDS = ['unit/engine/resharding/build/placement'];
 const SIM = ['sim/nodes/message-copies'];
 
 export const COPY_MUTATIONS: readonly Mutation[] = [
@@ -29,14 +29,14 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
   ]),
   m('open/start-node', 'void coordinator.relay.stop();', ';', 'copies: a node relays while it is captured (B2)', SIM),
   m(
-    'engine/resharding/message-repartition',
+    'engine/resharding/build/message-repartition',
     'isAfter(message.atMs, numberOfKey(key), this.#channels.cursorOf(shard, shardOfKey(key)))',
     'true',
     'copies: resharding keeps delivered messages (B2)',
     IMAGES,
   ),
   m(
-    'engine/resharding/message-repartition',
+    'engine/resharding/build/message-repartition',
     'one.message.atMs - other.message.atMs',
     '0',
     'copies: dates decrease in a merged channel (B2)',
@@ -57,34 +57,52 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     SIM,
   ),
   m(
-    'engine/resharding/kv-repartition',
+    'engine/resharding/build/kv-repartition',
     '(existed ? hash : 0)',
     '0',
     'copies: the checksum depends on the base',
     CHANGES,
   ),
   m(
-    'engine/resharding/kv-repartition',
+    'engine/resharding/build/kv-repartition',
     'retire(this.#chunks[chunk], 0);',
     '',
     "copies: a patch keeps the base's messages",
     CHANGES,
   ),
-  m('engine/resharding/kv-repartition', 'last?.hash ??', '', 'copies: the checksum depends on the rounds', CHANGES),
   m(
-    'engine/resharding/reshard-node',
+    'engine/resharding/build/kv-repartition',
+    'last?.hash ??',
+    '',
+    'copies: the checksum depends on the rounds',
+    CHANGES,
+  ),
+  m(
+    'engine/resharding/nodes/reshard-node',
     '&& this.#ports.pause?.isOverdue !== true',
     '',
     'copies: a refusal holds the pause beyond its deadline',
     ['sim/nodes/rolling'],
   ),
-  m('engine/resharding/time-shift', 'lateMs >= 0 &&', '', 'copies: a planned shift shortens a time to live', CHANGES),
   m(
-    'machine/request-records',
+    'engine/resharding/build/time-shift',
+    'lateMs >= 0 &&',
+    '',
+    'copies: a planned shift shortens a time to live',
+    CHANGES,
+  ),
+  m(
+    'machine/hosting/request-records',
     'rules >= RULES_07 ? words',
     'true ? words',
     'copies: an old log stores routed ids',
     IDS,
   ),
-  m('engine/resharding/repartition', 'needed <= storeBytesMax', 'true', 'copies: copied ids may fill the store', IDS),
+  m(
+    'engine/resharding/build/repartition',
+    'needed <= storeBytesMax',
+    'true',
+    'copies: copied ids may fill the store',
+    IDS,
+  ),
 ];

@@ -11,7 +11,13 @@ const [DRAFTS, INBOX, OUTBOX, BACKLOG] = ['drafts', 'inbox', 'outbox', 'backlog'
 );
 
 export const MESSAGE_MUTATIONS: readonly Mutation[] = [
-  m('machine/call-context', 'this.drafts?.discard();', '', 'messages: a refused command still sends (U1)', UNIT),
+  m(
+    'machine/definition/call-context',
+    'this.drafts?.discard();',
+    '',
+    'messages: a refused command still sends (U1)',
+    UNIT,
+  ),
   m(DRAFTS, 'return digest;', 'return 0;', 'messages: a message does not enter the digest (U1)', UNIT),
   m(OUTBOX, '.trimmed = { number, atMs };', ';', 'messages: numbers start again after a restore (U2)', UNIT),
   m(INBOX, '!isAfter(message.atMs, number, cursor)', 'false', 'messages: a repetition is applied (U3)', UNIT),
@@ -28,17 +34,23 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m(INBOX, 'message.version > version', 'false', 'messages: a message is applied by an older version (U6)', UNIT),
   m(DRAFTS, 'backlog.bytes + drafted <=', '0 <=', 'messages: the backlog has no limit (U6)', UNIT),
   m(
-    'machine/request-records',
+    'machine/hosting/request-records',
     'reply.isRetryable === true',
     'false',
     'messages: an id keeps a backlog error (U6)',
     UNIT,
   ),
-  m('machine/command-gate', 'operationOf(payload) !== 0', 'false', 'messages: a full store takes none (U6)', CLUSTER),
+  m(
+    'machine/hosting/command-gate',
+    'operationOf(payload) !== 0',
+    'false',
+    'messages: a full store takes none (U6)',
+    CLUSTER,
+  ),
   m(DRAFTS, 'outbox.sent + this.#count + 1', '1', 'messages: two jobs share an id (U7)', UNIT),
   m(DRAFTS, '(call.rules ?? 0) >= RULES_06', 'true', 'messages: a machine sends beside release 0.5 (U8)', UNIT),
   m(
-    'machine/store-machine',
+    'machine/store-backed/store-machine',
     'operation !== 0 && (command.rules ?? 0) >= RULES_06',
     'operation !== 0',
     'messages: a delivery is applied beside release 0.5 (U8)',
@@ -76,7 +88,7 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m(DRAFTS, 'toSelf.length === 1', 'false', 'messages: a loop outruns its work (U10)', WAITING),
   m(DRAFTS, 'this.refusal = error;', ';', 'messages: an id keeps a caught backlog error (U10)', WAITING),
   m(
-    'engine/resharding/message-repartition',
+    'engine/resharding/build/message-repartition',
     '...this.#deferred, ',
     '',
     'messages: resharding drops the deferred ones (U10)',

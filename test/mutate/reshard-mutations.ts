@@ -1,12 +1,12 @@
-/** Mutations of the rules by which nodes change their shard count (engine/resharding/agreement.ts). */
+/** Mutations of the rules by which nodes change their shard count (engine/resharding/nodes/agreement.ts). */
 import { type Mutation, m } from './mutation.ts';
 
-const RULES = 'engine/resharding/agreement';
-const NODE = 'engine/resharding/reshard-node';
-const SOURCE = 'engine/resharding/source-node';
+const RULES = 'engine/resharding/nodes/agreement';
+const NODE = 'engine/resharding/nodes/reshard-node';
+const SOURCE = 'engine/resharding/nodes/source-node';
 const DIRECTORY = 'storage/datadir/node-generation';
-const UNIT = ['unit/engine/resharding/agreement'];
-const STATUS = ['unit/engine/resharding/source-node'];
+const UNIT = ['unit/engine/resharding/nodes/agreement'];
+const STATUS = ['unit/engine/resharding/nodes/source-node'];
 const SIM = ['sim/nodes/resharding.test'];
 
 const ROLLING = ['sim/nodes/rolling.test'];
@@ -14,36 +14,36 @@ const HANDLES = ['integration/resharding/rolling'];
 
 export const RESHARD_MUTATIONS: readonly Mutation[] = [
   m(
-    'engine/resharding/wishes',
+    'engine/resharding/nodes/wishes',
     'workers === wish.workers',
     'workers !== undefined',
     'rolling: a pause before the deployment has reached every member (R8)',
-    ['unit/engine/resharding/wishes'],
+    ['unit/engine/resharding/nodes/wishes'],
   ),
   m(NODE, '+ SILENCE_MS', '+ Infinity', 'rolling: the callers wait for a lost member until the deadline', ROLLING),
   m(
-    'engine/resharding/rolling',
+    'engine/resharding/nodes/rolling',
     'pause.limit(this.#config.maxPauseMs);',
     '',
     'rolling: a stuck member holds the pause',
     ROLLING,
   ),
   m(
-    'engine/resharding/rolling',
+    'engine/resharding/nodes/rolling',
     'pause.floors = floorsOf(old);',
     '',
     'rolling: reads go backward after a failed attempt',
     ROLLING,
   ),
   m(
-    'engine/resharding/retries',
+    'engine/resharding/nodes/retries',
     'this.#stalledBy = failure.awaited;',
     '',
     'rolling: a stuck member causes pause after pause',
     ROLLING,
   ),
   m(
-    'engine/resharding/retries',
+    'engine/resharding/nodes/retries',
     'isOwn ? undefined :',
     'isOwn ? 0 :',
     'rolling: a refused change is repeated',
@@ -151,10 +151,10 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     "reshard.step !== 'committed'",
     "reshard.step === 'asking'",
     'resharding: a restarted node keeps serving while the others wait for it in an attempt',
-    ['unit/engine/resharding/wishes'],
+    ['unit/engine/resharding/nodes/wishes'],
   ),
   m(
-    'engine/resharding/at-start',
+    'engine/resharding/nodes/at-start',
     'finishGeneration(directory);',
     '',
     'resharding: an interrupted switch is not completed',

@@ -7,7 +7,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { HostedMachine } from '../../src/machine/hosting/hosted-machine.ts';
+import type { HostedMachine } from '../../src/machine/hosted-machine.ts';
 import { createMachine } from '../../src/machine/kv/builtin.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import {

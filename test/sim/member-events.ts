@@ -17,7 +17,7 @@ export interface LifeGroup {
   driver: GroupDriver;
   machine: SimMachine;
   /** Forwards client requests to the leader. It is undefined if all members run in one process. */
-  desk: Forwarding | undefined;
+  forwarding: Forwarding | undefined;
   monotony: MonotonyChecker;
 }
 

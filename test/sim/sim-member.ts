@@ -197,7 +197,7 @@ export class SimMember {
         host,
         driver,
         machine: machines[group],
-        desk: assembly.forwardings.get(group),
+        forwarding: assembly.forwardings.get(group),
         monotony: new MonotonyChecker(),
       };
     });
@@ -297,10 +297,10 @@ export class SimMember {
   crash(restartTick: number): void {
     this.life?.device.crash();
     this.snapshots.crash(this.life?.groups);
-    for (const { driver, desk } of this.life?.groups ?? []) {
+    for (const { driver, forwarding } of this.life?.groups ?? []) {
       this.#onWayBack[driver.groupId] = isOnWayBack(driver);
-      this.#counts.forwardedRun += desk?.forwarder.sent ?? 0;
-      this.#counts.forwardRewind += desk?.forwarder.rewinds ?? 0;
+      this.#counts.forwardedRun += forwarding?.forwarder.sent ?? 0;
+      this.#counts.forwardRewind += forwarding?.forwarder.rewinds ?? 0;
     }
     this.life = undefined;
     this.restartTick = restartTick;

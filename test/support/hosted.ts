@@ -1,7 +1,7 @@
 /** Lets a test give a bare machine to a replica, without the sidecar and its stamps. */
 
 import type { StateMachine } from '../../src/api/state-machine.ts';
-import type { HostedMachine } from '../../src/machine/hosting/hosted-machine.ts';
+import type { HostedMachine } from '../../src/machine/hosted-machine.ts';
 
 /** Adds the members that `machine` lacks, in place. */
 export function hosted<Machine extends StateMachine>(machine: Machine): Machine & HostedMachine {

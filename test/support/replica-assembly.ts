@@ -3,9 +3,9 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { StateMachine } from '../../src/api/state-machine.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
+import { finishSteps } from '../../src/base/steps.ts';
 import type { GroupId } from '../../src/base/types.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
-import { finishSteps } from '../../src/machine/plain-state/state-walk.ts';
 import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
 import type { SessionTable } from '../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';

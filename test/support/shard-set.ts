@@ -1,6 +1,6 @@
 /** The kv machines of all shards in this thread, each with its own log time, for tests of resharding. */
 import { type Routing, shardOf } from '../../src/api/routing.ts';
-import { type MemoryLimits, Repartition } from '../../src/engine/resharding/repartition.ts';
+import { type MemoryLimits, Repartition } from '../../src/engine/resharding/build/repartition.ts';
 import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { type AtomicAnswer, readAtomic } from '../../src/machine/kv/protocol/decode.ts';

@@ -6,7 +6,7 @@
 
 import { align, highWord } from '../../../src/base/bits.ts';
 import { CounterMachine } from '../../../src/machine/counter.ts';
-import type { HostedMachine } from '../../../src/machine/hosting/hosted-machine.ts';
+import type { HostedMachine } from '../../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { KV_PUT, kv, kvCommandBytes } from '../../../src/machine/kv/protocol/single-key.ts';

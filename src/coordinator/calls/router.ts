@@ -10,7 +10,7 @@ import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { asRetryable, SynodError } from '../../base/errors.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
-import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
+import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   CLIENT_CLOSING_WORD,
@@ -308,7 +308,7 @@ export class Router {
    */
   #wakeReplicas(group: GroupId): void {
     for (let replica = 0; replica < this.#hosted.length; replica++)
-      this.#host.slot(replica, group).post?.({ kind: 'stir', groupId: group });
+      this.#host.slot(replica, group).post?.({ kind: 'wake', groupId: group });
   }
 
   #routeLocally(group: GroupId, view: GroupView): number {

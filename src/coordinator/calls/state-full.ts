@@ -1,7 +1,7 @@
 /** Decides which commands are rejected while the state is at its memory limit, and words the error. */
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
-import { commandMayGrow, type GatedDefinition } from '../../machine/command-gate.ts';
+import { commandMayGrow, type GatedDefinition } from '../../machine/hosting/command-gate.ts';
 import { mayGrow } from '../../machine/kv/protocol/encode.ts';
 import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';

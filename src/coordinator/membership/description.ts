@@ -29,7 +29,7 @@ export interface ReshardNotice {
   reshard?: ReshardReport | undefined;
 }
 
-/** The layout that a member's settings ask for (resharding/wishes.ts). */
+/** The layout that a member's settings ask for (resharding/nodes/wishes.ts). */
 export interface ReshardWish {
   shards: number;
   workers: number | 'auto' | 'per-group';
@@ -49,7 +49,7 @@ export interface ReshardWish {
   clocks?: number[] | undefined;
 }
 
-/** How far a member has come in changing the shard count (resharding/agreement.ts). */
+/** How far a member has come in changing the shard count (resharding/nodes/agreement.ts). */
 export interface ReshardReport {
   step: 'asking' | 'captured' | 'built' | 'prepared' | 'committed' | 'withdrawn';
   /** The requested shard count. */

@@ -16,9 +16,9 @@ import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
+import { processTimeZone } from '../../machine/environment/time-zone.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/hosting/load.ts';
 import { isAccessorProblem, VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
-import { processTimeZone } from '../../machine/time-zone.ts';
 import type { Agreement, MachineSetup } from '../../replica/worker/protocol.ts';
 import { DOUBT_NONE, SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
 import type { StatusReader } from '../../rings/status-block.ts';
@@ -317,7 +317,7 @@ const SNAPSHOT_WAIT_MS = 10_000;
  */
 export async function snapshotBeforeClose(
   shards: readonly (readonly StatusReader[])[],
-  request: (shard: number, replica: number, kind: 'stir' | 'snapshot') => void,
+  request: (shard: number, replica: number, kind: 'wake' | 'snapshot') => void,
 ): Promise<boolean> {
   let pending = shards.flatMap((replicas, shard) => {
     const target = Math.max(...replicas.map(({ commit }) => commit));
@@ -344,7 +344,7 @@ export async function snapshotBeforeClose(
     if (left.length < pending.length) deadline = performance.now() + SNAPSHOT_WAIT_MS;
     pending = left;
     for (const one of pending) {
-      const kind = one.status.applied < one.target ? 'stir' : 'snapshot';
+      const kind = one.status.applied < one.target ? 'wake' : 'snapshot';
       if (kind !== one.asked) request(one.shard, one.replica, kind);
       one.asked = kind;
     }

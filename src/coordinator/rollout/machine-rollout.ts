@@ -16,7 +16,7 @@ import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
-import { CommandGate } from '../../machine/command-gate.ts';
+import { CommandGate } from '../../machine/hosting/command-gate.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { KV_OPCODES_END, startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import type { ControlMessage } from '../../replica/worker/protocol.ts';

@@ -11,7 +11,7 @@
  * A difference shows nondeterminism only between members that applied the same commands, so each hash names its log.
  * A replica without a hash confirms no other: it may merely be empty, or hold a value that only its code creates.
  */
-import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
+import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
 import type { StateReport } from '../../replica/worker/protocol.ts';
 
 export interface StateHashMessage {

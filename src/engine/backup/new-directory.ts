@@ -19,7 +19,7 @@ import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.t
 import { mismatch, prepareDirectory, syncDirectory } from '../../storage/datadir/files.ts';
 import { isRestored, type RestoredDirectory, writeRestored } from '../../storage/datadir/restored-directory.ts';
 import { type MessageEntry, visitMessageEntries } from '../capture/message-channels.ts';
-import { RECORD_EXPIRY } from '../resharding/record-merge.ts';
+import { RECORD_EXPIRY } from '../resharding/build/record-merge.ts';
 
 const STAGE = 'restore.tmp';
 const SNAPSHOTS = 'snapshots';

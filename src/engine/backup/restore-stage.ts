@@ -1,6 +1,6 @@
 /**
  * Writes the shards of a backup to the staging folder of a new directory. If the shard count changes, this runs on the
- * builder thread (resharding/builder-thread.ts).
+ * builder thread (resharding/build/builder-thread.ts).
  */
 import { dirname } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
@@ -9,10 +9,10 @@ import { loadNative } from '../../platform/addon/binding.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { writeSnapshotFile } from '../capture/snapshot-file.ts';
-import { checkDiskSpace } from '../resharding/disk-space.ts';
-import { hostImageOwner, type ImageOwner } from '../resharding/keyed-machine.ts';
-import { Repartition } from '../resharding/repartition.ts';
-import { StepRunner } from '../resharding/steps.ts';
+import { checkDiskSpace } from '../resharding/build/disk-space.ts';
+import { hostImageOwner, type ImageOwner } from '../resharding/build/keyed-machine.ts';
+import { Repartition } from '../resharding/build/repartition.ts';
+import { StepRunner } from '../resharding/build/steps.ts';
 import type { BackupPart } from './format.ts';
 import { rewriteImageForRestore } from './new-directory.ts';
 import { BackupReader, type ReaderPosition } from './reader.ts';

@@ -7,7 +7,6 @@
  */
 import { align } from '../../base/bits.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
-import { isMark } from '../../machine/hosting/sidecar.ts';
 import { kvImageChunks } from '../../machine/kv/image-chunks.ts';
 import { DUMP_VERSION } from '../../machine/kv/machine.ts';
 import { IMAGE_RECORD_BYTES, ONCE_KEY } from '../../machine/kv/protocol/layout.ts';
@@ -23,6 +22,7 @@ import {
   shardOfKey,
   viewOf,
 } from '../../machine/kv/protocol/message-format.ts';
+import { isMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 

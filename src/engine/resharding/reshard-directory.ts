@@ -17,9 +17,9 @@ import { type MachineDeployment, prepareMachine } from '../../coordinator/rollou
 import { readStoredCluster, replicaDirectoryOf, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
 import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
-import { loadImageOwner } from './keyed-machine.ts';
-import { changeGeneration } from './next-generation.ts';
-import { bytesOfSnapshots, OldSnapshot, storedStateBytes } from './old-snapshot.ts';
+import { loadImageOwner } from './build/keyed-machine.ts';
+import { changeGeneration } from './build/next-generation.ts';
+import { bytesOfSnapshots, OldSnapshot, storedStateBytes } from './build/old-snapshot.ts';
 import { ReshardProgress } from './progress.ts';
 import { afterSwitch, SINGLE_SHARD_WARNING } from './refusals.ts';
 import { SourceCluster } from './source-cluster.ts';

@@ -10,9 +10,9 @@
 
 import type { Command, StateMachine } from '../../api/state-machine.ts';
 import { extensionBytes } from '../../api/typed-protocol.ts';
+import type { UserMachine } from '../hosted-machine.ts';
 import { refuseUnfinished } from '../migration-result.ts';
 import type { StoredTimer, Timers } from '../timers.ts';
-import type { UserMachine } from './hosted-machine.ts';
 
 type Shared = Exclude<keyof UserMachine, 'declared' | 'setOrigin' | 'beginBatch' | 'beforeFinalSnapshot'>;
 

@@ -20,11 +20,11 @@ import type { CallerDefinition } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
-import { codecFormat } from '../codec-format.ts';
-import { unlessDeadlocked } from '../import-cycle.ts';
-import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from '../pinned-code.ts';
+import { unlessDeadlocked } from '../environment/import-cycle.ts';
+import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from '../environment/pinned-code.ts';
+import type { HostedFactory, HostedMachine } from '../hosted-machine.ts';
 import type { OwnMachine } from './adapt-machine.ts';
-import type { HostedFactory, HostedMachine } from './hosted-machine.ts';
+import { codecFormat } from './codec-format.ts';
 
 type MachineFactory = MachineModule['createMachine'];
 

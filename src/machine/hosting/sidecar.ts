@@ -18,16 +18,6 @@ import type { MachineOptions, Replies, StateMachine } from '../../api/state-mach
 import { heartbeat } from '../../base/heartbeat.ts';
 import { RULES_06, RULES_07 } from '../../base/rules.ts';
 import { emptyCommand } from '../command-batch.ts';
-import { createMachine as createKv } from '../kv/builtin.ts';
-import { kvImageChunks } from '../kv/image-chunks.ts';
-import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from '../kv/protocol/layout.ts';
-import { REQUEST_HEADER_BYTES } from '../kv/protocol/request.ts';
-import { isMarked, KV_OPCODES_END, skipMark } from '../kv/protocol/sidecar-mark.ts';
-import { KvPort } from '../kv-port.ts';
-import { applyRequest, holdsRequest, prefetchRecords, startsRequest } from '../request-records.ts';
-import { stepsOf } from '../restore-steps.ts';
-import { Timers } from '../timers.ts';
-import { type AdaptedMachine, adaptMachine, type OwnMachine } from './adapt-machine.ts';
 import type {
   HostedBatch,
   HostedCommand,
@@ -37,7 +27,17 @@ import type {
   Migrated,
   Migration,
   UserMachine,
-} from './hosted-machine.ts';
+} from '../hosted-machine.ts';
+import { createMachine as createKv } from '../kv/builtin.ts';
+import { kvImageChunks } from '../kv/image-chunks.ts';
+import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from '../kv/protocol/layout.ts';
+import { REQUEST_HEADER_BYTES } from '../kv/protocol/request.ts';
+import { isMark, isMarked, KV_OPCODES_END, skipMark } from '../kv/protocol/sidecar-mark.ts';
+import { KvPort } from '../kv-port.ts';
+import { Timers } from '../timers.ts';
+import { type AdaptedMachine, adaptMachine, type OwnMachine } from './adapt-machine.ts';
+import { applyRequest, holdsRequest, prefetchRecords, startsRequest } from './request-records.ts';
+import { stepsOf } from './restore-steps.ts';
 
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
 const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
@@ -316,14 +316,6 @@ export class KvSidecar implements HostedMachine, UserMachine {
     this.#kv = undefined;
     yield* stepsOf(this.#adapted.restore(withFirst(first, image), version));
   }
-}
-
-/**
- * Returns true if `chunk` is the 16-byte marker that starts a snapshot containing both a kv machine and a user's
- * machine.
- */
-export function isMark(chunk: Uint8Array): boolean {
-  return chunk.length === SIDECAR_PREFIX_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
 }
 
 /**

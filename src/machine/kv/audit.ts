@@ -10,7 +10,7 @@ import type { Command, CommandBatch, MachineOptions, Replies, Reply } from '../.
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import { GatheredCommands } from '../command-batch.ts';
-import type { HostedMachine, HostedStore } from '../hosting/hosted-machine.ts';
+import type { HostedMachine, HostedStore } from '../hosted-machine.ts';
 import { mixDigest, REPORT_CLIENT_WORDS, REPORT_HEADER_WORDS, REPORT_QUERY } from './audit-report.ts';
 import { createMachine as createKvMachine } from './builtin.ts';
 import { KvMachine } from './machine.ts';

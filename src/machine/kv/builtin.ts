@@ -5,7 +5,7 @@
 
 import type { MachineOptions, StateMachine } from '../../api/state-machine.ts';
 import { emptyCommand, emptyReply } from '../command-batch.ts';
-import type { HostedMachine } from '../hosting/hosted-machine.ts';
+import type { HostedMachine } from '../hosted-machine.ts';
 import type { NativeMachine } from '../native-machine.ts';
 import { KvMachine } from './machine.ts';
 import { readInfo } from './protocol/decode.ts';

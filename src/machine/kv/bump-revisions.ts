@@ -13,10 +13,10 @@
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
-import { isMark } from '../hosting/sidecar.ts';
 import { AUDIT_CHUNKS } from './audit.ts';
 import { DUMP_VERSION } from './machine.ts';
 import { IMAGE_HEAD_BYTES, IMAGE_VERSION, IMAGE_VERSION_LATEST, sidecarPrefix } from './protocol/layout.ts';
+import { isMark } from './protocol/sidecar-mark.ts';
 
 const US_PER_MS = 1000;
 

@@ -14,7 +14,7 @@
 import type { Command, Reply } from '../../api/state-machine.ts';
 import { fromWords } from '../../base/bits.ts';
 import { RULES_07 } from '../../base/rules.ts';
-import type { HostedCommand } from '../hosting/hosted-machine.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
 import { copyWords } from './block.ts';
 import {
   KV_EXPIRED,

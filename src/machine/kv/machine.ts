@@ -9,7 +9,7 @@ import type { Command, MachineOptions, Reply } from '../../api/state-machine.ts'
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX, PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
-import type { HostedMachine, HostedStore } from '../hosting/hosted-machine.ts';
+import type { HostedMachine, HostedStore } from '../hosted-machine.ts';
 import { CLASSES, lastWord } from './block.ts';
 import { UNIT_WORDS } from './copy-on-write.ts';
 import type { KvHashTable, KvView } from './hash-table.ts';

@@ -17,7 +17,7 @@
  *
  * None of these numbers may change without a new level of rules, because a replayed log must decide alike.
  */
-import type { Admission } from '../hosting/hosted-machine.ts';
+import type { Admission } from '../hosted-machine.ts';
 import { DEPTH_COUNTED, DEPTH_MAX, rankOf } from '../kv/protocol/message-format.ts';
 import type { FailedMessages } from './failed.ts';
 import type { Outbox } from './outbox.ts';

@@ -20,7 +20,7 @@ import { SynodError } from '../../base/errors.ts';
 import { RULES_06, RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8, isShortAscii } from '../../base/utf8.ts';
 import { mixReply } from '../command-batch.ts';
-import type { HostedCommand } from '../hosting/hosted-machine.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
 import {
   DEPTH_AT,
   KIND_AT,

@@ -14,7 +14,7 @@ import { SynodError } from '../../base/errors.ts';
 import { RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
-import type { Admission, HostedCommand } from '../hosting/hosted-machine.ts';
+import type { Admission, HostedCommand } from '../hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import { ONCE_KEY } from '../kv/protocol/layout.ts';
 import {

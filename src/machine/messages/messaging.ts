@@ -20,7 +20,7 @@ import { readUtf8 } from '../../api/calls.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
 import type { CallerDefinition } from '../../api/typed-protocol.ts';
 import { RULES_07 } from '../../base/rules.ts';
-import type { Admission, HostedCommand, HostedOptions, HostedReply, MessageSource } from '../hosting/hosted-machine.ts';
+import type { Admission, HostedCommand, HostedOptions, HostedReply, MessageSource } from '../hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import {
   ABSENT,

@@ -1,7 +1,7 @@
 /** Detects a query that changes a plain state, by hashing the state before and after it. Only tests can afford that. */
 import { inspect } from 'node:util';
+import { finishSteps } from '../../base/steps.ts';
 import { fingerprintState } from './state-fingerprint.ts';
-import { finishSteps } from './state-walk.ts';
 
 /**
  * The checks may visit this many values at first, which takes about a second, and this many more for each query. A test

@@ -5,7 +5,7 @@
  */
 
 import { types } from 'node:util';
-import type { Fingerprint } from '../hosting/hosted-machine.ts';
+import type { Fingerprint } from '../hosted-machine.ts';
 import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.ts';
 
 /** The hash of a container with more than this many members is cached, in case the container is referenced again. */

@@ -5,12 +5,15 @@
  *   MARK | binary format     MARK is a fixed first chunk; the format is that of machine/plain-state/state-writers
  *   the codec's bytes        if only the codec can encode the state; releases up to 0.4 wrote this whenever they could
  */
+
 import { isDeepStrictEqual } from 'node:util';
-import { type Codec, json } from '../../api/codecs.ts';
+import type { Codec } from '../../api/codecs.ts';
 import { structured } from '../../api/structured-codec.ts';
+import { finishSteps } from '../../base/steps.ts';
+import { isBuiltinCodec, isJsonCodec } from '../definition/builtin-codecs.ts';
 import { readJsonState } from './state-json-reader.ts';
 import { readState } from './state-reader.ts';
-import { finishSteps, walkState } from './state-walk.ts';
+import { walkState } from './state-walk.ts';
 import { ACCESSOR, BinaryWriter, CHUNK_BYTES } from './state-writers.ts';
 
 const MARK = new TextEncoder().encode('\0synod.state.1\0');
@@ -28,12 +31,6 @@ export interface StateImage {
   /** Set if restoring the snapshot will not reproduce the state exactly. The text gives the reason. */
   loss?: string;
 }
-
-/** True for `json`, and for `json.of()` without a schema. */
-export const isJsonCodec = (codec: Codec<unknown>): boolean =>
-  codec.encode === json.encode && codec.decode === json.decode;
-
-export const isBuiltinCodec = (codec: Codec<unknown>): boolean => isJsonCodec(codec) || codec === structured;
 
 /**
  * Encodes `state` for a snapshot, yielding periodically so that a large state does not block the thread. Throws if

@@ -140,14 +140,6 @@ export function* walkState(state: unknown, visitor: StateVisitor): Generator<voi
   return walk.values;
 }
 
-/** Runs a generator to completion without pausing, and returns its result. */
-export function finishSteps<Result>(steps: Iterator<unknown, Result>): Result {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
-}
-
 /** Returns the bytes of a typed array, `DataView` or `ArrayBuffer`, or undefined for any other object. */
 export function bytesOfView(value: object): Uint8Array | undefined {
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);

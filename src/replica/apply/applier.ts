@@ -23,9 +23,9 @@ import {
   type ReplyMemory,
   ReplyRun,
 } from '../../machine/command-batch.ts';
-import type { HostedCommand, HostedMachine, HostedReply, UserMachine } from '../../machine/hosting/hosted-machine.ts';
+import type { HostedCommand, HostedMachine, HostedReply, UserMachine } from '../../machine/hosted-machine.ts';
+import { stepsOf } from '../../machine/hosting/restore-steps.ts';
 import { NativeMachine } from '../../machine/native-machine.ts';
-import { stepsOf } from '../../machine/restore-steps.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_LOG_TIME_WORD,

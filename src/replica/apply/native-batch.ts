@@ -7,7 +7,7 @@
  */
 
 import type { GatheredCommands, ReplyRun } from '../../machine/command-batch.ts';
-import type { HostedMachine } from '../../machine/hosting/hosted-machine.ts';
+import type { HostedMachine } from '../../machine/hosted-machine.ts';
 import { NativeMachine } from '../../machine/native-machine.ts';
 import type { SessionTable } from './session-table.ts';
 

@@ -3,8 +3,8 @@
  * that it equals, and the worker that starts from that snapshot adopts it instead of reading the keys.
  */
 import { resolve } from 'node:path';
-import { isMark } from '../../machine/hosting/sidecar.ts';
 import { IMAGE_HEAD_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { isMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import type { SnapshotName } from '../../storage/snapshot/format.ts';
 
 /** A new shard's image begins with its head and a table without sessions. */

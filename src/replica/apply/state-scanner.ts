@@ -11,7 +11,7 @@
  */
 
 import type { Slot } from '../../base/types.ts';
-import type { PlainState } from '../../machine/hosting/hosted-machine.ts';
+import type { PlainState } from '../../machine/hosted-machine.ts';
 
 const PERIOD_MS_MIN = 1024;
 /**

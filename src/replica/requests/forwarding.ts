@@ -97,7 +97,7 @@ export class Forwarding {
    * Detects a leader change, after which the local clients' unanswered commands are resent. It runs once per iteration
    * of the event loop, before anything is proposed or forwarded.
    */
-  attend(laneServers: readonly LaneServer[]): void {
+  maintain(laneServers: readonly LaneServer[]): void {
     const { state, isLeader } = this.#driver.replica;
     const leader = isLeader ? -1 : state.nextHopToLeader;
     if (isLeader === this.#wasLeader && leader === this.#leader && state.promisedBallot === this.#served[BALLOT])

@@ -188,7 +188,7 @@ export class LaneServer implements ReplyOwner {
    * before the store evicts them. This must run in every iteration of the event loop, before slots are applied. It runs
    * even if another replica serves the client, because this replica may take over.
    */
-  attend(sessions: SessionTable): void {
+  maintain(sessions: SessionTable): void {
     if (this.#held.end !== 0) this.#held.settle(this.wantedNumber);
     const index = sessions.lookup(this.reader.session);
     if (index >= 0) sessions.replies(index).owner = this;

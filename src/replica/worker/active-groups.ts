@@ -41,7 +41,7 @@ const SWEPT_BUSY_MAX = 32;
 
 export class ActiveGroups {
   /** The groups that the worker visits in every iteration of its event loop, in no particular order. */
-  readonly attended: GroupRunner[] = [];
+  readonly active: GroupRunner[] = [];
   readonly #groups: readonly GroupRunner[];
   /** By group id: whether the group is active. */
   readonly #isAttended: boolean[] = [];
@@ -82,7 +82,7 @@ export class ActiveGroups {
       const group = groups[i] as GroupRunner;
       this.#byId[group.groupId] = group;
       this.#isAttended[group.groupId] = true;
-      this.attended.push(group);
+      this.active.push(group);
       group.driver.replica.quiescence.onUnquiesced = () => this.activate(group);
       if (i >= AWAKE_AT_START) group.driver.replica.quiescence.startQuiesced();
     }
@@ -99,7 +99,7 @@ export class ActiveGroups {
   /** Called once per tick. Wakes a few of the quiesced (idle) groups that have no leader or must switch. */
   wake(): void {
     const groups = this.#groups;
-    for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
+    for (let n = 0; this.#woken < groups.length && (n === 0 || this.active.length < AWAKE_AT_START); n++) {
       const group = groups[this.#woken] as GroupRunner;
       const { replica } = group.driver;
       // A follower that woke long before its leader would start an election, so the leader's proposal wakes it.
@@ -130,8 +130,8 @@ export class ActiveGroups {
 
   #countBusyQuiesced(): number {
     let count = 0;
-    for (let i = 0; i < this.attended.length; i++) {
-      const { driver, snapshots } = this.attended[i];
+    for (let i = 0; i < this.active.length; i++) {
+      const { driver, snapshots } = this.active[i];
       if (driver.replica.state.isQuiesced && snapshots?.isBusy) count += 1;
     }
     return count;
@@ -146,7 +146,7 @@ export class ActiveGroups {
     if (this.#isAttended[group.groupId] === true || !group.isRunning) return;
     this.#isAttended[group.groupId] = true;
     this.#quiet?.delete(group.groupId);
-    this.attended.push(group);
+    this.active.push(group);
   }
 
   /** Called once per iteration. Activates the groups that clients have woken. */
@@ -174,8 +174,8 @@ export class ActiveGroups {
 
   /** Called once per tick. Deactivates the groups that are idle. */
   release(): void {
-    for (let i = this.attended.length - 1; i >= 0; i--) {
-      const group = this.attended[i] as GroupRunner;
+    for (let i = this.active.length - 1; i >= 0; i--) {
+      const group = this.active[i] as GroupRunner;
       if (group.isRunning && !group.isQuiet(this.#quiet !== undefined)) {
         // If the group has work but is quiesced without a leader, wake it so that it holds an election.
         if (isLost(group.driver.replica)) group.driver.replica.quiescence.wake();
@@ -186,15 +186,15 @@ export class ActiveGroups {
         this.#isKnown[group.groupId] = true;
         continue;
       }
-      this.attended[i] = this.attended[this.attended.length - 1] as GroupRunner;
-      this.attended.pop();
+      this.active[i] = this.active[this.active.length - 1] as GroupRunner;
+      this.active.pop();
       this.#isAttended[group.groupId] = false;
       this.#quiet?.add(group.groupId);
       // Check the group for work once more. A client that wrote a request just before the group was marked idle in the
       // wake-up bitmap did not wake the group.
       if (group.isRunning && !group.isQuiet(true)) this.activate(group);
     }
-    assert(this.attended.length <= this.#groups.length, 'a group must be in the active list at most once');
+    assert(this.active.length <= this.#groups.length, 'a group must be in the active list at most once');
   }
 }
 

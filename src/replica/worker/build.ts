@@ -6,9 +6,9 @@
 import { isMainThread } from 'node:worker_threads';
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { installEnvironment } from '../../machine/determinism.ts';
+import { finishSteps } from '../../base/steps.ts';
+import { installEnvironment } from '../../machine/environment/determinism.ts';
 import { loadHostedMachine } from '../../machine/hosting/load.ts';
-import { finishSteps } from '../../machine/plain-state/state-walk.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
@@ -21,7 +21,7 @@ import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { RingTransport } from '../../transport/ring-transport.ts';
 import type { PeerLinkData, WakeKind } from '../../transport/transport.ts';
 import { DeferredWork } from './deferred-work.ts';
-import { type AgentPorts, CLOCK_INDEX } from './event-loop.ts';
+import { CLOCK_INDEX, type LoopPorts } from './event-loop.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
 import type { GroupRunner } from './group-runner.ts';
 import { watchLoggerThreads } from './logger-threads.ts';
@@ -36,7 +36,7 @@ export interface BuiltWorker {
   host: Scheduler;
   /** True if this replica forwards its clients' commands to the leader (see `WorkerData.forwards`). */
   forwards: boolean;
-  ports: Omit<AgentPorts, 'onControl'>;
+  ports: Omit<LoopPorts, 'onControl'>;
   /** Set if the worker hosts a user's code. */
   deferred?: DeferredWork | undefined;
   ready: WorkerMessage;

@@ -52,7 +52,7 @@ export class ControlHandler {
       case 'payload':
         for (const { driver } of host.groups) driver.replica.inputs.setPayload(message.payload);
         break;
-      case 'stir':
+      case 'wake':
         host.group(message.groupId)?.driver.replica.quiescence.recordActivity();
         break;
       case 'leading':

@@ -7,7 +7,7 @@
  * The leader does this as soon as it has applied a send. Its node may be unable to write to the target, so a follower
  * does the same for a channel that has not moved for a while.
  */
-import type { MessageSource } from '../../machine/hosting/hosted-machine.ts';
+import type { MessageSource } from '../../machine/hosted-machine.ts';
 import type { StatusWriter } from '../../rings/status-block.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { Parcel, WorkerMessage } from './protocol.ts';

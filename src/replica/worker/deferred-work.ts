@@ -9,7 +9,7 @@
  * and a stalled disk delays a single call only by milliseconds.
  */
 import { setTimeout as delay, setImmediate as nextPass } from 'node:timers/promises';
-import { deterministicSources } from '../../machine/determinism.ts';
+import { deterministicSources } from '../../machine/environment/determinism.ts';
 import { WORKER_HEARTBEAT_WORD } from '../../rings/layout.ts';
 import { flushLoggers, isLoggerBehind } from './logger-threads.ts';
 import type { Iterations } from './shared-loop.ts';

@@ -24,7 +24,7 @@ import type { Scheduler } from './scheduler.ts';
  * What the event loop needs from its thread: shared memory, a clock, and ways to sleep and to wake other threads. The
  * simulator does not use this loop.
  */
-export interface AgentPorts {
+export interface LoopPorts {
   block: SharedArrayBuffer;
   sleeper: Sleeper;
   /** Writes monotonic milliseconds to `clockMs[0]`. */
@@ -51,14 +51,14 @@ const BRIEF_PARK_US = 1000;
 
 export class WorkerLoop {
   readonly #host: Scheduler;
-  readonly #ports: AgentPorts;
+  readonly #ports: LoopPorts;
   readonly #words: Int32Array;
   #control: number;
   /** True while another part of the process may still refuse the start, which must then have changed nothing. */
   #isHeld: boolean;
   readonly #nextTickMs = new Float64Array(1);
 
-  constructor(host: Scheduler, ports: AgentPorts) {
+  constructor(host: Scheduler, ports: LoopPorts) {
     this.#host = host;
     this.#ports = ports;
     this.#words = new Int32Array(ports.block);

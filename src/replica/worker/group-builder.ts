@@ -16,7 +16,7 @@ import {
 import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
-import type { HostedFactory, HostedMachine } from '../../machine/hosting/hosted-machine.ts';
+import type { HostedFactory, HostedMachine } from '../../machine/hosted-machine.ts';
 import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import type { ReplicaOptions, Timing } from '../../paxos/replica-state.ts';
@@ -331,7 +331,7 @@ export class GroupBuilder {
       clockMs: this.#clock.ms,
       snapshots,
       stages: this.#stages,
-      desk: this.#data.forwards ? this.#makeForwarding(driver) : undefined,
+      forwarding: this.#data.forwards ? this.#makeForwarding(driver) : undefined,
       change:
         this.#data.forwards || this.#simulation.isReconfigurable === true
           ? new ReconfigurationRequest(driver, this.#transport)
@@ -546,14 +546,14 @@ export class GroupBuilder {
   }
 
   /** Writes the statistics of one WAL, and the state of each of its active groups, to the shared status blocks. */
-  #reportLog({ log, groups, attended }: GroupScheduler): void {
+  #reportLog({ log, groups, active }: GroupScheduler): void {
     // The WAL's statistics are stored only in the status block of its first group. Idle groups are not visited below,
     // so their status keeps its previous values.
     const first = this.#status.get((groups[0] as GroupRunner).groupId) as StatusWriter;
     first.setLog(log.submissions, log.appendedPosition);
     first.setLogKept(log.appendedPosition - log.firstPosition);
-    for (let i = 0; i < attended.length; i++) {
-      const group = attended[i] as GroupRunner;
+    for (let i = 0; i < active.length; i++) {
+      const group = active[i] as GroupRunner;
       this.#reportGroup(group);
       if (!group.isRunning) continue;
       group.reporter?.report(this.#clock.ms);

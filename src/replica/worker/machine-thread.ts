@@ -1,6 +1,6 @@
 /** Stands in for the process on a thread that runs a user's machine: for its uncaught errors, and for its exit. */
 import { fileURLToPath } from 'node:url';
-import { framesOf } from '../../machine/mistakes.ts';
+import { framesOf } from '../../machine/environment/mistakes.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import { messageOf } from '../apply/query-error.ts';
 

@@ -50,7 +50,7 @@ export class MultiWalScheduler implements Scheduler {
     for (let i = 0; i < this.#hosts.length; i++) {
       const host = this.#hosts[i] as GroupScheduler;
       host.beginTurn();
-      awake += host.attended.length;
+      awake += host.active.length;
     }
     let work = this.#transport.poll(this.#onFrame, framesPerTurn(awake));
     for (let i = 0; i < this.#hosts.length; i++) work += (this.#hosts[i] as GroupScheduler).finishTurn();

@@ -9,7 +9,7 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
-import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
+import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
 import { M_BALLOT, M_COMMIT, M_EPOCH, M_KIND, M_SLOT, M_VALUE_CRC } from '../../paxos/message.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts';

@@ -13,9 +13,9 @@ import { IDLE_MS } from '../../base/limits.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_STOP_WORD } from '../../rings/layout.ts';
 import { listenLocally } from '../../rings/local-waker.ts';
-import type { AgentPorts, WorkerLoop } from './event-loop.ts';
+import type { LoopPorts, WorkerLoop } from './event-loop.ts';
 
-export type SharedLoopPorts = Pick<AgentPorts, 'block' | 'sleeper' | 'tickMs'>;
+export type SharedLoopPorts = Pick<LoopPorts, 'block' | 'sleeper' | 'tickMs'>;
 export type Iterations = Pick<WorkerLoop, 'start' | 'turn' | 'isQuiet' | 'runMissedTicks'>;
 
 export class SharedLoop {

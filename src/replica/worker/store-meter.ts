@@ -6,7 +6,7 @@
  */
 
 import type { Slot } from '../../base/types.ts';
-import type { HostedMachine } from '../../machine/hosting/hosted-machine.ts';
+import type { HostedMachine } from '../../machine/hosted-machine.ts';
 import { storeNumber } from '../../rings/counters.ts';
 import {
   REUSES_ALWAYS,

@@ -77,7 +77,7 @@ export class WalHealthMonitor {
    * was taken. The other elements hold the next slot that each group in `#sampled` would have proposed at that time.
    */
   readonly #sample: Float64Array;
-  readonly #attended: readonly GroupRunner[];
+  readonly #active: readonly GroupRunner[];
   /** The first `#sampledCount` entries are the groups that were active when `#sample` was recorded. */
   readonly #sampled: GroupRunner[];
   #sampledCount = 0;
@@ -101,13 +101,13 @@ export class WalHealthMonitor {
    */
   #handOverTick = 0;
 
-  /** `attended` lists the active (not idle) groups. The caller keeps updating that array in place. */
-  constructor(log: Wal, groups: readonly GroupRunner[], observer: LogObserver, attended = groups) {
+  /** `active` lists the active (not idle) groups. The caller keeps updating that array in place. */
+  constructor(log: Wal, groups: readonly GroupRunner[], observer: LogObserver, active = groups) {
     assert(groups.length > 0, 'a log must serve at least one group');
     this.#log = log;
     this.#groups = groups;
     this.#observer = observer;
-    this.#attended = attended;
+    this.#active = active;
     this.#sampled = groups.slice();
     this.#sample = new Float64Array(1 + groups.length);
   }
@@ -189,10 +189,10 @@ export class WalHealthMonitor {
     // whose flushes begin at other moments would outrun them.
     const log = this.#log;
     this.#sample[0] = log.device.isSerial === true ? log.durablePosition + 1 : log.appendedPosition;
-    this.#sampledCount = this.#attended.length;
+    this.#sampledCount = this.#active.length;
     for (let i = 0; i < this.#sampledCount; i++) {
-      this.#sampled[i] = this.#attended[i];
-      this.#sample[i + 1] = this.#attended[i].driver.replica.state.window.nextSlot;
+      this.#sampled[i] = this.#active[i];
+      this.#sample[i + 1] = this.#active[i].driver.replica.state.window.nextSlot;
     }
   }
 

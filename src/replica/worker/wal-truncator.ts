@@ -22,7 +22,7 @@ export class WalTruncator {
   #drivers: readonly GroupDriver[];
   readonly #stopped: StoppedGroups;
   /** Activates an idle group, so that the event loop notices when the group's new WAL record is durable. */
-  readonly #attend: (group: GroupId) => void;
+  readonly #activate: (group: GroupId) => void;
   /** Each group's truncation point when a WAL truncation was last planned. */
   readonly #seen: Slot[] = [];
   /** True if a WAL truncation must be planned again. */
@@ -37,11 +37,11 @@ export class WalTruncator {
   /** The number of WAL segments that truncation has released since the worker started. */
   retired = 0;
 
-  constructor(log: Wal, drivers: readonly GroupDriver[], attend: (group: GroupId) => void) {
+  constructor(log: Wal, drivers: readonly GroupDriver[], activate: (group: GroupId) => void) {
     this.#log = log;
     this.#drivers = drivers;
     this.#stopped = new StoppedGroups(log);
-    this.#attend = attend;
+    this.#activate = activate;
     for (const { groupId } of drivers) this.#seen[groupId] = 0;
   }
 
@@ -58,13 +58,13 @@ export class WalTruncator {
   }
 
   /**
-   * Plans or completes a WAL truncation, and returns the amount of work done. `attended` lists the active groups, which
+   * Plans or completes a WAL truncation, and returns the amount of work done. `active` lists the active groups, which
    * are the only ones whose truncation points can have moved.
    */
-  work(attended: readonly { readonly driver: GroupDriver }[]): number {
+  work(active: readonly { readonly driver: GroupDriver }[]): number {
     const moved = this.#stopped.isMoving ? this.#move() : 0;
-    for (let i = 0; i < attended.length && !this.#isDue; i++) {
-      const { groupId, replica } = attended[i].driver;
+    for (let i = 0; i < active.length && !this.#isDue; i++) {
+      const { groupId, replica } = active[i].driver;
       this.#isDue = replica.state.truncationPoint !== this.#seen[groupId];
     }
     if (this.#limit >= 0) return moved + this.#finish();
@@ -109,7 +109,7 @@ export class WalTruncator {
     if (oldest - this.#log.firstPosition < LOG_SEGMENT_BYTES) return 1;
     const marks: Sequence[] = [];
     for (const driver of this.#drivers) {
-      this.#attend(driver.groupId);
+      this.#activate(driver.groupId);
       marks.push(driver.mark());
     }
     this.#marks = marks;

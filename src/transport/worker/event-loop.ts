@@ -34,7 +34,7 @@ export interface AgentLinks {
   housekeep(nowMs: number): void;
 }
 
-export interface TransportAgentPorts {
+export interface TransportLoopPorts {
   /** The transport worker's shared control memory, which holds its stop flag and heartbeat counter. */
   words: Int32Array;
   sleeper: Sleeper;
@@ -47,7 +47,7 @@ export interface TransportAgentPorts {
 
 export class TransportLoop {
   readonly #links: AgentLinks;
-  readonly #ports: TransportAgentPorts;
+  readonly #ports: TransportLoopPorts;
   #isScheduled = false;
   #isWaiting = false;
   #isStopped = false;
@@ -56,7 +56,7 @@ export class TransportLoop {
   #pauseMs = 0;
   #onStop: () => void = () => {};
 
-  constructor(links: AgentLinks, ports: TransportAgentPorts) {
+  constructor(links: AgentLinks, ports: TransportLoopPorts) {
     this.#links = links;
     this.#ports = ports;
   }

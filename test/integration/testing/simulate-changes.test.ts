@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
-import type { StoreState, StoreView } from '../../../src/machine/store-transaction.ts';
+import type { StoreState, StoreView } from '../../../src/machine/definition/store-state.ts';
 import { type Random, simulate } from '../../../src/testing/simulate.ts';
 
 const test = suite('testing/simulate-changes');

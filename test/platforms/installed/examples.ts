@@ -10,7 +10,7 @@ const RELEASES = ['24', '26'];
 const SUITES = {
   'the TypeScript examples, uncompiled': ['integration/examples/examples.test'],
   'the JavaScript examples': ['integration/examples/manual.test'],
-  "a machine's globals": ['unit/machine/determinism.test', 'unit/machine/mistakes.test'],
+  "a machine's globals": ['unit/machine/environment/determinism.test', 'unit/machine/environment/mistakes.test'],
 };
 
 function main(releases: readonly string[]): void {

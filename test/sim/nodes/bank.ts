@@ -5,8 +5,8 @@
  *
  *   accepted   sender ─▶ receiver          returned   sender ─▶ receiver ─▶ onReturn          failed   … ─▶ onReturn throws
  */
-import type { ReturnedMessage, StoreContext } from '../../../src/machine/machine-definition.ts';
-import type { StoreState, StoreView } from '../../../src/machine/store-transaction.ts';
+import type { ReturnedMessage, StoreContext } from '../../../src/machine/definition/machine-definition.ts';
+import type { StoreState, StoreView } from '../../../src/machine/definition/store-state.ts';
 
 export const RECEIPTS = 'receipts';
 export const WALLET = 'wallet';

@@ -5,7 +5,7 @@
 import * as assert from 'uvu/assert';
 import type { Prng } from '../../../src/base/prng.ts';
 import { defineMachine, type StoreContext } from '../../../src/machine/define-machine.ts';
-import type { StoreState, StoreView } from '../../../src/machine/store-transaction.ts';
+import type { StoreState, StoreView } from '../../../src/machine/definition/store-state.ts';
 import { withSmallBacklog } from '../../support/message-shards.ts';
 
 export const CASCADE_KEYS = Array.from({ length: 24 }, (_, i) => `c${i}`);

@@ -7,8 +7,8 @@
  */
 import type { Command, MachineModule, Reply, StateMachine } from '../../../src/api/state-machine.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
-import type { ApplyContext, Timer } from '../../../src/machine/machine-definition.ts';
-import type { StoreState } from '../../../src/machine/store-transaction.ts';
+import type { ApplyContext, Timer } from '../../../src/machine/definition/machine-definition.ts';
+import type { StoreState } from '../../../src/machine/definition/store-state.ts';
 import {
   applyToWallet,
   type BankCommand,

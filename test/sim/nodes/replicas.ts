@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto';
 import { align } from '../../../src/base/bits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import { makeReplyMemory } from '../../../src/machine/command-batch.ts';
-import type { HostedFactory } from '../../../src/machine/hosting/hosted-machine.ts';
+import type { HostedFactory } from '../../../src/machine/hosted-machine.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';

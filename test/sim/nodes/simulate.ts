@@ -5,7 +5,7 @@
 
 import { Prng } from '../../../src/base/prng.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
-import type { HostedFactory } from '../../../src/machine/hosting/hosted-machine.ts';
+import type { HostedFactory } from '../../../src/machine/hosted-machine.ts';
 import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { Disk } from './disk.ts';
 import { History } from './history.ts';

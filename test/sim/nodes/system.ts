@@ -15,7 +15,7 @@ import vm from 'node:vm';
 import workerThreads from 'node:worker_threads';
 import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
-import { installEnvironment } from '../../../src/machine/determinism.ts';
+import { installEnvironment } from '../../../src/machine/environment/determinism.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
 import { RING_DATA_BYTES } from '../../../src/rings/layout.ts';

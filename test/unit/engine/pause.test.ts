@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { AboutCluster } from '../../../src/coordinator/membership/description.ts';
 import { Pause, STALL_MS } from '../../../src/engine/pause.ts';
-import { Retries } from '../../../src/engine/resharding/retries.ts';
+import { Retries } from '../../../src/engine/resharding/nodes/retries.ts';
 
 const test = suite('engine/pause');
 let now = 0;

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
-import type { StoreState } from '../../../src/machine/store-transaction.ts';
+import type { StoreState } from '../../../src/machine/definition/store-state.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 
 const test = suite('machine/correct-code');

@@ -36,3 +36,11 @@ export function startsWithMark(payload: Uint8Array): boolean {
   for (let i = 0; i < SIDECAR_PREFIX_BYTES; i++) if (payload[i] !== MARK_BYTES[i]) return false;
   return true;
 }
+
+/**
+ * Returns true if `chunk` is the 16-byte marker that starts a snapshot containing both a kv machine and a user's
+ * machine.
+ */
+export function isMark(chunk: Uint8Array): boolean {
+  return chunk.length === SIDECAR_PREFIX_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
+}

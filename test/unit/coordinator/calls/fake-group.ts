@@ -160,7 +160,7 @@ export class FakeGroup {
   }
 
   #apply(replica: FakeReplica): void {
-    for (const tap of replica.taps) if (!tap.isReads) tap.attend(replica.sessions);
+    for (const tap of replica.taps) if (!tap.isReads) tap.maintain(replica.sessions);
     for (; replica.applied < this.#values.length; replica.applied += 1) {
       const words = this.#values[replica.applied];
       replica.applier.applyValue(new Uint8Array(words.buffer), words, 0, words.byteLength, replica.applied);

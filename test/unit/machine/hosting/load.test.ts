@@ -7,11 +7,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BUILTIN_MACHINES } from '../../../../src/api/state-machine.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { readCode } from '../../../../src/machine/environment/pinned-code.ts';
 import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../../src/machine/hosting/load.ts';
-
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
-import { readCode } from '../../../../src/machine/pinned-code.ts';
 
 const OPTIONS = { groupId: 3, replicaIndex: 1 };
 const WHOLE = `

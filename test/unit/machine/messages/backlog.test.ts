@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import {
   encodeOperation,
   encodeTrim,
@@ -10,7 +11,6 @@ import {
   OP_REMOVE,
 } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/machine/kv/protocol/request.ts';
-import type { StoreState } from '../../../../src/machine/store-transaction.ts';
 import { ABE, ANN, BACKLOG_BYTES, BOB, MessageShard, withSmallBacklog } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/backlog');

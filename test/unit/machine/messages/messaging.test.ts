@@ -5,6 +5,7 @@ import type { Schema } from '../../../../src/api/codecs.ts';
 import { groupOfKey } from '../../../../src/api/routing.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { readRange } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeRange } from '../../../../src/machine/kv/protocol/encode.ts';
 import { RESERVED_BYTES, sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
@@ -24,7 +25,6 @@ import {
 } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { RESERVED_FAILED, rangeOfKind } from '../../../../src/machine/kv/protocol/message-format.ts';
 import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/machine/kv/protocol/request.ts';
-import type { StoreState } from '../../../../src/machine/store-transaction.ts';
 import { ABE, ANN, BOB, MessageShard, SHARDS } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/messaging');

@@ -5,10 +5,11 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Codec, json } from '../../../../src/api/codecs.ts';
 import { structured } from '../../../../src/api/structured-codec.ts';
+import { finishSteps } from '../../../../src/base/steps.ts';
 import { fingerprintState } from '../../../../src/machine/plain-state/state-fingerprint.ts';
 import { decodeState, encodeState, stateProblem } from '../../../../src/machine/plain-state/state-image.ts';
 import { readJsonState } from '../../../../src/machine/plain-state/state-json-reader.ts';
-import { finishSteps, VALUES_PER_STEP } from '../../../../src/machine/plain-state/state-walk.ts';
+import { VALUES_PER_STEP } from '../../../../src/machine/plain-state/state-walk.ts';
 
 const test = suite('machine/plain-state/state-image');
 

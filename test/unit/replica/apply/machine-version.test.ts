@@ -2,9 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine, type StoreMachineDefinition } from '../../../../src/machine/define-machine.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import type { StoreState } from '../../../../src/machine/store-transaction.ts';
 import type { MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { longCall } from '../../../../src/replica/apply/long-call.ts';
 import { AppliedMachine, START_MS } from '../../../support/applied-machine.ts';

@@ -44,7 +44,7 @@ test('a non-leader drops forwarded commands, and counts them', () => {
 test('a leader drops an invalid run, or one from an unknown sender', () => {
   const { desk, replica, forward } = make();
   replica.isLeader = true;
-  desk.attend([]);
+  desk.maintain([]);
   forward(fromMember(1), new Uint8Array(8), 0);
   forward(fromMember(9), new Uint8Array(8), 0);
   assert.is(desk.refused, 2);
@@ -68,14 +68,14 @@ test('a run from a member that cannot reach the leader is relayed once', () => {
 
 test('without a leader nothing is forwarded', () => {
   const { desk } = make();
-  desk.attend([]);
+  desk.maintain([]);
   assert.is(desk.follow([]), 0);
 });
 
 test('followers are notified of a watermark once, and only if their clients may be waiting', () => {
   const { desk, driver, replica, state } = make();
   replica.isLeader = true;
-  desk.attend([]);
+  desk.maintain([]);
   replica.commitWatermark = 3;
   desk.announce(0);
   assert.is(driver.rounds, 0, 'nobody forwarded anything');
@@ -94,7 +94,7 @@ test('followers are notified of a watermark once, and only if their clients may 
 test('a command that waited in the queue during one notice gets a notice of its own', () => {
   const { desk, driver, replica, state, forward } = make();
   replica.isLeader = true;
-  desk.attend([]);
+  desk.maintain([]);
   const queue = { push: () => true, isEmpty: false };
   desk.sources[1] = queue as never;
   forward(fromMember(1), new Uint8Array(8), 0);

@@ -31,50 +31,50 @@ function make() {
     attention.release();
     attention.release();
   };
-  const attended = (): number[] => attention.attended.map(({ groupId }) => groupId).sort();
-  return { block, groups, attention, attended, release };
+  const active = (): number[] => attention.active.map(({ groupId }) => groupId).sort();
+  return { block, groups, attention, active, release };
 }
 
 const test = suite('replica/worker/active-groups');
 
 test('a quiesced group is skipped until it is activated, records activity, or a client writes', () => {
-  const { block, groups, attention, attended, release } = make();
+  const { block, groups, attention, active, release } = make();
   for (const group of groups) group.quiet = [true];
   release();
-  assert.equal(attended(), []);
+  assert.equal(active(), []);
   attention.activate(groups[0] as unknown as GroupRunner);
   groups[1]?.driver.replica.quiescence.onUnquiesced();
   new GroupDoorbell(new Int32Array(block), 2, { ring: () => true }).ring();
-  assert.equal(attended(), [0, 1]);
+  assert.equal(active(), [0, 1]);
   attention.poll();
-  assert.equal(attended(), [0, 1, 2]);
+  assert.equal(active(), [0, 1, 2]);
 });
 
 test('a group that quiesces at once updates its status before it is deactivated', () => {
-  const { groups, attention, attended, release } = make();
+  const { groups, attention, active, release } = make();
   for (const group of groups) group.quiet = [true];
   release();
   attention.activate(groups[0] as unknown as GroupRunner);
   attention.activate(groups[1] as unknown as GroupRunner, true);
   attention.release();
-  assert.equal(attended(), [0], 'the other one only had its tick');
+  assert.equal(active(), [0], 'the other one only had its tick');
   attention.release();
-  assert.equal(attended(), []);
+  assert.equal(active(), []);
 });
 
 test('a write to a lane just before deactivation is not missed', () => {
-  const { groups, attended, release } = make();
+  const { groups, active, release } = make();
   (groups[1] as (typeof groups)[0]).quiet = [true, true, false];
   release();
-  assert.equal(attended(), [0, 1, 2]);
+  assert.equal(active(), [0, 1, 2]);
 });
 
 test('a stopped group is no longer active', () => {
-  const { groups, attention, attended } = make();
+  const { groups, attention, active } = make();
   (groups[1] as (typeof groups)[0]).isRunning = false;
   attention.release();
   attention.activate(groups[1] as unknown as GroupRunner);
-  assert.equal(attended(), [0, 2]);
+  assert.equal(active(), [0, 2]);
 });
 
 test('groups start quiesced and wake a few at a time, as do those that lose their leader', () => {
@@ -101,7 +101,7 @@ test('groups start quiesced and wake a few at a time, as do those that lose thei
     attention.release();
   };
   release();
-  assert.is(attention.attended.length, AWAKE_AT_START);
+  assert.is(attention.active.length, AWAKE_AT_START);
   attention.wake();
   assert.equal(woken, [], 'those that are awake already count');
   for (const { driver } of groups.slice(0, AWAKE_AT_START)) {
@@ -134,14 +134,14 @@ test('every quiesced group is visited once in REST_FACTOR ticks', () => {
 });
 
 test('a quiesced group that blocks truncation is activated when the log has grown or is full', () => {
-  const { groups, attention, attended, release } = make();
+  const { groups, attention, active, release } = make();
   for (const group of groups) group.quiet = [true];
   Object.assign(groups[1], { snapshots: { isBlockingTruncation: () => true } });
   Object.assign(groups[2], { snapshots: { isBlockingTruncation: () => false } });
   const swept = (appendedPosition: number, isFull = false): number[] => {
     release();
     attention.sweep({ appendedPosition, firstPosition: 0, isFull });
-    return attended();
+    return active();
   };
   assert.equal([swept(4096), swept(1 << 22), swept(1 << 22), swept(1 << 22, true)], [[], [1], [], [1]]);
 });

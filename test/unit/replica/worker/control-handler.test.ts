@@ -41,7 +41,7 @@ function make() {
       replica: {
         isLeader: groupId === 8,
         preferredLeader: { successor: 2, target: 1 },
-        quiescence: { recordActivity: () => calls.push(['stir', groupId]) },
+        quiescence: { recordActivity: () => calls.push(['wake', groupId]) },
         inputs: {
           setBurdened: (isBurdened: boolean) => calls.push(['burdened', groupId, isBurdened]),
           setLeaderPolicy: (preferred: number, mayLead: boolean) => calls.push(['policy', groupId, preferred, mayLead]),
@@ -64,7 +64,7 @@ function make() {
   };
   const posted: WorkerMessage[] = [];
   const waiting: ControlMessage[] = [];
-  const desk = new ControlHandler(
+  const forwarding = new ControlHandler(
     { host, ports: { report: () => calls.push(['report']) } } as unknown as BuiltWorker,
     meter as unknown as AllocationMeter,
     (message) => posted.push(message),
@@ -72,7 +72,7 @@ function make() {
   );
   const handle = (...messages: ControlMessage[]): void => {
     waiting.push(...messages);
-    desk.handleAll();
+    forwarding.handleAll();
     assert.is(waiting.length, 0);
   };
   return { calls, posted, groups, handle };
@@ -129,10 +129,10 @@ test('a transfer with a last command is passed to its group', () => {
 
 test('a group is told its preferred leader and whether it may lead', () => {
   const { calls, handle } = make();
-  handle({ kind: 'leading', groupId: 3, preferredMember: 2, mayLead: false }, { kind: 'stir', groupId: 8 });
+  handle({ kind: 'leading', groupId: 3, preferredMember: 2, mayLead: false }, { kind: 'wake', groupId: 8 });
   assert.equal(calls, [
     ['policy', 3, 2, false],
-    ['stir', 8],
+    ['wake', 8],
   ]);
 });
 

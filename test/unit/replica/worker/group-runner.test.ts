@@ -52,7 +52,7 @@ function openLane(cluster: InThreadCluster, nonce = 7): TestLane {
 }
 
 /** What their machines wait for changed without a command: groups at rest are looked at again. */
-function attend(cluster: InThreadCluster): void {
+function maintain(cluster: InThreadCluster): void {
   for (const { host } of cluster.members) for (const { groupId } of host.groups) host.group(groupId);
 }
 
@@ -237,7 +237,7 @@ test("a machine's deadline fires without writes, one batch at a time, on every r
       if (told[member]?.length === 2) due = Number.POSITIVE_INFINITY;
     };
   });
-  attend(cluster);
+  maintain(cluster);
   cluster.ticks(200);
   assert.is(told[0]?.length, 2, 'asked for as long as it is due, and not again');
   assert.ok((told[0]?.[0] as number) >= 500, 'never early');
@@ -253,7 +253,7 @@ test('a machine whose deadline stays in the past gets the time once per second',
     machine.dueMs = () => 1;
     if (member === 0) machine.elapse = (logTimeMs) => void told.push(logTimeMs);
   });
-  attend(cluster);
+  maintain(cluster);
   while (told.length < 68) cluster.ticks(100);
   const pauses = told.slice(64).map((time, i) => time - (told[63 + i] as number));
   assert.ok((told[63] as number) < 10_000, 'at first as fast as it can');
@@ -283,7 +283,7 @@ test('log time is recorded every second while something is due later, and never 
   machine.elapse = (logTimeMs) => {
     if (recorded.push(logTimeMs) === 4) due = Number.POSITIVE_INFINITY;
   };
-  attend(cluster);
+  maintain(cluster);
   cluster.ticks(1000);
   assert.is(recorded.length, 4);
   for (const [i, time] of recorded.slice(1).entries())

@@ -17,7 +17,7 @@ function fakeLog(name: string, ids: number[], told: string[]): GroupScheduler {
   const groups = ids.map(groupOf);
   return {
     groups,
-    attended: groups,
+    active: groups,
     group: (id: number) => groups.find(({ groupId }) => groupId === id),
     beginTurn: () => void told.push(`begin ${name}`),
     finishTurn: () => told.push(`finish ${name}`) && 1,

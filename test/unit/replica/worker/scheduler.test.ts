@@ -73,7 +73,7 @@ test('an idle group quiesces and sends nothing, and its next command is not dela
   const cluster = new InThreadCluster(3, () => new ListMachine());
   cluster.ticks(20);
   const isAwake = ({ driver, host }: (typeof cluster.members)[0]): boolean =>
-    !driver.replica.state.isQuiesced || host.attended.length > 0;
+    !driver.replica.state.isQuiesced || host.active.length > 0;
   cluster.ticks(200);
   assert.not(cluster.members.some(isAwake));
   const round = cluster.members[0].driver.replica.confirmedRound;

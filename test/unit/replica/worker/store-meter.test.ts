@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { HostedStore } from '../../../../src/machine/hosting/hosted-machine.ts';
+import type { HostedStore } from '../../../../src/machine/hosted-machine.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { StoreMeter } from '../../../../src/replica/worker/store-meter.ts';
 import { REUSES_ALWAYS, REUSES_FOR_KEYS } from '../../../../src/rings/layout.ts';

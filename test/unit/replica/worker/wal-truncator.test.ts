@@ -39,23 +39,23 @@ function group(oldest: number): Group {
 
 function make(...groups: Group[]) {
   const retired: number[] = [];
-  const attended: number[] = [];
+  const active: number[] = [];
   const log = {
     appendedPosition: 10 * LOG_SEGMENT_BYTES,
     firstPosition: 0,
     retire: (position: number) => retired.push(position),
   };
   const drivers = groups.map((one, groupId) => Object.assign(one, { groupId })) as unknown as GroupDriver[];
-  const truncator = new WalTruncator(log as unknown as Wal, drivers, (id) => attended.push(id));
+  const truncator = new WalTruncator(log as unknown as Wal, drivers, (id) => active.push(id));
   const work = (): number => truncator.work(drivers.map((driver) => ({ driver })));
-  return { retired, attended, truncator, work };
+  return { retired, active, truncator, work };
 }
 
 const test = suite('replica/worker/wal-truncator');
 
 test('S14: the hard state of every group is rewritten and durable before a segment is removed', () => {
   const groups = [group(3 * LOG_SEGMENT_BYTES), group(5 * LOG_SEGMENT_BYTES)] as const;
-  const { retired, attended, work } = make(...groups);
+  const { retired, active, work } = make(...groups);
   assert.is(work(), 0, 'nothing moved');
   groups[0].replica.state.truncationPoint = 7;
   assert.is(work(), 1);
@@ -63,7 +63,7 @@ test('S14: the hard state of every group is rewritten and durable before a segme
     groups.map(({ marks }) => marks),
     [1, 1],
   );
-  assert.equal(attended, [0, 1], 'somebody has to see that it becomes durable');
+  assert.equal(active, [0, 1], 'somebody has to see that it becomes durable');
   groups[1].durableSequence = 1;
   assert.is(work(), 0);
   assert.equal(retired, []);

@@ -1,0 +1,301 @@
+/**
+ * What the functions of a `defineMachine` machine see besides their state: the `context` argument, the clock and the
+ * random numbers. It also collects the timers that a call sets, until the machine commits or discards the call.
+ *
+ *   begin, beginTimer or beginMessage ─▶ enter ─▶ the user's function ─▶ leave ─▶ commitTimers
+ */
+
+import { inspect, types } from 'node:util';
+import { readUtf8 } from '../../api/calls.ts';
+import { type Codec, json } from '../../api/codecs.ts';
+import { refuseJsonLoss } from '../../api/json-loss.ts';
+import type { MachineOptions } from '../../api/state-machine.ts';
+import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../../api/typed-protocol.ts';
+import { describeUnixTime, looksLikeUnixTime } from '../../base/durations.ts';
+import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import { isShortAscii } from '../../base/utf8.ts';
+import { emptyCommand } from '../command-batch.ts';
+import { CommandRandom, deterministicSources, refuseDeferred, WideRandom } from '../environment/determinism.ts';
+import type { HostedCommand, Migration } from '../hosted-machine.ts';
+import type { Drafts, Origin } from '../messages/drafts.ts';
+import {
+  type StoredTimer,
+  TIMER_NAME_BYTES_MAX,
+  TIMER_VALUE_BYTES_MAX,
+  type TimerChange,
+  type Timers,
+} from '../timers.ts';
+import { isJsonCodec } from './builtin-codecs.ts';
+import type { AnyDefinition, ApplyContext, MachineContext, QueryContext, StoreContext } from './machine-definition.ts';
+import { recycle, spareCopy, spareUtf8 } from './spare-bytes.ts';
+
+const NOTHING = new Uint8Array(0);
+/** About 140 years. */
+const DELAY_MS_MAX = 2 ** 42;
+/** The number of different mistakes that one replica of a shard reports. */
+const MISTAKES_MAX = 64;
+
+/** What a machine with a plain state gets for `send` and `enqueue`. */
+function needsStore(): never {
+  throw new TypeError("Only a machine with state: 'store' can send messages and enqueue jobs.");
+}
+
+export class CallContext implements Origin {
+  readonly options: unknown;
+  /** True once a function has read `logTimeMs`. */
+  readsTime = false;
+  timers: Timers | undefined;
+  /** The messages of the current call. Only a store-backed machine has them. */
+  drafts: Drafts | undefined;
+  #sender: string | undefined;
+  /** Describes a problem with a timer. It stays set until the worker has reported it. */
+  timerFailure: string | undefined;
+  #hasWarned = false;
+  readonly #mistakes = new Set<string>();
+  /** True if the current payload has the extended form. */
+  isExtended = false;
+  /** The current routing key is `#bytes[keyAt, #keyEnd)`. */
+  keyAt = 0;
+  #keyEnd = 0;
+  #bytes: Uint8Array = NOTHING;
+  readonly #definition: AnyDefinition;
+  readonly #codec: Codec<unknown>;
+  readonly #isStore: boolean;
+  readonly #groupId: number;
+  readonly #sources = deterministicSources();
+  readonly #contextRandom = new CommandRandom();
+  /**
+   * The generator behind `Math.random()`. It is separate from that of `context.random()`, so that calling one does not
+   * change the numbers that the other returns.
+   */
+  readonly #mathRandom = new WideRandom();
+  /** The command or timer whose function is running. */
+  #call: HostedCommand | undefined;
+  #changes: TimerChange[] | undefined;
+  #migrationCalls = 0;
+  /**
+   * A context is a proxy, so that the key is decoded only on demand and a read of the time is noticed, also by a spread.
+   * Creating an object with its own getters for each command would take several times as long.
+   */
+  readonly #handler: ProxyHandler<Partial<ApplyContext>> = {
+    get: (target, name) => {
+      const value = target[name as keyof ApplyContext];
+      if (name === 'logTimeMs') this.readsTime = true;
+      if (name === 'key') return value || this.key;
+      if (value !== undefined || target.random === undefined) return value;
+      if (name === 'send' || name === 'enqueue') return this.drafts?.[name] ?? needsStore;
+      return name === 'setTimer' ? this.#setTimer : name === 'cancelTimer' ? this.#cancelTimer : undefined;
+    },
+    // A proxy must report the value that a frozen target has.
+    preventExtensions: (target) => {
+      if (target.key === '') Reflect.set(target, 'key', this.key);
+      return Reflect.preventExtensions(target);
+    },
+  };
+
+  constructor(definition: AnyDefinition, { groupId = 0, machineOptions }: Partial<MachineOptions>) {
+    this.#definition = definition;
+    this.#codec = definition.codec ?? json;
+    this.#isStore = definition.state === 'store';
+    this.#groupId = groupId;
+    this.options = deepFreeze(structuredClone(machineOptions));
+  }
+
+  /** The context of a function whose result becomes a plain state. It may keep the options, so they are not frozen. */
+  ofNewState(version: number): MachineContext {
+    return { version, options: structuredClone(this.options) };
+  }
+
+  get key(): string {
+    refuseDeferred(this.#sources, 'context.key');
+    return readUtf8(this.#bytes, this.keyAt, this.#keyEnd);
+  }
+
+  get bytes(): Uint8Array {
+    return this.#bytes;
+  }
+
+  get keyEnd(): number {
+    return this.#keyEnd;
+  }
+
+  get call(): HostedCommand | undefined {
+    return this.#call;
+  }
+
+  /** Warns about a mistake in the machine's code, once for each `kind`. `describe` is called only then. */
+  warnOnce(kind: string, describe: () => string): void {
+    const { warn } = this.#sources;
+    if (warn === undefined || this.#mistakes.has(kind) || this.#mistakes.size >= MISTAKES_MAX) return;
+    this.#mistakes.add(kind);
+    warn(`In shard ${this.#groupId}, ${describe()}`);
+  }
+
+  /** Begins a command or query. Returns the offset at which its routing key ends, or -1 if it has none. */
+  begin({ bytes, offset, length }: HostedCommand): number {
+    this.isExtended = isExtended(bytes, offset, length);
+    const at = this.isExtended ? offset + EXTENDED_BYTES : offset;
+    const end = this.isExtended || this.#isStore ? keyEnd(bytes, at, offset + length) : -1;
+    this.#bytes = bytes;
+    this.keyAt = end < 0 ? 0 : at + KEYED_HEADER_BYTES;
+    this.#keyEnd = end < 0 ? 0 : end;
+    this.#reset(undefined);
+    return end;
+  }
+
+  /** Begins a timer, and returns its name. */
+  beginTimer({ route, name }: StoredTimer): string {
+    this.isExtended = true;
+    this.#bytes = route;
+    this.keyAt = 0;
+    this.#keyEnd = route.length;
+    this.#reset(undefined);
+    return readUtf8(name, 0, name.length);
+  }
+
+  /** Begins a message to the routing key `bytes[from, to)`. */
+  beginMessage(bytes: Uint8Array, from: number, to: number, sender: string | undefined): void {
+    this.isExtended = true;
+    this.#bytes = bytes;
+    this.keyAt = from;
+    this.#keyEnd = to;
+    this.#reset(sender);
+  }
+
+  #reset(sender: string | undefined): void {
+    this.#changes = undefined;
+    this.#sender = sender;
+    this.drafts?.discard();
+  }
+
+  /** A timer's stored value is empty, or one byte followed by the encoded value. */
+  decodeValue({ value }: StoredTimer): unknown {
+    return value.length === 0 ? undefined : decodeAt(this.#codec, value, 1, value.length);
+  }
+
+  ofQuery({ logTimeMs, version = 0 }: HostedCommand): QueryContext {
+    return new Proxy({ logTimeMs, version, options: this.options, key: '' }, this.#handler) as QueryContext;
+  }
+
+  /** Fixes the clock and the random numbers until `leave`, and returns the context for a command or timer. */
+  enter(call: HostedCommand): ApplyContext {
+    const { session, number, slot, logTimeMs, version = 0, rules = 0 } = call;
+    this.#contextRandom.seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
+    this.#fixSources(call);
+    this.#call = call;
+    const { options } = this;
+    const random = this.#contextRandom.next;
+    // A command that an earlier release logged must see the same enumerable fields again, as its reply may hold them.
+    const isComplete = this.isExtended || rules >= RULES_07;
+    if (isComplete && this.drafts !== undefined && rules >= RULES_06) {
+      const { send, enqueue } = this.drafts;
+      const setTimer = this.#setTimer;
+      const cancelTimer = this.#cancelTimer;
+      const sender = this.#sender;
+      const all = { logTimeMs, random, version, options, key: '', setTimer, cancelTimer, send, enqueue, sender };
+      return new Proxy(all, this.#handler) as StoreContext;
+    }
+    const fields = isComplete
+      ? { logTimeMs, random, version, options, key: '', setTimer: this.#setTimer, cancelTimer: this.#cancelTimer }
+      : { logTimeMs, random, version, options };
+    return new Proxy(fields, this.#handler) as ApplyContext;
+  }
+
+  #fixSources(call: HostedCommand): void {
+    this.#mathRandom.seed(call, this.#groupId);
+    this.#sources.nowMs = call.calendarMs ?? 0;
+    this.#sources.random = this.#mathRandom.next;
+  }
+
+  leave(): void {
+    this.#sources.nowMs = 0;
+    this.#sources.random = undefined;
+    this.#call = undefined;
+  }
+
+  beginMigration(): void {
+    this.#migrationCalls = 0;
+  }
+
+  /** Runs one call of a migration with a fixed clock and with random numbers that are equal on all replicas. */
+  during<Result>({ slot, calendarMs }: Migration, run: () => Result): Result {
+    this.#fixSources(Object.assign(MIGRATION_CALL, { slot, calendarMs, number: ++this.#migrationCalls }));
+    try {
+      return run();
+    } finally {
+      this.leave();
+    }
+  }
+
+  readonly #setTimer = (name: string, when: number | Date, value?: unknown): void => {
+    if (typeof this.#definition.onTimer !== 'function')
+      throw new TypeError('setTimer needs an onTimer function in the definition of the machine.');
+    const isDate = types.isDate(when);
+    const delayMs = isDate ? when.getTime() - (this.#call?.calendarMs ?? 0) : when;
+    if (typeof delayMs !== 'number' || !(delayMs <= DELAY_MS_MAX))
+      throw new RangeError(`Invalid time for a timer: expected milliseconds or a Date, got ${inspect(when)}.`);
+    if (!isDate && looksLikeUnixTime(delayMs)) {
+      const what = `the delay of the timer ${JSON.stringify(name)}`;
+      this.warnOnce('delay', () => `${describeUnixTime(what, delayMs)} Pass a Date for a point in time.`);
+    }
+    // A timer is never due in the batch that sets it, so a handler that sets its own timer again cannot loop.
+    this.#change(name, Math.max(1, Math.ceil(delayMs)), isDate, value === undefined ? NOTHING : this.#encode(value));
+  };
+
+  readonly #cancelTimer = (name: string): void => this.#change(name, 0, false, NOTHING);
+
+  #encode(value: unknown): Uint8Array {
+    // As for replies, only a machine whose throw rejects just one call refuses what JSON would change.
+    if (this.#isStore && isJsonCodec(this.#codec)) refuseJsonLoss(value, "The timer's value");
+    const encoded = this.#codec.encode(value);
+    if (encoded.length > TIMER_VALUE_BYTES_MAX)
+      throw new RangeError(`The timer's value has ${encoded.length} bytes, and the limit is ${TIMER_VALUE_BYTES_MAX}.`);
+    const stored = new Uint8Array(1 + encoded.length);
+    stored.set(encoded, 1);
+    return stored;
+  }
+
+  #change(text: string, delayMs: number, isDate: boolean, value: Uint8Array): void {
+    if (this.#call === undefined) throw new Error('Timers can only be changed inside apply and onTimer.');
+    if (this.timers === undefined) throw new Error('Timers need the same release of Synod to run the machine.');
+    if (typeof text !== 'string' || (!isShortAscii(text) && /\p{Surrogate}/u.test(text)))
+      throw new TypeError(`Invalid name for a timer: expected a well-formed string, got ${inspect(text)}.`);
+    const route = spareCopy(this.#bytes, this.keyAt, this.#keyEnd);
+    const name = spareUtf8(text);
+    const length = route.length + name.length;
+    if (length > TIMER_NAME_BYTES_MAX)
+      throw new RangeError(
+        `The timer's name has ${length} bytes with its routing key, and the limit is ${TIMER_NAME_BYTES_MAX}.`,
+      );
+    if (route.length === 0 && !this.#hasWarned) {
+      this.#hasWarned = true;
+      this.timerFailure ??= `the timer ${JSON.stringify(text)} was changed by a command that has no routing key. All such commands of a shard share their timers. Send it with propose, not through a lane or session.`;
+    }
+    const change = { route, name, value, delayMs, isDate };
+    if (this.#changes === undefined) this.#changes = [change];
+    else this.#changes.push(change);
+  }
+
+  /** Stores the timer changes of the current call. Returns their checksum, which is 0 if there are none. */
+  commitTimers(call: HostedCommand): number {
+    if (this.#changes === undefined) return 0;
+    // The sort is stable, so the changes of one timer keep their order.
+    if ((call.rules ?? 0) >= RULES_06 && this.#changes.length > 1)
+      this.#changes.sort((one, other) => Buffer.compare(one.name, other.name));
+    let digest = 0;
+    for (const change of this.#changes) {
+      digest = Math.imul(digest, 31) ^ (this.timers as Timers).change(change, call);
+      recycle(change.route);
+      recycle(change.name);
+    }
+    this.#changes = undefined;
+    return digest;
+  }
+}
+
+const MIGRATION_CALL = emptyCommand();
+
+function deepFreeze(value: unknown): unknown {
+  if (typeof value === 'object' && value !== null) Object.values(Object.freeze(value)).forEach(deepFreeze);
+  return value;
+}

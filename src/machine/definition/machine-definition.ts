@@ -1,0 +1,316 @@
+/** What users pass to `defineMachine`: its types, and the checks that a definition must pass. */
+import { inspect, types } from 'node:util';
+import type { Codec, Schema } from '../../api/codecs.ts';
+import { MACHINE_NAME_LENGTH_MAX } from '../../api/machine-identity.ts';
+import type { MachineModule } from '../../api/state-machine.ts';
+import type { RepliesByType } from '../../api/typed-calls.ts';
+import { SynodError } from '../../base/errors.ts';
+import { suggestName } from '../../base/suggest.ts';
+import type { StoreState, StoreView } from './store-state.ts';
+
+/**
+ * The options that all kinds of machine definitions share. `Input` is the command type that callers pass, and `Command`
+ * is the type that `apply` receives. They differ if the schema has defaults or transforms.
+ */
+interface CommonDefinition<Command, Input> {
+  /**
+   * The machine's name, up to 64 characters. Data directories, snapshots, backups and peers reject a machine whose name
+   * differs from the one they recorded.
+   */
+  name?: string;
+  /**
+   * The machine's version: a whole number, 0 by default. Once every member runs this version, each shard switches to it
+   * at one position in its log.
+   */
+  version?: number;
+  /** Encodes commands, queries, replies and stored values. The default is `json`. */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
+  codec?: Codec<any>;
+  /**
+   * A synchronous validation schema for commands, from any library that implements Standard Schema (such as Zod). Typed
+   * handles and the server's client endpoint validate each command before it is written to the log.
+   */
+  command?: Schema<Command, Input>;
+  /**
+   * Returns the machine version that introduced a command. During a rolling deployment, a node delays such a command
+   * until the shard has switched to that version.
+   */
+  requiredVersion?(command: NoInfer<Command>): number;
+  /** Returns false for a command that cannot make the state larger. It is then accepted even while the state is full. */
+  mayGrow?(command: NoInfer<Command>): boolean;
+}
+
+/** A machine whose state is a JavaScript value in the worker's heap. */
+export interface MachineDefinition<Command, Query, Reply, State, Input = unknown, Answer = Reply>
+  extends CommonDefinition<Command, Input> {
+  /** Returns the initial state of a shard. It must create a new value at each call, without clocks or randomness. */
+  init(context: MachineContext): State;
+  /**
+   * Converts the state of version `fromVersion` to that of `context.version`, and returns the new state. It runs once
+   * per shard, when the shard switches to the new version. If it throws, the shard stops. Prefer `migrations`.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: the old state has the type of an earlier version
+  migrate?(state: any, fromVersion: number, context: MachineContext): NoInfer<State>;
+  /** Maps a version to the function that returns its state, given the state of the version before. Each runs once. */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: each step has the types of its own versions
+  migrations?: Readonly<Record<number, (state: any, context: MachineContext) => unknown>>;
+  /**
+   * Applies a command by changing `state`, and returns the reply. If it throws, the shard stops, because a partial
+   * change cannot be undone.
+   */
+  apply(state: State, command: Command, context: ApplyContext): Reply;
+  /** Answers a read-only query, and must not change the state. If it throws, only this query fails. */
+  query(state: State, query: Query, context: QueryContext): Answer;
+  /** Handles a timer that is due. If it throws, a warning is logged, and the changes that it has made remain. */
+  onTimer?(state: NoInfer<State>, timer: Timer, context: ApplyContext): unknown;
+  /**
+   * Used when the number of shards changes. Yields the whole state as separate values, each paired with the routing key
+   * of the commands that use that value.
+   */
+  exportByKey?(state: State, context: MachineContext): Iterable<readonly [key: string, value: unknown]>;
+  /**
+   * Used when the number of shards changes. Adds a value that `exportByKey` yielded to the state of a new shard. Each
+   * shard has its own clock (log time), so add `context.shiftMs` to every log time that the value contains.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: the value has the type that exportByKey gave it
+  importByKey?(state: State, key: string, value: any, context: MachineContext & { shiftMs: number }): void;
+}
+
+/**
+ * A machine that keeps its state in the built-in key-value store. Each command sees only the data of its routing key,
+ * which is stored under keys of the form `{routing key}name`.
+ */
+export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown, Answer = Reply>
+  extends CommonDefinition<Command, Input> {
+  /** Selects this kind of machine, which has no `init`. */
+  state: 'store';
+  /**
+   * Applies a command and returns the reply. If it throws, its writes are discarded and only this call is rejected,
+   * with `ERR_SYNOD_REJECTED`.
+   */
+  apply(state: StoreState, command: Command, context: StoreContext<NoInfer<CallerCommand<Command, Input>>>): Reply;
+  /** Answers a read-only query from the data of its routing key. If it throws, only this query fails. */
+  query(state: StoreView, query: Query, context: QueryContext): Answer;
+  /** Handles a timer that is due. If it throws, a warning is logged, and its writes and timers are discarded. */
+  onTimer?(state: StoreState, timer: Timer, context: StoreContext<NoInfer<CallerCommand<Command, Input>>>): unknown;
+  /**
+   * Handles a message of this routing key that its receiver has refused. Without this function, or if it throws, the
+   * message is kept as failed (`failedMessages`).
+   */
+  onReturn?(
+    state: StoreState,
+    returned: ReturnedMessage<NoInfer<Command>>,
+    context: StoreContext<NoInfer<CallerCommand<Command, Input>>>,
+  ): unknown;
+  /**
+   * Converts the stored data when the shard switches to a new machine version. It is called once for each routing key
+   * that has data. If it throws, the shard stops. Prefer `migrations`.
+   */
+  migrate?(state: StoreState, fromVersion: number, context: MachineContext & { key: string }): void;
+  /**
+   * Maps a version to the function that converts the data of the version before. Each runs once for each routing key
+   * that has data. A generator function can `yield` within a large routing key, which lets the worker do other work.
+   */
+  migrations?: Readonly<Record<number, (state: StoreState, context: MachineContext & { key: string }) => unknown>>;
+}
+
+/** The context that every function of a machine receives. */
+export interface MachineContext {
+  /** The shard's active version. It is lower than the machine's `version` until every member runs the new code. */
+  readonly version: number;
+  /** The value of the `machineOptions` setting. */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: its type is the user's
+  readonly options: any;
+}
+
+/** The context that `query` receives. */
+export type QueryContext = MachineContext & Pick<ApplyContext, 'logTimeMs' | 'key'>;
+
+/** The context that `apply` receives. Its values are the same on every replica. */
+export interface ApplyContext extends MachineContext {
+  /**
+   * The shard's replicated clock (log time) in milliseconds. It never goes backwards, and is unrelated to the date and
+   * time of day. A shard whose machine reads it logs the time once a second, even while it is idle.
+   */
+  readonly logTimeMs: number;
+  /**
+   * The routing key of the call or timer. A store-backed machine gets its hash tag, if it has one. A plain-state machine
+   * gets '' for bytes that were sent without a key.
+   */
+  readonly key: string;
+  /**
+   * Sets the timer `name` of this routing key, and replaces an earlier one of that name. When it is due, `onTimer`
+   * receives it once.
+   *
+   * @param when A delay in milliseconds of log time, or a date.
+   * @param value Passed to `onTimer` through the machine's codec. At most 64 KiB.
+   */
+  setTimer(name: string, when: number | Date, value?: unknown): void;
+  /** Cancels the timer `name` of this routing key, if it is pending. */
+  cancelTimer(name: string): void;
+  /**
+   * Returns a deterministic pseudo-random number in [0, 1). Different shards and clusters may get the same sequence. To
+   * avoid that, use `Math.random()`, which is also deterministic inside `apply`.
+   */
+  random(): number;
+}
+
+/** The context that `apply`, `onTimer` and `onReturn` of a store-backed machine receive. */
+// biome-ignore lint/suspicious/noExplicitAny: reason: a command whose type is not named may be anything
+export interface StoreContext<Command = any> extends ApplyContext {
+  /** The routing key that sent this command with `send`. It is undefined for a caller's own command. */
+  readonly sender: string | undefined;
+  /**
+   * Sends a command to a routing key, if the current function returns without throwing. It is applied there later,
+   * exactly once, and after this key's earlier messages to that key. If it is refused, `onReturn` receives it.
+   *
+   * @param command Checked against the `command` schema. At most 64 KiB when encoded.
+   * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has too many pending or failed messages.
+   */
+  send(key: string, command: Command): void;
+  /**
+   * Adds one job to the queue of this name, if the current function returns without throwing.
+   *
+   * @param job Stored as JSON, the default codec of a queue. At most 64 KiB.
+   * @param options `delayMs` postpones the job's start.
+   * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has too many pending or failed messages.
+   */
+  enqueue(queue: string, job: unknown, options?: { delayMs?: number | undefined }): void;
+}
+
+/** A message that its receiver has refused, as `onReturn` receives it. */
+// biome-ignore lint/suspicious/noExplicitAny: reason: a command whose type is not named may be anything
+export interface ReturnedMessage<Command = any> {
+  /** The routing key that refused it. */
+  readonly to: string;
+  /** The command that was sent. */
+  readonly command: Command;
+  /** Why it was refused. The error's text is left out, because it may differ between replicas. */
+  readonly error: {
+    /** The `code` of the error that the receiver threw, or an `ERR_SYNOD_` code if it had none or was a bug. */
+    readonly code: string | number;
+  };
+}
+
+/** A timer that is due, as `onTimer` receives it. */
+// biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
+export interface Timer<Value = any> {
+  /** The name that was passed to `setTimer`. */
+  readonly name: string;
+  /** The value that was passed to `setTimer`, if any. */
+  readonly value: Value;
+}
+
+/** The result of `defineMachine`. Pass its type to `openCluster`, `openNode` or `openClient` for typed calls. */
+export interface Machine<Command, Query, Reply, State = unknown, Answer = Reply> extends MachineModule {
+  /** The object that was passed to `defineMachine`. */
+  readonly definition: MachineDefinition<Command, Query, Reply, State, unknown, Answer>;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: reason: the handler names the type of its message
+export type Handler<State, Context> = (state: State, message: any, context: Context) => unknown;
+/** One handler for each `type` of command or query. */
+export type Handlers<State, Context> = Record<string, Handler<State, Context>>;
+
+type MessageOfHandler<H> = H extends (state: never, message: infer Message, context: never) => unknown
+  ? Message
+  : never;
+type ReplyOfHandler<H> = H extends (...values: never[]) => infer Reply ? Reply : never;
+type Typed<Type, Message> = unknown extends Message ? { type: Type } & Message : { type: Type } & Omit<Message, 'type'>;
+
+/** The commands or queries that a handler, or a table of handlers, takes. */
+export type MessageOf<H> = H extends (...values: never[]) => unknown
+  ? MessageOfHandler<H>
+  : { [Type in keyof H]: Typed<Type, MessageOfHandler<H[Type]>> }[keyof H];
+
+export type ReplyOf<H> = H extends (...values: never[]) => infer Reply
+  ? Reply
+  : RepliesByType<{ [Type in keyof H]: ReplyOfHandler<H[Type]> }>;
+
+/** A definition whose `apply` is a table of handlers. */
+export type WithHandlers<Definition, Apply, Query> = Omit<Definition, 'apply' | 'query'> & {
+  apply: Apply;
+  query: Query;
+};
+
+/** The members of the union `Command` whose `type` may be `Type`. */
+type OfType<Command, Type> = Command extends { type: infer Types } ? (Type extends Types ? Command : never) : never;
+
+/** A table of handlers for the commands that a schema yields. */
+export type SchemaHandlers<State, Command extends { type: string }, Context = ApplyContext> = {
+  [Type in Command['type']]?: (state: State, command: OfType<Command, Type>, context: Context) => unknown;
+};
+
+/** A definition with a table of handlers and a schema. */
+export type WithSchema<Definition, Apply, Query, Command, Input> = WithHandlers<Definition, Apply, Query> & {
+  command: Schema<Command, Input>;
+};
+
+/** The command type that callers pass: the schema's input type, or `Command` if the schema accepts any input. */
+export type CallerCommand<Command, Input> = unknown extends Input ? Command : Input;
+
+export type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & {
+  state?: unknown;
+  onReturn?: Handler<unknown, ApplyContext>;
+};
+
+const OPTIONS =
+  'name version codec command requiredVersion mayGrow state init apply query onTimer onReturn migrate migrations exportByKey importByKey'.split(
+    ' ',
+  );
+
+export function checkDefinition(definition: AnyDefinition): void {
+  const fail = (text: string): never => {
+    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `defineMachine: ${text}.`);
+  };
+  const { name, version = 0, state, command } = definition;
+  for (const method of ['init', 'apply', 'query', 'migrate'] as const) {
+    if (types.isAsyncFunction(definition[method])) fail(`${method} is async, but a machine must be synchronous`);
+  }
+  for (const table of ['apply', 'query', 'migrations'] as const) {
+    if (!isTable(definition[table]) || (table === 'migrations' && !hasSteps(definition))) continue;
+    for (const [type, handler] of Object.entries(definition[table])) {
+      if (typeof handler !== 'function') fail(`${table}.${type} must be a function`);
+      if (types.isAsyncFunction(handler)) fail(`${table}.${type} is async, but a machine must be synchronous`);
+    }
+  }
+  const resumable = 'is a generator, which only a step in the migrations of a store-backed machine may be';
+  if (types.isGeneratorFunction(definition.migrate)) fail(`migrate ${resumable}`);
+  if (state !== 'store' && hasSteps(definition)) {
+    for (const [step, convert] of Object.entries(definition.migrations ?? {}))
+      if (types.isGeneratorFunction(convert)) fail(`migrations.${step} ${resumable}`);
+  }
+  if (typeof definition.apply !== 'function' && !isTable(definition.apply))
+    fail('apply must be a function, or an object with a function for each type of command');
+  if (state !== 'store' && typeof definition.init !== 'function') fail("give either init() or state: 'store'");
+  if (state === 'store' && definition.init !== undefined) fail("a machine with state: 'store' has no init()");
+  if (name !== undefined && (typeof name !== 'string' || name === '' || name.length > MACHINE_NAME_LENGTH_MAX))
+    fail(`name must be a string of 1 to ${MACHINE_NAME_LENGTH_MAX} characters, not ${inspect(name)}`);
+  if (!Number.isSafeInteger(version) || version < 0) fail(`version must be a whole number, not ${inspect(version)}`);
+  if (command !== undefined && command?.['~standard'] === undefined) fail('command must be a Standard Schema');
+  // Skip the check for misspelled options if the definition has no `name`, `version` or `state`. It may then have been
+  // written for an earlier release, which allowed arbitrary extra properties such as helper functions.
+  if (name === undefined && version === 0 && state === undefined) return;
+  if (types.isAsyncFunction(definition.onTimer)) fail('onTimer is async, but a machine must be synchronous');
+  if (state === 'store' && types.isAsyncFunction(definition.onReturn))
+    fail('onReturn is async, but a machine must be synchronous');
+  if (hasSteps(definition)) {
+    for (const step of Object.keys(definition.migrations ?? {}))
+      if (!/^[1-9]\d*$/.test(step) || Number(step) > version)
+        fail(`migrations has a step for ${inspect(step)}, which is not a version from 1 to ${version}`);
+  }
+  for (const [option, value] of Object.entries(definition)) {
+    if (OPTIONS.includes(option)) continue;
+    const meant = (value as Partial<Schema<unknown>> | undefined)?.['~standard']
+      ? 'command'
+      : suggestName(option, OPTIONS);
+    if (meant !== undefined && !(meant in definition)) fail(`${option} is not an option. Use ${meant}`);
+  }
+}
+
+export const isTable = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/** True if `migrations` is in effect. Beside `migrate` it is the user's own property, which `migrate` may consult. */
+export function hasSteps({ migrate, migrations, version = 0 }: AnyDefinition): boolean {
+  return migrate === undefined && migrations !== undefined && version > 0;
+}

@@ -1,0 +1,191 @@
+/**
+ * The base of the machines that `defineMachine` creates. It decodes commands, calls the user's functions in their
+ * deterministic context and encodes replies.
+ */
+
+import { types } from 'node:util';
+import { type Codec, json } from '../../api/codecs.ts';
+import { refuseJsonLoss } from '../../api/json-loss.ts';
+import { writeSmallJson } from '../../api/small-json.ts';
+import type { MachineOptions, Reply } from '../../api/state-machine.ts';
+import { encodeBriefly } from '../../api/structured-codec.ts';
+import { decodeAt, TYPED_OK, TYPED_UNDEFINED } from '../../api/typed-protocol.ts';
+import { isPromise } from '../../base/promises.ts';
+import { RULES_06 } from '../../base/rules.ts';
+import { finishSteps } from '../../base/steps.ts';
+import { framesOf, isBug } from '../environment/mistakes.ts';
+import type { HostedCommand, Migrated, Migration } from '../hosted-machine.ts';
+import type { StoredTimer, Timers } from '../timers.ts';
+import { isBuiltinCodec, isJsonCodec } from './builtin-codecs.ts';
+import { CallContext } from './call-context.ts';
+import {
+  type AnyDefinition,
+  type ApplyContext,
+  type Handler,
+  type Handlers,
+  hasSteps,
+  isTable,
+  type QueryContext,
+} from './machine-definition.ts';
+import { NewCommands } from './new-commands.ts';
+import { messageOf, UNKNOWN_TYPE, writeReply } from './typed-replies.ts';
+
+const NOTHING = new Uint8Array(0);
+
+export abstract class ValueMachine {
+  protected readonly definition: AnyDefinition;
+  protected readonly codec: Codec<unknown>;
+  protected readonly context: CallContext;
+  /**
+   * Tells the leader to record its wall-clock time in the log with each batch of commands. `Date.now()` returns that
+   * time inside `apply`.
+   */
+  readonly usesCalendar = true;
+  /**
+   * True if no encoded command of this machine starts with a byte that is an opcode of the built-in kv machine, so the
+   * two kinds of commands cannot be confused.
+   */
+  readonly isDistinctFromKv: boolean;
+  readonly hasTimers: boolean;
+  readonly #newCommands: NewCommands;
+
+  constructor(definition: AnyDefinition, options: Partial<MachineOptions> = {}) {
+    this.definition = definition;
+    this.codec = definition.codec ?? json;
+    this.context = new CallContext(definition, options);
+    this.#newCommands = new NewCommands(definition);
+    this.hasTimers = typeof definition.onTimer === 'function';
+    this.isDistinctFromKv = definition.state === 'store' || isBuiltinCodec(this.codec);
+  }
+
+  get readsTime(): boolean {
+    return this.context.readsTime;
+  }
+
+  set readsTime(value: boolean) {
+    this.context.readsTime = value;
+  }
+
+  get timerFailure(): string | undefined {
+    return this.context.timerFailure;
+  }
+
+  set timerFailure(text: string | undefined) {
+    this.context.timerFailure = text;
+  }
+
+  attachTimers(timers: Timers): void {
+    this.context.timers = timers;
+  }
+
+  /** Returns the function that handles a command or query, or undefined if its `type` has none. */
+  protected handlerOf(handlers: unknown, value: unknown): Handler<unknown, QueryContext> | undefined {
+    if (!isTable(handlers)) return handlers as Handler<unknown, QueryContext>;
+    const type = (value as { type?: unknown } | null | undefined)?.type;
+    if (typeof type !== 'string' || !Object.hasOwn(handlers, type)) return undefined;
+    return (handlers as Handlers<unknown, QueryContext>)[type];
+  }
+
+  /** Returns the function that handles a command, or undefined if the shard's active version has none. */
+  protected applierOf(value: unknown, command: HostedCommand): Handler<unknown, ApplyContext> | undefined {
+    const handler = this.handlerOf(this.definition.apply, value);
+    if (handler === undefined || (command.rules ?? 0) < RULES_06) return handler;
+    return this.#newCommands.isEarly(value, command.version ?? 0) ? undefined : handler;
+  }
+
+  protected run(
+    handler: Handler<unknown, ApplyContext> | undefined,
+    state: unknown,
+    value: unknown,
+    at: HostedCommand,
+  ) {
+    if (handler === undefined) throw new TypeError(UNKNOWN_TYPE);
+    const context = this.context.enter(at);
+    try {
+      return handler.call(this.definition, state, value, context);
+    } finally {
+      this.context.leave();
+    }
+  }
+
+  protected runQuery(state: unknown, value: unknown, query: HostedCommand, reply: Reply): void {
+    const handler = this.handlerOf(this.definition.query, value);
+    if (handler === undefined) throw new TypeError(UNKNOWN_TYPE);
+    try {
+      this.answer(reply, handler.call(this.definition, state, value, this.context.ofQuery(query)));
+    } catch (error) {
+      if (isBug(error)) this.reportBug('query', error, () => framesOf(error));
+      throw error;
+    }
+  }
+
+  /** Warns about an exception that fails only one call, whose caller sees just its message. */
+  protected reportBug(name: string, error: Error, frames: () => string): void {
+    const text = `${name} threw what looks like a bug, and the call failed. ${error.name}: ${messageOf(error)}`;
+    this.context.warnOnce(text.replace(/\d+/g, ''), () => text + frames());
+  }
+
+  /** Calls `onTimer`. Returns false if it threw. */
+  protected runTimer(state: unknown, timer: StoredTimer, batch: HostedCommand, finish = (): void => {}): boolean {
+    let name = '';
+    try {
+      name = this.context.beginTimer(timer);
+      const value = this.context.decodeValue(timer);
+      const result = this.run(this.definition.onTimer, state, { name, value }, batch);
+      if (types.isPromise(result)) throw new TypeError('onTimer returned a promise, but it must be synchronous.');
+      finish();
+      return true;
+    } catch (error) {
+      const [timerName, key] = [name, this.context.key].map((text) => JSON.stringify(text));
+      this.timerFailure ??= `onTimer threw for the timer ${timerName} of the key ${key}: ${messageOf(error)}${framesOf(error)}`;
+      return false;
+    }
+  }
+
+  protected decode({ bytes, offset, length }: HostedCommand, from: number): unknown {
+    return decodeAt(this.codec, bytes, Math.max(from, offset), offset + length);
+  }
+
+  /** The steps of `migrations` that a migration has to run, in order. */
+  protected stepsOf({ fromVersion, version }: Migration) {
+    const steps = hasSteps(this.definition) ? Object.entries(this.definition.migrations ?? {}) : [];
+    return steps
+      .map(([step, convert]) => ({ version: Number(step), convert }))
+      .filter((step) => step.version > fromVersion && step.version <= version)
+      .sort((one, other) => one.version - other.version);
+  }
+
+  abstract migrateInSteps(migration: Migration): Generator<void, Migrated>;
+
+  migrate(fromVersion: number, version: number, isUnused: boolean): void {
+    const { logTimeMs } = this;
+    finishSteps(this.migrateInSteps({ fromVersion, version, isUnused, slot: 0, logTimeMs, calendarMs: 0 }));
+  }
+
+  readonly contract = 2;
+  private logTimeMs = 0;
+
+  elapse(logTimeMs: number): void {
+    this.logTimeMs = logTimeMs;
+  }
+
+  protected answer(reply: Reply, value: unknown): void {
+    if (isPromise(value)) throw new TypeError('The machine returned a promise, but it must be synchronous.');
+    // Letting the codec throw for it would cost more than the rest of the command.
+    if (value === undefined && this.codec.encode === json.encode) {
+      writeReply(reply, TYPED_UNDEFINED, NOTHING);
+      return;
+    }
+    try {
+      const small = this.codec.encode === json.encode ? writeSmallJson(value) : undefined;
+      // Throw if JSON encoding would silently change the reply. This is checked only for `state: 'store'` machines,
+      // where a throw rejects just this call. In any other machine, a throw would stop the shard.
+      if (small === undefined && this.definition.state === 'store' && isJsonCodec(this.codec))
+        refuseJsonLoss(value, 'The reply');
+      writeReply(reply, TYPED_OK, small ?? encodeBriefly(this.codec, value));
+    } catch (error) {
+      if (value !== undefined) throw error;
+      writeReply(reply, TYPED_UNDEFINED, NOTHING);
+    }
+  }
+}

@@ -1,0 +1,227 @@
+/**
+ * Makes `Date.now()`, `new Date()`, `Temporal.Now` and `Math.random()` equal on all replicas while a command is applied,
+ * and warns if the command asks `crypto` for random values. Those are not replaced, because they must be unpredictable.
+ *
+ * A thread of Synod replaces these globals before it imports the user's module, because libraries keep references to
+ * them. The replacements behave as usual outside `apply`. In any other thread, as under `simulate`, they are in place
+ * only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
+ * of this package than the worker does.
+ */
+
+import nodeCrypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import { types } from 'node:util';
+import type { HostedCommand } from '../hosted-machine.ts';
+import { framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
+import { isProcessZone, type Replace, TimeZone } from './time-zone.ts';
+
+interface Sources {
+  /**
+   * The Unix time in milliseconds that `Date.now()` returns while a command is applied. If it is 0, the real clock is
+   * used.
+   */
+  nowMs: number;
+  /** Set while a command is applied. */
+  random: (() => number) | undefined;
+  /** Reports a mistake in the machine's code. Only a thread of Synod has it. */
+  readonly warn?: ((text: string) => void) | undefined;
+  /** True while the worker has left the thread to Node's event loop (replica/worker/deferred-work). */
+  isDeferred?: boolean;
+  uninstall?: () => void;
+}
+
+const SOURCES = Symbol.for('synod.deterministicSources');
+const globals = globalThis as typeof globalThis & { [SOURCES]?: Sources };
+
+/** Returns the object whose fields control `Date` and `Math.random` in this thread. */
+export const deterministicSources = (): Sources => globals[SOURCES] ?? new BorrowedSources();
+
+/** Throws in a deferred callback, where `what` would belong to whichever call came last. */
+export function refuseDeferred(sources: Sources, what: string): void {
+  if (sources.isDeferred === true)
+    throw new Error(`${what} can only be used inside the call that received it. Copy what a callback needs.`);
+}
+
+/**
+ * Replaces the globals of this thread, which must belong to Synod, and returns a function that puts them back. Local
+ * times use `timeZone`, if it is given. `warn` receives the mistakes that are noticed in the machine's code.
+ */
+export function installEnvironment(timeZone: string | undefined, warn?: (text: string) => void): () => void {
+  globals[SOURCES]?.uninstall?.();
+  const sources: Sources = { nowMs: 0, random: undefined, warn, isDeferred: false };
+  const isForeign = timeZone !== undefined && !isProcessZone(timeZone);
+  const restore = replaceGlobals(sources, isForeign ? new TimeZone(timeZone) : undefined);
+  globals[SOURCES] = sources;
+  sources.uninstall = () => {
+    if (globals[SOURCES] !== sources) return;
+    delete globals[SOURCES];
+    restore();
+  };
+  return sources.uninstall;
+}
+
+/** The sources of an application's thread. Its globals are replaced only while `random` is set. */
+class BorrowedSources implements Sources {
+  nowMs = 0;
+  #random: Sources['random'];
+  #restore: (() => void) | undefined;
+
+  get random(): Sources['random'] {
+    return this.#random;
+  }
+
+  set random(random: Sources['random']) {
+    this.#random = random;
+    this.#restore?.();
+    this.#restore = random && replaceGlobals(this, undefined);
+  }
+}
+
+/** Converts an object as the constructor of `Date` does. */
+function toPrimitive(value: unknown): unknown {
+  if (Object(value) !== value) return value;
+  const object = value as { [Symbol.toPrimitive]?(hint: string): unknown };
+  const primitive = object[Symbol.toPrimitive]?.('default') ?? object.valueOf?.();
+  return Object(primitive) === primitive ? String(value) : primitive;
+}
+
+function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => void {
+  const originals: [object, string, unknown][] = [];
+  const replace: Replace = (target, name, value) => {
+    originals.push([target, name, Reflect.get(target, name)]);
+    Reflect.set(target, name, value);
+  };
+  const [RealDate, realNow, realRandom] = [Date, Date.now, Math.random];
+  const now = (): number => sources.nowMs || realNow();
+  const argumentsOf = (args: unknown[]): unknown[] => {
+    if (args.length === 0) return [now()];
+    if (zone === undefined) return args;
+    if (args.length > 1) return [zone.fromWall(RealDate.UTC(...(args as [number, number])))];
+    const value = types.isDate(args[0]) ? args[0] : toPrimitive(args[0]);
+    return [typeof value === 'string' ? zone.parse(value) : value];
+  };
+  const date: DateConstructor = new Proxy(RealDate, {
+    // Constructing with the proxy as `new.target` is several times slower.
+    construct: (target, args, newTarget) =>
+      Reflect.construct(target, argumentsOf(args), newTarget === date ? target : newTarget),
+    apply: () => new RealDate(now()).toString(),
+  });
+  zone?.install(replace);
+  if (zone !== undefined) replace(RealDate, 'parse', zone.parse);
+  replace(Math, 'random', () => (sources.random ?? realRandom)());
+  replace(RealDate, 'now', now);
+  replace(RealDate.prototype, 'constructor', date);
+  replace(globalThis, 'Date', date);
+  replaceTemporalNow(replace, sources, zone);
+  const { warn } = sources;
+  if (warn !== undefined) watchCrypto(replace, sources, warn);
+  return () => {
+    for (const [target, name, value] of originals) Reflect.set(target, name, value);
+    if (warn !== undefined) syncBuiltinESMExports();
+  };
+}
+
+/** The parts of `Temporal` that are used here. Node.js has it from release 26 on. */
+interface TemporalApi {
+  Now: { instant(): Instant; timeZoneId(): string };
+  Instant: { fromEpochMilliseconds(ms: number): Instant };
+}
+interface Instant {
+  toZonedDateTimeISO(zone: unknown): Record<`toPlain${'DateTime' | 'Date' | 'Time'}`, () => unknown>;
+}
+
+function replaceTemporalNow(replace: Replace, sources: Sources, zone: TimeZone | undefined): void {
+  const { Temporal } = globalThis as { Temporal?: TemporalApi };
+  if (Temporal?.Now === undefined) return;
+  const { Now, Instant } = Temporal;
+  const [realInstant, realZone] = [Now.instant.bind(Now), Now.timeZoneId?.bind(Now)];
+  const instant = (): Instant => (sources.nowMs === 0 ? realInstant() : Instant.fromEpochMilliseconds(sources.nowMs));
+  const timeZoneId = (): string => zone?.name ?? realZone();
+  const zoned = (given: unknown = timeZoneId()) => instant().toZonedDateTimeISO(given);
+  replace(Now, 'instant', instant);
+  replace(Now, 'timeZoneId', timeZoneId);
+  replace(Now, 'zonedDateTimeISO', zoned);
+  for (const part of ['DateTime', 'Date', 'Time'] as const)
+    replace(Now, `plain${part}ISO`, (given: unknown) => zoned(given)[`toPlain${part}`]());
+}
+
+const NODE_RANDOM = ['randomUUID', 'randomUUIDv7', 'randomBytes', 'randomInt', 'randomFillSync'];
+/** `getRandomValues` of `node:crypto` calls the one of Web Crypto. */
+const WEB_RANDOM = ['randomUUID', 'getRandomValues'];
+
+/** Warns, with a stack, the first time that a command calls one of the random functions of `crypto`. */
+function watchCrypto(replace: Replace, sources: Sources, warn: (text: string) => void): void {
+  let hasWarned = false;
+  const watch = (target: object, name: string): void => {
+    const original: unknown = Reflect.get(target, name);
+    if (typeof original !== 'function') return;
+    const apply = (...call: Parameters<typeof Reflect.apply>): unknown => {
+      if (sources.random !== undefined && !hasWarned) {
+        hasWarned = true;
+        const site = {};
+        withStacks(() => Error.captureStackTrace(site, apply));
+        warn(
+          `The machine called crypto.${name}(), which gives each replica and each replay another result. Create the ` +
+            `value in the caller, and send it in the command. ${SEE_SAFE_CODE}${framesOf(site)}`,
+        );
+      }
+      return Reflect.apply(...call);
+    };
+    replace(target, name, new Proxy(original, { apply }));
+  };
+  for (const name of NODE_RANDOM) watch(nodeCrypto, name);
+  for (const name of WEB_RANDOM) watch(Object.getPrototypeOf(nodeCrypto.webcrypto), name);
+  syncBuiltinESMExports();
+}
+
+/**
+ * The sfc32 generator behind `Math.random()`. Its 128-bit state keeps commands, shards and clusters from sharing a
+ * sequence. The algorithm must never change, because replayed commands must get the same numbers.
+ */
+export class WideRandom {
+  readonly #state = new Int32Array(4);
+  #isMixed = false;
+
+  seed({ session, number, slot, calendarMs = 0 }: HostedCommand, groupId: number): void {
+    const state = this.#state;
+    state[0] = session ^ Math.imul(groupId, 0x9e3779b1);
+    state[1] = number;
+    state[2] = calendarMs;
+    state[3] = slot;
+    this.#isMixed = false;
+  }
+
+  #word(): number {
+    const state = this.#state;
+    const word = (state[0] + state[1] + state[3]) | 0;
+    state[0] = state[1] ^ (state[1] >>> 9);
+    state[1] = state[2] + (state[2] << 3);
+    state[2] = ((state[2] << 21) | (state[2] >>> 11)) + word;
+    state[3] += 1;
+    return word;
+  }
+
+  readonly next = (): number => {
+    // Warm up the generator (15 rounds) on the first call after seeding. Doing this lazily saves the work for the many
+    // commands that never ask for a random number.
+    for (let round = 0; !this.#isMixed && round < 15; round++) this.#word();
+    this.#isMixed = true;
+    return ((this.#word() >>> 5) * 2 ** 26 + (this.#word() >>> 6)) / 2 ** 53;
+  };
+}
+
+/**
+ * The mulberry32 generator behind `context.random()`. The algorithm must never change, because commands replayed from
+ * the log must get the same numbers.
+ */
+export class CommandRandom {
+  seed = 0;
+
+  readonly next = (): number => {
+    const seed = (this.seed + 0x6d2b79f5) | 0;
+    this.seed = seed;
+    let mixed = Math.imul(seed ^ (seed >>> 15), 1 | seed);
+    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
+    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
+  };
+}

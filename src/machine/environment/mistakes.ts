@@ -1,0 +1,42 @@
+/**
+ * Recognizes and describes mistakes in a user's machine. They cause warnings and never change a reply, because a log
+ * must replay to the replies that it gave.
+ */
+import { types } from 'node:util';
+import { setStackLimit } from '../../base/stack-limit.ts';
+
+/** Ends the messages about code that is not deterministic. */
+export const SEE_SAFE_CODE = 'See "What is safe in apply" in src/docs/machines.md of the synod package.';
+
+/** The errors that JavaScript itself throws at faulty code. */
+const BUG_NAMES: readonly string[] = ['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError', 'URIError'];
+
+/**
+ * True if a thrown value is a bug in the machine rather than a refusal: an error of JavaScript, Node.js or Synod, and
+ * not one that the machine has given a code of its own.
+ */
+export function isBug(thrown: unknown): thrown is Error {
+  if (!types.isNativeError(thrown)) return false;
+  const { name, code } = thrown as NodeJS.ErrnoException;
+  if (typeof code !== 'string') return code === undefined && BUG_NAMES.includes(name);
+  return code.startsWith('ERR_SYNOD_') || (code.startsWith('ERR_') && BUG_NAMES.includes(name));
+}
+
+/** Returns the frames of an error's stack, each after a line break, or '' if it has none. */
+export function framesOf(thrown: unknown): string {
+  const stack = (thrown as Partial<Error> | null | undefined)?.stack;
+  const at = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1;
+  return at < 0 ? '' : (stack as string).slice(at);
+}
+
+const STACK_FRAMES = 10;
+
+/** Runs `work` while errors record their stacks, which they do not within a store-backed `apply`. */
+export function withStacks(work: () => void): void {
+  const before = setStackLimit(STACK_FRAMES);
+  try {
+    work();
+  } finally {
+    setStackLimit(before);
+  }
+}

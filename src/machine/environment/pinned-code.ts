@@ -1,0 +1,85 @@
+/**
+ * Records which code a machine consists of, so that every thread of a process runs the code that was opened. The code
+ * is the machine's module and the files that it imports by literal relative paths. Packages and `#` aliases are
+ * not followed.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { SynodError } from '../../base/errors.ts';
+import { moduleUrl } from '../../platform/module-url.ts';
+
+export interface CodeFiles {
+  /** The module's URL with symbolic links resolved, so that switching a link does not change the code. */
+  url: string;
+  /** The hash of each file by its path. The module itself comes first. */
+  hashes: Record<string, string>;
+}
+
+export interface PinnedCode extends CodeFiles {
+  /** The machine's kind, name, version and codec, as the opening thread saw them. */
+  identity: string;
+}
+
+/** It also matches in comments and strings, which only pins one more file. */
+const RELATIVE_IMPORT = /\b(?:from|import|import\(|require\()\s*['"](\.\.?\/[^'"\n]+)['"]/g;
+const TYPE_IMPORT = /^(?:import|export) type (?:\{[^{}]*\}|\w+|\* as \w+) from/gm;
+const SOURCE = /\.[cm]?[jt]sx?$/;
+
+function contentOf(path: string): Buffer | undefined {
+  try {
+    return readFileSync(path);
+  } catch {
+    return undefined;
+  }
+}
+
+const hashOf = (content: Buffer | undefined): string =>
+  content === undefined ? '' : createHash('sha256').update(content).digest('base64');
+
+function isFile(path: string): boolean {
+  try {
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}
+
+/** Resolves an import as Node.js and the usual TypeScript loaders do. */
+function fileOf(path: string): string | undefined {
+  const guesses = [path.replace(/\.([cm]?)js$/, '.$1ts'), `${path}.js`, `${path}.ts`, join(path, 'index.js')];
+  const found = [path, ...guesses, join(path, 'index.ts')].find(isFile);
+  return found === undefined ? undefined : realpathSync(found);
+}
+
+/** Hashes the files of the module at `href`. It finds none if that is not a file. */
+export function readCode(href: string): CodeFiles {
+  const given = href.startsWith('file:') ? new URL(href) : undefined;
+  if (given === undefined || !isFile(fileURLToPath(given))) return { url: href, hashes: {} };
+  const entry = realpathSync(fileURLToPath(given));
+  const synod = fileURLToPath(new URL('../..', moduleUrl('src/machine/kv/builtin')));
+  const hashes: Record<string, string> = {};
+  const paths = new Set([entry]);
+  for (const path of paths) {
+    const content = contentOf(path);
+    hashes[path] = hashOf(content);
+    if (content === undefined || !SOURCE.test(path)) continue;
+    for (const [, imported] of content.toString().replace(TYPE_IMPORT, '').matchAll(RELATIVE_IMPORT)) {
+      const file = fileOf(resolve(dirname(path), imported));
+      if (file !== undefined && !file.startsWith(synod)) paths.add(file);
+    }
+  }
+  return { url: pathToFileURL(entry).href + given.search + given.hash, hashes };
+}
+
+/** Returns the paths of the files that differ from the recorded ones, in their order. */
+export const changedFiles = ({ hashes }: CodeFiles): string[] =>
+  Object.keys(hashes).filter((path) => hashOf(contentOf(path)) !== hashes[path]);
+
+export function codeChanged(path: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_MACHINE_MODULE',
+    `${path} has changed since this process loaded the machine. Restart the process to run the new code, or put the previous file back.`,
+  );
+}

@@ -1,0 +1,188 @@
+/**
+ * The interface through which a replica calls a machine. The kv machines implement it themselves, and `KvSidecar` fits
+ * every user's machine to it. Its members are required, so that a wrapper cannot forget one.
+ */
+import type { MachineIdentity } from '../api/machine-identity.ts';
+import type { Command, CommandBatch, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+
+type Methods = 'query' | 'dueMs' | 'elapse' | 'memoryShare' | 'snapshot' | 'snapshotBytesKept' | 'restore';
+/** These affect only the speed, so a machine may lack them. */
+type Shortcuts = 'applyBatch' | 'prefetch';
+
+export interface HostedMachine extends Required<Pick<StateMachine, Methods>>, Pick<StateMachine, Shortcuts> {
+  apply(command: HostedCommand, reply: HostedReply): void;
+  /** Undefined if the shard runs only the kv machine. */
+  readonly user: UserMachine | undefined;
+  /** Undefined while the shard has no kv state. It may change with any batch or restore. */
+  readonly store: HostedStore | undefined;
+  /** Receives the leader's wall-clock time with each batch that has no commands. Undefined if no key needs it. */
+  readonly setCalendar: ((unixMs: number, logTimeMs: number) => void) | undefined;
+}
+
+export interface HostedCommand extends Command {
+  /**
+   * The leader's wall-clock time in Unix milliseconds, as recorded in the command's log batch. It is 0 or
+   * absent if the batch carries no such time.
+   */
+  calendarMs?: number;
+  /** True if the leader recorded in the batch that every member supports commands with an id. */
+  allowsRequests?: boolean;
+  /** The level of rules that the leader recorded in the batch (base/rules). */
+  rules?: number;
+  /** The `defineMachine` of release 0.6 reads this instead of `rules`. */
+  hasCurrentRules?: boolean;
+}
+
+export interface HostedReply extends Reply {
+  /** If positive, replicas compare only this many leading bytes of the reply. */
+  digestedLength?: number;
+  /** A digest of the writes that the command made. Replicas compare it in addition to the reply. */
+  writesDigest?: number;
+  /** True if the command had no effect and may succeed later, so its id must not be recorded. */
+  isRetryable?: boolean;
+}
+
+export interface HostedOptions extends MachineOptions {
+  /** The number of shards. A machine needs it to send messages. */
+  shards?: number;
+}
+
+export interface HostedBatch extends CommandBatch {
+  /** The level of rules, as in a command. */
+  rules?: number;
+}
+
+export type HostedFactory = (options: HostedOptions) => HostedMachine;
+
+/** The kv state of a shard. */
+export interface HostedStore {
+  /** The bytes that the live data occupies. */
+  storeBytes(): number;
+  /** The bytes taken from the system for the keys, including free blocks. */
+  storeHeldBytes(): number;
+  /** The size of the buffer for the history. */
+  storeHistoryBytes(): number;
+  storeKeys(): number;
+  /** A running count of the puts that were not the first of their PUTS command. It is not part of the state. */
+  extraPuts(): number;
+  /** Begins to note which keys change, or stops if `bytesMax` is 0. A restore or a lack of that memory also stops it. */
+  trackChanges(bytesMax: number): void;
+  /** Returns the changes since then (machine/kv/image), or undefined if tracking has stopped. */
+  changes(): Uint8Array | undefined;
+}
+
+/** What only a shard with a user's machine has. */
+export interface UserMachine {
+  /** The kind, name and version that the machine's module declares. */
+  readonly declared: MachineIdentity | undefined;
+  /** Set if the state is a JavaScript value. */
+  readonly plainState: PlainState | undefined;
+  /** Set if the machine is store-backed, and so can send messages. */
+  readonly messages: MessageSource | undefined;
+  /** If true, the leader adds its wall-clock time to each batch. */
+  readonly usesCalendar: boolean;
+  /** True if the machine has a handler for timers. */
+  readonly hasTimers: boolean;
+  /** The command that made `apply` throw, as text. */
+  readonly failedCommand: string | undefined;
+  /** Describes a timer whose handler threw. It stays set until the worker has reported it. */
+  timerFailure: string | undefined;
+  /** True once the machine has read the log time, which must then advance even while the shard is idle. */
+  readsTime: boolean;
+  /**
+   * `beganAsKv` is true if the cluster ran only the kv machine before this one was added. `isInstalled` is true once
+   * this one accepts commands.
+   */
+  setOrigin(beganAsKv: boolean, isInstalled: boolean): void;
+  /**
+   * Called with the times and the slot of each batch, before its commands. Handles the timers that are due, and returns
+   * a digest of what they did, or 0 if none was due.
+   */
+  beginBatch(batch: HostedCommand): number;
+  /** Converts the state to another version. No command or query arrives until it has finished. */
+  migrateInSteps(migration: Migration): Generator<void, Migrated>;
+  /**
+   * Announces the snapshot at shutdown. It must fail if it cannot capture the whole state, because replaying the log
+   * would have restored the missing part.
+   */
+  beforeFinalSnapshot(): void;
+}
+
+/** What a worker reads of a shard's messages (machine/messages). */
+export interface MessageSource {
+  readonly outbox: {
+    /** The number of messages that the shard has ever sent. */
+    readonly sent: number;
+    readonly pending: number;
+    /** The date of the oldest pending message, or 0. */
+    readonly oldestMs: number;
+    /** The shards for which messages are pending. */
+    readonly targets: ReadonlySet<number>;
+    oldestMsTo(target: number): number;
+    firstPending(target: number): number;
+    /** Returns up to `limit` commands of about `bytesMax` bytes, which deliver the first messages to `target`. */
+    collect(target: number, bytesMax: number, limit: number): Uint8Array[];
+  };
+  readonly failed: number;
+  readonly lost: number;
+  readonly orphaned: number;
+  /** Counts the snapshots that have replaced the state. */
+  readonly restores: number;
+  /** True while due timers must wait for the backlog. */
+  readonly delaysTimers: boolean;
+  /** What the backlog allows the next deferred message, or 'wait' if there is none. */
+  readonly nextAdmission: Admission;
+  /** Runs deferred messages while the backlog allows it, the first of them with `granted`. Returns their checksum. */
+  resume(batch: HostedCommand, granted: Admission): number;
+}
+
+/** What becomes of a message whose handler sends (machine/messages/backlog). */
+export type Admission = 'send' | 'wait' | 'fail';
+
+/** A switch to another version of a machine. */
+export interface Migration {
+  fromVersion: number;
+  version: number;
+  /** True if the machine has not applied a command yet. */
+  isUnused: boolean;
+  slot: number;
+  logTimeMs: number;
+  /**
+   * The leader's wall-clock time. It is 0 if a member of an earlier release may apply the same switch, whose rules then
+   * hold: a `put` drops the key's expiry, and the writes are not compared.
+   */
+  calendarMs: number;
+}
+
+export interface Migrated {
+  /** A digest of the migration's writes, or 0. */
+  digest: number;
+  /** True if `migrate` changed the state without reading `context.version`, and so produced its own code's version. */
+  ignoredVersion: boolean;
+}
+
+/**
+ * Extra operations of a machine whose state is a plain JavaScript value. The generator methods work in steps,
+ * and no command may be applied until a generator has finished.
+ */
+export interface PlainState {
+  /** Set by the worker. If true, a snapshot must fail if some part of the state cannot be serialized. */
+  mustBeExact: boolean;
+  /** True if the codec is a built-in one, which restores no function, getter or class instance. */
+  readonly keepsOnlyData?: boolean;
+  /**
+   * Set by the machine to describe the part of the state that its last snapshot could not preserve. It stays set until
+   * the worker has reported the loss.
+   */
+  loss: string | undefined;
+  /** Serializes the state in steps. The next call of `snapshot` returns the result. */
+  prepareImage(): Generator<void>;
+  fingerprint(): Generator<void, Fingerprint>;
+}
+
+export interface Fingerprint {
+  /** A hash of the machine's state, for comparison between replicas. Undefined if the state cannot be compared. */
+  hash: number | undefined;
+  /** The approximate number of values that were visited to compute the hash. */
+  cost: number;
+}

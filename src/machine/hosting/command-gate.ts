@@ -1,0 +1,144 @@
+/**
+ * Checks the payloads that remote callers send to a `defineMachine` machine, before they reach the log. Remote payloads
+ * get the same treatment as calls through a typed handle: commands are validated against the schema, and the routing
+ * key is added.
+ */
+import { readUtf8 } from '../../api/calls.ts';
+import { json } from '../../api/codecs.ts';
+import type { MachineStatus } from '../../api/status.ts';
+import {
+  type CallerDefinition,
+  decodeAt,
+  EXTENDED_BYTES,
+  extensionBytes,
+  isExtended,
+  KEYED_HEADER_BYTES,
+  keyEnd,
+  type TypedProtocol,
+  typedProtocol,
+} from '../../api/typed-protocol.ts';
+import { SynodError } from '../../base/errors.ts';
+import { operationOf } from '../kv/protocol/message-commands.ts';
+import { isRequest, REQUEST_HEADER_BYTES, withoutId } from '../kv/protocol/request.ts';
+import { startsWithMark } from '../kv/protocol/sidecar-mark.ts';
+import { lacksKey, type MachineForm, withKey } from '../kv/protocol/with-key.ts';
+
+export interface GatedDefinition extends CallerDefinition {
+  requiredVersion?(command: unknown): number;
+  mayGrow?(command: unknown): boolean;
+}
+
+/** The shard that a payload is sent to, and the caller's routing key if the protocol carries it. */
+export interface Destination {
+  key?: string;
+  isShardOf(key: string): boolean;
+}
+
+export class CommandGate {
+  readonly #definition: GatedDefinition;
+  readonly #protocol: TypedProtocol;
+  readonly #extendedProtocol: TypedProtocol;
+  readonly form: MachineForm;
+
+  constructor(definition: GatedDefinition, codecName: MachineStatus['codec']) {
+    // Use this package's own `json` codec if the machine uses JSON. The machine's module may have imported another copy
+    // of this package, and that copy's `json` object would fail identity comparisons.
+    const codec = codecName === 'json' ? json : (definition.codec ?? json);
+    this.#definition = Object.create(definition, { codec: { value: codec } }) as GatedDefinition;
+    this.form = { kind: definition.state === 'store' ? 'store' : 'plain', codec: codecName };
+    this.#protocol = typedProtocol(this.#definition, false, false);
+    this.#extendedProtocol = typedProtocol(this.#definition);
+  }
+
+  /**
+   * Validates a remote caller's payload, and returns the bytes to submit as the command or query. A payload that the
+   * codec cannot decode is passed on, because the machine will reject it without changing its state.
+   *
+   * @throws {SynodError} `ERR_SYNOD_VALUE` if a command does not match the schema; `ERR_SYNOD_KEY` if its routing key
+   * is invalid or belongs to another shard.
+   */
+  admit(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
+    const checked = this.#check(payload, isCommand, destination);
+    // The handle would otherwise add the key by which the server addresses the shard.
+    return lacksKey(this.form, checked) ? withKey(destination.key ?? '', checked) : checked;
+  }
+
+  #check(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
+    if (isCommand && isRequest(payload)) {
+      const command = this.#admitOwn(withoutId(payload), true, destination);
+      return new Uint8Array(Buffer.concat([payload.subarray(0, REQUEST_HEADER_BYTES), command]));
+    }
+    return startsWithMark(payload) ? payload : this.#admitOwn(payload, isCommand, destination);
+  }
+
+  #admitOwn(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
+    const isStore = this.#definition.state === 'store';
+    const { key, from, isExtended } = split(this.#definition, payload);
+    if (key !== undefined && ((isStore && key.includes('}')) || !destination.isShardOf(isStore ? `{${key}}` : key)))
+      throw new SynodError('ERR_SYNOD_KEY', `The body has the routing key ${JSON.stringify(key)} of another shard.`);
+    if (key === undefined && isStore && (destination.key === undefined || this.form.codec === null)) return payload;
+    const addsKey = key === undefined && isStore;
+    const isChecked = isCommand && this.#definition.command !== undefined;
+    const decoded = addsKey || isChecked ? decode(this.#definition, payload, from) : undefined;
+    if (decoded === undefined) return addsKey ? this.#keyedText(destination.key ?? '', payload) : payload;
+    // A store-backed machine's caller may not understand the error code in the reply to an extended command.
+    const protocol = isExtended ? this.#extendedProtocol : this.#protocol;
+    const encode = isCommand ? protocol.encodeCommand : protocol.encodeQuery;
+    return new Uint8Array(encode(key ?? destination.key ?? '', decoded.value));
+  }
+
+  /** Adds the key to invalid JSON, so that the machine reports that, and not a missing key. Binary payloads stay. */
+  #keyedText(key: string, payload: Uint8Array): Uint8Array {
+    if (this.form.codec !== 'json' || payload.includes(0)) return payload;
+    const keyed = this.#protocol.encodeQuery(key, null);
+    return new Uint8Array(Buffer.concat([keyed.subarray(0, keyEnd(keyed, 0, keyed.length)), payload]));
+  }
+
+  /** Returns a payload as a caller of any release would send it. */
+  basicForm(payload: Uint8Array): Uint8Array {
+    return payload.subarray(extensionBytes(payload, 0, payload.length, this.form.kind === 'store'));
+  }
+
+  /** Returns the machine version that a command needs, or 0 if the definition does not report one. */
+  requiredVersion(payload: Uint8Array): number {
+    return ask(this.#definition, 'requiredVersion', payload) ?? 0;
+  }
+}
+
+/** False if the machine declares that the command cannot make its state larger. */
+export function commandMayGrow(definition: GatedDefinition, payload: Uint8Array): boolean {
+  // Messages must still be delivered, because their senders' commands have been applied.
+  if (definition.state === 'store' && operationOf(payload) !== 0) return false;
+  return ask(definition, 'mayGrow', payload) !== false;
+}
+
+/**
+ * Calls a function of the definition with the command in `payload`. Returns undefined if there is no such function or
+ * it throws. The command is then probably malformed, which is left to the machine's `apply`.
+ */
+function ask<Name extends 'requiredVersion' | 'mayGrow'>(definition: GatedDefinition, name: Name, payload: Uint8Array) {
+  if (typeof definition[name] !== 'function') return undefined;
+  const command = withoutId(payload);
+  const decoded = decode(definition, command, split(definition, command).from);
+  try {
+    return (decoded && definition[name](decoded.value)) as ReturnType<NonNullable<GatedDefinition[Name]>> | undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns a payload's routing key, if it has one, and the offset at which the encoded command or query begins. */
+function split({ state }: GatedDefinition, payload: Uint8Array): { key?: string; from: number; isExtended: boolean } {
+  const at = isExtended(payload, 0, payload.length) ? EXTENDED_BYTES : 0;
+  const from = at > 0 || state === 'store' ? keyEnd(payload, at, payload.length) : -1;
+  if (from < 0) return { from: 0, isExtended: at > 0 };
+  return { key: readUtf8(payload, at + KEYED_HEADER_BYTES, from), from, isExtended: at > 0 };
+}
+
+function decode({ codec = json }: GatedDefinition, payload: Uint8Array, from: number): { value: unknown } | undefined {
+  try {
+    return { value: decodeAt(codec, payload, from, payload.length) };
+  } catch {
+    return undefined;
+  }
+}

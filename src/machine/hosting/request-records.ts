@@ -1,0 +1,151 @@
+/**
+ * Applies each request (machine/kv/protocol/request) once. The first reply is kept under an idempotency key of the kv
+ * machine, so it expires, and survives snapshots and resharding, like the reply to a write of the store.
+ *
+ *   record   fingerprint, 8 bytes │ 1 if the reply was kept │ the reply's digested length │ 0 0 │ the machine's reply
+ *
+ * From RULES_07 on, the record of a request that has a routing hash keeps it, so that resharding need not copy it:
+ *
+ *   record   ROUTED_ID │ hash │ 1 if the reply was kept │ its digested length │ 1 0 │ fingerprint │ the machine's reply
+ */
+
+import type { StateMachine } from '../../api/state-machine.ts';
+import { fromWords } from '../../base/bits.ts';
+import { RULES_07 } from '../../base/rules.ts';
+import { isLength } from '../command-batch.ts';
+import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
+import {
+  FINGERPRINT_BYTES,
+  IDEMPOTENT_HEADER_BYTES,
+  ITEM_PUT,
+  KV_ID_REUSED,
+  KV_REPLY_EVICTED,
+  ONCE_HEADER_BYTES,
+  ONCE_ID_BYTES,
+  ONCE_REPLY_BYTES_MAX,
+  RESERVED_BYTES,
+  ROUTED_ID,
+  SIDECAR_PREFIX_BYTES,
+} from '../kv/protocol/layout.ts';
+import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../kv/protocol/request.ts';
+import { reservedKey } from '../kv/protocol/reserved-keys.ts';
+import { isMarked } from '../kv/protocol/sidecar-mark.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+import { KeyBuffer, type KvPort } from '../kv-port.ts';
+
+const ID_AT = ONCE_HEADER_BYTES - ONCE_ID_BYTES;
+const KEPT_MS_WORD = 8;
+const KEPT_MS_MAX = 2 ** 52;
+const IS_KEPT_AT = FINGERPRINT_BYTES;
+const DIGESTED_AT = IS_KEPT_AT + 1;
+const IS_ROUTED_AT = IS_KEPT_AT + 2;
+const REPLY_AT = FINGERPRINT_BYTES + 4;
+const ROUTED_REPLY_AT = REPLY_AT + FINGERPRINT_BYTES;
+/** A reply of up to this many bytes is copied faster by a loop than through a view. */
+const LOOP_BYTES_MAX = 64;
+
+/** The key of the current request's record. */
+const key = new KeyBuffer(reservedKey(0, ONCE_ID_BYTES));
+
+function keptMsOf({ words, offset }: HostedCommand): number {
+  return fromWords(words[(offset >> 2) + KEPT_MS_WORD], words[(offset >> 2) + KEPT_MS_WORD + 1]);
+}
+
+/** True if a command, whose sidecar mark has been skipped, is a well-formed request. */
+export function holdsRequest(command: HostedCommand): boolean {
+  if (command.length < IDEMPOTENT_HEADER_BYTES || command.bytes[command.offset] !== KV_REQUEST) return false;
+  return keptMsOf(command) > 0 && keptMsOf(command) <= KEPT_MS_MAX;
+}
+
+/** True if the payload at `words[word]` looks like a request. Its length is not checked. */
+export function startsRequest(words: Int32Array, word: number): boolean {
+  return isMarked(words, word, SIDECAR_PREFIX_BYTES) && words[word + SIDECAR_PREFIX_BYTES / 4] === KV_REQUEST;
+}
+
+/** Prefetches the records that the requests among some payloads will look up. */
+export function prefetchRecords(port: KvPort, words: Int32Array, payloads: Int32Array, count: number): void {
+  const list = port.buffers.request.words;
+  let at = 0;
+  for (let i = 0; i < count; i++) {
+    if (!startsRequest(words, payloads[i])) continue;
+    const idWord = payloads[i] + (SIDECAR_PREFIX_BYTES + ID_AT) / 4;
+    list[at++] = key.length;
+    for (let word = 0; word < RESERVED_BYTES / 4; word++) list[at++] = key.words[word];
+    for (let word = 0; word < ONCE_ID_BYTES / 4; word++) list[at++] = words[idWord + word];
+  }
+  port.prefetch(4 * at);
+}
+
+/** Passes the request's command to `machine` if its id is new, and otherwise repeats the first reply. */
+export function applyRequest(
+  port: KvPort,
+  machine: Pick<StateMachine, 'apply'>,
+  command: HostedCommand,
+  reply: HostedReply,
+): void {
+  const { words, offset, logTimeMs, rules = 0 } = command;
+  const keptMs = keptMsOf(command);
+  const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
+  for (let i = 0; i < ONCE_ID_BYTES / 4; i++) key.words[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
+  const foundLength = port.read(key, logTimeMs);
+  if (foundLength >= 0) {
+    const found = port.buffers.reply.bytes.subarray(KV_REPLY_BYTES, KV_REPLY_BYTES + foundLength);
+    repeat(found, command.bytes.subarray(4 * fingerprintWord, 4 * fingerprintWord + FINGERPRINT_BYTES), reply);
+    return;
+  }
+  command.offset += IDEMPOTENT_HEADER_BYTES;
+  command.length -= IDEMPOTENT_HEADER_BYTES;
+  reply.offset += REQUEST_REPLY_HEADER_BYTES;
+  reply.capacity -= REQUEST_REPLY_HEADER_BYTES;
+  const { offset: at, capacity } = reply;
+  try {
+    machine.apply(command, reply);
+  } finally {
+    reply.offset = at - REQUEST_REPLY_HEADER_BYTES;
+    reply.capacity = capacity + REQUEST_REPLY_HEADER_BYTES;
+  }
+  const { length, digestedLength = 0 } = reply;
+  if (reply.isRetryable === true) {
+    finish(reply, KV_OK, length, digestedLength);
+    return;
+  }
+  const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
+  const keptLength = isKept ? length : 0;
+  port.begin(logTimeMs);
+  const route = rules >= RULES_07 ? words[(offset >> 2) + 1] : 0;
+  const headBytes = route === 0 ? REPLY_AT : ROUTED_REPLY_AT;
+  const recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
+  const { request } = port.buffers;
+  if (route !== 0) {
+    request.words[recordAt >> 2] = ROUTED_ID;
+    request.words[(recordAt >> 2) + 1] = route;
+  }
+  const storedWord = (route === 0 ? recordAt : recordAt + REPLY_AT) >> 2;
+  request.words[storedWord] = words[fingerprintWord];
+  request.words[storedWord + 1] = words[fingerprintWord + 1];
+  request.words[(recordAt + IS_KEPT_AT) >> 2] =
+    (isKept ? 1 : 0) | ((digestedLength & 0xff) << 8) | (route === 0 ? 0 : 1 << 16);
+  if (keptLength > LOOP_BYTES_MAX) request.bytes.set(reply.bytes.subarray(at, at + length), recordAt + headBytes);
+  else for (let i = 0; i < keptLength; i++) request.bytes[recordAt + headBytes + i] = reply.bytes[at + i];
+  port.commit();
+  finish(reply, KV_OK, isLength(length, capacity) ? length : reply.capacity, digestedLength);
+}
+
+function repeat(record: Uint8Array, fingerprint: Uint8Array, reply: HostedReply): void {
+  const isRouted = record[0] === ROUTED_ID && record[IS_ROUTED_AT] === 1;
+  const [fingerprintAt, replyAt] = isRouted ? [REPLY_AT, ROUTED_REPLY_AT] : [0, REPLY_AT];
+  if (fingerprint.some((byte, at) => record[fingerprintAt + at] !== byte)) finish(reply, KV_ID_REUSED, 0, 0);
+  else if (record[IS_KEPT_AT] !== 1 || record.length > replyAt + ONCE_REPLY_BYTES_MAX)
+    finish(reply, KV_REPLY_EVICTED, 0, 0);
+  else {
+    reply.bytes.set(record.subarray(replyAt), reply.offset + REQUEST_REPLY_HEADER_BYTES);
+    finish(reply, KV_OK, record.length - replyAt, record[DIGESTED_AT]);
+  }
+}
+
+function finish(reply: HostedReply, status: number, length: number, digestedLength: number): void {
+  reply.words[reply.offset >> 2] = status;
+  reply.words[(reply.offset >> 2) + 1] = 0;
+  reply.length = REQUEST_REPLY_HEADER_BYTES + length;
+  reply.digestedLength = digestedLength && REQUEST_REPLY_HEADER_BYTES + digestedLength;
+}

@@ -1,0 +1,144 @@
+/** A machine defined with `init`, whose state is a plain JavaScript value. */
+
+import { inspect } from 'node:util';
+import type { StateMachine } from '../../api/state-machine.ts';
+import { TYPED_REFUSED } from '../../api/typed-protocol.ts';
+import { RULES_07 } from '../../base/rules.ts';
+import { finishSteps } from '../../base/steps.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import { isBuiltinCodec } from '../definition/builtin-codecs.ts';
+import { UNKNOWN_TYPE, writeReply } from '../definition/typed-replies.ts';
+import { ValueMachine } from '../definition/value-machine.ts';
+import { WatchedVersion } from '../definition/watched-version.ts';
+import type { HostedCommand, HostedReply, Migrated, Migration, PlainState } from '../hosted-machine.ts';
+import { refuseAsync } from '../migration-result.ts';
+import type { StoredTimer } from '../timers.ts';
+import { initialState } from './initial-state.ts';
+import { describeChangingQuery, QueryCheck } from './query-check.ts';
+import { fingerprintState } from './state-fingerprint.ts';
+import { decodeState, encodeState } from './state-image.ts';
+
+/**
+ * The reply to a command that cannot be decoded. The codec's own message is not used, because it differs between
+ * Node.js versions. Replicas compare digests of their replies, so this text must never change.
+ */
+const UNREADABLE = encodeUtf8("The machine's codec cannot decode this command. Encode it with the same codec.");
+
+export class PlainMachine extends ValueMachine implements StateMachine {
+  readonly plainState: PlainState = {
+    mustBeExact: (this.definition.version ?? 0) > 0 && isBuiltinCodec(this.codec),
+    keepsOnlyData: isBuiltinCodec(this.codec),
+    loss: undefined,
+    prepareImage: () => this.#prepareImage(),
+    fingerprint: () => fingerprintState(this.state),
+  };
+  #image: Uint8Array[] | undefined;
+  #queryCheck: QueryCheck | undefined;
+  #failsChangingQuery = false;
+  state: unknown = initialState(this.definition, this.context, 0);
+
+  *migrateInSteps(migration: Migration): Generator<void, Migrated> {
+    const { definition, context } = this;
+    const { fromVersion, version, isUnused } = migration;
+    const convert = (name: string, call: () => unknown): void => {
+      const state = context.during(migration, call);
+      if (state === undefined) throw new TypeError(`${name} returned undefined. It must return the new state.`);
+      refuseAsync(name, state);
+      this.state = state;
+    };
+    const watched = new WatchedVersion(version);
+    const mayOvershoot = definition.migrate !== undefined && version < (definition.version ?? 0);
+    const before = mayOvershoot ? (yield* fingerprintState(this.state)).hash : undefined;
+    context.beginMigration();
+    if (isUnused) this.state = context.during(migration, () => initialState(definition, context, version));
+    else if (definition.migrate !== undefined)
+      convert('migrate', () =>
+        definition.migrate?.(this.state, fromVersion, watched.context(context.ofNewState(version))),
+      );
+    for (const step of isUnused ? [] : this.stepsOf(migration)) {
+      convert(`migrations[${step.version}]`, () => step.convert(this.state, context.ofNewState(step.version)));
+      yield;
+    }
+    const isUnchanged = before !== undefined && before === (yield* fingerprintState(this.state)).hash;
+    return { digest: 0, ignoredVersion: watched.isIgnored && !isUnchanged };
+  }
+
+  apply(command: HostedCommand, reply: HostedReply): void {
+    // A later version may decode and handle a command that is refused here.
+    reply.isRetryable = (command.rules ?? 0) >= RULES_07;
+    let value: unknown;
+    try {
+      value = this.decode(command, this.context.begin(command));
+    } catch {
+      writeReply(reply, TYPED_REFUSED, UNREADABLE);
+      return;
+    }
+    const handler = this.applierOf(value, command);
+    if (handler === undefined) {
+      writeReply(reply, TYPED_REFUSED, encodeUtf8(UNKNOWN_TYPE));
+      return;
+    }
+    reply.isRetryable = false;
+    try {
+      this.answer(reply, this.run(handler, this.state, value, command));
+    } catch (error) {
+      this.failedCommand = inspect(value, { depth: 3, breakLength: Number.POSITIVE_INFINITY });
+      throw error;
+    }
+    reply.writesDigest = this.context.commitTimers(command);
+  }
+
+  /** The command that made `apply` throw, for the error message. */
+  failedCommand: string | undefined;
+
+  /** Handles a timer, and returns a digest of the outcome. A throw cannot undo changes, so it keeps the timers too. */
+  fire(timer: StoredTimer, batch: HostedCommand): number {
+    return Number(this.runTimer(this.state, timer, batch)) ^ this.context.commitTimers(batch);
+  }
+
+  query(query: HostedCommand, reply: HostedReply): void {
+    const from = this.context.begin(query);
+    const before = this.#queryCheck?.before(this.state);
+    try {
+      this.runQuery(this.state, this.decode(query, from), query, reply);
+    } finally {
+      if (this.#queryCheck?.hasChanged(this.state, before) === true) this.#reportChange(this.decode(query, from));
+    }
+  }
+
+  checkQueries(isStrict: boolean): void {
+    this.#queryCheck = new QueryCheck();
+    this.#failsChangingQuery = isStrict;
+  }
+
+  #reportChange(query: unknown): void {
+    const text = describeChangingQuery(query);
+    if (this.#failsChangingQuery) throw new Error(text);
+    this.context.warnOnce(text.replace(/\d+/g, ''), () => text);
+  }
+
+  *#prepareImage(): Generator<void> {
+    const { chunks, loss } = yield* encodeState(this.state, this.codec);
+    // If the codec cannot preserve the state exactly, fail the snapshot only when `mustBeExact` is set. Earlier
+    // releases wrote such lossy snapshots silently. If they always failed now, an existing program's log would never be
+    // truncated and would fill the disk.
+    if (loss !== undefined && this.plainState.mustBeExact) throw new Error(loss);
+    this.plainState.loss = loss;
+    this.#image = chunks;
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    if (this.#image === undefined) finishSteps(this.#prepareImage());
+    const image = this.#image as Uint8Array[];
+    this.#image = undefined;
+    return image;
+  }
+
+  restore(chunks: Iterable<Uint8Array>): void {
+    finishSteps(this.restoreInSteps(chunks));
+  }
+
+  *restoreInSteps(chunks: Iterable<Uint8Array>): Generator<void> {
+    this.state = yield* decodeState(chunks, this.codec);
+  }
+}

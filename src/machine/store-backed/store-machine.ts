@@ -1,0 +1,224 @@
+/**
+ * A machine defined with `state: 'store'`. It keeps its state in a kv machine that runs alongside it and is passed to
+ * `attachStore`, so its own snapshot is empty.
+ */
+
+import { types } from 'node:util';
+import { readUtf8 } from '../../api/calls.ts';
+import { json } from '../../api/codecs.ts';
+import type { StateMachine } from '../../api/state-machine.ts';
+import { type CallerDefinition, decodeAt, TYPED_BACKLOG, TYPED_REJECTED } from '../../api/typed-protocol.ts';
+import { heartbeat } from '../../base/heartbeat.ts';
+import { isPromise } from '../../base/promises.ts';
+import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import { setStackLimit } from '../../base/stack-limit.ts';
+import type { AnyDefinition } from '../definition/machine-definition.ts';
+import type { StoreView } from '../definition/store-state.ts';
+import { codeOf, encodeRejection, writeReply } from '../definition/typed-replies.ts';
+import { ValueMachine } from '../definition/value-machine.ts';
+import { WatchedVersion } from '../definition/watched-version.ts';
+import { framesOf, isBug, withStacks } from '../environment/mistakes.ts';
+import type { HostedCommand, HostedOptions, HostedReply, Migrated, Migration } from '../hosted-machine.ts';
+import { OP_SUMMARY, operationOf } from '../kv/protocol/message-commands.ts';
+import { MESSAGE_RETURN, type RecordReader } from '../kv/protocol/message-format.ts';
+import { isBacklog } from '../messages/drafts.ts';
+import { Messaging } from '../messages/messaging.ts';
+import { refuseUnfinished } from '../migration-result.ts';
+import type { StoredTimer } from '../timers.ts';
+import { StoreTransaction } from './store-transaction.ts';
+
+export class StoreMachine extends ValueMachine implements StateMachine {
+  #transaction = undefined as unknown as StoreTransaction;
+  /** False if the current command is unreadable or of an unknown type, which is the caller's mistake. */
+  #hasHandler = false;
+  readonly #options: Partial<HostedOptions>;
+  messages = undefined as unknown as Messaging;
+
+  constructor(definition: AnyDefinition, options: Partial<HostedOptions> = {}) {
+    super(definition, options);
+    this.#options = options;
+  }
+
+  /** A read-only view of the data under the last command's routing key. `simulate` uses it to check invariants. */
+  get state(): StoreView {
+    return this.#transaction.view();
+  }
+
+  attachStore(kv: StateMachine): void {
+    this.#transaction = new StoreTransaction(kv, this.codec);
+    this.messages = new Messaging({
+      ...this.#options,
+      kv,
+      definition: this.definition as CallerDefinition,
+      origin: this.context,
+      recipient: {
+        attempt: (message, call) => this.#receive(message, call),
+        commit: (call) => this.#commit(call),
+        warn: (kind, describe) => this.context.warnOnce(kind, describe),
+      },
+    });
+    this.context.drafts = this.messages.drafts;
+  }
+
+  override elapse(logTimeMs: number): void {
+    super.elapse(logTimeMs);
+    this.messages.elapse(logTimeMs);
+  }
+
+  prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
+    this.#transaction.prefetch(words, payloads, count);
+  }
+
+  apply(command: HostedCommand, reply: HostedReply): void {
+    reply.isRetryable = false;
+    const operation = operationOf(command.bytes, command.offset, command.length);
+    if (operation !== 0 && (command.rules ?? 0) >= RULES_06) {
+      this.messages.apply(operation, command, reply);
+      return;
+    }
+    // A throw is the ordinary way to refuse a command here, and recording its stack would cost more than the command.
+    const stackLimit = setStackLimit(0);
+    try {
+      this.#attempt(command, reply);
+    } catch (thrown) {
+      const error = this.messages.drafts.refusal ?? thrown;
+      const isFull = isBacklog(error);
+      // A later version may have the handler.
+      reply.isRetryable = isFull || (!this.#hasHandler && (command.rules ?? 0) >= RULES_07);
+      if (this.#hasHandler && !isFull && isBug(error))
+        this.reportBug('apply', error, () => framesOfThrow(() => this.#attempt(command, reply)));
+      writeReply(
+        reply,
+        isFull ? TYPED_BACKLOG : TYPED_REJECTED,
+        encodeRejection(error, this.context.isExtended && !isFull),
+      );
+      // Include only the status byte in the checksum that replicas compare. The error message is left out, because its
+      // wording can differ between V8 versions.
+      reply.digestedLength = 1;
+      return;
+    } finally {
+      setStackLimit(stackLimit);
+    }
+    reply.writesDigest = this.#commit(command);
+  }
+
+  /** Stores the writes, timers and messages of a call, and returns their checksum. */
+  #commit(call: HostedCommand): number {
+    const digest = this.#transaction.commit((call.rules ?? 0) >= RULES_06) ^ this.context.commitTimers(call);
+    return digest ^ this.messages.drafts.commit(call);
+  }
+
+  /** Runs a command and writes its reply. Its writes and timers have no effect unless they are committed. */
+  #attempt(command: HostedCommand, reply: HostedReply): void {
+    this.#hasHandler = false;
+    const value = this.#begin(command, true);
+    const handler = this.applierOf(value, command);
+    this.#hasHandler = handler !== undefined;
+    this.answer(reply, this.run(handler, this.#transaction, value, command));
+    if (this.messages.drafts.refusal !== undefined) throw this.messages.drafts.refusal;
+    this.#transaction.prepare();
+  }
+
+  /** Runs a message or a return. Returns the code of its refusal, or undefined if it may be committed. */
+  #receive(message: RecordReader, call: HostedCommand): string | number | undefined {
+    const stackLimit = setStackLimit(0);
+    try {
+      this.#attemptMessage(message, call);
+      return undefined;
+    } catch (error) {
+      if (isBacklog(error)) return 'ERR_SYNOD_FULL';
+      if (!this.#hasHandler) return 'ERR_SYNOD_VALUE';
+      if (!isBug(error)) return codeOf(error) ?? 'ERR_SYNOD_REJECTED';
+      const name = message.kind === MESSAGE_RETURN ? 'onReturn' : 'apply';
+      this.reportBug(name, error, () => framesOfThrow(() => this.#attemptMessage(message, call)));
+      return 'ERR_SYNOD_MACHINE_FAILED';
+    } finally {
+      setStackLimit(stackLimit);
+    }
+  }
+
+  #attemptMessage({ kind, bytes, fromAt, toAt, extraAt, bodyAt, end }: RecordReader, call: HostedCommand): void {
+    // One command of the log delivers many messages.
+    heartbeat.beat();
+    const from = readUtf8(bytes, fromAt, toAt);
+    const isReturn = kind === MESSAGE_RETURN;
+    this.#hasHandler = false;
+    this.context.beginMessage(bytes, toAt, extraAt, isReturn ? undefined : from);
+    this.#transaction.begin(bytes, toAt, extraAt, call, true);
+    const command = decodeAt(this.codec, bytes, bodyAt, end);
+    const handler = isReturn ? this.definition.onReturn : this.applierOf(command, call);
+    this.#hasHandler = handler !== undefined;
+    const value = isReturn ? { to: from, command, error: { code: decodeAt(json, bytes, extraAt, bodyAt) } } : command;
+    if (isPromise(this.run(handler, this.#transaction, value, call)))
+      throw new TypeError('The machine returned a promise, but it must be synchronous.');
+    this.#transaction.prepare();
+  }
+
+  /** Handles a timer, and returns a digest of the outcome. */
+  fire(timer: StoredTimer, batch: HostedCommand): number {
+    const transaction = this.#transaction;
+    transaction.begin(timer.route, 0, timer.route.length, batch, true);
+    if (!this.runTimer(transaction, timer, batch, () => transaction.prepare())) return 0;
+    return 1 ^ this.#commit(batch);
+  }
+
+  query(query: HostedCommand, reply: HostedReply): void {
+    if (operationOf(query.bytes, query.offset, query.length) === OP_SUMMARY) this.messages.summarize(reply);
+    else this.runQuery(this.#transaction, this.#begin(query, false), query, reply);
+  }
+
+  *migrateInSteps(migration: Migration): Generator<void, Migrated> {
+    const { definition, context } = this;
+    const { options } = context;
+    const transaction = this.#transaction;
+    const steps = this.stepsOf(migration);
+    if (migration.isUnused || (definition.migrate === undefined && steps.length === 0))
+      return { digest: 0, ignoredVersion: false };
+    const watched = new WatchedVersion(migration.version);
+    function* visit(key: string): Generator<void> {
+      if (definition.migrate !== undefined) {
+        const given = watched.context({ options, key });
+        const result = context.during(migration, () => definition.migrate?.(transaction, migration.fromVersion, given));
+        refuseUnfinished('migrate', result);
+      }
+      for (const { version, convert } of steps) {
+        const given = { version, options, key };
+        const result = context.during(migration, () => convert(transaction, given));
+        refuseUnfinished(`migrations[${version}]`, result);
+        if (!types.isGeneratorObject(result)) continue;
+        while (context.during(migration, () => result.next()).done !== true) yield;
+      }
+    }
+    context.beginMigration();
+    const isCompared = migration.calendarMs !== 0;
+    const digest = yield* transaction.migrate(visit, migration, isCompared);
+    return { digest: isCompared ? digest : 0, ignoredVersion: watched.isIgnored && digest !== 0 };
+  }
+
+  /** Starts a transaction on the command's routing key and returns the decoded command. */
+  #begin(command: HostedCommand, isWritable: boolean): unknown {
+    const end = this.context.begin(command);
+    if (end < 0) throw new Error('The call has no routing key. Send it through a typed handle or client.');
+    this.#transaction.begin(command.bytes, this.context.keyAt, end, command, isWritable);
+    return this.decode(command, end);
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    return [];
+  }
+
+  restore(): void {
+    this.#transaction.onRestore();
+    this.messages.onRestore();
+  }
+}
+
+/** Runs a call that has thrown once more, to get the stack. Being deterministic, it throws at the same place. */
+function framesOfThrow(attempt: () => void): string {
+  try {
+    withStacks(attempt);
+    return '';
+  } catch (error) {
+    return framesOf(error);
+  }
+}

@@ -1,0 +1,437 @@
+/**
+ * The `state` object of a machine defined with `state: 'store'`. It is a transaction on the kv entries of one routing
+ * key, which are stored under keys of the form `{routing key}name`.
+ *
+ *   get, list ─▶ pending writes, then a kv query        put, delete ─▶ pending writes ─ commit ─▶ one atomic kv command
+ */
+
+import { inspect } from 'node:util';
+import type { Codec } from '../../api/codecs.ts';
+import { writeInteger } from '../../api/small-json.ts';
+import type { Command, StateMachine } from '../../api/state-machine.ts';
+import { encodeBriefly } from '../../api/structured-codec.ts';
+import { decodeAt } from '../../api/typed-protocol.ts';
+import { highWord } from '../../base/bits.ts';
+import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import { mixReply } from '../command-batch.ts';
+import { isJsonCodec } from '../definition/builtin-codecs.ts';
+import { recycle } from '../definition/spare-bytes.ts';
+import type { ListOptions, PutOptions, StoreState, StoreView } from '../definition/store-state.ts';
+import { deterministicSources, refuseDeferred } from '../environment/determinism.ts';
+import { readAtomic, readInspection } from '../kv/protocol/decode.ts';
+import { encodeAtomic, encodeRange, item } from '../kv/protocol/encode.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  ENTRY_HEADER_BYTES,
+  ITEM_DELETE,
+  ITEM_HEADER_BYTES,
+  ITEM_PUT,
+  KV_ATOMIC,
+  PAGE_HEADER_BYTES,
+  RANGE_AFTER,
+  RANGE_KEYS,
+  TTL_KEPT,
+} from '../kv/protocol/layout.ts';
+import { KV_GET, KV_HEADER_BYTES, KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+import { KvPort, writeBytes } from '../kv-port.ts';
+import { ReadPredictor } from './read-predictor.ts';
+import { compareNames, SortedNames } from './sorted-names.ts';
+import { storedJson } from './stored-json.ts';
+import { StoredRange } from './stored-range.ts';
+
+/**
+ * The most bytes that one command may write. It is below the payload limit, so that any stored value still fits in the
+ * reply to a read.
+ */
+const WRITE_BYTES_MAX = PAYLOAD_BYTES_MAX - 4 * KEY_BYTES_MAX;
+const OPENING_BRACE = 0x7b;
+const CLOSING_BRACE = 0x7d;
+const TAGGED_KEYS_END = Uint8Array.of(OPENING_BRACE + 1);
+const TTL_MS_MAX = 2 ** 40;
+/**
+ * The kv version that adds the range queries and transactions that this file uses. It must stay 2 even when newer
+ * versions exist, because replaying an old log must give the same state.
+ */
+const KV_VERSION_NEEDED = 2;
+const LIST_OPTIONS = ['limit', 'after', 'reverse'];
+const PUT_OPTIONS = ['ttlMs', 'keepTtl'];
+/** Up to this many pending writes are searched linearly. With more, a `Map` is built to look them up by name. */
+const SEARCHED_WRITES_MAX = 8;
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+/**
+ * A value to store: either its encoded bytes, or a 32-bit integer that is later written directly as JSON text, which
+ * saves an allocation.
+ */
+type Content = Uint8Array | number;
+
+interface Write {
+  name: string;
+  /** The value to store, or undefined to delete the key. */
+  value: Content | undefined;
+  /** 0 makes the key permanent, and TTL_KEPT keeps the expiry that is stored. */
+  ttlMs: number;
+}
+
+const padded = (length: number): number => (length + 3) & ~3;
+
+export class StoreTransaction implements StoreState {
+  readonly #port: KvPort;
+  readonly #codec: Codec<unknown>;
+  readonly #sources = deterministicSources();
+  readonly #isJson: boolean;
+  readonly #buffers: KvPort['buffers'];
+  /** The first `#count` entries are the pending writes. The entry objects are reused between commands. */
+  readonly #writes: Write[] = [];
+  #count = 0;
+  /**
+   * Maps each name to its position in `#writes`. It is built only once there are more than SEARCHED_WRITES_MAX pending
+   * writes.
+   */
+  #index: Map<string, number> | undefined;
+  /** The names of the pending puts, and the reader of the stored entries. `list` creates both when it needs them. */
+  #puts: SortedNames | undefined;
+  #stored: StoredRange | undefined;
+  /** The first `#prefixLength` bytes hold the prefix of this transaction's keys: the routing key in braces. */
+  #prefix = new Uint8Array(32);
+  #prefixLength = 0;
+  #isWritable = false;
+  readonly #predictor = new ReadPredictor();
+  #awaitsFirstRead = false;
+  /** Set while a migration runs. Its writes are applied at once, so that their total size is not limited. */
+  #migration: { keepsTtl: boolean; digest: number } | undefined;
+
+  constructor(kv: StateMachine, codec: Codec<unknown>) {
+    this.#port = new KvPort(kv);
+    this.#buffers = this.#port.buffers;
+    this.#codec = codec;
+    this.#isJson = isJsonCodec(codec);
+  }
+
+  /** Starts a transaction on the routing key in `bytes[from, to)`. */
+  begin(bytes: Uint8Array, from: number, to: number, time: Pick<Command, 'logTimeMs'>, isWritable: boolean): void {
+    this.#prefixLength = to - from + 2;
+    if (this.#prefixLength > this.#prefix.length) this.#prefix = new Uint8Array(this.#prefixLength);
+    const prefix = this.#prefix;
+    prefix[0] = OPENING_BRACE;
+    for (let at = from; at < to; at++) prefix[1 + at - from] = bytes[at];
+    prefix[1 + to - from] = CLOSING_BRACE;
+    this.#isWritable = isWritable;
+    this.#awaitsFirstRead = isWritable;
+    this.#buffers.request.logTimeMs = time.logTimeMs;
+    this.#forgetWrites();
+    if (isWritable) this.#port.requireVersion(KV_VERSION_NEEDED);
+  }
+
+  prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
+    this.#predictor.prefetch(this.#port, words, payloads, count);
+  }
+
+  /** Must be called when the kv machine has been restored from a snapshot. */
+  onRestore(): void {
+    this.#port.forgetVersion();
+    this.#migration = undefined;
+  }
+
+  #forgetWrites(): void {
+    for (let i = 0; i < this.#count; i++) {
+      const { value } = this.#writes[i];
+      if (this.#isJson && typeof value === 'object') recycle(value);
+    }
+    if (this.#count > SEARCHED_WRITES_MAX) this.#writes.length = 0;
+    this.#count = 0;
+    this.#index = undefined;
+    this.#puts = undefined;
+    this.#stored = undefined;
+  }
+
+  /**
+   * Returns a read-only view of the current routing key's data. Pending writes are dropped, because by now they have
+   * been committed or rejected.
+   */
+  view(): StoreView {
+    this.#forgetWrites();
+    this.#isWritable = false;
+    return this;
+  }
+
+  /** Returns the position of the pending write to `name`, or -1. */
+  #find(name: string): number {
+    if (this.#index !== undefined) return this.#index.get(name) ?? -1;
+    const writes = this.#writes;
+    for (let i = 0; i < this.#count; i++) if (writes[i].name === name) return i;
+    return -1;
+  }
+
+  get<Value>(name: string): Value | undefined {
+    refuseDeferred(this.#sources, 'The state');
+    const pending = this.#find(name);
+    if (pending >= 0) return this.#decode(this.#writes[pending].value);
+    const { request, reply } = this.#buffers;
+    const keyLength = this.#writeKey(KV_HEADER_BYTES, name);
+    if (this.#awaitsFirstRead) this.#predictor.noteFirstRead(name);
+    this.#awaitsFirstRead = false;
+    request.words[0] = KV_GET | (keyLength << 8);
+    request.offset = 0;
+    request.length = KV_HEADER_BYTES + padded(keyLength);
+    this.#port.query();
+    return reply.words[0] === KV_OK
+      ? (decodeAt(this.#codec, reply.bytes, KV_REPLY_BYTES, reply.length) as Value)
+      : undefined;
+  }
+
+  ttlMs(name: string): number | undefined {
+    refuseDeferred(this.#sources, 'The state');
+    const pending = this.#writes[this.#find(name)] as Write | undefined;
+    if (pending !== undefined && pending.ttlMs !== TTL_KEPT) return pending.ttlMs || undefined;
+    const { reply } = this.#buffers;
+    this.#port.call('query', encodeAtomic([], [item.inspect(this.#keyOf(name))]));
+    const result = reply.words[0] === KV_OK ? readAtomic(reply.bytes, 0, reply.length).results[0] : undefined;
+    const remainingMs = result?.status === KV_OK ? readInspection(result).remainingMs : -1;
+    return remainingMs < 0 ? undefined : remainingMs;
+  }
+
+  list<Value>(prefix = '', options: ListOptions = {}): { key: string; value: Value }[] {
+    refuseDeferred(this.#sources, 'The state');
+    checkOptions('list', options, LIST_OPTIONS);
+    const { limit = Number.POSITIVE_INFINITY, after, reverse = false } = options;
+    if (!(limit >= 0)) throw new RangeError(`Invalid limit: expected a number that is not negative, got ${limit}.`);
+    checkFlag('reverse', reverse);
+    const cursor = after === undefined ? undefined : this.#keyOf(after);
+    const range = { prefix: this.#keyOf(prefix), after: cursor, nameAt: this.#prefixLength, reverse, limit };
+    this.#stored ??= new StoredRange(this.#port, (name) => this.#find(name) >= 0);
+    const entries: [string, Content | undefined][] = [...this.#stored.list(range)];
+    if (this.#count > 0) {
+      for (const name of this.#sortPuts().list(prefix, after, reverse, limit))
+        entries.push([name, this.#writes[this.#find(name)].value]);
+      entries.sort(([one], [other]) => (reverse ? compareNames(other, one) : compareNames(one, other)));
+    }
+    return entries.slice(0, limit).map(([key, value]) => ({ key, value: this.#decodeEntry(key, value) as Value }));
+  }
+
+  #sortPuts(): SortedNames {
+    if (this.#puts !== undefined) return this.#puts;
+    this.#puts = new SortedNames();
+    for (const { name, value } of this.#writes.slice(0, this.#count)) this.#puts.set(name, value !== undefined);
+    return this.#puts;
+  }
+
+  put(name: string, value: unknown, options?: PutOptions): void {
+    const keepsTtl = this.#migration?.keepsTtl === true;
+    const ttlMs = options === undefined ? (keepsTtl ? TTL_KEPT : 0) : ttlOf(options, keepsTtl);
+    // The encoded bytes are copied, because a codec may return its argument or reuse a buffer.
+    this.#write(name, this.#isJson ? storedJson(value) : new Uint8Array(encodeBriefly(this.#codec, value)), ttlMs);
+  }
+
+  delete(name: string): void {
+    this.#write(name, undefined, 0);
+  }
+
+  #write(name: string, value: Content | undefined, ttlMs: number): void {
+    refuseDeferred(this.#sources, 'The state');
+    if (!this.#isWritable) throw new Error('The state can only be changed inside apply and migrate.');
+    const writes = this.#writes;
+    let at = this.#find(name);
+    const isPending = at >= 0;
+    if (!isPending) {
+      at = this.#count++;
+      this.#index?.set(name, at);
+    }
+    if (at === writes.length) writes.push({ name, value, ttlMs });
+    writes[at].name = name;
+    writes[at].value = value;
+    this.#puts?.set(name, value !== undefined);
+    if (ttlMs !== TTL_KEPT || !isPending) writes[at].ttlMs = ttlMs;
+    if (this.#count > SEARCHED_WRITES_MAX) this.#index ??= new Map(writes.map((write, i) => [write.name, i]));
+    if (this.#migration === undefined) return;
+    try {
+      this.prepare();
+      this.#migration.digest = Math.imul(this.#migration.digest, 31) ^ this.commit();
+    } finally {
+      this.#forgetWrites();
+      this.#isWritable = true;
+    }
+  }
+
+  /**
+   * Begins a transaction on each routing key that has data, and runs `visit` in it. Yields after each routing key and
+   * whenever `visit` does. Returns a checksum of all writes.
+   */
+  *migrate(
+    visit: (key: string) => Iterable<unknown>,
+    time: Pick<Command, 'logTimeMs'>,
+    keepsTtl: boolean,
+  ): Generator<void, number> {
+    const { request, reply } = this.#buffers;
+    const { words, bytes } = reply;
+    const keyAt = PAGE_HEADER_BYTES + ENTRY_HEADER_BYTES;
+    const migration = { keepsTtl, digest: 0 };
+    this.begin(bytes, 0, 0, time, true);
+    this.#migration = migration;
+    for (let from = Uint8Array.of(OPENING_BRACE), flags = 0; ; yield) {
+      // Other shards of this thread have used the shared request since the last step.
+      request.logTimeMs = time.logTimeMs;
+      this.#port.call('query', encodeRange(from, TAGGED_KEYS_END, 1, flags | RANGE_KEYS));
+      if (words[0] !== KV_OK || words[1] === 0) break;
+      from = bytes.slice(keyAt, keyAt + words[PAGE_HEADER_BYTES >> 2]);
+      const end = from.indexOf(CLOSING_BRACE);
+      flags = end > 1 ? 0 : RANGE_AFTER;
+      if (end <= 1) continue;
+      this.begin(from, 1, end, time, true);
+      try {
+        for (const _step of visit(decoder.decode(from.subarray(1, end)))) {
+          yield;
+          request.logTimeMs = time.logTimeMs;
+        }
+      } finally {
+        // An asynchronous step is refused, but still resumes later.
+        this.#isWritable = false;
+      }
+      from = from.slice(0, end + 1);
+      from[end] += 1;
+    }
+    this.#migration = undefined;
+    this.#isWritable = false;
+    return migration.digest;
+  }
+
+  /**
+   * Encodes the pending writes as one kv transaction, which `commit` then applies. Throws if a key is invalid or the
+   * writes are too large. Nothing has been stored in that case.
+   */
+  prepare(): void {
+    this.#isWritable = false;
+    const { request } = this.#buffers;
+    const { words, bytes } = request;
+    const writes = this.#writes;
+    let at = ATOMIC_HEADER_BYTES;
+    for (let i = 0; i < this.#count; i++) {
+      const { name, value, ttlMs } = writes[i];
+      const keyLength = this.#writeKey(at + ITEM_HEADER_BYTES, name);
+      const valueAt = at + ITEM_HEADER_BYTES + padded(keyLength);
+      let end = typeof value === 'number' ? writeInteger(bytes, valueAt, value) : valueAt + (value?.length ?? 0);
+      if (end > WRITE_BYTES_MAX)
+        throw new RangeError(`The command writes more than ${WRITE_BYTES_MAX} bytes. Split it.`);
+      if (typeof value === 'object') writeBytes(bytes, valueAt, value);
+      const word = at >> 2;
+      words[word] = (value === undefined ? ITEM_DELETE : ITEM_PUT) | (keyLength << 8);
+      words[word + 1] = end - valueAt;
+      words[word + 2] = 0;
+      words[word + 3] = 0;
+      words[word + 4] = ttlMs;
+      words[word + 5] = highWord(ttlMs);
+      while ((end & 3) !== 0) bytes[end++] = 0;
+      at = end;
+    }
+    words[0] = KV_ATOMIC;
+    words[1] = 0;
+    words[2] = this.#count;
+    words[3] = 0;
+    request.offset = 0;
+    request.length = at;
+  }
+
+  /**
+   * Applies the transaction that `prepare` encoded. Returns a checksum of the writes, which replicas compare to detect
+   * divergence. With `ignoresOrder`, it does not depend on the order in which the names were first written.
+   */
+  commit(ignoresOrder = false): number {
+    if (this.#count === 0) return 0;
+    const { request, reply } = this.#buffers;
+    const { words, length } = request;
+    const digest = ignoresOrder && this.#count > 1 ? sumOfItems(words, length) : mixReply(0, words, 0, length, 0);
+    this.#port.apply();
+    this.#forgetWrites();
+    if (reply.words[0] !== KV_OK)
+      throw new Error(`The kv machine answered a transaction with status ${reply.words[0]}.`);
+    return digest;
+  }
+
+  #keyOf(name: string): Uint8Array {
+    return this.#buffers.request.bytes.slice(0, this.#writeKey(0, name));
+  }
+
+  #decodeEntry(name: string, value: Content | undefined): unknown {
+    try {
+      return this.#decode(value);
+    } catch (cause) {
+      throw new Error(`The key ${JSON.stringify(name)} cannot be decoded: ${(cause as Error)?.message}`, { cause });
+    }
+  }
+
+  #decode<Value>(content: Content | undefined): Value | undefined {
+    return (typeof content === 'object' ? decodeAt(this.#codec, content, 0, content.length) : content) as
+      | Value
+      | undefined;
+  }
+
+  /**
+   * Writes the full key `{routing key}name`, padded with zeros to a multiple of four bytes, into the request buffer at
+   * byte `at`. Returns the key's length without the padding.
+   */
+  #writeKey(at: number, name: string): number {
+    const { bytes } = this.#buffers.request;
+    const prefix = this.#prefix;
+    const nameAt = at + this.#prefixLength;
+    for (let to = at; to < nameAt; to++) bytes[to] = prefix[to - at];
+    let end = nameAt + writeName(bytes, nameAt, name);
+    const length = end - at;
+    if (length > KEY_BYTES_MAX)
+      throw new RangeError(`The key has ${length} bytes with its routing key, and the limit is ${KEY_BYTES_MAX}.`);
+    while ((end & 3) !== 0) bytes[end++] = 0;
+    return length;
+  }
+}
+
+/** Adds up the checksums of the items of an encoded transaction. */
+function sumOfItems(words: Int32Array, length: number): number {
+  let sum = 0;
+  for (let at = ATOMIC_HEADER_BYTES; at < length; ) {
+    const size = ITEM_HEADER_BYTES + padded(words[at >> 2] >> 8) + padded(words[(at >> 2) + 1]);
+    // Without a further round, two names that exchange their values would too often give the same sum.
+    const hash = Math.imul(mixReply(0, words, at >> 2, size, 0), 0xc2b2ae35);
+    sum = (sum + (hash ^ (hash >>> 16))) | 0;
+    at += size;
+  }
+  return sum;
+}
+
+function checkOptions(method: string, options: unknown, known: readonly string[]): void {
+  if (typeof options === 'object' && options !== null && Object.keys(options).every((name) => known.includes(name)))
+    return;
+  throw new TypeError(`Invalid options for ${method}: expected { ${known.join(', ')} }, got ${inspect(options)}.`);
+}
+
+function checkFlag(name: string, value: unknown): void {
+  if (typeof value !== 'boolean') throw new TypeError(`Invalid ${name}: expected a boolean, got ${inspect(value)}.`);
+}
+
+/** Returns the TTL of a write with these options. */
+function ttlOf(options: PutOptions, keepsByDefault: boolean): number {
+  checkOptions('put', options, PUT_OPTIONS);
+  const { ttlMs, keepTtl = keepsByDefault && ttlMs === undefined } = options;
+  checkFlag('keepTtl', keepTtl);
+  if (ttlMs === undefined) return keepTtl ? TTL_KEPT : 0;
+  if (keepTtl) throw new TypeError('Invalid options for put: give either ttlMs or keepTtl.');
+  if (Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= TTL_MS_MAX) return ttlMs;
+  throw new RangeError(`Invalid ttlMs: expected a positive whole number of milliseconds, got ${ttlMs}.`);
+}
+
+/** Writes a name as UTF-8 and returns its length in bytes. A name that is too long for a key is not written. */
+function writeName(bytes: Uint8Array, at: number, name: string): number {
+  if (typeof name !== 'string') throw new TypeError(`Invalid key: expected a string, got ${String(name)}.`);
+  const { length } = name;
+  if (length > KEY_BYTES_MAX) return length;
+  let all = 0;
+  for (let i = 0; i < length; i++) {
+    const code = name.charCodeAt(i);
+    all |= code;
+    bytes[at + i] = code;
+  }
+  if (all < 0x80) return length;
+  if (/\p{Surrogate}/u.test(name)) throw new TypeError(`Invalid key: ${JSON.stringify(name)} has a lone surrogate.`);
+  const encoded = encodeUtf8(name);
+  bytes.set(encoded, at);
+  return encoded.length;
+}

@@ -1,0 +1,100 @@
+/**
+ * Lists the stored entries of a store-backed machine, without those that a pending write hides. It remembers each run
+ * of hidden keys that it has crossed, so a command that alternates `list` and `delete` does not read that run again.
+ */
+import { encodeRange } from '../kv/protocol/encode.ts';
+import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../kv/protocol/layout.ts';
+import { KV_OK } from '../kv/protocol/single-key.ts';
+import type { KvPort } from '../kv-port.ts';
+
+export interface RangeRequest {
+  /** `prefix` and `after` are whole kv keys. The name begins at the byte `nameAt`. */
+  prefix: Uint8Array;
+  after: Uint8Array | undefined;
+  nameAt: number;
+  reverse: boolean;
+  limit: number;
+}
+
+const PAGE_ENTRIES_MAX = 1 << 20;
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const padded = (length: number): number => (length + 3) & ~3;
+/** A key need not be valid UTF-8, so its name would not identify it. */
+const idOf = (key: Uint8Array): string => String.fromCharCode.apply(undefined, key as unknown as number[]);
+
+/** An instance is valid only while the stored keys do not change and no hidden name becomes visible again. */
+export class StoredRange {
+  readonly #port: KvPort;
+  readonly #isHidden: (name: string) => boolean;
+  /** For each direction, maps a hidden key to a later one, up to which all stored keys are hidden. */
+  #skips: Map<string, Uint8Array>[] | undefined;
+
+  constructor(port: KvPort, isHidden: (name: string) => boolean) {
+    this.#port = port;
+    this.#isHidden = isHidden;
+  }
+
+  /**
+   * Returns the first `limit` visible entries by name. The result is empty if the kv machine was
+   * never upgraded, because it then rejects range queries.
+   */
+  list({ prefix, after, nameAt, reverse, limit }: RangeRequest): Map<string, Uint8Array> {
+    const { words, bytes } = this.#port.buffers.reply;
+    const found = new Map<string, Uint8Array>();
+    const end = prefix.slice();
+    end[end.length - 1] += 1;
+    const isInside =
+      after !== undefined && (reverse ? Buffer.compare(after, end) < 0 : Buffer.compare(after, prefix) >= 0);
+    /** The hidden keys since the last visible one. */
+    const run: Uint8Array[] = [];
+    for (let last = isInside ? after : undefined, count = 0; found.size < limit; ) {
+      count = Math.min(Math.max(Math.ceil(limit - found.size), run.length > 0 ? 2 * count : 0), PAGE_ENTRIES_MAX);
+      this.#port.call(
+        'query',
+        reverse
+          ? encodeRange(prefix, last ?? end, count, RANGE_REVERSE)
+          : encodeRange(last ?? prefix, end, count, last === undefined ? 0 : RANGE_AFTER),
+      );
+      if (words[0] !== KV_OK) break;
+      for (let i = 0, at = PAGE_HEADER_BYTES; i < words[1] && found.size < limit; i++) {
+        const [keyLength, valueLength] = [words[at >> 2], words[(at >> 2) + 1]];
+        const valueAt = at + ENTRY_HEADER_BYTES + padded(keyLength);
+        last = bytes.slice(at + ENTRY_HEADER_BYTES, at + ENTRY_HEADER_BYTES + keyLength);
+        const name = decoder.decode(last.subarray(nameAt));
+        if (this.#isHidden(name)) run.push(last);
+        else {
+          this.#endRun(run, reverse);
+          found.set(name, bytes.slice(valueAt, valueAt + valueLength));
+        }
+        at = valueAt + padded(valueLength);
+      }
+      if (words[4] === 0) break;
+      if (run.length === 0) continue;
+      last = this.#extendRun(run, reverse);
+      // A list with a shorter prefix may have followed the run beyond this range.
+      if (reverse ? Buffer.compare(last, prefix) <= 0 : Buffer.compare(last, end) >= 0) break;
+    }
+    this.#endRun(run, reverse);
+    return found;
+  }
+
+  /** Extends a run as far as it is known to be hidden, and returns its last key. */
+  #extendRun(run: Uint8Array[], reverse: boolean): Uint8Array {
+    for (;;) {
+      const last = run[run.length - 1];
+      const next = this.#skips?.[Number(reverse)].get(idOf(last));
+      if (next === undefined) return last;
+      run.push(next);
+    }
+  }
+
+  /** Lets every key of a run skip to its end, and empties `run`. */
+  #endRun(run: Uint8Array[], reverse: boolean): void {
+    if (run.length === 0) return;
+    const last = this.#extendRun(run, reverse);
+    run.pop();
+    this.#skips ??= [new Map(), new Map()];
+    for (const key of run) this.#skips[Number(reverse)].set(idOf(key), last);
+    run.length = 0;
+  }
+}

@@ -1,0 +1,31 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { NodeStatus } from '../../../../../src/api/status.ts';
+import { RULES_06, RULES_07 } from '../../../../../src/base/rules.ts';
+import type { NodeCoordinator } from '../../../../../src/coordinator/coordinator.ts';
+import { obstacleIn, SourceNode } from '../../../../../src/engine/resharding/nodes/source-node.ts';
+
+const test = suite('engine/resharding/nodes/source-node');
+const machine = { isInstalled: true, version: 2, activeVersion: 2 };
+const READY = { links: [{ node: 2, state: 'up' }], isChanging: false, withoutVote: [], machine };
+
+test('R2: a node captures nothing while a link is down, it cannot vote, or members or versions change', () => {
+  const obstacle = (change: object) => obstacleIn({ ...READY, ...change } as unknown as NodeStatus);
+  assert.is(obstacle({}), undefined);
+  assert.is(obstacle({ links: [{ node: 2, state: 'down' }] }), 'a link to node 2');
+  assert.is(obstacle({ withoutVote: [1] }), 'this node to catch up in shard 1');
+  assert.is(obstacle({ isChanging: true }), 'the change of members to end');
+  for (const change of [{ activeVersion: 1 }, { isInstalled: false }])
+    assert.is(obstacle({ machine: { ...machine, ...change } }), 'the switch to version 2 of the machine');
+});
+
+test('a node captures nothing until its shards have reached the rules of 0.7', () => {
+  const obstacleAt = (applied: number): string | undefined => {
+    const coordinator = { peers: { status: () => ({ ...READY, shards: [] }) }, rollout: { rules: { applied } } };
+    return new SourceNode(coordinator as unknown as NodeCoordinator).obstacle();
+  };
+  assert.is(obstacleAt(RULES_06), 'every member to run release 0.7 or later');
+  assert.is(obstacleAt(RULES_07), undefined);
+});
+
+test.run();

@@ -1,0 +1,126 @@
+/** The mistakes in a machine that cause a warning, and their harmless neighbors that do not. */
+import { getRandomValues, randomBytes, randomInt, randomUUID } from 'node:crypto';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { json } from '../../../../src/api/codecs.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { installEnvironment } from '../../../../src/machine/environment/determinism.ts';
+import { AppliedMachine } from '../../../support/applied-machine.ts';
+
+const test = suite('machine/environment/mistakes');
+
+function warningsOf(work: () => void): string[] {
+  const warnings: string[] = [];
+  const uninstall = installEnvironment(undefined, (text) => warnings.push(text));
+  try {
+    work();
+  } finally {
+    uninstall();
+  }
+  return warnings;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: reason: the handlers are faulty on purpose
+const storeMachine = (apply: any, query: any = () => 0) =>
+  new AppliedMachine(defineMachine({ state: 'store', apply, query, onTimer() {} }));
+
+test('a bug in a store-backed apply is reported once with its stack, and its writes are discarded', () => {
+  const limit = Error.stackTraceLimit;
+  const warnings = warningsOf(() => {
+    function faultyHandler(state: Map<string, { total: number }> & { put(name: string, value: 1): void }) {
+      state.put('written', 1);
+      return (state.get('missing') as { total: number }).total;
+    }
+    const machine = storeMachine(faultyHandler, (state: Map<string, 1>) => state.get('written'));
+    for (let i = 0; i < 3; i++) assert.throws(() => machine.propose('k', i), /Cannot read properties of undefined/);
+    assert.is(machine.read('k'), undefined);
+  });
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], /apply threw what looks like a bug.*TypeError: Cannot read.*\n +at \S*faultyHandler/);
+  assert.is(Error.stackTraceLimit, limit);
+});
+
+test('a refusal, and a command of an unknown type, cause no warning', () => {
+  const refusals = [new Error('taken'), Object.assign(new RangeError('too many'), { code: 'LIMIT' }), 'no'];
+  const warnings = warningsOf(() => {
+    const machine = storeMachine({
+      refuse(_: unknown, { at }: { at: number }) {
+        throw refusals[at];
+      },
+    });
+    for (const at of refusals.keys())
+      assert.throws(() => machine.propose('k', { type: 'refuse', at }), /taken|many|no/);
+    assert.throws(() => machine.propose('k', { type: 'other' }), /no handler/);
+  });
+  assert.equal(warnings, []);
+});
+
+test('a bug in a query is reported with its stack', () => {
+  const faultyQuery = (_: unknown, query: { a: { b: 1 } }) => query.a.b;
+  const warnings = warningsOf(() => assert.throws(() => storeMachine(() => 0, faultyQuery).read('k', {})));
+  assert.match(warnings.join(), /query threw what looks like a bug.*\n +at \S*faultyQuery/);
+});
+
+test('each random function of crypto works in apply, and causes a warning only there', () => {
+  const sources = [
+    () => randomUUID(),
+    () => randomBytes(4).length,
+    () => randomInt(9),
+    () => getRandomValues(new Uint8Array(4)).length,
+    () => crypto.randomUUID(),
+    () => crypto.getRandomValues(new Uint8Array(4)).length,
+  ];
+  for (const source of sources) {
+    assert.equal(warningsOf(source), []);
+    const warnings = warningsOf(() => {
+      const machine = storeMachine(source);
+      for (let i = 0; i < 2; i++) assert.is.not(machine.propose('k', 0), undefined);
+    });
+    assert.is(warnings.length, 1, String(source));
+    assert.match(warnings[0], /called crypto\.\w+\(\).*What is safe in apply.*mistakes\.test/s);
+  }
+});
+
+test('a Unix time as the delay of a timer causes a warning, but a date or a century does not', () => {
+  const setting = (when: () => number | Date) =>
+    warningsOf(() => {
+      const apply = (_: unknown, __: unknown, { setTimer }: { setTimer(name: string, when: unknown): void }) =>
+        setTimer('hold', when());
+      storeMachine(apply).propose('k', 0);
+    });
+  assert.match(setting(() => Date.now() + 500).join(), /timer "hold" is \d+, which looks like a Unix time/);
+  assert.equal([setting(() => new Date(2 * Date.now())), setting(() => 100 * 365 * 86_400_000)], [[], []]);
+});
+
+/** Sends one command to each of two shards, and returns their counts and the number of warnings. */
+function countInTwoShards(init: () => { list: number[] }, codec = json): number[] {
+  let counts: unknown[] = [];
+  const warnings = warningsOf(() => {
+    const machine = defineMachine({ codec, init, apply: (state) => state.list.push(1), query: () => 0 });
+    counts = [new AppliedMachine(machine), new AppliedMachine(machine)].map((shard) => shard.propose('k', 0));
+  });
+  return [...(counts as number[]), warnings.length];
+}
+
+test('each shard gets its own copy of what the results of init share', () => {
+  const [constant, defaults] = [{ list: [] }, { list: [] }];
+  const frozen = Object.freeze({ list: [] });
+  for (const init of [() => constant, () => ({ ...defaults }), () => frozen])
+    assert.equal(countInTwoShards(init), [1, 1, 2]);
+  assert.equal([constant, defaults], [{ list: [] }, { list: [] }]);
+});
+
+test('results of init may share a frozen object, and one that cannot be copied is only reported', () => {
+  const rates = Object.freeze({ vat: Object.freeze([7, 19]) });
+  assert.equal(
+    countInTwoShards(() => ({ list: [], rates })),
+    [1, 1, 0],
+  );
+  const helper = new (class Helper {})();
+  assert.equal(
+    countInTwoShards(() => ({ list: [], helper })),
+    [1, 1, 2],
+  );
+});
+
+test.run();
