@@ -1,21 +1,23 @@
 /** Stands in for the process on a thread that runs a user's machine: for its uncaught errors, and for its exit. */
-import { fileURLToPath } from 'node:url';
+import { syncBuiltinESMExports } from 'node:module';
+import { isEngineFailure } from '../../base/engine-failure.ts';
+import { deterministicSources } from '../../machine/environment/determinism.ts';
 import { framesOf } from '../../machine/environment/mistakes.ts';
-import { moduleUrl } from '../../platform/module-url.ts';
 import { messageOf } from '../apply/query-error.ts';
 
 /** The number of different errors that one run of a worker reports. */
 const REPORTS_MAX = 64;
-/** Synod's refusals of a store or a context whose call has returned. They may lack a frame of the user's code. */
-const LATE_USE = /can only be \w+ inside/;
 
 /** The listeners of the `exit` event that the thread had before it loaded a machine. */
 let ownExitListeners: unknown[] | undefined;
 let report: (error: unknown) => void;
+/** True once a failure of the engine is ending the thread. */
+let isFailing = false;
+let isExitGuarded = false;
 
 /**
  * Turns the errors of the machine's deferred callbacks into warnings. They have interrupted no command, and a restart
- * would only repeat them during its replay. An error of Synod's own code still ends the thread.
+ * would only repeat them during its replay. A failure of the engine (base/engine-failure) still ends the thread.
  */
 export function guardThread(warn: (text: string) => void): void {
   const reported = new Set<string>();
@@ -24,28 +26,45 @@ export function guardThread(warn: (text: string) => void): void {
     const kind = text.replace(/\d+/g, '');
     if (reported.has(kind) || reported.size >= REPORTS_MAX) return;
     reported.add(kind);
-    warn(`A callback of the machine threw outside any command: ${text}${framesOf(error)}`);
+    warn(`A callback of the machine threw outside any command: ${text}${attempt(() => framesOf(error)) ?? ''}`);
   };
   // On a shared thread, the machine's module and its callbacks outlive a run of the worker.
   if (ownExitListeners !== undefined) return;
   ownExitListeners = process.listeners('exit');
-  const entry = moduleUrl('workers/group-worker');
-  const folders = ['../src/', '../joined/'].map((path) => new URL(path, entry));
-  const places = folders.flatMap((url) => [url.href, fileURLToPath(url)]);
-  const onError = (error: unknown): void => {
-    if (isThrownOnlyBy(places, error)) throw error;
-    report(error);
-  };
-  process.on('uncaughtException', onError).on('unhandledRejection', onError);
+  takeUncaughtErrors();
 }
 
-/** True if the stack has frames outside Node.js itself, and all of them are in one of `places`. */
-export function isThrownOnlyBy(places: readonly string[], error: unknown): boolean {
-  const frames = framesOf(error)
-    .split('\n')
-    .filter((frame) => /:\d+:\d+/.test(frame) && !/[ (]node:/.test(frame));
-  const isOurs = (frame: string): boolean => places.some((place) => frame.includes(place));
-  return frames.length > 0 && frames.every(isOurs) && !LATE_USE.test(messageOf(error));
+/** Keeps uncaught errors from all other listeners, which might end the thread or hide a failure of the engine. */
+function takeUncaughtErrors(): void {
+  const emit = process.emit.bind(process) as (event: unknown, ...values: unknown[]) => boolean;
+  process.emit = ((event: unknown, ...values: unknown[]): boolean => {
+    if (event === 'uncaughtExceptionMonitor') return attempt(() => emit(event, ...values)) ?? true;
+    if (event !== 'uncaughtException' && event !== 'unhandledRejection') return emit(event, ...values);
+    const [error] = values;
+    if (!isEngineFailure(error)) {
+      report(error);
+      return true;
+    }
+    // Under `--unhandled-rejections=warn`, only an exception ends the thread.
+    if (event === 'unhandledRejection') throw error;
+    isFailing = true;
+    return false;
+  }) as typeof process.emit;
+  // Such a callback, which `node:domain` also sets, would take the place of the event.
+  process.setUncaughtExceptionCaptureCallback = () => {};
+}
+
+/** Makes `process.exit` throw in a deferred callback of the machine. Call it only on a thread that Synod has started. */
+export function guardExit(): void {
+  if (isExitGuarded) return;
+  isExitGuarded = true;
+  const exit = process.exit.bind(process);
+  process.exit = (code) => {
+    // Node.js itself ends a failed thread through this function.
+    if (isFailing || deterministicSources().isDeferred !== true) return exit(code);
+    throw new Error(`process.exit(${code ?? ''}) was ignored, because a machine must not end its worker.`);
+  };
+  syncBuiltinESMExports();
 }
 
 /** Loggers such as pino flush their buffers in the `exit` event, which a terminated thread does not get. */
@@ -57,5 +76,14 @@ export function announceExit(): void {
     } catch (error) {
       report(error);
     }
+  }
+}
+
+/** Runs the user's code while an uncaught error is handled, when a second error would end the thread. */
+function attempt<Result>(work: () => Result): Result | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
   }
 }

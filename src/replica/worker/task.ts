@@ -27,7 +27,7 @@ import { type BuiltWorker, buildWorker, hostsUserCode } from './build.ts';
 import { ControlHandler } from './control-handler.ts';
 import type { DeferredWork } from './deferred-work.ts';
 import { WorkerLoop } from './event-loop.ts';
-import { announceExit, guardThread } from './machine-thread.ts';
+import { announceExit, guardExit, guardThread } from './machine-thread.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
 import { SharedLoop } from './shared-loop.ts';
 
@@ -56,7 +56,10 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     words[WORKER_HEARTBEAT_WORD] = (words[WORKER_HEARTBEAT_WORD] + 1) | 0;
   };
   const isGuarded = hostsUserCode(data);
-  if (isGuarded) guardThread((message) => post({ kind: 'warning', message }));
+  if (isGuarded) {
+    guardThread((message) => post({ kind: 'warning', message }));
+    guardExit();
+  }
   const postsOutput = data.isThreadShared !== true || isGuarded;
   const restoreOutput = postsOutput ? postOutput((output) => data.control.postMessage(output)) : undefined;
   let scope: BindingScope | undefined;

@@ -6,7 +6,9 @@
  * after a handshake has been read from the stream, so this module sets the fields that the option sets. If a stream
  * lacks any of them, it is left alone and goes on emitting 'data'.
  */
+
 import type { Duplex } from 'node:stream';
+import { engineCallback } from '../../base/engine-failure.ts';
 
 interface SocketFields {
   _handle?: { useUserBuffer?(buffer: Uint8Array): void } | null;
@@ -31,7 +33,7 @@ export function readIntoOneBuffer(stream: Duplex, bytes: number, onRead: (chunk:
   const buffer = new Uint8Array(bytes);
   // The handle holds only the buffer's address. This field keeps the buffer alive for as long as the socket.
   socket[bufferField] = buffer;
-  socket[callbackField] = (size: number): boolean => onRead(buffer.subarray(0, size));
+  socket[callbackField] = engineCallback((size: number): boolean => onRead(buffer.subarray(0, size)));
   socket._handle.useUserBuffer(buffer);
   return true;
 }

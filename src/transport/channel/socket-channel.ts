@@ -9,9 +9,11 @@
  * callback. A small burst is copied beside its header instead, because one plain write costs much less. A PING is
  * answered at once, and a half-open connection is detected by the time since the last received byte.
  */
+
 import type { Duplex } from 'node:stream';
 import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
+import { engineCallback } from '../../base/engine-failure.ts';
 import { BURST_BYTES_TARGET, NOTE_BYTES_MAX, SEND_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { refusalIn } from '../connection/hello.ts';
@@ -268,14 +270,14 @@ export class SocketChannel implements Channel {
     this.#stream.write(header, this.#onWritten);
   }
 
-  readonly #onWritten = (error?: Error | null): void => {
+  readonly #onWritten = engineCallback((error?: Error | null): void => {
     if (this.#isClosed || (error !== undefined && error !== null)) return;
     const size = this.#written.shift() as number;
     if (size === 0) return;
     this.#bytesInFlight -= size;
     this.#events.onReleased(size);
     if (this.#isFull && this.room() > 0) this.#events.onRoom();
-  };
+  });
 
   /** Switches to reading without allocation, once the bytes that arrived during the handshake have been consumed. */
   #tryOneBuffer(): void {

@@ -8,6 +8,7 @@
  *   socket data ─▶ inbound rings ─▶ wake the group workers
  *   every HOUSEKEEPING_MS, or less often while all links are up ─▶ reconnect, ping, check deadlines, heartbeat
  */
+import { engineCallback } from '../../base/engine-failure.ts';
 import { HOUSEKEEPING_MS, HOUSEKEEPING_MS_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../rings/doorbell.ts';
 import { WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../rings/layout.ts';
@@ -82,7 +83,7 @@ export class TransportLoop {
     if (pauseMs === this.#pauseMs) return;
     this.#pauseMs = pauseMs;
     clearInterval(this.#housekeeping);
-    this.#housekeeping = setInterval(() => this.#housekeep(), pauseMs);
+    this.#housekeeping = setInterval(this.#housekeep, pauseMs);
   }
 
   /** Schedules an iteration of the loop, unless one is already scheduled. */
@@ -99,15 +100,17 @@ export class TransportLoop {
       this.#links.turn();
     } catch (error) {
       // Do not blame the group worker that rang. Like any error in this loop, this one ends the thread.
-      setImmediate(() => {
-        throw error;
-      });
+      setImmediate(
+        engineCallback(() => {
+          throw error;
+        }),
+      );
     }
     this.#ports.sleeper.prepare();
     if (this.#links.isStalled || this.#links.isDue()) this.wake();
   };
 
-  readonly #iterate = (): void => {
+  readonly #iterate = engineCallback((): void => {
     this.#isScheduled = false;
     if (this.#isStopped) return;
     const { words } = this.#ports;
@@ -125,14 +128,14 @@ export class TransportLoop {
       if (this.#ports.isThreadShared === true) this.#ports.sleeper.prepare();
       this.wake();
     }
-  };
+  });
 
-  readonly #retry = (): void => {
+  readonly #retry = engineCallback((): void => {
     this.#stallTimer = undefined;
     if (this.#isStopped) return;
     this.#links.retryStalled();
     this.wake();
-  };
+  });
 
   /**
    * Flags this worker as sleeping, so that producers will wake it, checks once more for work, and then waits. If an
@@ -163,13 +166,13 @@ export class TransportLoop {
     this.#iterate();
   };
 
-  #housekeep(): void {
+  readonly #housekeep = engineCallback((): void => {
     const now = this.#ports.now();
     this.#links.housekeep(now);
     this.#adjustInterval();
     this.#ports.onHousekeeping(now);
     this.wake();
-  }
+  });
 
   #stop(): void {
     this.#isStopped = true;

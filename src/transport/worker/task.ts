@@ -3,8 +3,10 @@
  * until it is told to stop. This is one long piscina task. If it throws, the supervisor starts a replacement on the
  * same rings.
  */
+
 import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { receiveMessageOnPort } from 'node:worker_threads';
+import { engineCallback } from '../../base/engine-failure.ts';
 import { SynodError } from '../../base/errors.ts';
 import { WORKER_READY_WORD } from '../../rings/layout.ts';
 import { beginTask, noteLoaded } from '../../rings/task-startup.ts';
@@ -26,7 +28,7 @@ export async function run(data: TransportData, standIn?: StandIn): Promise<void>
   const post = (message: TransportMessage): void => data.control.postMessage(message);
   try {
     const transport = await buildTransport(data, post, () => noteLoaded(words, data.ownerEpoch), standIn);
-    data.control.on('message', transport.control);
+    data.control.on('message', engineCallback(transport.control));
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(transport.ready);
     await transport.agent.run();

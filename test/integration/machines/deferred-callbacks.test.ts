@@ -12,13 +12,14 @@ const test = suite('integration/machines/deferred-callbacks');
 const synod = new URL('../../../src/index.js', import.meta.url);
 type Anything = Machine<unknown, unknown, unknown>;
 
-function scene(definition: string) {
+function scene(definition: string, head = '') {
   const home = mkdtempSync(join(tmpdir(), 'synod-deferred-'));
   const [machine, file] = [join(home, 'machine.mjs'), join(home, 'lines')];
   const source = `import fs from 'node:fs';
     import { defineMachine } from '${synod}';
     const file = ${JSON.stringify(file)};
     let log;
+    ${head}
     export default defineMachine({ ${definition} });`;
   writeFileSync(machine, source);
   const warnings: string[] = [];
@@ -31,6 +32,7 @@ function scene(definition: string) {
       logger: { debug() {}, info() {}, warn, error: warn },
     },
     lines: () => readFileSync(file, 'utf8'),
+    warnings,
     hasWarned: (part: string) => warnings.some((text) => text.includes(part)),
     [Symbol.dispose]: () => rmSync(home, { recursive: true }),
   };
@@ -68,6 +70,67 @@ for (const [host, open] of Object.entries(HOSTS)) {
     assert.is(site.lines(), `${numbers.join(' ')} exit`);
   });
 }
+
+/** The listeners that loggers install, on the threads that run the machine. */
+const LISTENERS = `import { isMainThread } from 'node:worker_threads';
+  import { openClient } from '${new URL('client/index.js', synod)}';
+  const listen = (listener) => {
+    if (isMainThread) return;
+    process.removeAllListeners('uncaughtException').setUncaughtExceptionCaptureCallback(listener);
+    for (const event of ['uncaughtException', 'uncaughtExceptionMonitor', 'unhandledRejection']) process.on(event, listener);
+  };`;
+
+test("each failing callback is one warning, whatever the module's listeners do and whichever code threw", async () => {
+  using site = scene(
+    `state: 'store', query: (state) => state.get('n'),
+      apply(state) {
+        state.put('n', (state.get('n') ?? 0) + 1);
+        Promise.reject(new Error('rejected'));
+        setImmediate(() => { throw { toString: () => 'thrown', get stack() { throw 1; } }; });
+        Promise.resolve({ url: 5 }).then(openClient);
+        Promise.reject().catch(() => process.exit(7));
+      }`,
+    `${LISTENERS} listen(() => process.exit(1));`,
+  );
+  const options = { ...site.options, id: 1, members: `1@127.0.0.1:${(await freePorts(1))[0]}`, workers: 1 };
+  // The second start replays the commands of the first.
+  for (const run of [1, 2]) {
+    await using node = await openNode<Anything>({ ...options, bootstrap: true, snapshotLogBytes: 0 });
+    let downs = 0;
+    node.on('down', () => downs++);
+    await node.propose('a', 0);
+    const failures = () => site.warnings.filter((text) => text.includes('outside any command'));
+    await until(() => failures().length >= 4 * run);
+    await node.propose('a', 0);
+    assert.equal([await node.read('a', null), downs, failures().length], [2 * run, 0, 4 * run]);
+  }
+  assert.ok([': rejected', ': thrown', 'url', 'process.exit(7) was ignored'].every(site.hasWarned));
+});
+
+test("a failure of the transport restarts the thread, although the module's listeners would hide it", async () => {
+  using site = scene(
+    `state: 'store', query: (state) => state.get('n'),
+      apply(state, n) {
+        state.put('n', n);
+        if (fs.existsSync(file)) return;
+        fs.writeFileSync(file, '');
+        const now = performance.now.bind(performance);
+        performance.now = () => {
+          if (/transport[-/\\\\]worker/.test(new Error().stack)) throw new Error('broken transport');
+          return now();
+        };
+      }`,
+    `${LISTENERS} listen(() => {});`,
+  );
+  const members = `1@127.0.0.1:${(await freePorts(1))[0]}`;
+  await using node = await openNode<Anything>({ ...site.options, id: 1, members, bootstrap: true, workers: 1 });
+  let downs = 0;
+  node.on('down', () => downs++);
+  await node.propose('a', 1);
+  await until(() => downs > 0 && site.hasWarned('broken transport'));
+  assert.is(await node.read('a', null), 1);
+  assert.not(site.hasWarned('outside any command'));
+});
 
 test('a plain state that a callback changes after its last command is reported', async () => {
   using site = scene(`init: () => ({ n: 0 }), query: (state) => state.n,

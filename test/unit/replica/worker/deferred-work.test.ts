@@ -2,7 +2,6 @@ import { stat } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DeferredWork } from '../../../../src/replica/worker/deferred-work.ts';
-import { isThrownOnlyBy } from '../../../../src/replica/worker/machine-thread.ts';
 import { WORKER_HEARTBEAT_WORD } from '../../../../src/rings/layout.ts';
 
 const test = suite('replica/worker/deferred-work');
@@ -42,13 +41,6 @@ test('the pauses after a large batch add up to the time that its file requests n
   } finally {
     performance.now = now;
   }
-});
-
-test("an uncaught error is Synod's own only if no other code is on its stack", () => {
-  const isOurs = (...files: string[]): boolean =>
-    isThrownOnlyBy(['/synod/'], { stack: files.map((file) => `\n    at f (${file}:1:2)`).join('') });
-  assert.ok(isOurs('/synod/link.js', 'node:events'));
-  assert.not(isOurs('/synod/store.js', '/app/machine.js') || isOurs('node:fs') || isOurs());
 });
 
 test.run();
