@@ -19,9 +19,16 @@ type Payments = Opened<Cluster | Node, UntypedMachine>;
 const test = suite('formats stored by release 0.7');
 const more = effort(test.skip, test);
 
-async function assertWhole(form: string, format: number, shards: number, check?: (handle: Payments) => Promise<void>) {
+type Check = (handle: Payments) => Promise<void>;
+
+async function assertWhole(form: string, format: number, shards: number, check?: Check): Promise<void> {
+  for (const commit of effort(['fd9428e6'], ['609ccd75', 'fd9428e6']))
+    await assertWholeOf(commit, form, format, shards, check);
+}
+
+async function assertWholeOf(commit: string, form: string, format: number, shards: number, check?: Check) {
   using scratch = new MachineModules();
-  unpackFixture(`formats-${form}-609ccd75.br`, scratch.root);
+  unpackFixture(`formats-${form}-${commit}.br`, scratch.root);
   const read = (path: string) => JSON.parse(readFileSync(join(scratch.root, path), 'utf8'));
   const [kind] = form.split('-');
   assert.is(read(`data/${kind}.json`).format, format);

@@ -15,11 +15,11 @@ const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 /** The number of the burst's timers that had their effect, as the writer printed it. */
 const FIRED_IN_06 = 557;
 
-const test = suite('messages stored by release 0.6');
+const test = suite('messages stored by releases 0.6 and 0.7');
 const more = effort(test.skip, test);
 
-function open(scratch: MachineModules, form: string, change = {}) {
-  unpackFixture(`messages-${form}-d1b3956e.br`, scratch.data);
+function open(scratch: MachineModules, form: string, change = {}, commit = 'd1b3956e') {
+  unpackFixture(`messages-${form}-${commit}.br`, scratch.data);
   const options = { shards: 2, replicas: 1, payloadBytesMax: 1 << 17, timeoutMs: 120_000, spinUs: 0, ...change };
   return openCluster<UntypedMachine>({
     ...options,
@@ -28,9 +28,9 @@ function open(scratch: MachineModules, form: string, change = {}) {
   });
 }
 
-async function assertWhole(form: string, change = {}): Promise<void> {
+async function assertWhole(form: string, change = {}, commit?: string): Promise<void> {
   using scratch = new MachineModules();
-  await using cluster = await open(scratch, form, change);
+  await using cluster = await open(scratch, form, change, commit);
   const { format } = JSON.parse(readFileSync(join(scratch.data, 'cluster.json'), 'utf8'));
   assert.ok(format > 2, 'release 0.6 must refuse the directory now');
   assert.is(await cluster.propose('ann', { type: 'pay', to: 'bob', amount: 3, memo: 0 }, { id: 'bob3' }), 10);
@@ -47,6 +47,10 @@ test('after a kill, pending messages and timers have their effect once, and ids 
   assertWhole('killed'));
 
 more('the same holds after a clean close', () => assertWhole('closed'));
+
+more('the same holds for release 0.7', async () => {
+  for (const form of ['killed', 'closed']) await assertWhole(form, {}, 'fd9428e6');
+});
 
 more('the same holds if the first start changes the shard count', () =>
   assertWhole('closed', { shards: 3, reshard: true }),
