@@ -6,11 +6,12 @@
 export const RULES_BEFORE_06 = 0;
 export const RULES_06 = 1;
 export const RULES_07 = 2;
+export const RULES_08 = 3;
 
 /** The highest level that this release can apply. */
-export const LATEST_RULES = RULES_07;
+export const LATEST_RULES = RULES_08;
 
 /** Names the release that introduced a level, for messages. */
 export function releaseOf(level: number): string {
-  return ['0.5', '0.6', '0.7'][level] ?? 'a later release';
+  return ['0.5', '0.6', '0.7', '0.8'][level] ?? 'a later release';
 }

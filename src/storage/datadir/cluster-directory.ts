@@ -34,13 +34,13 @@ import { type Origin, REPLICA_STAMP, StampStore, timeOf } from './stamp-file.ts'
 import { readCounted, writeCounted } from './start-count.ts';
 import { completeShape } from './stored-formats.ts';
 
-/** The format of `cluster.json` once the logs may hold the rules of 0.7, which is from the first start with that release. */
-const FORMAT = 3;
+/** The format of `cluster.json` once the logs may hold the rules of 0.8, which is from the first start with that release. */
+const FORMAT = 5;
 /** The format while resharded data is not yet installed in every replica. */
-const FORMAT_SWITCHING = 4;
-/** The same two formats, up to release 0.6. */
-const FORMAT_06 = 1;
-const FORMAT_SWITCHING_06 = 2;
+const FORMAT_SWITCHING = 6;
+/** These two formats, and their equivalents up to release 0.6 and in release 0.7. */
+const ORDINARY_FORMATS = [1, 3, FORMAT];
+const SWITCHING_FORMATS = [2, 4, FORMAT_SWITCHING];
 /** A replica that lost its state can rejoin only if the others can elect a leader without it. */
 const REPLICAS_TO_REJOIN = 3;
 
@@ -210,8 +210,8 @@ function readCluster(directory: string): ClusterFile | undefined {
   const path = join(directory, 'cluster.json');
   if (!existsSync(path)) return undefined;
   const cluster = completeShape(readCounted<ClusterFile, 'settledBoots'>(path, 'settledBoots'));
-  const isSwitching = cluster.format === FORMAT_SWITCHING || cluster.format === FORMAT_SWITCHING_06;
-  if (cluster.format !== FORMAT && cluster.format !== FORMAT_06 && !isSwitching)
+  const isSwitching = SWITCHING_FORMATS.includes(cluster.format);
+  if (!ORDINARY_FORMATS.includes(cluster.format) && !isSwitching)
     throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
   try {
     if (isSwitching) return completeSwitch(directory, cluster);

@@ -1,5 +1,5 @@
 /** The format numbers of `node.json`. A file has the lowest one that keeps out the releases that would misread it. */
-import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import { RULES_06, RULES_07, RULES_08 } from '../../base/rules.ts';
 import type { NodeFile } from './stored-formats.ts';
 
 export const FORMAT_FIRST = 1;
@@ -8,14 +8,18 @@ export const FORMAT_CHANGED = 2;
 /** A change of the shard count is prepared or being installed, so the old data must not be served. */
 const FORMAT_RESHARDING = 3;
 /** The cluster has logged the rules of 0.7. */
-export const FORMAT_07 = 4;
+const FORMAT_07 = 4;
 const FORMAT_07_RESHARDING = 5;
+/** The cluster has logged the rules of 0.8. */
+export const FORMAT_08 = 6;
+const FORMAT_08_RESHARDING = 7;
 
-export const ORDINARY_FORMATS: readonly number[] = [FORMAT_FIRST, FORMAT_CHANGED, FORMAT_07];
-export const RESHARDING_FORMATS: readonly number[] = [FORMAT_RESHARDING, FORMAT_07_RESHARDING];
+export const ORDINARY_FORMATS: readonly number[] = [FORMAT_FIRST, FORMAT_CHANGED, FORMAT_07, FORMAT_08];
+export const RESHARDING_FORMATS: readonly number[] = [FORMAT_RESHARDING, FORMAT_07_RESHARDING, FORMAT_08_RESHARDING];
 
 export function formatOf({ members, prepared, isInstalling, rules = RULES_06 }: NodeFile): number {
   const isResharding = prepared !== undefined || isInstalling === true;
+  if (rules >= RULES_08) return isResharding ? FORMAT_08_RESHARDING : FORMAT_08;
   if (rules >= RULES_07) return isResharding ? FORMAT_07_RESHARDING : FORMAT_07;
   if (isResharding) return FORMAT_RESHARDING;
   return members === undefined ? FORMAT_FIRST : FORMAT_CHANGED;

@@ -141,7 +141,7 @@ for (const hasLinks of effort([true], [true, false])) {
 
 test('a cluster starts with all keys after a power cut in the middle of the switch', async () => {
   const steps = await stepsOf(original.afterKill(), reshard);
-  const switched = steps.filter((disk) => describe(disk).some((line) => line.includes('"format":4')));
+  const switched = steps.filter((disk) => describe(disk).some((line) => line.includes('"format":6')));
   const directory = join(root, 'cut');
   mkdirSync(directory);
   for (const [path, bytes] of switched[switched.length >> 1].afterPowerCut(() => false, 0).list()) {

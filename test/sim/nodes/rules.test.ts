@@ -1,7 +1,7 @@
 /** Simulated nodes log the level of rules without a command, and keep earlier releases out of their directories. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_07 } from '../../../src/base/rules.ts';
+import { LATEST_RULES } from '../../../src/base/rules.ts';
 import { readNodeFile } from '../../../src/storage/datadir/stored-formats.ts';
 import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
@@ -12,13 +12,13 @@ import { seedsFrom } from './simulate.ts';
 
 const test = suite('sim node rules');
 
-const isRaised = ({ node }: Host): boolean => node?.rollout?.rules.applied === RULES_07;
+const isRaised = ({ node }: Host): boolean => node?.rollout?.rules.applied === LATEST_RULES;
 
 test('idle shards reach the level, and keep it after a power cut from which one member does not return', async () => {
   const script = async (operator: Operator): Promise<void> => {
     const hosts = await startVoters(operator, 3);
     await operator.until('every shard has the level', () => hosts.every(isRaised));
-    for (const host of hosts) assert.is(await host.execute(async () => readNodeFile(host.paths.directory)?.format), 4);
+    for (const host of hosts) assert.is(await host.execute(async () => readNodeFile(host.paths.directory)?.format), 6);
     for (const host of hosts) host.kill(true);
     for (const host of hosts.slice(1)) await launch(operator, host);
     await operator.until('every shard has it again', () => hosts.slice(1).every(isRaised));

@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
 import { typedProtocol } from '../../../../src/api/typed-protocol.ts';
-import { RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
+import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { prepareMachine } from '../../../../src/coordinator/rollout/machine-deployment.ts';
 import { MachineRollout } from '../../../../src/coordinator/rollout/machine-rollout.ts';
@@ -61,6 +61,16 @@ test('release 0.5 is always refused, and 0.6 once a shard has logged the rules o
   assert.is(refusal(deployment.announced, { activeRules: RULES_06 }), '');
 });
 
+test('release 0.7 keeps the cluster at its rules, and is refused once a shard has logged those of 0.8', async () => {
+  const { rollout, deployment, setup, announced } = await rolloutOf();
+  const release07 = { rules: RULES_07, activeRules: RULES_07 };
+  rollout.onHandshake(1, announced);
+  rollout.onHandshake(3, { ...announced, ...release07 });
+  assert.equal([setup.agreement.rules, refusal(deployment.announced, release07)], [RULES_07, '']);
+  rollout.onRules(0, RULES_08);
+  assert.match(refusal(deployment.announced, release07), /rules of Synod 0.8: upgrade that node/);
+});
+
 test('a later release is accepted until it has switched to its own rules', async () => {
   const { rollout, setup, announced } = await rolloutOf();
   assert.is(refusal(announced, { rules: 9 }), '');
@@ -82,7 +92,7 @@ test('a level is agreed only while all members are connected and support it', as
     after(() => rollout.onHandshake(3, announced)),
     after(() => rollout.onLink(1, true)),
   ];
-  assert.equal(levels, [RULES_06, RULES_06, RULES_06, RULES_06, RULES_07]);
+  assert.equal(levels, [RULES_06, RULES_06, RULES_06, RULES_06, RULES_08]);
 });
 
 test('a member that is refused for its machine does not count as upgraded', async () => {
@@ -91,7 +101,7 @@ test('a member that is refused for its machine does not count as upgraded', asyn
   rollout.onHandshake(3, { ...announced, kind: 'store' });
   assert.is(setup.agreement.rules, RULES_06);
   rollout.onHandshake(3, announced);
-  assert.is(setup.agreement.rules, RULES_07);
+  assert.is(setup.agreement.rules, RULES_08);
 });
 
 test('a level that a local shard or a peer has logged stays agreed, whoever is absent or outdated', async () => {

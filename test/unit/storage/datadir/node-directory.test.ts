@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
+import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
 import {
   clusterIdOf,
   openNodeDirectory,
@@ -227,6 +227,12 @@ test('the format stays that of release 0.6 until the level of rules rises, and n
   const second = open();
   second.release();
   assert.equal([second.rules, format()], [RULES_07, 4]);
+  const third = open();
+  third.rules = RULES_08;
+  third.release();
+  assert.is(format(), 6);
+  prepareGeneration(data, { clusterId: 9, shards: 5, logs: 2, checksum: 0, about: '' });
+  assert.equal([isResharding(data), format()], [true, 7]);
 });
 
 test('a format of another version is refused', () => {
