@@ -1,6 +1,7 @@
 /**
  * The time limits and the conflict count of one `update` or transaction, across all its attempts. If the call has no
- * timeout, each read and write has the handle's default, and so have its waits and repetitions together.
+ * timeout, each read and write has the handle's default, and so have its waits and repetitions together. That
+ * time starts again whenever the key's queue moves (queue-progress.ts).
  */
 import { type Limits, onAbort, optionsWithin, timedOutUnsent, waitWithin } from '../../api/deadline.ts';
 import type { ProposeOptions } from '../../api/options.ts';
@@ -9,6 +10,7 @@ import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
 import { type KvCalls, limitOptions } from './kv-calls.ts';
+import { type QueueProgress, QueueWatch } from './queue-progress.ts';
 import type { Lock } from './types.ts';
 
 const PAUSE_MS_MAX = 64;
@@ -25,6 +27,7 @@ export class Attempts {
   #deadline = 0;
   #waits = 0;
   #idleSince = 0;
+  #queue: QueueWatch | undefined;
 
   constructor(calls: KvCalls, options: ProposeOptions | undefined) {
     this.#calls = calls;
@@ -38,12 +41,25 @@ export class Attempts {
   /** The call's deadline and signal. The default timeout starts at the first use, when the call waits or repeats. */
   get limits(): Limits {
     this.#limits ??= this.#calls.limits(this.#options);
+    const movedAt = this.#queue?.takeProgress();
+    if (movedAt !== undefined && !this.#hasOwnTimeout)
+      this.#limits.deadline = Math.max(this.#limits.deadline, movedAt + (this.#calls.host.timeoutMs ?? 0));
     return this.#limits;
+  }
+
+  get #hasOwnTimeout(): boolean {
+    return typeof this.#options?.timeout === 'number';
+  }
+
+  /** Records that the call competes with those of `queue`. */
+  follow(queue: QueueProgress): void {
+    this.#queue ??= new QueueWatch(queue);
+    this.#queue.follow(queue);
   }
 
   /** Records how long the application's function has run. */
   recordRun(ms: number): void {
-    if (this.#limits === undefined || typeof this.#options?.timeout === 'number') return;
+    if (this.#limits === undefined || this.#hasOwnTimeout) return;
     this.#limits.deadline += Math.max(0, ms - RUN_SHARE_MAX * (this.#calls.host.timeoutMs ?? 0));
   }
 
@@ -113,11 +129,24 @@ export class Attempts {
     if (until >= deadline) throw timedOutUnsent();
   }
 
-  /** Adds the conflicts and `advice` to a timeout that followed conflicts. Returns any other error unchanged. */
+  /** Adds its queue, or its conflicts and `advice`, to a timeout. Returns any other error unchanged. */
   explain(error: unknown, advice: string): unknown {
-    if (this.conflicts === 0 || (error as SynodError)?.code !== 'ERR_SYNOD_TIMEOUT') return error;
-    const message = `Timed out after ${this.conflicts} conflicts with other writes to the same keys. ${advice}`;
-    return new SynodError('ERR_SYNOD_TIMEOUT', message, { cause: error });
+    if ((error as SynodError)?.code !== 'ERR_SYNOD_TIMEOUT') return error;
+    const waiting = this.#describeQueue();
+    // It takes one conflict to enter the queue.
+    const hasConflicts = this.conflicts > (waiting === '' ? 0 : 1);
+    if (!hasConflicts && waiting === '') return error;
+    const cause = hasConflicts
+      ? `Timed out after ${this.conflicts} conflicts with other writes to the same keys. ${advice}`
+      : (error as SynodError).message;
+    return new SynodError('ERR_SYNOD_TIMEOUT', cause + waiting, { cause: error });
+  }
+
+  #describeQueue(): string {
+    const queue = this.#queue;
+    if (queue === undefined || queue.length <= 1) return '';
+    const remedy = this.#hasOwnTimeout ? ' Its timeout includes that wait, so raise it or leave it out.' : '';
+    return ` This call waited for its key in a queue of ${queue.length} calls of the same handle, while ${queue.served} finished.${remedy}`;
   }
 }
 

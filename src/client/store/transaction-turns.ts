@@ -8,7 +8,7 @@
  * needs them.
  */
 import type { Field } from '../../api/staging-buffer.ts';
-import type { SynodError } from '../../base/errors.ts';
+import { SynodError } from '../../base/errors.ts';
 import { ProcessWarnings } from '../../base/process-warnings.ts';
 import type { InlineItem } from '../../machine/kv/protocol/command-writer.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
@@ -18,6 +18,7 @@ import type { StoreContext } from './context.ts';
 import { copyOfTurnCheck, KeyTurn, LOSSES_BEFORE_CLAIM, TURN_MS } from './key-turn.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
+import { QueueProgress } from './queue-progress.ts';
 import { BufferedTransaction, TransactionAttempt } from './transaction.ts';
 import type { ReadCheck } from './transaction-reads.ts';
 import { TurnQueue } from './turn-queue.ts';
@@ -53,6 +54,8 @@ interface ContendedKey {
 }
 
 const keysOfHandles = new WeakMap<KvCalls, Map<string, ContendedKey>>();
+/** Unlike the queue of a key, its progress also counts the transactions that have lost their place and are running. */
+const progressOfHandles = new WeakMap<KvCalls, Map<string, QueueProgress>>();
 
 /** A transaction that has had a conflict: its place in a key's queue, and its turn among the handles. */
 class Contender {
@@ -64,6 +67,8 @@ class Contender {
   /** The routing keys of the keys on which it has lost. */
   readonly #routes = new Set<string>();
   #place: ContendedKey | undefined;
+  /** The key for which it has waited last. */
+  #followed: { id: string; progress: QueueProgress } | undefined;
   /** True if the latest attempt has written the key of `#place`. */
   #isWriter = false;
   /** The conflicts that the queue did not prevent. */
@@ -110,9 +115,27 @@ class Contender {
     this.#keys.set(id, place);
     place.members += 1;
     this.#place = place;
-    await place.queue.enter(this, this.#attempts.limits);
+    this.#attempts.follow(this.#follow(id));
+    await place.queue.enter(this, this.#attempts);
     this.#wasAdmitted = true;
     this.#attempts.resume();
+  }
+
+  #follow(id: string): QueueProgress {
+    if (this.#followed?.id === id) return this.#followed.progress;
+    this.#unfollow();
+    const all = progressOfHandles.get(this.#calls) ?? new Map<string, QueueProgress>();
+    const progress = all.get(id) ?? new QueueProgress();
+    progressOfHandles.set(this.#calls, all.set(id, progress));
+    progress.calls += 1;
+    this.#followed = { id, progress };
+    return progress;
+  }
+
+  #unfollow(): void {
+    const followed = this.#followed;
+    if (followed !== undefined && --followed.progress.calls === 0)
+      progressOfHandles.get(this.#calls)?.delete(followed.id);
   }
 
   /** Call it as soon as the function has returned or thrown. */
@@ -121,8 +144,10 @@ class Contender {
     this.#isWriter = this.#place !== undefined && attempt.hasWritten(this.#place.name);
   }
 
-  /** Call it when the transaction has ended. */
-  end(): void {
+  /** Call it when the transaction has ended. `isServed` is false if the cluster or its limits have failed it. */
+  end(isServed: boolean): void {
+    if (isServed) this.#followed?.progress.noteServed();
+    this.#unfollow();
     if (this.#place !== undefined) this.#place.losses = 0;
     this.leave();
   }
@@ -183,6 +208,7 @@ export async function runTransaction<Result>(
   const held = options?.held;
   const attempts = new Attempts(calls, options);
   let contender: Contender | undefined;
+  let isServed = true;
   try {
     for (;;) {
       const attempt = new TransactionAttempt(store, attempts);
@@ -243,9 +269,10 @@ export async function runTransaction<Result>(
       }
     }
   } catch (error) {
+    isServed = !(error instanceof SynodError);
     throw attempts.explain(error, `The transaction wrote nothing. ${CAUSES}`);
   } finally {
-    contender?.end();
+    contender?.end(isServed);
   }
 }
 

@@ -26,18 +26,24 @@ export class TurnQueue {
     return this.#admitted.size;
   }
 
-  /** Resolves when it is the turn of `caller`, which must call `leave` afterwards. */
-  enter(caller: object, limits: Limits): Promise<void> {
-    if (limits.signal?.aborted) return Promise.reject(abortedUnsent());
+  /** Resolves when it is the turn of `caller`, which must call `leave` afterwards. Its deadline may move meanwhile. */
+  enter(caller: object, call: { readonly limits: Limits }): Promise<void> {
+    if (call.limits.signal?.aborted) return Promise.reject(abortedUnsent());
     if (this.#admitted.size < this.#width) {
       this.#admitted.add(caller);
       return Promise.resolve();
     }
     return new Promise((resolve, reject) => {
-      const cancel = onLimit(limits, (error) => {
-        waiter.caller = undefined;
-        reject(error);
-      });
+      const watchLimits = ({ deadline, signal }: Limits): (() => void) =>
+        onLimit({ deadline, signal }, (error) => {
+          const { limits } = call;
+          if (limits.deadline > deadline && !signal?.aborted) cancel = watchLimits(limits);
+          else {
+            waiter.caller = undefined;
+            reject(error);
+          }
+        });
+      let cancel = watchLimits(call.limits);
       const admit = (): void => {
         cancel();
         resolve();

@@ -9,6 +9,7 @@ import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../mac
 import { type KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
+import { QueueProgress } from './queue-progress.ts';
 import { TickClock } from './tick-clock.ts';
 import type { TurnQueue } from './turn-queue.ts';
 import { fieldAt } from './value-fields.ts';
@@ -55,6 +56,8 @@ export class Chain {
   /** The latest turn that one of the calls has claimed. The writes that follow its write use it too. */
   turn: KeyTurn | undefined;
   #members = 0;
+  /** Undefined until a call has to wait or repeat. */
+  #progress: QueueProgress | undefined;
   /** Orders the starts of calls, reads and writes. */
   clock = 0;
   /** The version on which the next update builds. Undefined before the first read and after a failed write. */
@@ -100,6 +103,12 @@ export class Chain {
     this.tip = undefined;
   }
 
+  get progress(): QueueProgress {
+    this.#progress ??= new QueueProgress();
+    this.#progress.calls = this.#members;
+    return this.#progress;
+  }
+
   get isContested(): boolean {
     return this.losses >= LOSSES_BEFORE_CLAIM;
   }
@@ -140,6 +149,7 @@ export class Chain {
   confirm(write: Version, revision: number): void {
     write.revision = revision;
     this.losses = 0;
+    this.#progress?.noteServed();
     this.#window = Math.min(this.#window + WINDOW_STEP, WINDOW_MAX);
     this.#endWrite();
   }

@@ -183,7 +183,8 @@ export class Update {
     const attempts = this.#attempts;
     if (!this.#isQueued) {
       chain.queue ??= new TurnQueue();
-      await chain.queue.enter(this, attempts.limits);
+      attempts.follow(chain.progress);
+      await chain.queue.enter(this, attempts);
       this.#isQueued = true;
       return attempts.resume();
     }
@@ -259,6 +260,7 @@ export class Update {
   #onConflict({ failed }: AtomicAnswer): void {
     this.#chain.lose(this.#version as Version, failed.includes(TURN_CHECK_INDEX));
     this.#attempts.conflicts += 1;
+    this.#attempts.follow(this.#chain.progress);
     this.#end?.(this);
   }
 
