@@ -8,6 +8,11 @@ export interface ClusterIdentity {
   id: number;
   /** The ids of the clusters from which this one was restored or recovered, oldest first. */
   origins: readonly number[];
+  /**
+   * When the node first started after the restore or recovery, in milliseconds since 1970. It differs a little between
+   * the members. It is absent if the cluster was never restored, or was restored by a release before 0.8.
+   */
+  restoredAt?: number | undefined;
 }
 
 /**
@@ -18,15 +23,21 @@ export const CLUSTER_HEADER = 'synod-cluster';
 export const ANY_CLUSTER = '*';
 export const MISDIRECTED = 421;
 
-export function formatIdentity({ name, id, origins }: ClusterIdentity): string {
-  return [encodeURIComponent(name), id, ...origins].join('/');
+/** It precedes the time in the header. No cluster has this id, and release 0.7 takes both numbers for unknown origins. */
+const TIME_MARK = 0;
+
+export function formatIdentity({ name, id, origins, restoredAt }: ClusterIdentity): string {
+  const time = restoredAt === undefined ? [] : [TIME_MARK, restoredAt];
+  return [encodeURIComponent(name), id, ...origins, ...time].join('/');
 }
 
 /** Returns undefined if the header is absent or names no cluster. */
 export function parseIdentity(header: unknown): ClusterIdentity | undefined {
   if (typeof header !== 'string' || !/^[^/]*(\/\d+)+$/.test(header)) return undefined;
-  const [name, id, ...origins] = header.split('/');
-  return { name: decodeLeniently(name), id: Number(id), origins: origins.map(Number) };
+  const [name, id, ...rest] = header.split('/');
+  const origins = rest.map(Number);
+  const time = origins.at(-2) === TIME_MARK ? { restoredAt: origins.splice(-2)[1] } : {};
+  return { name: decodeLeniently(name), id: Number(id), origins, ...time };
 }
 
 export function isSameCluster(a: ClusterIdentity, b: ClusterIdentity): boolean {

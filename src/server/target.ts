@@ -20,7 +20,9 @@ export interface ClientTarget {
    */
   readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
   /** Holds the ids by which clients know a node's cluster (storage/datadir/lineage.ts). */
-  readonly peers?: { readonly members: { readonly lineage: readonly number[] } };
+  readonly peers?: {
+    readonly members: { readonly lineage: readonly number[]; readonly restoredAt?: number | undefined };
+  };
   shardOf(key: string): number;
   /** How keys map to shards. On a new node, this is a promise until the node has first connected to its peers. */
   readonly routing: Routing | Promise<Routing>;

@@ -99,7 +99,7 @@ export function aboutCluster(
   exclusions: readonly Exclusion[] = [],
   reshard?: ReshardNotice,
 ): string {
-  const { clusterId, memberIds, routesByTag, givenName, ancestors, origins } = directory;
+  const { clusterId, memberIds, routesByTag, givenName, ancestors, origins, restoredAt } = directory;
   return JSON.stringify({
     exclusions,
     ...(directory.dataDir === undefined ? {} : { sender: { id: nodeId, incarnation: directory.incarnation } }),
@@ -112,6 +112,7 @@ export function aboutCluster(
     ...(givenName === undefined ? {} : { givenName }),
     ...(ancestors === undefined ? {} : { ancestors }),
     origins,
+    restoredAt,
     ...reshard,
     set,
     ...(progress === undefined ? {} : { progress }),
@@ -271,6 +272,10 @@ export class MembershipChanges {
 
   get lineage(): readonly number[] {
     return lineageOf(this.#parts.directory);
+  }
+
+  get restoredAt(): number | undefined {
+    return this.#parts.directory.restoredAt;
   }
 
   /** The current members with their member indexes. */

@@ -153,6 +153,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     givenName: joined?.givenName,
     ancestors: joined?.ancestors,
     origins: joined?.origins,
+    restoredAt: joined?.restoredAt,
     memberIds: joined?.memberIds ?? identity.memberIds,
     isJoined: joined !== undefined && joined.isBack !== 'founder',
     get state() {
@@ -271,6 +272,7 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
     ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
     ...(joined.ancestors !== undefined && { ancestors: joined.ancestors }),
     ...(joined.origins !== undefined && { origins: joined.origins }),
+    ...(joined.restoredAt !== undefined && { restoredAt: joined.restoredAt }),
     ...(exclusions.length > 0 && { inheritedExclusions: exclusions }),
     // A rejoining member stores the membership in the same write as its identity. Otherwise, after a restart, it would
     // wait to be added as a new node.

@@ -90,6 +90,8 @@ export interface OpenedNodeDirectory {
   readonly ancestors?: readonly number[] | undefined;
   /** The clusters from which this one was restored or recovered (lineage.ts). */
   readonly origins?: readonly number[] | undefined;
+  /** When the restored or recovered cluster first started, in milliseconds since 1970. */
+  readonly restoredAt?: number | undefined;
   /** The ids of the cluster's initial members, before any membership change. */
   readonly memberIds: readonly number[];
   readonly isJoined: boolean;
@@ -274,6 +276,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   get origins(): readonly number[] | undefined {
     return this.#file.origins;
+  }
+
+  get restoredAt(): number | undefined {
+    return this.#file.restoredAt;
   }
 
   get ancestors(): readonly number[] | undefined {
@@ -510,6 +516,8 @@ export interface JoinedCluster {
   ancestors?: readonly number[];
   /** The clusters from which this one was restored or recovered (lineage.ts). */
   origins?: readonly number[] | undefined;
+  /** When the restored or recovered cluster first started, in milliseconds since 1970. */
+  restoredAt?: number | undefined;
   /**
    * Set if this node is already a member and has lost its directory. It is 'founder' if the membership has never
    * changed, and 'member' otherwise.

@@ -85,6 +85,8 @@ export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 
   return {
     ...{ clusterId, cluster, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag, origins },
     ...{ boots: 0, isSettled: false, isReplacement: false, isForgotten: false, peers: {} },
+    // Clients follow the newest restore. Directories may be restored in one order and tried in another.
+    restoredAt: Date.now(),
   };
 }
 

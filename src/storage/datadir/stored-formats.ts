@@ -95,6 +95,8 @@ export interface NodeFile {
   ancestors?: readonly number[] | undefined;
   /** The clusters from which this one was restored or recovered (lineage.ts). */
   origins?: readonly number[] | undefined;
+  /** When the restored or recovered directory first started, in milliseconds since 1970. Absent before release 0.8. */
+  restoredAt?: number | undefined;
   /** Set from when the node has prepared a change of the shard count until that is decided (node-generation.ts). */
   prepared?: PreparedGeneration;
   /** True while the snapshots of a committed change replace the old data. */
