@@ -64,10 +64,11 @@ export function settingsOf({ name, shards, reshard }: Deployment, members: strin
     SYNOD_SHARDS: String(shards),
     ...(reshard === true && { SYNOD_RESHARD: 'rolling' }),
     SYNOD_DIRECTORY: DATA_PATH,
-    // A member's name may not resolve yet at startup, so the container listens on all its addresses.
-    SYNOD_LISTEN: `0.0.0.0:${PEER_PORT}`,
-    SYNOD_CLIENT_LISTEN: `0.0.0.0:${CLIENT_PORT}`,
-    SYNOD_MONITOR_LISTEN: `0.0.0.0:${MONITOR_PORT}`,
+    // A member's name may not resolve yet at startup, so the container listens on all its addresses. `[::]` covers
+    // IPv4 too, even on a host without IPv6.
+    SYNOD_LISTEN: `[::]:${PEER_PORT}`,
+    SYNOD_CLIENT_LISTEN: `[::]:${CLIENT_PORT}`,
+    SYNOD_MONITOR_LISTEN: `[::]:${MONITOR_PORT}`,
     SYNOD_TLS_CA: `${TLS_PATH}/ca.pem`,
   };
 }

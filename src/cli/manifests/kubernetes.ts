@@ -107,6 +107,8 @@ function clientsOf(deployment: Deployment): Service {
     kind: 'Service',
     metadata: { name: `${deployment.name}-client`, labels: labelsOf(deployment) },
     spec: {
+      // In a dual-stack cluster, the Service would otherwise have an address of only one family.
+      ipFamilyPolicy: 'PreferDualStack',
       selector: labelsOf(deployment),
       ports: [
         { name: 'client', port: CLIENT_PORT, targetPort: 'client' },

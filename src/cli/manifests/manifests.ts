@@ -126,8 +126,8 @@ export function systemdFile({ name }: Deployment): string {
 # The same install command renews the certificates while the node runs. Check the node with:
 #   synod status
 # Clients and Prometheus are served on loopback only. To serve other machines, put these in /etc/synod/synod.env:
-#   SYNOD_MONITOR_LISTEN=0.0.0.0:${MONITOR_PORT}
-#   SYNOD_CLIENT_LISTEN=0.0.0.0:${CLIENT_PORT}
+#   SYNOD_MONITOR_LISTEN=[::]:${MONITOR_PORT}
+#   SYNOD_CLIENT_LISTEN=[::]:${CLIENT_PORT}
 # Clients then need https:// and a certificate (synod cert --client). For RDMA, remove PrivateDevices.
 [Unit]
 Description=Synod node %i of ${name}

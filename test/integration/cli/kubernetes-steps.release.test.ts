@@ -31,9 +31,9 @@ const generate = (more: Partial<Deployment>): string =>
 function localize(text: string, ordinal: number): string {
   return text
     .replace(/orders-(\d)\.orders:7101/g, (_, peer) => `127.0.0.1:${ports[Number(peer)]}`)
-    .replace('0.0.0.0:7101', `127.0.0.1:${ports[ordinal]}`)
-    .replace(/(0\.0\.0\.0|127\.0\.0\.1):7200/, `127.0.0.1:${ports[4 + ordinal]}`)
-    .replace('0.0.0.0:7301', `127.0.0.1:${ports[8 + ordinal]}`)
+    .replace('[::]:7101', `127.0.0.1:${ports[ordinal]}`)
+    .replace(/(\[::\]|127\.0\.0\.1):7200/, `127.0.0.1:${ports[4 + ordinal]}`)
+    .replace('[::]:7301', `127.0.0.1:${ports[8 + ordinal]}`)
     .replace('https:', 'http:')
     .replaceAll('/tls/', 'certs/')
     .replace(/^\/data$/, `data-${ordinal}`);

@@ -139,7 +139,7 @@ export class Kubelet {
     const address = (of: string, port: string): string => `127.0.0.1:${this.#machine.hostPort(of, Number(port))}`;
     return text
       .replace(/([a-z]+-\d+)\.[a-z]+:(\d+)/g, (_, peer, port) => address(peer, port))
-      .replace(/0\.0\.0\.0:(\d+)/g, (_, port) => address(pod, port))
+      .replace(/(?:0\.0\.0\.0|\[::\]):(\d+)/g, (_, port) => address(pod, port))
       .replace(/(?<=^|")\/[a-z]+/g, (path) => mounts.get(path) ?? path);
   }
 
