@@ -28,6 +28,7 @@ import { ANSWER_MS, Announcements } from './announcements.ts';
 import { type AboutCluster, hasTrustedSet, type ReshardNotice } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
+import { warnOfLookups } from './name-warnings.ts';
 import { PeerWatch, type PeerWatchPorts } from './peer-watch.ts';
 import { ChangeProgress, type ReportedProgress } from './progress.ts';
 import { MembershipTracker } from './tracker.ts';
@@ -130,6 +131,7 @@ export class MembershipChanges {
   /** The number of valid descriptions received. */
   #descriptions = 0;
   #isReleased = false;
+  #endNameWarnings: (() => void) | undefined;
 
   constructor(parts: NodeMembersParts, host: MembersHost) {
     this.#parts = parts;
@@ -196,6 +198,7 @@ export class MembershipChanges {
    */
   start(): void {
     this.#announcements.start();
+    this.#endNameWarnings ??= warnOfLookups(() => this.entries, this.#host.warn);
   }
 
   /**
@@ -485,6 +488,9 @@ export class MembershipChanges {
 
   close(error: SynodError): void {
     this.#announcements.close();
+    this.#endNameWarnings?.();
+    // A transport that restarts while the node closes must not start the warnings again.
+    this.#endNameWarnings = () => {};
     this.#progress.close();
     this.#membership.close(error);
   }

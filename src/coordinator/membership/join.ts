@@ -225,10 +225,18 @@ async function probeMembers(
 ): Promise<AboutCluster[]> {
   const probe = createProber(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });
   const others = members.filter((member) => member.id !== id).map((member) => ({ ...member, nodeId: member.id }));
-  const answers = await Promise.allSettled(others.map((member) => probe(member, ANSWER_MS)));
-  const reports = answers.flatMap((answer): AboutCluster[] =>
-    answer.status === 'fulfilled' && answer.value.about !== '' ? [JSON.parse(answer.value.about) as AboutCluster] : [],
-  );
+  const texts = others.map(() => '');
+  let timer: NodeJS.Timeout | undefined;
+  await new Promise((end) => {
+    const probes = others.map(async (member, index) => {
+      texts[index] = (await probe(member, ANSWER_MS)).about;
+      // Once a member has answered, the slow name of another must not hold up the start.
+      if (texts[index] !== '') timer ??= setTimeout(end, ANSWER_MS);
+    });
+    void Promise.allSettled(probes).then(end);
+  });
+  clearTimeout(timer);
+  const reports = texts.filter((text) => text !== '').map((text) => JSON.parse(text) as AboutCluster);
   const generationOf = ({ ancestors = [] }: AboutCluster): number => ancestors.length;
   return reports.sort((a, b) => generationOf(b) - generationOf(a) || b.set.epoch - a.set.epoch);
 }

@@ -2,11 +2,14 @@
  * Supervises the worker threads of a process: the group workers of each local replica and, at a node, the transport
  * worker that exchanges messages with the other nodes.
  */
+
+import { resolveName } from '../../api/name-lookup.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { WorkerData, WorkerMessage } from '../../replica/worker/protocol.ts';
 import { AtomicsWaker, type Waker } from '../../rings/doorbell.ts';
 import { WORKER_HOLD_WORD } from '../../rings/layout.ts';
 import { StageTimes } from '../../rings/stage-times.ts';
+import type { LookupAnswer, LookupRequest } from '../../transport/connection/relayed-names.ts';
 import type { TransportControl, TransportData, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import { LinkStatusWriter } from '../../transport/link-status.ts';
 import type { SpareThreads } from './spare-threads.ts';
@@ -174,6 +177,13 @@ export class TransportSupervisor {
       isGuest: options.sharedThread !== undefined,
       silentBeatsMax: TRANSPORT_SILENT_BEATS,
       cleanUp: () => {},
+      onMessage: (message: TransportMessage | LookupRequest) => {
+        if (message.kind !== 'lookup') return options.onMessage(message);
+        const { host } = message;
+        void resolveName(host).then((found) =>
+          this.#task.post({ kind: 'resolved', host, found } satisfies LookupAnswer),
+        );
+      },
       onUp: () => {
         const { host, port } = this.#task.ready as Extract<TransportMessage, { kind: 'ready' }>;
         this.address = { host, port };

@@ -8,8 +8,9 @@
  * old cluster, and cannot vote in the new one.
  */
 
-import { connect } from 'node:net';
+import { connect, isIP } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
+import { resolveName, socketLookup } from '../../api/name-lookup.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
@@ -208,12 +209,16 @@ async function refuseLaterMembers(
   }
 }
 
-/** Returns true if the address accepts a connection. No data is sent. */
-function answersAt(address: string): Promise<boolean> {
+/**
+ * Returns true if the address accepts a connection. No data is sent. The time limit starts after the lookup, or a slow
+ * name server would make a running majority look lost.
+ */
+async function answersAt(address: string): Promise<boolean> {
   const at = address.lastIndexOf(':');
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');
-  return new Promise((settle) => {
-    const socket = connect({ host, port: Number(address.slice(at + 1)) });
+  const found = isIP(host) === 0 ? await resolveName(host) : { addresses: [] };
+  return await new Promise((settle) => {
+    const socket = connect({ host, port: Number(address.slice(at + 1)), lookup: socketLookup(async () => found) });
     const end = (isThere: boolean): void => {
       clearTimeout(timer);
       socket.destroy();

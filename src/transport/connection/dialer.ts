@@ -1,10 +1,12 @@
 /**
- * Opens connections to peers, with TLS if the node has certificates. The host name is resolved on every attempt,
- * because container addresses change.
+ * Opens connections to peers, with TLS if the node has certificates. Callers resolve the host name before every
+ * attempt, because container addresses change, and start their deadlines afterwards.
  */
-import { connect as connectPlain, type Socket } from 'node:net';
+import type { LookupAddress } from 'node:dns';
+import { connect as connectPlain, type LookupFunction, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import type { Reason } from '../../api/link-reasons.ts';
+import { socketLookup } from '../../api/name-lookup.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { namesNode, nodeName } from '../tls/identity.ts';
 import { describeError, isLoopback, type PeerSocket, reasonOfError } from './peer-socket.ts';
@@ -16,6 +18,8 @@ export interface Target {
   nodeId: number;
   host: string;
   port: number;
+  /** The addresses of `host`, if it is a name that the caller has resolved. */
+  addresses?: LookupAddress[] | undefined;
 }
 
 /**
@@ -91,16 +95,22 @@ export function makeDial(material: Credentials | undefined, isInsecure: boolean)
   };
 }
 
-function openPlain({ host, port }: Target): Socket {
-  return connectPlain({ host, port, noDelay: true });
+function lookupFor({ addresses }: Target): LookupFunction {
+  return socketLookup(addresses && (async () => ({ addresses })));
+}
+
+function openPlain(target: Target): Socket {
+  return connectPlain({ host: target.host, port: target.port, lookup: lookupFor(target), noDelay: true });
 }
 
 /** Opens a TLS connection. The TLS handshake fails unless the server's certificate names the node that was dialed. */
-function openTls({ host, port, nodeId }: Target, material: Credentials): TLSSocket {
+function openTls(target: Target, material: Credentials): TLSSocket {
+  const { host, port, nodeId } = target;
   return connectTls({
     ...material.options,
     host,
     port,
+    lookup: lookupFor(target),
     servername: nodeName(nodeId, material.clusterName),
     rejectUnauthorized: true,
     checkServerIdentity: (_host, certificate) =>

@@ -6,7 +6,9 @@
  *   HELLO (probe) │ optional announcement ─▶ node ─▶ HELLO │ description of the cluster ─▶ close
  */
 
+import { isIP } from 'node:net';
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
+import { resolveName } from '../../api/name-lookup.ts';
 import { HANDSHAKE_MS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { type Dial, makeDial, type Target } from './dialer.ts';
@@ -56,7 +58,10 @@ export async function serveProbes(
   return { port, close: () => listener.close() };
 }
 
-/** Returns a function that probes other nodes with the certificates that the files hold at that time. */
+/**
+ * Returns a function that probes other nodes with the certificates that the files hold at that time. Its time limit
+ * starts after the lookup of the node's name.
+ */
 export function createProber(
   material: TlsCertificates | undefined,
   isInsecure: boolean,
@@ -64,8 +69,10 @@ export function createProber(
 ): (target: Target, withinMs?: number, announcement?: string) => Promise<ProbeResult> {
   const dial = makeDial(material, isInsecure);
   return async (target, withinMs = HANDSHAKE_MS_MAX, announcement = '') => {
+    const { addresses, error } = isIP(target.host) === 0 ? await resolveName(target.host) : {};
+    if (error !== undefined) throw new NoAnswer('unreachable', `the lookup of ${target.host} failed with ${error}`);
     if (material !== undefined) await material.refresh();
-    return await probeNode(dial, target, self, withinMs, announcement);
+    return await probeNode(dial, { ...target, addresses }, self, withinMs, announcement);
   };
 }
 

@@ -11,6 +11,7 @@
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
+import type { Resolve } from '../../api/name-lookup.ts';
 import { assert } from '../../base/assert.ts';
 import { HANDSHAKE_MS_MAX, HOUSEKEEPING_MS_MAX, PING_MS, SILENT_MS_MAX } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
@@ -34,6 +35,7 @@ import { PeerRejections } from '../connection/rejections.ts';
 import { SocketPair } from '../connection/socket-pair.ts';
 import { LinkStatusWriter, STRANGERS_LINE } from '../link-status.ts';
 import { Admission } from './admission.ts';
+import { PeerAddresses } from './peer-addresses.ts';
 import { type LinkWorker, PeerLink } from './peer-link.ts';
 import type { LinkReports, OwnStamps } from './worker-protocol.ts';
 
@@ -55,6 +57,8 @@ export interface LinkManagerPorts {
   linkStatus: SharedArrayBuffer;
   bulk: BulkCopy;
   dial: Dial;
+  /** Resolves the members' host names. Without it, `dial` gets them unresolved. */
+  resolve?: Resolve | undefined;
   upgraders: readonly ChannelUpgrader[];
   seed: number;
   /** A number that increases each time the transport worker is restarted while the node keeps running. */
@@ -72,6 +76,9 @@ interface Peer {
   link: PeerLink;
   status: LinkStatusWriter;
   backOff: Backoff;
+  addresses: PeerAddresses;
+  /** True while an attempt waits for the lookup of the peer's name. */
+  isResolving: boolean;
   /**
    * When the peer connects to this node, holds the first of the link's two sockets (bulk and control) until the second
    * has completed its handshake.
@@ -147,10 +154,7 @@ export class LinkManager {
   get linked(): { self: Identity; targets: Target[] } {
     const { clusterId, nodeId, incarnation, bootCounter, shards } = this.#self;
     const targets: Target[] = [];
-    for (const { member, link } of this.#peers) {
-      for (const at of link.isUp ? [member, member.elsewhere] : [])
-        if (at !== undefined) targets.push({ nodeId: member.nodeId, host: at.host, port: at.port });
-    }
+    for (const { link, addresses } of this.#peers) if (link.isUp) targets.push(...addresses.targets);
     return { self: { clusterId, nodeId, incarnation, bootCounter, shards }, targets };
   }
 
@@ -176,7 +180,8 @@ export class LinkManager {
       }
       if (wasHeldUp) peer.link.forgive();
       peer.link.check(nowMs, SILENT_MS_MAX);
-      if (this.#isToDial(peer, nowMs)) this.#dial(peer, nowMs);
+      if (peer.link.isUp) peer.addresses.keepFresh(nowMs);
+      else if (this.#isToDial(peer, nowMs)) this.#connect(peer, nowMs);
     }
   }
 
@@ -310,6 +315,7 @@ export class LinkManager {
       wake: () => this.#ports.wake(),
       onUp: (kind) => {
         peer.backOff.connected(now());
+        peer.addresses.expire();
         this.#ports.reports.onLink(member.memberIndex, true, kind, '');
       },
       onPeerMessage: (bytes) => this.#ports.reports.onPeerMessage?.(member.memberIndex, bytes),
@@ -317,8 +323,11 @@ export class LinkManager {
       onStampCounter: (beat) => this.#onStampCounter(peer, beat),
     });
     const backOff = new Backoff(this.#prng.fork(`peer ${member.nodeId}`));
+    const own = { ...member };
     const peer: Peer = {
-      member: { ...member },
+      member: own,
+      addresses: new PeerAddresses(own, this.#ports.resolve),
+      isResolving: false,
       link,
       status,
       backOff,
@@ -337,16 +346,37 @@ export class LinkManager {
     this.#ports.reports.onLink(memberIndex, false, 'tcp', reason);
   }
 
-  #isToDial({ member, link, attempt, backOff }: Peer, nowMs: number): boolean {
+  #isToDial({ member, link, attempt, isResolving, backOff }: Peer, nowMs: number): boolean {
     const isOurs = this.#self.nodeId < member.nodeId;
-    const isComing = attempt !== undefined || this.admission.isWaiting(member.memberIndex);
+    const isComing = attempt !== undefined || isResolving || this.admission.isWaiting(member.memberIndex);
     return isOurs && !link.isUp && !isComing && !this.admission.isHeld && backOff.isDue(nowMs);
   }
 
-  #dial(peer: Peer, nowMs: number): void {
+  /** Resolves the peer's name and dials it. The deadline of the attempt starts after the lookup. */
+  #connect(peer: Peer, nowMs: number): void {
     peer.status.setConnecting();
+    const { host } = peer.member;
+    const lookup = peer.addresses.resolve(host);
+    if (lookup === undefined) {
+      this.#dial(peer, nowMs);
+      return;
+    }
+    peer.isResolving = true;
+    void lookup.then(({ addresses, error }) => {
+      peer.isResolving = false;
+      // A member that has taken this one's index has also taken its status.
+      if (!this.#peers.includes(peer)) return;
+      const resolvedMs = this.#ports.now();
+      if (peer.member.host !== host || !this.#isToDial(peer, resolvedMs)) {
+        if (!peer.link.isUp) peer.status.setDown();
+      } else if (error !== undefined) this.#onDialFailed(peer, 'unreachable', error, undefined);
+      else this.#dial(peer, resolvedMs, addresses);
+    });
+  }
+
+  #dial(peer: Peer, nowMs: number, addresses?: Target['addresses']): void {
     const { nodeId, host, port } = peer.member;
-    const attempt = new DialAttempt({ nodeId, host, port }, this.#nextLinkNumber(), {
+    const attempt = new DialAttempt({ nodeId, host, port, addresses }, this.#nextLinkNumber(), {
       self: this.#self,
       dial: this.#ports.dial,
       expect: (id) => (id === nodeId ? this.#expect(id) : undefined),
