@@ -1,5 +1,5 @@
 /** The entry point of the thread that writes an `fs` log to a slow disk. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { serveWrites } from '../src/storage/wal/flush-thread.ts';
+import { type FlushThreadData, serveWrites } from '../src/storage/wal/flush-thread.ts';
 
-serveWrites(parentPort as MessagePort, workerData as Int32Array);
+serveWrites(parentPort as MessagePort, workerData as FlushThreadData);

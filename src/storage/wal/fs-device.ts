@@ -1,6 +1,7 @@
 /**
  * The WAL device that needs no native addon. It writes synchronously with node:fs, so the data is durable when `submit`
- * returns, and the worker blocks for the whole write. While the disk is slow, a thread performs the writes instead.
+ * returns, and the worker blocks for the whole write. Unless recent writes were brief, a thread performs them instead,
+ * so that a leader's own disk delays neither its proposals nor the counting of its followers' votes.
  */
 import * as nodeFs from 'node:fs';
 import { join } from 'node:path';
@@ -24,11 +25,13 @@ const ZEROS = new Uint8Array(1 << 20);
  * The maximum number of segment files that are kept open. A few suffice, because old segments are read one at a time.
  */
 const OPEN_FILES_MAX = 8;
+/** On a very slow disk, the worker waits this long for the thread to start, since a write of its own would block it too. */
+const THREAD_START_MS = 250;
 
 /** What a device needs in order to notice a slow disk, and to write to it without blocking. */
 export interface SlowDiskPorts {
   timer: FlushTimer;
-  startThread(): FlushThread;
+  startThread(waitMs: number): FlushThread;
 }
 
 export class FsDevice implements WalDevice {
@@ -106,8 +109,9 @@ export class FsDevice implements WalDevice {
   }
 
   #threadIfSlow(): FlushThread | undefined {
-    if (this.#slowDisk?.timer.isSlow !== true) return undefined;
-    this.#thread ??= this.#slowDisk.startThread();
+    const ports = this.#slowDisk;
+    if (ports === undefined || ports.timer.isBrief) return undefined;
+    this.#thread ??= ports.startThread(ports.timer.isSlow ? THREAD_START_MS : 0);
     return this.#thread;
   }
 

@@ -9,7 +9,7 @@ import { SynodError } from '../../base/errors.ts';
 import { linuxPart, type NativeBinding, type PathProbe } from '../../platform/addon/binding.ts';
 import { FSYNC_STRATEGY } from '../../platform/os.ts';
 import { makeDataDirectory } from '../../platform/private-files.ts';
-import { FlushThread } from './flush-thread.ts';
+import { type FlushOwner, FlushThread } from './flush-thread.ts';
 import { FlushTimer } from './flush-timer.ts';
 import { FsDevice, type SlowDiskPorts } from './fs-device.ts';
 import { NativeDevice, type NativeMode } from './native-device.ts';
@@ -58,11 +58,8 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
       options.binding === undefined ? 'the native addon is not loaded' : 'the only mode on this operating system';
     const why = durability === 'fs' ? 'set by the durability option' : absence;
     const reason = `${why} (${FSYNC_STRATEGY.means})${where}`;
-    return {
-      device: new FsDevice(directory, chunks, durable, nodeFs, FSYNC_STRATEGY, slowDiskPorts()),
-      durable,
-      reason,
-    };
+    const slowDisk = slowDiskPorts({ block, isNative: options.binding !== undefined });
+    return { device: new FsDevice(directory, chunks, durable, nodeFs, FSYNC_STRATEGY, slowDisk), durable, reason };
   }
   if (binding === undefined) {
     throw new SynodError(
@@ -83,13 +80,13 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
 }
 
 /** Returns undefined on the main thread, where offline tools may block and simulators must stay deterministic. */
-function slowDiskPorts(): SlowDiskPorts | undefined {
+function slowDiskPorts(owner: FlushOwner): SlowDiskPorts | undefined {
   if (isMainThread) return undefined;
   const nowMs = new Float64Array(1);
   const readClock = (): void => {
     nowMs[0] = performance.now();
   };
-  return { timer: new FlushTimer(nowMs, readClock), startThread: () => new FlushThread() };
+  return { timer: new FlushTimer(nowMs, readClock), startThread: (waitMs) => new FlushThread(owner, waitMs) };
 }
 
 function withoutLocks(directory: string): string {
