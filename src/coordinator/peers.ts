@@ -3,6 +3,7 @@
  * stamps, and the messages between coordinators (peer-messages.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { CredentialStatus } from '../api/credential-status.ts';
 import type { AnnouncedMachine } from '../api/machine-identity.ts';
 import { type LinkStatus, type NodeStatus, ROLES } from '../api/status.ts';
 import { ASK_MS_MAX, HAND_OVER_MS } from '../base/limits.ts';
@@ -75,6 +76,8 @@ export class Peers implements StampedNode {
     status: () => {},
   };
   onLinkUp: () => void = () => {};
+  /** The state of the TLS files that the links use, or undefined without TLS. */
+  credentials: CredentialStatus | undefined;
   readonly #parts: PeersParts;
   readonly #host: PeersHost;
   readonly #transport: TransportSupervisor;
@@ -214,6 +217,7 @@ export class Peers implements StampedNode {
     if (message.kind === 'ready') members.start();
     else if (message.kind === 'warning' || message.kind === 'refused') this.warn(message.message);
     else if (message.kind === 'link') this.#onLink(message);
+    else if (message.kind === 'credentials') this.credentials = message.status;
     else if (message.kind === 'told') this.#onHandshake(message);
     else if (message.kind === 'machine') this.#onMachine(message.nodeId, message.machine);
     else if (message.kind === 'announced') members.onAnnouncement(message.nodeId, message.text);
