@@ -19,6 +19,7 @@ import {
   HEARTBEAT_REPLY_FLAGS,
   HEARTBEAT_REPLY_PAYLOAD,
   HEARTBEAT_ROUND,
+  HEARTBEAT_VOTED_SLOTS,
   M_BALLOT,
   M_COMMIT,
   M_FROM,
@@ -97,6 +98,12 @@ export class FollowerHeartbeat {
   learnCommit(message: Float64Array): void {
     if (message[M_BALLOT] > 0 && message[M_BALLOT] === this.#state.promisedBallot)
       this.#learner.recordLeaderCommit(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);
+  }
+
+  /** Learns from a commit notice, which may also be a vote notice. */
+  onNotice(message: Float64Array): void {
+    this.learnCommit(message);
+    if (message[HEARTBEAT_VOTED_SLOTS] > 0) this.#learner.recordLeaderVotes(message);
   }
 
   /** Sends REJECT in response to a heartbeat whose ballot is below this replica's promise. */

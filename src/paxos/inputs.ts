@@ -4,6 +4,7 @@
  *
  *   membership ──── setEpochStatus ──────────────────────────────▶ whether the replica may vote or lead
  *   application ─── setLeaderPolicy, setPayload, setBurdened ────▶ whether it wants to lead
+ *   links, guards ─ setRoundTrip, setDistrusted ─────────────────▶ whether it uses vote notices
  *   state machine ─ loseImage, beginRestore, endRestore, … ──────▶ whether it can apply, and what it serves
  *
  * No input emits an action, so the outbox need not be drained afterwards.
@@ -53,6 +54,12 @@ export class Inputs {
     if (CONTRACTS) ensures(!state.isQuiesced, 'N3: a new leader policy must end quiescence');
   }
 
+  /** Sets the mask of the distant voters (preferred-leader.ts). The replica is then not quiesced. */
+  setDistant(members: number): void {
+    this.#state.distant = members;
+    this.#quiescence.recordActivity();
+  }
+
   /**
    * Sets the application's number for this member.
    *
@@ -79,6 +86,23 @@ export class Inputs {
   /** Reports that no applied slot from `end` on switches the machine's version (contract K12). */
   setSwitchEnd(end: Slot): void {
     this.#state.switchEnd = end;
+  }
+
+  /** Reports the least recent round trip to `member` in whole microseconds, or 0 if it is unknown. It affects only timing. */
+  setRoundTrip(member: MemberIndex, microseconds: number): void {
+    this.#state.roundTripsUs[member] = microseconds;
+  }
+
+  /**
+   * Reports the mask of the members whose log or replies differ from this replica's. It has all bits set while this
+   * replica's own replies are in doubt.
+   *
+   * ensures N10: after a member becomes distrusted, no slot is learned from an earlier vote notice
+   */
+  setDistrusted(members: number): void {
+    const state = this.#state;
+    if ((members & ~state.distrusted) !== 0) state.heardVoted = 0;
+    state.distrusted = members;
   }
 
   /** Copies a reading of the monotonic clock from `ms[0]`. V8 would box the number if it were an argument. */

@@ -1,12 +1,25 @@
 /**
  * The learner, which tracks chosen slots and the commit watermark. The leader learns that a slot is chosen by counting
  * votes. A follower learns it from the leader's commit watermark, provided that the follower voted for the slot in that
- * leader's ballot (rule S5). Otherwise the follower must fetch the chosen value from a peer.
+ * leader's ballot (rule S5), or sooner from a vote notice (rule I27). Otherwise the follower must fetch the chosen value
+ * from a peer.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
-import type { Ballot, Slot } from '../base/types.ts';
-import { isStopSign, LEARNED, M_COMMIT, M_KIND, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from './message.ts';
+import type { Ballot, MemberIndex, Slot } from '../base/types.ts';
+import {
+  HEARTBEAT_VOTED_SLOTS,
+  isStopSign,
+  LEARNED,
+  M_BALLOT,
+  M_COMMIT,
+  M_FROM,
+  M_KIND,
+  M_SEQUENCE,
+  M_SLOT,
+  M_VALUE_CRC,
+  M_VALUE_LENGTH,
+} from './message.ts';
 import { COMMIT, PERSIST_LEARNED } from './outbox.ts';
 import type { ReplicaState } from './replica-state.ts';
 
@@ -28,6 +41,7 @@ export class Learner {
     if (ballot > state.heardBallot) {
       state.heardBallot = ballot;
       state.heardCommit = commit;
+      state.heardVoted = 0;
     } else if (ballot === state.heardBallot && commit > state.heardCommit) {
       state.heardCommit = commit;
     }
@@ -35,13 +49,36 @@ export class Learner {
     this.maybeAdvance();
   }
 
-  /** Returns true if the value that this replica holds for the slot is known to be chosen (I11). */
+  /**
+   * Records the leader's durable votes in a vote notice, whose commit watermark has been recorded.
+   *
+   * ensures L8: the notice counts only if this replica is trusted, does not distrust the leader, and is an accept quorum
+   *         with it
+   */
+  recordLeaderVotes(notice: Float64Array): void {
+    const state = this.#state;
+    const from = notice[M_FROM] as MemberIndex;
+    const end = notice[M_COMMIT] + notice[HEARTBEAT_VOTED_SLOTS];
+    if (notice[M_BALLOT] !== state.heardBallot || end <= state.heardVoted) return;
+    if (state.voting !== 'trusted' || ((state.distrusted >>> from) & 1) === 1 || !state.isQuorumWith(from)) return;
+    state.heardVoted = end;
+    this.maybeAdvance();
+  }
+
+  /**
+   * Returns true if the value that this replica holds for the slot is known to be chosen (I11).
+   *
+   * ensures L9: a vote notice proves that only if this replica's own vote is durable and has the notice's ballot (I27)
+   */
   isLearned(slot: Slot): boolean {
     const state = this.#state;
     const i = state.window.index(slot);
     if (state.window.learned[i] === 1) return true;
+    const hasTwoVotes = slot < state.heardVoted && state.window.voteSequence[i] <= state.persistedSequence;
     return (
-      slot < state.heardCommit && state.window.recorded[i] === 1 && state.window.voteBallot[i] === state.heardBallot
+      (slot < state.heardCommit || hasTwoVotes) &&
+      state.window.recorded[i] === 1 &&
+      state.window.voteBallot[i] === state.heardBallot
     );
   }
 

@@ -119,6 +119,11 @@ export const HEARTBEAT_LEASE_MS = M_AUX2;
  */
 export const HEARTBEAT_QUIESCE = M_VALUE_LENGTH;
 /**
+ * In a commit notice, the number of slots from COMMIT on for which the leader's own votes are durable. If it is above 0,
+ * the message is a vote notice (vote-notices.ts). Release 0.7 sends 0 and ignores the field.
+ */
+export const HEARTBEAT_VOTED_SLOTS = M_VALUE_LENGTH;
+/**
  * The field of HEARTBEAT and HEARTBEAT_REPLY that holds the slot up to which the sender has applied the log. Its
  * companion HEARTBEAT_DIGEST holds a checksum of all results that the sender's state machine produced up to that slot,
  * which replicas compare to detect divergence. The driver fills in both fields.
@@ -251,6 +256,8 @@ export const FORWARD = 19;
  * Set to 1 if the FORWARD message was relayed by another follower, because its original sender cannot reach the leader.
  */
 export const FORWARD_PASSED = M_AUX;
+/** The sender's promise if it asks for vote notices, or 0. Release 0.7 sends 0 and ignores the field. */
+export const FORWARD_NOTICE_BALLOT = M_BALLOT;
 
 /**
  * A follower asks the leader for a read index. The follower may run its waiting reads once it has applied all slots

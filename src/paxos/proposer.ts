@@ -213,6 +213,7 @@ export class Proposer {
     state.leaderHint = state.configuration.self;
     state.heardBallot = this.ballot;
     state.heardCommit = state.commitWatermark;
+    state.heardVoted = 0;
     this.#movedTick = state.tick;
     this.#ownVoteCursor = state.commitWatermark;
     this.#setRole(LEADER);
@@ -374,6 +375,11 @@ export class Proposer {
     const end = (message[ACCEPTED_END] as Slot) < window.nextSlot ? (message[ACCEPTED_END] as Slot) : window.nextSlot;
     for (; slot < end; slot++) this.#count(slot, bit);
     this.#learner.maybeAdvance();
+  }
+
+  /** One past the last slot for which this leader's own vote is durable. */
+  get votedEnd(): Slot {
+    return this.#ownVoteCursor;
   }
 
   /** Chooses the slots that waited only for a member whose read grant has ended. */

@@ -31,6 +31,9 @@ export const LEADER = 3;
  */
 export const ANSWERED_BEFORE_RESTART = Number.MAX_SAFE_INTEGER;
 
+/** A link counts as far if its least round trip takes this many microseconds, which is well above that of one host. */
+export const FAR_US = 1000;
+
 /** A replica's timeouts in ticks, and its pipeline depth. */
 export interface Timing {
   heartbeatTicks: number;
@@ -40,6 +43,8 @@ export interface Timing {
   windowSlotsMax: number;
   /** A group quiesces after this many idle ticks. With 0 it never does. */
   quiesceTicks: number;
+  /** Replaces NOTICE_PAUSE_MS. Simulations set it to 0, so that reads of every level meet vote notices. */
+  noticePauseMs?: number;
 }
 
 /** What a node knows about its membership that limits its replicas. `ReplicaState` documents the fields. */
@@ -109,6 +114,12 @@ export class ReplicaState {
   relay: MemberIndex = -1;
   /** The mask of the members that may hold a read grant of this replica. It outlasts the leadership. [grant issuer] */
   holders = 0;
+  /** The mask of the followers that have recently asked this leader for vote notices. [vote notices] */
+  noticeMembers = 0;
+  /** The least recent round trip to each member in microseconds, or 0 if it is unknown. [inputs] */
+  readonly roundTripsUs = new Int32Array(MEMBERS_MAX);
+  /** The mask of the members whose log or replies may differ from this replica's (rules T20, T22). [inputs] */
+  distrusted = 0;
 
   /** The highest ballot that this replica has promised. It never votes in a lower ballot (rules I1, I2). [acceptor] */
   promisedBallot: Ballot = 0;
@@ -167,6 +178,8 @@ export class ReplicaState {
   lastLeadership = -1;
   /** The member that should lead when all are healthy, or -1. [inputs] */
   preferred: MemberIndex = -1;
+  /** The mask of the voters that are far from a quorum, and therefore no automatic choice as leader. [inputs] */
+  distant = 0;
   /**
    * A number that the application sets for this member. It is sent with the member's promises and heartbeat responses.
    * [inputs]
@@ -196,6 +209,8 @@ export class ReplicaState {
    */
   heardBallot: Ballot = 0;
   heardCommit: Slot = 0;
+  /** That leader's votes for its open slots below this one are durable, and a quorum with this replica's. [learner] */
+  heardVoted: Slot = 0;
   /**
    * The first slot of the next epoch. It is 0 until this replica has learned the stop-sign that ends the current epoch,
    * and all slots before it (rule M4). [learner]
@@ -294,6 +309,11 @@ export class ReplicaState {
     return this.configuration.isMember && this.configuration.quorums.isLeaderQuorum(this.selfBit);
   }
 
+  /** Returns true if this replica and `member` are an accept quorum by themselves. */
+  isQuorumWith(member: MemberIndex): boolean {
+    return this.configuration.quorums.isAcceptQuorum(this.selfBit | (1 << member));
+  }
+
   /** True if this replica and exactly one other member vote. Neither can then be elected without the other. */
   get #isOneOfTwoVoters(): boolean {
     const { isVoter, peers, quorums } = this.configuration;
@@ -347,6 +367,7 @@ export class ReplicaState {
     this.releasedBallot = 0;
     this.heardBallot = 0;
     this.heardCommit = 0;
+    this.heardVoted = 0;
     this.leaderHint = -1;
   }
 

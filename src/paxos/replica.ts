@@ -30,6 +30,7 @@ import {
   ACCEPTED,
   FETCH,
   FETCH_VOTE,
+  GRANT_ASK,
   GRANT_RETURN,
   HEARTBEAT,
   HEARTBEAT_REPLY,
@@ -64,6 +65,7 @@ import { Recovery } from './recovery.ts';
 import { Rejoin } from './rejoin.ts';
 import { FOLLOWER, LEADER, type ReplicaOptions, ReplicaState } from './replica-state.ts';
 import type { ReplicaView } from './replica-view.ts';
+import { VoteNotices } from './vote-notices.ts';
 
 export class Replica {
   readonly #state: ReplicaState;
@@ -82,6 +84,7 @@ export class Replica {
   /** The read grant that this replica holds as a follower. */
   readonly grant: GrantHolder;
   readonly #issuer: GrantIssuer;
+  readonly notices: VoteNotices;
   readonly #election: Election;
   readonly catchUp: CatchUp;
   readonly #rejoin: Rejoin;
@@ -101,6 +104,7 @@ export class Replica {
     this.#acceptor = new Acceptor(this.#state);
     this.#learner = new Learner(this.#state);
     this.#proposer = new Proposer(this.#state, this.#acceptor, this.#learner);
+    this.notices = new VoteNotices(this.#state, this.#proposer);
     this.#state.preferred = options.preferred ?? -1;
     this.#state.mayLead = options.mayLead ?? true;
     this.#state.payload = options.payload ?? 0;
@@ -284,6 +288,16 @@ export class Replica {
     if (this.isLeader && message[M_BALLOT] === this.#proposer.ballot)
       this.#leaderHeartbeat.onContact(message[M_FROM] as MemberIndex);
     this.#proposer.onAccepted(message);
+    this.#fetchLostVotes(message);
+  }
+
+  /**
+   * A follower that has learned a slot from a vote notice never votes for it again (A10), and reads wait for that slot.
+   *
+   * ensures P28: the leader fetches an announced slot as soon as a response shows that its vote was lost
+   */
+  #fetchLostVotes(response: Float64Array): void {
+    if (this.notices.hasLostVote(response[M_COMMIT] as Slot)) this.catchUp.fetchNow();
   }
 
   #onHeartbeat(message: Float64Array): void {
@@ -297,7 +311,7 @@ export class Replica {
     }
     this.#follow(from, ballot);
     if (this.#state.isRejoining) this.#learner.maybeAdvance();
-    else if (isCommitNotice(message)) this.#followerHeartbeat.learnCommit(message);
+    else if (isCommitNotice(message)) this.#followerHeartbeat.onNotice(message);
     else this.#followerHeartbeat.answer(message);
   }
 
@@ -307,6 +321,7 @@ export class Replica {
     this.#leaderHeartbeat.onAnswer(message);
     this.quiescence.onReply(message);
     this.reads.onConfirmed(this.#leaderHeartbeat.confirmedRound);
+    this.#fetchLostVotes(message);
   }
 
   /**
@@ -317,6 +332,9 @@ export class Replica {
     if (!this.isLeader && this.#election.hearsLeader()) this.reads.passOn(message);
     if (!this.isLeader) return;
     const isLeased = message[READ_INDEX_MODE] === READ_BY_LEASE && this.holdsLease;
+    // A standby gets no vote notices, so an open index would make its lease read wait for a commit.
+    const isFromStandby = ((this.#state.configuration.quorums.voters >>> message[M_FROM]) & 1) === 0;
+    if (message[READ_INDEX_GRANT] === GRANT_ASK || (isLeased && isFromStandby)) this.notices.onLeaseRead();
     const isConfirmed = isLeased || this.reads.isConfirmation(message, this.#proposer.hasProposedStop);
     this.reads.onRequest(message, this.readIndex, isConfirmed ? 0 : this.#election.heartbeat());
   }
@@ -359,6 +377,7 @@ export class Replica {
     this.#leaderHeartbeat.reset();
     if (this.#proposer.hasProposedStop) this.#leaderHeartbeat.endReads();
     this.reads.clear();
+    this.notices.reset();
     this.#election.heartbeat();
   }
 
@@ -384,6 +403,7 @@ export class Replica {
     if (this.#election.campaignAt > 0 || this.#state.lagsNonVoters) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
+    this.notices.onTick();
     const successor = this.isLeader ? this.preferredLeader.onTick() : -1;
     if (successor >= 0) this.#transfer(successor, false);
     this.#afterStep();
@@ -417,7 +437,9 @@ export class Replica {
     if (CONTRACTS) requires(sequence >= state.persistedSequence, 'the durable persist sequence must never decrease');
     state.persistedSequence = sequence;
     this.#proposer.onPersisted();
+    if (state.role === FOLLOWER && state.heardVoted > state.commitWatermark) this.#learner.maybeAdvance();
     this.#afterStep();
+    this.notices.announce();
   }
 
   /**
@@ -526,6 +548,7 @@ export class Replica {
     const state = this.#state;
     const mustRecall = state.holders !== 0 && member !== state.configuration.self;
     this.#successor = mustRecall ? member : -1;
+    this.notices.onTransfer();
     if (mustRecall) {
       this.#appointsSuccessor = isAppointed;
       this.#leaderHeartbeat.lease.revoke();

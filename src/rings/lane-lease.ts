@@ -13,7 +13,7 @@
  * @hot
  */
 import { loadNumber, storeNumber } from './counters.ts';
-import { LANE_LEASE_END_WORD, LANE_LEASE_HELD_WORD, LANE_LEASE_INDEX_WORD } from './layout.ts';
+import { LANE_LEASE_END_WORD, LANE_LEASE_HELD_WORD, LANE_LEASE_INDEX_WORD, LANE_LEASE_USED_WORD } from './layout.ts';
 
 /**
  * Indices into the Float64Array that describes a leader lease: its expiry in whole milliseconds of the addon's clock (0
@@ -21,6 +21,15 @@ import { LANE_LEASE_END_WORD, LANE_LEASE_HELD_WORD, LANE_LEASE_INDEX_WORD } from
  */
 export const LEASE_END = 0;
 export const LEASE_INDEX = 1;
+
+/** Tells the worker that the lane's thread reads under the lease, so that vote notices do not hold its reads up. */
+export function noteLeaseUse(lane: Int32Array): void {
+  if (lane[LANE_LEASE_USED_WORD] === 0) Atomics.store(lane, LANE_LEASE_USED_WORD, 1);
+}
+
+export function takeLeaseUse(lane: Int32Array): boolean {
+  return Atomics.exchange(lane, LANE_LEASE_USED_WORD, 0) === 1;
+}
 
 export function clearLease(lane: Int32Array): void {
   Atomics.store(lane, LANE_LEASE_HELD_WORD, 0);

@@ -85,6 +85,7 @@ export const BATCH_HEADER_BYTES = 16;
  *        LANE_OLDEST_LOW, _HIGH    client: the lowest incomplete number; workers keep the replies from there on
  *        LANE_FREED      client: ring position up to which all records are complete
  *        LANE_UPGRADE_LOW, _HIGH   client: the highest request number of a kv upgrade (replica/requests/kv-upgrade), or 0
+ *        LANE_LEASE_USED client: 1 after a lease read on its own thread; the worker resets it (rings/lane-lease)
  *   128  ROUTE_SERIAL    client: leadership serial of the replica that consumes the lane; 0 = none
  *        ROUTE_REPLICA   client: index of that replica
  *        ROUTE_START     client: ring position of the oldest incomplete record
@@ -112,6 +113,7 @@ export const LANE_TAIL_WORD = 0;
 export const LANE_OLDEST_WORD = 1;
 export const LANE_FREED_WORD = 3;
 export const LANE_UPGRADE_WORD = 4;
+export const LANE_LEASE_USED_WORD = 6;
 export const LANE_ROUTE_SERIAL_WORD = LINE_WORDS;
 export const LANE_ROUTE_REPLICA_WORD = LINE_WORDS + 1;
 export const LANE_ROUTE_START_WORD = LINE_WORDS + 2;
@@ -245,6 +247,8 @@ export const CLIENT_EVICTED = 2;
 export const CLIENT_MEMORY_FREED_WORD = 22;
 export const CLIENT_MEMORY_BUFFERS_WORD = 23;
 export const CLIENT_MEMORY_SHARD_WORD = 24;
+/** The opening thread sets this word to 1 while its node has no links to a majority of the voters. */
+export const CLIENT_CUT_OFF_WORD = 25;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
@@ -498,6 +502,7 @@ export function logEndIndexOf(index: number): number {
  *   8  FRAMES_OUT (2)   10 BYTES_OUT (2)   12 BURSTS_OUT (2)   14 DROPS_OUT (2): discarded while the link was down
  *   16 FRAMES_IN (2)    18 BYTES_IN (2)    20 BURSTS_IN (2)    22 DROPS_IN (2): unknown group, no space or malformed
  *   24 PROVIDER         while KIND is rdma: the libfabric provider, as an index into LINK_PROVIDERS
+ *   25 LEAST_RTT_US     the least of the control stream's recent round-trip times; 0 while the link is down or unmeasured
  */
 export const LINK_STATE_WORD = 0;
 export const LINK_KIND_WORD = 1;
@@ -516,6 +521,7 @@ export const LINK_BYTES_IN_WORD = 18;
 export const LINK_BURSTS_IN_WORD = 20;
 export const LINK_DROPS_IN_WORD = 22;
 export const LINK_PROVIDER_WORD = 24;
+export const LINK_LEAST_RTT_WORD = 25;
 export const LINK_PROVIDERS: readonly string[] = ['', 'verbs', 'efa', 'tcp', 'shm'];
 export const LINK_DOWN = 0;
 export const LINK_CONNECTING = 1;

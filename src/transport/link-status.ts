@@ -32,6 +32,7 @@ import {
   LINK_KIND_TCP,
   LINK_KIND_TLS,
   LINK_KIND_WORD,
+  LINK_LEAST_RTT_WORD,
   LINK_NUMBER_WORD,
   LINK_PROVIDER_WORD,
   LINK_PROVIDERS,
@@ -45,6 +46,9 @@ import {
 /** The index of the status entry that counts connections from peers that did not authenticate as a member. */
 export const STRANGERS_LINE = MEMBERS_MAX;
 const LINES = MEMBERS_MAX + 1;
+/** A link's distance is the least of this many pings, so that a busy host does not look far away. */
+export const ROUND_TRIP_SAMPLES = 32;
+const UNMEASURED_US = 2 ** 31 - 1;
 
 const KIND_CODES: Record<ChannelKind, number> = {
   tcp: LINK_KIND_TCP,
@@ -71,6 +75,11 @@ export function isLinkUp(block: SharedArrayBuffer, line: number): boolean {
   return Atomics.load(new Int32Array(block), line * LINE_WORDS + LINK_STATE_WORD) === LINK_UP;
 }
 
+/** Returns the least recent round trip to a member in microseconds, or 0 while the link is down or unmeasured. */
+export function leastRoundTripUs(block: SharedArrayBuffer, line: number): number {
+  return Atomics.load(new Int32Array(block), line * LINE_WORDS + LINK_LEAST_RTT_WORD);
+}
+
 /**
  * Writes one member's entry in the shared link status memory. A new writer, such as one created after a worker restart,
  * keeps the existing counters and marks the link as down.
@@ -79,6 +88,8 @@ export class LinkStatusWriter {
   readonly #words: Int32Array;
   readonly #line: number;
   readonly #counts = new Float64Array(LINE_WORDS);
+  readonly #roundTripsUs = new Int32Array(ROUND_TRIP_SAMPLES);
+  #nextSample = 0;
 
   constructor(block: SharedArrayBuffer, line: number) {
     assert(line >= 0 && line < LINES, 'the member index must be inside the link status block');
@@ -94,6 +105,8 @@ export class LinkStatusWriter {
   setDown(): void {
     this.#store(LINK_STATE_WORD, LINK_DOWN);
     this.#store(LINK_KIND_WORD, LINK_KIND_NONE);
+    this.#store(LINK_LEAST_RTT_WORD, 0);
+    this.#roundTripsUs.fill(UNMEASURED_US);
   }
 
   setConnecting(): void {
@@ -128,6 +141,10 @@ export class LinkStatusWriter {
 
   setRoundTrip(isControl: boolean, microseconds: number): void {
     this.#store(isControl ? LINK_RTT_WORD : LINK_BULK_RTT_WORD, Math.round(microseconds));
+    if (!isControl) return;
+    this.#roundTripsUs[this.#nextSample] = Math.min(Math.max(Math.round(microseconds), 1), UNMEASURED_US);
+    this.#nextSample = (this.#nextSample + 1) % ROUND_TRIP_SAMPLES;
+    this.#store(LINK_LEAST_RTT_WORD, Math.min(...this.#roundTripsUs));
   }
 
   addOut(frames: number, bytes: number): void {

@@ -17,7 +17,14 @@ import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import type { MemberIndex } from '../base/types.ts';
 import { Doorbell, type Waker } from '../rings/doorbell.ts';
-import { LINE_WORDS, LINK_STATE_WORD, LINK_UP, TYPE_FRAME, WORKER_DOORBELL_WORD } from '../rings/layout.ts';
+import {
+  LINE_WORDS,
+  LINK_LEAST_RTT_WORD,
+  LINK_STATE_WORD,
+  LINK_UP,
+  TYPE_FRAME,
+  WORKER_DOORBELL_WORD,
+} from '../rings/layout.ts';
 import { RingConsumer, RingProducer } from '../rings/ring.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
@@ -82,6 +89,11 @@ class LinkEnds {
 
   isUp(): boolean {
     return Atomics.load(this.status, this.stateWord) === LINK_UP;
+  }
+
+  roundTripUs(): number {
+    if (this.status === ALWAYS_UP) return 0;
+    return Atomics.load(this.status, this.stateWord - LINK_STATE_WORD + LINK_LEAST_RTT_WORD);
   }
 }
 
@@ -211,6 +223,10 @@ export class RingTransport implements Transport {
       const link = this.links[index];
       if (link.hasHeld) link.isRingDue = true;
     }
+  }
+
+  roundTripUs(member: MemberIndex): number {
+    return this.linkOfMember[member]?.roundTripUs() ?? 0;
   }
 
   /** Returns how many frames for `member` were dropped because its link was missing, down or full. */

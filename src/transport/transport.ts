@@ -33,6 +33,8 @@ export interface Transport {
   flush(): void;
   /** Makes the next flush send the frames that have been waiting. */
   tick?(): void;
+  /** Returns the least recent round trip to `member` in microseconds, or 0 if it is unknown or in this process. */
+  roundTripUs?(member: MemberIndex): number;
 }
 
 /**

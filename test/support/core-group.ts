@@ -1,4 +1,4 @@
-/** The cores of one group, joined by a network that the test controls. Records are durable at once. */
+/** The cores of one group, joined by a network that the test controls. Records are durable at once, unless a disk is stalled. */
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
@@ -29,6 +29,10 @@ export class CoreGroup {
   /** Each member's clock, which it reads before every step. */
   readonly clocks: Float64Array;
   network: Float64Array[] = [];
+  /** Every vote so far. It is durable once its member's `persistedSequence` has reached `sequence`. */
+  readonly votes: { member: number; ballot: number; slot: number; sequence: number }[] = [];
+  /** The members whose records do not become durable, and the messages that wait for those records. */
+  readonly #stalled = new Map<number, Float64Array[]>();
   /** The length and checksum of each member's values, which the driver would find in its log. */
   readonly #values: Map<number, [number, number]>[];
 
@@ -52,7 +56,7 @@ export class CoreGroup {
     replica.inputs.setClock(this.clocks.subarray(member));
     const result = input(replica);
     this.#drain(member);
-    while (replica.state.persistedSequence < replica.state.lastSequence) {
+    while (!this.#stalled.has(member) && replica.state.persistedSequence < replica.state.lastSequence) {
       replica.persisted(replica.state.lastSequence);
       this.#drain(member);
     }
@@ -60,18 +64,32 @@ export class CoreGroup {
   }
 
   #drain(member: number): void {
-    const { outbox } = this.replicas[member];
+    const { outbox, state } = this.replicas[member];
     for (let i = 0; i < outbox.count; i++) {
       const action = outbox.words.subarray(outbox.at(i));
       const slot = action[M.M_SLOT];
       if (action[A_OP] === PERSIST_VOTE || action[A_OP] === PERSIST_LEARNED)
         this.#values[member].set(slot, [action[M.M_VALUE_LENGTH], action[M.M_VALUE_CRC]]);
+      if (action[A_OP] === PERSIST_VOTE)
+        this.votes.push({ member, ballot: action[M.M_BALLOT], slot, sequence: action[M.M_SEQUENCE] });
       if (action[A_OP] !== SEND) continue;
       if (action[M.M_KIND] === M.LEARNED) action.set(this.#values[member].get(slot) ?? [], M.M_VALUE_LENGTH);
+      const queue = (action[M.M_SEQUENCE] > state.persistedSequence && this.#stalled.get(member)) || this.network;
       for (let to = 0; to < this.replicas.length; to++)
-        if (((action[M.M_TO] >>> to) & 1) === 1) this.network.push(toMessage(action, to));
+        if (((action[M.M_TO] >>> to) & 1) === 1) queue.push(toMessage(action, to));
     }
     outbox.clear();
+  }
+
+  stall(member: number): void {
+    if (!this.#stalled.has(member)) this.#stalled.set(member, []);
+  }
+
+  /** Ends a stall, so that all of the member's records are durable. */
+  flush(member: number): void {
+    this.network.push(...(this.#stalled.get(member) ?? []));
+    this.#stalled.delete(member);
+    this.act(member, () => {});
   }
 
   tick(member: number): void {

@@ -127,6 +127,11 @@ export class HistoryGuard {
     return this.#differing !== 0;
   }
 
+  /** The mask of the members whose logs are known to differ. */
+  get differing(): number {
+    return this.#differing;
+  }
+
   /** Returns the space that a frame of this kind needs after its header for `stamp`. */
   trailerBytes(kind: number): number {
     return ((TRAILER_KINDS >>> kind) & 1) === 1 && this.#chain.end > 0 ? TRAILER_BYTES : 0;

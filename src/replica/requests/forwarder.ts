@@ -18,9 +18,10 @@ import {
   LANES_PER_GROUP_MAX,
 } from '../../base/limits.ts';
 import { RetryTimeout } from '../../base/retry-timeout.ts';
-import type { Epoch, GroupId, MemberIndex } from '../../base/types.ts';
+import type { Ballot, Epoch, GroupId, MemberIndex } from '../../base/types.ts';
 import {
   FORWARD,
+  FORWARD_NOTICE_BALLOT,
   FORWARD_PASSED,
   M_EPOCH,
   M_FROM,
@@ -97,10 +98,11 @@ export class Forwarder {
 
   /**
    * Sends the local clients' waiting commands to `leader`, as far as flow control and the send buffer allow. Returns
-   * the number of frames sent.
+   * the number of frames sent. `noticeBallot` asks for vote notices, unless it is 0.
    */
-  forward(laneServers: readonly LaneServer[], leader: MemberIndex): number {
+  forward(laneServers: readonly LaneServer[], leader: MemberIndex, noticeBallot: Ballot = 0): number {
     let sent = 0;
+    this.#message[FORWARD_NOTICE_BALLOT] = noticeBallot;
     for (let i = 0; i < laneServers.length; i++) {
       const laneServer = laneServers[i] as LaneServer;
       if (!laneServer.isActive) continue;
@@ -153,6 +155,7 @@ export class Forwarder {
     message[M_VALUE_LENGTH] = size;
     message[M_VALUE_CRC] = run[M_VALUE_CRC];
     message[FORWARD_PASSED] = 1;
+    message[FORWARD_NOTICE_BALLOT] = 0;
     encodeFrame(transport.outWords, offset >> 2, this.#groupId, message);
     this.#history.stamp(transport.outWords, offset >> 2);
     message[FORWARD_PASSED] = 0;

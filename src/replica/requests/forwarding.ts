@@ -112,7 +112,7 @@ export class Forwarding {
   /** Forwards the local clients' commands to the leader, if a leader is known. Returns the number of frames sent. */
   follow(laneServers: readonly LaneServer[]): number {
     if (this.#leader < 0) return 0;
-    return this.forwarder.forward(laneServers, this.#leader);
+    return this.forwarder.forward(laneServers, this.#leader, this.#driver.replica.notices.requestBallot);
   }
 
   /**

@@ -5,7 +5,7 @@
  * still read with the old lease expiry and read index.
  * @hot
  */
-import { clearLease, LEASE_END, LEASE_INDEX, publishLease } from '../../rings/lane-lease.ts';
+import { clearLease, LEASE_END, LEASE_INDEX, publishLease, takeLeaseUse } from '../../rings/lane-lease.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
 export class LeasePublisher {
@@ -16,6 +16,7 @@ export class LeasePublisher {
   constructor(driver: GroupDriver) {
     this.#driver = driver;
     driver.beforeActions = () => this.#publish();
+    driver.takeLeaseUse = () => this.#takeUse();
   }
 
   /**
@@ -40,6 +41,12 @@ export class LeasePublisher {
 
   get isEmpty(): boolean {
     return this.#lanes.length === 0;
+  }
+
+  #takeUse(): boolean {
+    let isUsed = false;
+    for (let i = 0; i < this.#lanes.length; i++) if (takeLeaseUse(this.#lanes[i] as Int32Array)) isUsed = true;
+    return isUsed;
   }
 
   #publish(): void {

@@ -4,6 +4,8 @@ import * as assert from 'uvu/assert';
 import {
   createLinkStatus,
   LinkStatusWriter,
+  leastRoundTripUs,
+  ROUND_TRIP_SAMPLES,
   readLinkStatus,
   STRANGERS_LINE,
 } from '../../../src/transport/link-status.ts';
@@ -58,6 +60,22 @@ test('the round-trip times of the two streams are stored separately', () => {
   writer.setRoundTrip(false, 9000);
   assert.is(readLinkStatus(block, 0).rttUs, 120);
   assert.is(readLinkStatus(block, 0).bulkRttUs, 9000);
+});
+
+test("a link's distance is the least of the control stream's recent round trips, and unknown while it is down", () => {
+  const block = createLinkStatus();
+  const writer = new LinkStatusWriter(block, 2);
+  writer.setRoundTrip(false, 50);
+  assert.is(leastRoundTripUs(block, 2), 0);
+  writer.setRoundTrip(true, 200);
+  for (let ping = 1; ping < ROUND_TRIP_SAMPLES; ping++) writer.setRoundTrip(true, 9000 + ping);
+  assert.is(leastRoundTripUs(block, 2), 200);
+  writer.setRoundTrip(true, 20_000);
+  assert.is(leastRoundTripUs(block, 2), 9001);
+  writer.setDown();
+  assert.is(leastRoundTripUs(block, 2), 0);
+  writer.setRoundTrip(true, 30_000);
+  assert.is(leastRoundTripUs(block, 2), 30_000);
 });
 
 test.run();

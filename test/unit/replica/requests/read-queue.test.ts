@@ -51,6 +51,12 @@ class FakeDriver {
     readIndex: 10,
     isLeader: true,
     holdsLease: false,
+    notices: {
+      leaseReads: 0,
+      onLeaseRead(): void {
+        this.leaseReads += 1;
+      },
+    },
     state: { leadershipSerial: SERIAL, hasState: true, tick: 0, timing: { electionTimeoutTicks: 40 } },
     reads: {
       answered: (mode: number): number => this.answers[mode],
