@@ -91,6 +91,7 @@ export {
   type Timer,
 } from './machine/define-machine.ts';
 export type { StoreState, StoreView } from './machine/definition/store-state.ts';
+export type { MachineHandle, WithMachine } from './open/machine-option.ts';
 export { openCluster } from './open/open-cluster.ts';
 export { openNode } from './open/open-node.ts';
 export { type MetricsRegistry, registerMetrics } from './server/metrics/prom-client.ts';

@@ -2,6 +2,7 @@
  * `openCluster` validates the options, reshards if asked to, locks the directory, starts the workers and waits for a
  * leader of every shard. If a step fails, no thread or lock is left behind.
  */
+
 import { type ClusterOptions, type Config, disposableWarning, pinDirectory, validateOptions } from '../config/index.ts';
 import { Coordinator } from '../coordinator/coordinator.ts';
 import { awaitDirectory, closeOnFailure, compileEarly, openWorkers, startCoordinator } from '../coordinator/open.ts';
@@ -18,12 +19,14 @@ import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-
 import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { checkServers } from './check-servers.ts';
+import { locateMachine, type WithMachine } from './machine-option.ts';
 import { startClusterMonitor } from './start-monitor.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
 
 /**
  * Opens a cluster of `replicas` replicas in this process. Resolves when every shard has a leader.
- * For a `defineMachine` machine, pass its type to get typed calls: `openCluster<typeof ledger>({ machine })`.
+ * An imported machine, as in `openCluster({ machine: ledger })`, gives the calls its types. With a path, name the type:
+ * `openCluster<typeof ledger>({ machine })`.
  *
  * @throws {SynodError} `ERR_SYNOD_CONFIG`, `ERR_SYNOD_MACHINE_MODULE`: an option or the machine is invalid.
  * @throws {SynodError} `ERR_SYNOD_DIRECTORY_MISMATCH`: the directory has another machine, replica count or shard count.
@@ -34,17 +37,19 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  * @example
  * await using cluster = await openCluster({ directory: './data', shards: 8, reshard: true });
  */
-export function openCluster<M = unknown>(options: ClusterOptions = {}): Promise<Opened<Cluster, M>> {
+export function openCluster<M = unknown>(options: WithMachine<ClusterOptions, M> = {}): Promise<Opened<Cluster, M>> {
   return openClusterWith<M>(options, {});
 }
 
 /** Opens a cluster whose workers make the additional checks of a test cluster. */
 export async function openClusterWith<M>(
-  options: ClusterOptions,
+  options: WithMachine<ClusterOptions, M>,
   checks: Pick<HostingOptions, 'checksQueries'>,
 ): Promise<Opened<Cluster, M>> {
-  const config = pinDirectory(validateOptions(options));
+  const { located, checkMachine } = locateMachine<ClusterOptions>(options);
+  const config = pinDirectory(validateOptions(located));
   refuseOpenInWorker(config.machine);
+  await checkMachine();
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
   await checkServers(config);

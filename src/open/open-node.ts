@@ -33,6 +33,7 @@ import { lockDirectory } from '../storage/datadir/lock.ts';
 import { isResharding } from '../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
 import { checkServers } from './check-servers.ts';
+import { locateMachine, type WithMachine } from './machine-option.ts';
 import { startNodeMonitor } from './start-monitor.ts';
 import { type NodeStart, startNode } from './start-node.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
@@ -41,8 +42,8 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  * Opens one node of a cluster. It resolves once the node has recovered its logs and is listening. Use `node.ready()` to
  * wait for leaders. If `reshard: true` asks for a change, it first waits for every member, and moves the data.
  *
- * @typeParam M The type of a `defineMachine` machine, as in `openNode<typeof ledger>(…)`, which types commands and
- * replies.
+ * @typeParam M The type of a `defineMachine` machine, which types commands and replies. It follows from an imported
+ * `machine`. With a path, name it: `openNode<typeof ledger>(…)`.
  * @param options The node's settings. `id`, `members` and, unless the log is in memory, `directory` are required.
  * @throws {SynodError} `ERR_SYNOD_CONFIG`, `ERR_SYNOD_MACHINE_MODULE` or `ERR_SYNOD_TLS` if a setting, the machine or a
  * certificate is invalid.
@@ -56,14 +57,16 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  * const node = await openNode({ id: 1, members, directory: './node-1', bootstrap: true });
  * await node.ready();
  */
-export async function openNode<M = unknown>(options: NodeOptions): Promise<Opened<Node, M>> {
-  const config = pinNodePaths(validateNodeOptions(options));
+export async function openNode<M = unknown>(options: WithMachine<NodeOptions, M>): Promise<Opened<Node, M>> {
+  const { located, checkMachine } = locateMachine<NodeOptions>(options);
+  const config = pinNodePaths(validateNodeOptions(located));
   refuseOpenInWorker(config.machine);
+  await checkMachine();
   await awaitDirectory(config);
   await checkServers(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {
     const material = await loadNodeTls(config);
-    const opened = await openWithLayout(options, config, material, probes);
+    const opened = await openWithLayout(located, config, material, probes);
     return closeOnFailure(opened, () => serve(opened, probes));
   });
   return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;

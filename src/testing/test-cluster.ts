@@ -10,6 +10,7 @@ import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 import { encodeSummary, readSummary } from '../machine/kv/protocol/message-commands.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
+import type { WithMachine } from '../open/machine-option.ts';
 import { openClusterWith } from '../open/open-cluster.ts';
 
 /** The methods that `openTestCluster` adds to a cluster, to control its time and to wait for its messages. */
@@ -41,14 +42,14 @@ export interface TimeMachine {
  * await cluster.advance(60_000); // the key has expired
  */
 export async function openTestCluster<M = unknown>(
-  options: ClusterOptions = {},
+  options: WithMachine<ClusterOptions, M> = {},
 ): Promise<Opened<Cluster, M> & TimeMachine> {
   const cluster = await openClusterWith<M>(
     { replicas: 1, shards: 1, ...options, durability: 'memory' },
     { checksQueries: true },
   );
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
-  const definition = (await definitionOf(String(options.machine ?? 'kv'))) as
+  const definition = (await definitionOf((inBytes as Cluster).coordinator.config.machine)) as
     | { onTimer?: unknown; state?: unknown }
     | undefined;
   let advancedMs = 0;

@@ -3,6 +3,7 @@
  * Relative paths are resolved against the current directory.
  */
 
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { types } from 'node:util';
@@ -21,6 +22,7 @@ import { SynodError } from '../../base/errors.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import { unlessDeadlocked } from '../environment/import-cycle.ts';
+import { originOf } from '../environment/origin.ts';
 import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from '../environment/pinned-code.ts';
 import type { HostedFactory, HostedMachine } from '../hosted-machine.ts';
 import type { OwnMachine } from './adapt-machine.ts';
@@ -166,6 +168,11 @@ export async function definitionOf(name: string, code?: PinnedCode): Promise<unk
   return (await importModule(name, code)).default?.definition;
 }
 
+/** Returns the module's exports. `default` is the machine that workers run. */
+export async function exportsOf(name: string): Promise<Readonly<Record<string, unknown>>> {
+  return { ...(await importModule(name)) };
+}
+
 interface SidecarModule {
   KvSidecar: new (own: StateMachine, options: MachineOptions, declared: MachineIdentity) => HostedMachine;
 }
@@ -234,11 +241,12 @@ function withQuery(href: string, query: string): string {
 
 async function importUrl(name: string, url: string): Promise<LoadedModule> {
   try {
-    return unwrapDefault((await import(url)) as LoadedModule);
+    return withOnlyMachine(unwrapDefault((await import(url)) as LoadedModule));
   } catch (cause) {
     if (cause instanceof SynodError) throw cause;
-    const remedy = remedyOf(name, cause);
-    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${name} cannot be loaded: ${String(cause)}${remedy}`, { cause });
+    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${name} cannot be loaded: ${explain(name, url, cause)}`, {
+      cause,
+    });
   }
 }
 
@@ -249,8 +257,26 @@ function unwrapDefault(module: LoadedModule): LoadedModule {
   return isWrapped ? exports : module;
 }
 
+/** A module that has no default machine may export one result of `defineMachine` under any name. */
+function withOnlyMachine(module: LoadedModule): LoadedModule {
+  if ((module.createMachine ?? module.default?.createMachine) !== undefined) return module;
+  // Node.js does not detect every export of a CommonJS module, but its default export has them all.
+  const values = Object.values({ ...module.default, ...module });
+  const [only, ...others] = new Set(values.filter((value) => originOf(value) !== undefined));
+  return only === undefined || others.length > 0 ? module : ({ ...module, default: only } as LoadedModule);
+}
+
+function explain(name: string, url: string, cause: unknown): string {
+  const isMissing =
+    /NOT_FOUND|FILE_EXTENSION/.test(codeOf(cause)) && url.startsWith('file:') && !existsSync(new URL(url));
+  if (!isMissing) return `${String(cause)}${remedyOf(name, cause)}`;
+  return `the file ${fileURLToPath(url)} does not exist. Correct the path, or deploy the file beside your bundle.`;
+}
+
+const codeOf = (cause: unknown): string => (cause as NodeJS.ErrnoException | undefined)?.code ?? '';
+
 function remedyOf(name: string, cause: unknown): string {
-  const code = (cause as NodeJS.ErrnoException | undefined)?.code ?? '';
+  const code = codeOf(cause);
   if (['EMFILE', 'ENFILE'].includes(code)) return '. Too many files are open: raise the limit (ulimit -n, LimitNOFILE)';
   const isLoaderError = cause instanceof SyntaxError || /FILE_EXTENSION|NOT_FOUND|TYPESCRIPT|TYPE_STRIPPING/.test(code);
   if (!isLoaderError || !/\.[cm]?ts$/.test(name)) return '';

@@ -33,11 +33,14 @@ function checkHosts(project: string): void {
   prepare(project);
   steps.check('nodemon restarts the example only for an edit', () => node('watch.mjs', 'nodemon'));
   steps.check('node --watch restarts the example only for an edit', () => node('watch.mjs', 'node'));
-  steps.check("the example and a test cluster work under Jest's fake timers", () =>
+  steps.check("the example and a test cluster work under Jest's fake timers, and a machine is passed as a value", () =>
     node('--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--runInBand'),
   );
   steps.check("the example and a test cluster work under Vitest's fake timers", () =>
     node('node_modules/vitest/vitest.mjs', 'run', 'timers.vitest'),
+  );
+  steps.check('a machine is passed as a value under Vitest', () =>
+    node('node_modules/vitest/vitest.mjs', 'run', 'machine-value.vitest'),
   );
   for (const library of ['zone.js', 'bluebird', 'sinon', 'sinon-without-ticks'])
     for (const when of ['before', 'after'])

@@ -92,6 +92,7 @@ test('a module that is missing or throws is refused with the cause', async () =>
   const missing = await refusal(join(directory, 'missing.mjs'));
   assert.is(missing.code, 'ERR_SYNOD_MACHINE_MODULE');
   assert.match(missing.message, /missing\.mjs cannot be loaded/);
+  assert.match((await refusal(join(directory, 'missing.ts'))).message, /loaded: the file \S+ does not exist/);
   const throwing = await refusal(moduleOf('throwing.mjs', 'throw new Error("no licence")'));
   assert.match(throwing.message, /no licence/);
   assert.is((throwing.cause as Error).message, 'no licence');

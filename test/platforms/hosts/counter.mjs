@@ -1,0 +1,11 @@
+import { defineMachine } from 'synod';
+
+export const countBy = (step) =>
+  defineMachine({
+    state: 'store',
+    apply: (state) => state.put('n', (state.get('n') ?? 0) + step),
+    query: (state) => state.get('n'),
+  });
+
+// biome-ignore lint/style/noDefaultExport: reason: a machine is the default export of its module
+export default countBy(1);
