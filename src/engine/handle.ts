@@ -12,6 +12,7 @@ import type { CommandOptions, LaneOptions, ProposeOptions, ReadOptions, SessionO
 import type { Routing } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
 import { proposeBytes, refuseUnknownOption } from '../client/machine-call.ts';
+import { noteContext } from '../client/store/handle-context.ts';
 import { KvCalls } from '../client/store/kv-calls.ts';
 import { watchOf } from '../client/store/open.ts';
 import type { Store } from '../client/store/types.ts';
@@ -54,6 +55,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     super();
     this.#calls = calls;
     calls.sink = this as EventSink;
+    noteContext(this);
   }
 
   /** @internal */
