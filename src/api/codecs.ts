@@ -1,7 +1,7 @@
 /** The built-in codecs `text`, `bytes` and `json`, and the choice of a codec by key prefix. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { SynodError } from '../base/errors.ts';
+import { type SchemaIssue, SynodError } from '../base/errors.ts';
 import { isPromise } from '../base/promises.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 
@@ -111,7 +111,17 @@ export function validate(schema: Schema<unknown>, value: unknown): Validation {
   );
 }
 
-export function describeIssues(issues: readonly Issue[]): string {
+/** Returns the error for a value that does not match a schema. Its `issues` are plain data, so a node can send them. */
+export function schemaMismatch(text: string, issues: readonly Issue[]): SynodError {
+  const error = noValue(`${text}: ${describeIssues(issues)}`);
+  error.issues = Array.from(issues, ({ message, path }): SchemaIssue => {
+    const keys = path && Array.from(path, (part) => (typeof part === 'object' ? part.key : part));
+    return { message, ...(keys && { path: keys.map((key) => (typeof key === 'number' ? key : String(key))) }) };
+  });
+  return error;
+}
+
+function describeIssues(issues: readonly Issue[]): string {
   const described = Array.from(issues)
     .slice(0, ISSUES_SHOWN_MAX)
     .map(({ message, path = [] }) => {
@@ -124,7 +134,7 @@ export function describeIssues(issues: readonly Issue[]): string {
 function parse(schema: Schema<unknown>, value: unknown): unknown {
   const result = validate(schema, value);
   if (result.issues === undefined) return result.value;
-  throw noValue(`The value does not match the schema: ${describeIssues(result.issues)}`);
+  throw schemaMismatch('The value does not match the schema', result.issues);
 }
 
 /** A value's JSON text, and what a reader with the schema gets from that text. */

@@ -15,6 +15,7 @@
  */
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../base/errors.ts';
 import type { ClusterIdentity } from './cluster-identity.ts';
+import { type WireDetails, withWireDetails } from './refusals.ts';
 import type { Routing } from './routing.ts';
 import type { MachineStatus } from './status.ts';
 
@@ -68,7 +69,7 @@ export interface NodeHello {
   full: number[];
 }
 
-export interface WireError {
+export interface WireError extends WireDetails {
   code: ErrorCode;
   message: string;
   /** Present if the error is retryable although its code is not. */
@@ -211,7 +212,7 @@ export function readError(body: Buffer): SynodError {
     throw notAPush(body.toString('latin1', 0, PUSH_HEAD_BYTES_MAX));
   }
   const code = Object.hasOwn(ERROR_CODES, error?.code ?? '') ? (error?.code as ErrorCode) : 'ERR_SYNOD_INVARIANT';
-  return reportedError(code, String(error?.message), error?.retryable);
+  return withWireDetails(reportedError(code, String(error?.message), error?.retryable), error);
 }
 
 function notAPush(start: string): SynodError {

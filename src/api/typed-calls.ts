@@ -45,4 +45,51 @@ export interface MachineCalls<Command, Query, Reply, Answer = Reply> {
   read: Call<Query, Answer, ReadOptions>;
 }
 
+/** The options of `subscribe`. */
+export interface SubscribeOptions {
+  /** Ends the subscription. Its loop then finishes without an error. */
+  signal?: AbortSignal | undefined;
+}
+
+/** The answers of `subscribe`. Leaving its loop ends it, and so does `await using`. */
+export interface Subscription<Answer> extends AsyncDisposable {
+  /** Resolves with the current answer at first, and then with the newest answer that differs from the last one. */
+  next(): Promise<IteratorResult<Answer, undefined>>;
+  /** Ends the subscription, also while `next()` is pending. */
+  return(): Promise<IteratorResult<Answer, undefined>>;
+  /** Returns the subscription itself. */
+  [Symbol.asyncIterator](): Subscription<Answer>;
+}
+
+/** Like `Call`, for `subscribe`. */
+type Subscribe<Query, Answer> = 0 extends 1 & Answer
+  ? UniformSubscribe<Query, Answer>
+  : [Answer] extends [never]
+    ? UniformSubscribe<Query, Answer>
+    : [Answer] extends [RepliesByType<infer Answers>]
+      ? <Type extends keyof Answers>(
+          key: string,
+          query: Query & { type: Type },
+          options?: SubscribeOptions,
+        ) => Subscription<Answers[Type]>
+      : UniformSubscribe<Query, Answer>;
+
+type UniformSubscribe<Query, Answer> = {
+  call(key: string, query: Query, options?: SubscribeOptions): Subscription<Answer>;
+}['call'];
+
+/** The call that only a store-backed machine supports. */
+export interface SubscribeCall<Query, Answer> {
+  /**
+   * Follows the answer to a query. It yields the current answer, and a new one whenever the data of `key` changes. It
+   * skips equal answers, gives a slow consumer only the newest, and continues through failovers and resharding.
+   *
+   * @throws {SynodError} From the loop: `ERR_SYNOD_MACHINE_FAILED` if `query` throws, `ERR_SYNOD_CLOSED` if the handle
+   * closes, and `ERR_SYNOD_CONFIG` if the machine is not store-backed.
+   * @example
+   * for await (const balance of wallets.subscribe('ann', null, { signal })) console.log(balance);
+   */
+  subscribe: Subscribe<Query, Answer>;
+}
+
 export type TryPropose<Command, Reply> = Call<Command, Reply, never, undefined>;

@@ -115,6 +115,14 @@ export const ERROR_CODES = {
 /** The `code` of a `SynodError`. `ERROR_CODES` describes each. */
 export type ErrorCode = keyof typeof ERROR_CODES;
 
+/** One reason why a value does not match a schema. */
+export interface SchemaIssue {
+  /** The schema's description of the problem. */
+  readonly message: string;
+  /** The property names and indexes that lead to the faulty part, if the schema reports them. */
+  readonly path?: readonly (string | number)[];
+}
+
 /** The class of every error that Synod throws or rejects with. Branch on `code`; the message may change. */
 export class SynodError extends Error {
   /**
@@ -129,8 +137,12 @@ export class SynodError extends Error {
   readonly code: ErrorCode;
   /** True if the same call may succeed later without any change by the caller. */
   readonly retryable: boolean;
-  /** For `ERR_SYNOD_REJECTED`: the `code` of the error that the machine's `apply` threw, if it had one. */
+  /** The `code` of the error that a machine's `query` or a store-backed `apply` threw, if it had one. */
   declare machineCode?: string | number;
+  /** The `data` of that error, if it had a `code` and the machine's codec can hold the data in 4 KiB. */
+  declare machineData?: unknown;
+  /** For `ERR_SYNOD_VALUE`: why a command or value does not match its schema. */
+  declare issues?: readonly SchemaIssue[];
 
   constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
     super(message, options);
@@ -145,14 +157,18 @@ export function asRetryable(error: SynodError): SynodError {
   return Object.assign(error, { retryable: true });
 }
 
+/** True for the codes of a stopped replica, whose errors say individually whether a retry can succeed. */
+export function hasOwnRetryable(code: string): boolean {
+  return code === 'ERR_SYNOD_NONDETERMINISTIC' || code === 'ERR_SYNOD_MACHINE_FAILED';
+}
+
 /**
  * Recreates an error that a node has sent. Release 0.4 reports a divergence also for commands that may take effect, so
  * the error of a stopped replica is retryable only if the node says so.
  */
 export function reportedError(code: ErrorCode, message: string, retryable: unknown): SynodError {
   const error = new SynodError(code, message);
-  const isStopped = code === 'ERR_SYNOD_NONDETERMINISTIC' || code === 'ERR_SYNOD_MACHINE_FAILED';
-  return isStopped && retryable === true ? asRetryable(error) : error;
+  return hasOwnRetryable(code) && retryable === true ? asRetryable(error) : error;
 }
 
 type Globals = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> & { TextEncoder?: unknown };

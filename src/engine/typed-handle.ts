@@ -5,11 +5,13 @@
  */
 
 import { proposeMany } from '../api/batch.ts';
-import { callQuery, PromiseReceiver, senderOf } from '../api/calls.ts';
+import { callQuery, senderOf } from '../api/calls.ts';
 import type { CommandOptions, ProposeOptions, ReadOptions } from '../api/options.ts';
-import type { MachineCalls, TryPropose } from '../api/typed-calls.ts';
-import { type CallerDefinition, typedProtocol } from '../api/typed-protocol.ts';
+import type { MachineCalls, SubscribeCall, SubscribeOptions, TryPropose } from '../api/typed-calls.ts';
+import { type CallerDefinition, TypedReceiver, typedProtocol } from '../api/typed-protocol.ts';
 import { proposeValue, refuseUnknownOption } from '../client/machine-call.ts';
+import type { ByteHost } from '../client/store/kv-calls.ts';
+import { QuerySubscription } from '../client/subscription.ts';
 import type { Machine } from '../machine/define-machine.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
@@ -20,22 +22,23 @@ export type TypedCalls<M> = M extends { default: infer Default }
   ? TypedCalls<Default>
   : // biome-ignore lint/suspicious/noExplicitAny: reason: the state does not matter here
     M extends Machine<infer Command, infer Query, infer Reply, any, infer Answer>
-    ? MachineCalls<Command, Query, Reply, Answer> & { tryPropose: TryPropose<Command, Reply> }
+    ? MachineCalls<Command, Query, Reply, Answer> &
+        SubscribeCall<Query, Answer> & { tryPropose: TryPropose<Command, Reply> }
     : never;
 
 /** `Handle` with typed calls if `M` is a `defineMachine` machine, and otherwise `Handle` itself. */
-export type Opened<Handle, M> = M extends AnyMachine | { default: AnyMachine }
-  ? Omit<Handle, 'propose' | 'proposeMany' | 'tryPropose' | 'read'> &
-      TypedCalls<M> & {
-        /** The underlying untyped handle, whose commands and replies are raw bytes. */
-        readonly inBytes: Handle;
-      }
-  : Handle;
+export type Opened<Handle, M> = 0 extends 1 & M
+  ? Handle
+  : M extends AnyMachine | { default: AnyMachine }
+    ? Omit<Handle, 'propose' | 'proposeMany' | 'tryPropose' | 'read'> &
+        TypedCalls<M> & {
+          /** The underlying untyped handle, whose commands and replies are raw bytes. */
+          readonly inBytes: Handle;
+        }
+    : Handle;
 
-interface ByteCalls extends Partial<AsyncDisposable> {
-  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+interface ByteCalls extends ByteHost, Partial<AsyncDisposable> {
   tryPropose(key: string, command: Uint8Array, options?: unknown): Promise<Uint8Array> | undefined;
-  read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
 }
 
 /**
@@ -66,7 +69,7 @@ function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string
   const protocol = typedProtocol(definition, true);
   const { encodeCommand, encodeQuery, decodeReply } = protocol;
   const sender = senderOf(handle);
-  const receiver = new PromiseReceiver((bytes, offset, length) => decodeReply(bytes, offset, length));
+  const receiver = new TypedReceiver(() => protocol);
   return {
     propose: (key: string, command: unknown, options?: CommandOptions) =>
       proposeValue(sender, protocol, receiver, key, command, options),
@@ -87,6 +90,12 @@ function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string
       } catch (error) {
         return Promise.reject(error);
       }
+    },
+    subscribe(key: string, query: unknown, options?: SubscribeOptions) {
+      // The query is encoded now, because the caller may change it. The first `next()` reports a failure.
+      const encoded = (async () => ({ protocol, payload: new Uint8Array(encodeQuery(key, query)) }))();
+      encoded.catch(() => {});
+      return new QuerySubscription(handle, key, () => encoded, options);
     },
   };
 }

@@ -12,13 +12,14 @@ import type { CommandOptions, ProposeOptions, ReadOptions, SessionOptions } from
 import { RUN_MODES } from '../../api/resp-runs.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status.ts';
-import type { AnyReply, MachineCalls } from '../../api/typed-calls.ts';
+import type { AnyReply, MachineCalls, SubscribeCall, SubscribeOptions, Subscription } from '../../api/typed-calls.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KV_RUN, KV_UPGRADE, SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { lacksKey, withKey } from '../../machine/kv/protocol/with-key.ts';
 import { proposeBytes } from '../machine-call.ts';
+import { noteContext } from '../store/handle-context.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
 import { canReroute, checkReroute, kvPart } from '../store/rerouting.ts';
@@ -112,6 +113,7 @@ export class Client implements ByteHost, AsyncDisposable {
       nodesMin: NODES_MIN,
     });
     this.#transport = new Transport(this.#http);
+    noteContext(this);
   }
 
   /** The parameters that map keys to shards. Until a node has reported them, this getter returns a promise. */
@@ -369,6 +371,11 @@ export class Client implements ByteHost, AsyncDisposable {
     return callQuery(this, key, query, BYTES_RECEIVER, options);
   }
 
+  /** @internal Serves `openClient<typeof machine>`, whose type declares this call. */
+  subscribe(key: string, query: unknown, options?: SubscribeOptions): Subscription<unknown> {
+    return this.#values.subscribe(key, query, options);
+  }
+
   /** @internal Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */
   async machineStatus(options?: ProposeOptions): Promise<MachineStatus | undefined> {
     const limits = this.#limits(options);
@@ -420,9 +427,10 @@ function readMode(consistency: ReadOptions['consistency'] = 'linearizable'): Non
 /** A client for a `defineMachine` machine, whose calls take and return that machine's values. */
 export type TypedClient<Command, Query, Reply, Answer = Reply> = Omit<
   Client,
-  'propose' | 'proposeMany' | 'read' | 'machineSession'
+  'propose' | 'proposeMany' | 'read' | 'subscribe' | 'machineSession'
 > &
-  MachineCalls<Command, Query, Reply, Answer> & {
+  MachineCalls<Command, Query, Reply, Answer> &
+  SubscribeCall<Query, Answer> & {
     /**
      * Opens or resumes a session for numbered commands. If the machine keeps its state in the kv store (`state:
      * 'store'`), resuming needs the session's `key` as well as its `token`.

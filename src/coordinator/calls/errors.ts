@@ -1,4 +1,5 @@
 /** The errors with which a handle rejects calls. */
+import { readRefusal } from '../../api/refusals.ts';
 import { SynodError } from '../../base/errors.ts';
 import {
   REPLY_EVICTED,
@@ -81,6 +82,12 @@ export function expired(): SynodError {
   );
 }
 
+/** The error for a query that threw. The reply has its message, and its `code` and `data` if it had them. */
+export function queryFailure(bytes: Uint8Array, offset = 0, length = bytes.length): SynodError {
+  const create = (message: string) => new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${message}`);
+  return readRefusal(bytes, offset, offset + length, create);
+}
+
 /**
  * Converts a reply whose status is not REPLY_OK to an error. If a query threw, the error includes the message from the
  * state machine.
@@ -119,10 +126,7 @@ export function replyError(
           "node, or read with consistency 'stale'.",
       );
     case REPLY_QUERY_FAILED:
-      return new SynodError(
-        'ERR_SYNOD_MACHINE_FAILED',
-        `The query threw: ${new TextDecoder().decode(bytes.slice(offset, offset + length))}`,
-      );
+      return queryFailure(bytes, offset, length);
     default:
       return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}. Please report this.`);
   }

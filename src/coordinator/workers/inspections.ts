@@ -8,6 +8,7 @@ import type { WorkerAllocation } from '../../api/events.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 import { REPLY_OK } from '../../rings/layout.ts';
+import { queryFailure } from '../calls/errors.ts';
 import type { WorkerSlot } from './supervisor.ts';
 
 /** The reply of a replica's own machine, and how far that replica had applied the log. */
@@ -48,8 +49,7 @@ export class Inspections {
     if (pending === undefined) return;
     this.#pending.delete(requestId);
     if (status === REPLY_OK) pending.resolve({ applied, reply });
-    else
-      pending.reject(new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${new TextDecoder().decode(reply)}`));
+    else pending.reject(queryFailure(reply));
   }
 
   /** Rejects the pending queries to a worker, after the worker has died or because the cluster or node is closing. */

@@ -1,7 +1,9 @@
 /** Writes the replies and rejections of a `defineMachine` machine (api/typed-protocol). */
-import { inspect } from 'node:util';
+import { inspect, types } from 'node:util';
+import { type Codec, json } from '../../api/codecs.ts';
+import { refuseJsonLoss } from '../../api/json-loss.ts';
+import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/refusals.ts';
 import type { Reply } from '../../api/state-machine.ts';
-import { CODE_SEPARATOR } from '../../api/typed-protocol.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
 
 /** The reply to a command that has no handler. Replicas compare their replies, so this text must never change. */
@@ -21,16 +23,47 @@ export function codeOf(error: unknown): string | number | undefined {
   return Number.isFinite(code) ? (code as number) : undefined;
 }
 
-export function encodeRejection(error: unknown, hasCode: boolean): Uint8Array {
+/** Returns the encoded `data` of a thrown value, or undefined if it has none that a caller can receive. */
+function dataOf(error: unknown, codec: Codec<unknown>): Uint8Array | undefined {
+  try {
+    const { data } = error as { data?: unknown };
+    if (data === undefined) return undefined;
+    if (codec.encode === json.encode) refuseJsonLoss(data, 'The data');
+    const bytes = codec.encode(data);
+    return types.isUint8Array(bytes) && bytes.length <= REFUSAL_DATA_BYTES_MAX ? bytes : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Encodes the `code` of a thrown value, if it has one, and with a `codec` also its `data`. */
+function detailsOf(error: unknown, codec: Codec<unknown> | undefined): Uint8Array | undefined {
+  const code = codeOf(error);
+  return code === undefined ? undefined : encodeDetails(code, codec && dataOf(error, codec));
+}
+
+/** Encodes the error of a command. It has the error's `data` only if `codec` is given. */
+export function encodeRejection(error: unknown, hasCode: boolean, codec?: Codec<unknown>): Uint8Array {
   const message = encodeUtf8(messageOf(error));
-  const code = hasCode ? codeOf(error) : undefined;
-  if (code === undefined) return message;
-  const encoded = encodeUtf8(JSON.stringify(code));
-  const bytes = new Uint8Array(message.length + 1 + encoded.length);
+  const details = hasCode ? detailsOf(error, codec) : undefined;
+  if (details === undefined) return message;
+  const bytes = new Uint8Array(message.length + details.length);
   bytes.set(message);
-  bytes[message.length] = CODE_SEPARATOR;
-  bytes.set(encoded, message.length + 1);
+  bytes.set(details, message.length);
   return bytes;
+}
+
+/** Returns what to throw to the replica for a query's error. The machine's own error may be frozen or shared. */
+export function queryRefusal(error: unknown, codec: Codec<unknown>): unknown {
+  try {
+    const details = detailsOf(error, codec);
+    if (details === undefined) return error;
+    const message = error instanceof Error ? String(error.message) : String(error);
+    return Object.assign(new Error(message, { cause: error }), { [QUERY_DETAILS]: details });
+  } catch {
+    // Any value can be thrown, also one that cannot be converted to a string.
+    return error;
+  }
 }
 
 export function writeReply(reply: Reply, status: number, value: Uint8Array): void {

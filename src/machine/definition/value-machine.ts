@@ -28,7 +28,7 @@ import {
   type QueryContext,
 } from './machine-definition.ts';
 import { NewCommands } from './new-commands.ts';
-import { messageOf, UNKNOWN_TYPE, writeReply } from './typed-replies.ts';
+import { messageOf, queryRefusal, UNKNOWN_TYPE, writeReply } from './typed-replies.ts';
 
 const NOTHING = new Uint8Array(0);
 
@@ -115,7 +115,7 @@ export abstract class ValueMachine {
       this.answer(reply, handler.call(this.definition, state, value, this.context.ofQuery(query)));
     } catch (error) {
       if (isBug(error)) this.reportBug('query', error, () => framesOf(error));
-      throw error;
+      throw queryRefusal(error, this.codec);
     }
   }
 

@@ -10,7 +10,7 @@ import type { StateMachine } from '../../api/state-machine.ts';
 import { type CallerDefinition, decodeAt, TYPED_BACKLOG, TYPED_REJECTED } from '../../api/typed-protocol.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { isPromise } from '../../base/promises.ts';
-import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import { RULES_06, RULES_07, RULES_08 } from '../../base/rules.ts';
 import { setStackLimit } from '../../base/stack-limit.ts';
 import type { AnyDefinition } from '../definition/machine-definition.ts';
 import type { StoreView } from '../definition/store-state.ts';
@@ -87,10 +87,11 @@ export class StoreMachine extends ValueMachine implements StateMachine {
       reply.isRetryable = isFull || (!this.#hasHandler && (command.rules ?? 0) >= RULES_07);
       if (this.#hasHandler && !isFull && isBug(error))
         this.reportBug('apply', error, () => framesOfThrow(() => this.#attempt(command, reply)));
+      const dataCodec = (command.rules ?? 0) >= RULES_08 ? this.codec : undefined;
       writeReply(
         reply,
         isFull ? TYPED_BACKLOG : TYPED_REJECTED,
-        encodeRejection(error, this.context.isExtended && !isFull),
+        encodeRejection(error, this.context.isExtended && !isFull, dataCodec),
       );
       // Include only the status byte in the checksum that replicas compare. The error message is left out, because its
       // wording can differ between V8 versions.

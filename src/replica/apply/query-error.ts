@@ -1,14 +1,18 @@
 /** Converts whatever a machine threw into text for the caller. */
+import { QUERY_DETAILS } from '../../api/refusals.ts';
 
 /**
- * Writes the message of `error` to `target` as UTF-8, truncated to at most `capacity` bytes. Returns the number of
- * bytes written.
+ * Writes the message of `error` to `target` as UTF-8, truncated to at most `capacity` bytes. The code and data of
+ * a `defineMachine` machine's error follow it (api/refusals). Returns the number of bytes written.
  */
 export function encodeMessage(error: unknown, target: Uint8Array, capacity: number): number {
   const encoded = new TextEncoder().encode(messageOf(error));
   const length = Math.min(encoded.length, capacity, 1024);
   target.set(encoded.subarray(0, length));
-  return length;
+  const details = (error as { [QUERY_DETAILS]?: Uint8Array } | null | undefined)?.[QUERY_DETAILS];
+  if (details === undefined || length + details.length > capacity) return length;
+  target.set(details, length);
+  return length + details.length;
 }
 
 /**

@@ -7,6 +7,7 @@ import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { tooLarge } from '../../api/command-size.ts';
+import { wireDetailsOf } from '../../api/refusals.ts';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { HttpError } from '../http-error.ts';
@@ -261,7 +262,8 @@ export class HttpExchange {
       if (status === 401) this.#response.setHeader('www-authenticate', 'Bearer');
       if (error instanceof HttpError && error.allow !== undefined) this.#response.setHeader('allow', error.allow);
     }
-    this.json(status, { error: { code, message: message.slice(0, MESSAGE_LENGTH_MAX), retryable } });
+    const details = error instanceof SynodError && wireDetailsOf(error);
+    this.json(status, { error: { code, message: message.slice(0, MESSAGE_LENGTH_MAX), retryable, ...details } });
     return status;
   }
 }

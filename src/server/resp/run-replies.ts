@@ -2,8 +2,9 @@
  * Collects the replies to one SYNOD.RUN request, which is a batch of commands or queries (called records). The replies
  * go into a single buffer, which is sent to the client as one RESP push message (api/resp-runs.ts).
  */
+import { wireDetailsOf } from '../../api/refusals.ts';
 import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES, type WireError } from '../../api/resp-runs.ts';
-import { ERROR_CODES, SynodError } from '../../base/errors.ts';
+import { hasOwnRetryable, SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../rejections.ts';
 
 /**
@@ -95,8 +96,11 @@ export class RunReplies {
 export function encodeError(error: unknown): Buffer {
   const code = error instanceof SynodError || error instanceof AccessDenied ? error.code : 'ERR_SYNOD_INVARIANT';
   const message = (error instanceof Error ? error.message : String(error)).slice(0, MESSAGE_LENGTH_MAX);
-  const retryable = error instanceof SynodError && error.retryable && !ERROR_CODES[error.code].retryable;
-  return Buffer.from(JSON.stringify({ code, message, ...(retryable && { retryable }) } satisfies WireError));
+  const retryable = error instanceof SynodError && error.retryable && hasOwnRetryable(error.code);
+  const details = error instanceof SynodError && wireDetailsOf(error);
+  return Buffer.from(
+    JSON.stringify({ code, message, ...(retryable && { retryable }), ...details } satisfies WireError),
+  );
 }
 
 /**

@@ -7,6 +7,7 @@ import { typedHandle } from '../../../src/engine/typed-handle.ts';
 import { codeOf } from '../../support/code-of.ts';
 
 class Handle {
+  readonly routing = { shards: 1, byTag: true };
   #isOpen = true;
   async propose(key: string, command: Uint8Array): Promise<Uint8Array> {
     if (key === 'refused') return Uint8Array.of(TYPED_REFUSED, ...text.encode('no'));

@@ -1,0 +1,163 @@
+/**
+ * Follows the answer to a query of a store-backed machine, whose data is stored under `{routing key}`.
+ *
+ *   the shard's revision ─▶ read ─▶ yield, unless equal ─▶ wait for a change of the key's data after that revision ─┐
+ *                            ▲──────────────────────────── the revision at which the change was seen ◀─────────────┘
+ *
+ * Each read is linearizable and begins after its revision is known, so no answer goes backward and no change is missed.
+ * Only a pending `next()` waits or reads. A slow consumer therefore gets the newest answer, and nothing is buffered.
+ */
+import { BYTES_RECEIVER, callQuery, senderOf } from '../api/calls.ts';
+import { onAbort, waitWithin } from '../api/deadline.ts';
+import { type Routing, tagOf } from '../api/routing.ts';
+import type { SubscribeOptions, Subscription } from '../api/typed-calls.ts';
+import type { TypedProtocol } from '../api/typed-protocol.ts';
+import { SynodError } from '../base/errors.ts';
+import { KEY_BYTES_MAX } from '../base/limits.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
+import { KV_OK } from '../machine/kv/protocol/single-key.ts';
+import { type ChangePage, type ChangePoll, feedOf } from './store/change-feed.ts';
+import { invalid, show } from './store/check-options.ts';
+import { type ByteHost, KvCalls } from './store/kv-calls.ts';
+import { type IndexedRange, indexedRange } from './store/range-index.ts';
+import { isRerouted } from './store/rerouting.ts';
+import { abortedIf, retry } from './store/retrying.ts';
+
+export interface EncodedQuery {
+  protocol: TypedProtocol;
+  payload: Uint8Array;
+}
+
+/** A revision of the key's shard, and the routing that selected the shard. */
+interface Position {
+  revision: number;
+  routing: Routing;
+}
+
+const CLOSING_BRACE = 0x7d;
+const NEVER = Number.POSITIVE_INFINITY;
+const OVER = { value: undefined, done: true } as const;
+/** Without a reason, `abort()` would create an error and capture a stack trace, which is slow. */
+const ENDED = 'ended';
+
+export class QuerySubscription implements Subscription<unknown> {
+  readonly #calls: KvCalls;
+  readonly #key: string;
+  readonly #ending = new AbortController();
+  readonly #answers: AsyncGenerator<unknown, undefined>;
+
+  /** `encode` is called again after a transient error, because a client may have to ask a node for the codec. */
+  constructor(host: ByteHost, key: string, encode: () => Promise<EncodedQuery>, options: SubscribeOptions | undefined) {
+    const signal = checkedSignal(options);
+    this.#calls = KvCalls.of(host);
+    this.#key = key;
+    this.#answers = this.#follow(encode, signal);
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<unknown, undefined>> {
+    return this.#answers.next();
+  }
+
+  /** Unlike the `return` of a generator, this does not wait for the next answer if `next()` is pending. */
+  async return(): Promise<IteratorResult<unknown, undefined>> {
+    this.#end();
+    await this.#answers.return(undefined);
+    return OVER;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
+  }
+
+  readonly #end = (): void => this.#ending.abort(ENDED);
+
+  async *#follow(encode: () => Promise<EncodedQuery>, signal?: AbortSignal): AsyncGenerator<unknown, undefined> {
+    const isOver = (): boolean => this.#ending.signal.aborted || signal?.aborted === true;
+    const stopListening = signal && onAbort(signal, this.#end);
+    try {
+      if (isOver()) return;
+      const { protocol, payload } = await this.#persist(encode, false);
+      if (!protocol.isStoreBacked) throw notStoreBacked();
+      const read = () => callQuery(senderOf(this.#calls.host), this.#key, payload, BYTES_RECEIVER);
+      const ranges = [rangeOfData(this.#key)];
+      let last: Uint8Array | undefined;
+      for (let position: Position | undefined; !isOver(); ) {
+        position ??= await this.#persist(() => this.#locate(), last !== undefined);
+        const reply = await this.#persist(read, last !== undefined).catch((error: unknown) => {
+          throw protocol.decodeError(error);
+        });
+        if (isOver()) return;
+        if (last === undefined || Buffer.compare(reply, last) !== 0) {
+          last = reply;
+          yield protocol.decodeReply(reply);
+        }
+        if (!isOver()) position = await this.#awaitChange(position, ranges);
+      }
+    } catch (error) {
+      if (!isOver()) throw error;
+    } finally {
+      stopListening?.();
+    }
+  }
+
+  /** Repeats `work` through an outage, and rejects as soon as the subscription ends. */
+  #persist<Result>(work: () => Promise<Result>, isPatient: boolean): Promise<Result> {
+    const { signal } = this.#ending;
+    const limits = { signal: abortedIf(() => signal.aborted), isPatient };
+    return waitWithin(retry(this.#calls, work, limits), { deadline: NEVER, signal });
+  }
+
+  async #locate(): Promise<Position> {
+    const { host } = this.#calls;
+    for (;;) {
+      const routing = await this.#calls.routing();
+      const revision = await feedOf(host, this.#key).currentRevision(() => this.#ending.signal.aborted);
+      // After a resharding, the feed's query may have reached a shard that does not hold the key.
+      if (!isRerouted(host, routing)) return { revision, routing };
+    }
+  }
+
+  /** Resolves when the key's data may have changed, with the new position unless the shard's history has a gap. */
+  async #awaitChange({ revision, routing }: Position, ranges: IndexedRange[]): Promise<Position | undefined> {
+    const { host } = this.#calls;
+    if (isRerouted(host, routing)) return undefined;
+    let poll: ChangePoll | undefined;
+    const changed = new Promise<ChangePage>((resolve, reject) => {
+      const onPage = (page: ChangePage | undefined, error: unknown): void => (page ? resolve(page) : reject(error));
+      poll = feedOf(host, this.#key).poll({ after: revision, skip: 0 }, { ranges, isPatient: true, onPage });
+    });
+    const limits = { deadline: NEVER, signal: this.#ending.signal };
+    const page = await waitWithin(changed, limits, { onGiveUp: () => poll?.leave() });
+    // The next read reflects all changes up to the shard's revision, also those that the page had no room for.
+    return page.status === KV_OK ? { revision: page.revision, routing } : undefined;
+  }
+}
+
+/** The stored keys that begin with `{tag}`. */
+function rangeOfData(key: string): IndexedRange {
+  // A longer tag can have no data, and its bounds would invalidate the query that the feed shares with other watches.
+  const start = encodeUtf8(`{${tagOf(key)}`).subarray(0, KEY_BYTES_MAX - 1);
+  return indexedRange({ from: Uint8Array.of(...start, CLOSING_BRACE), to: Uint8Array.of(...start, CLOSING_BRACE + 1) });
+}
+
+function checkedSignal(options: SubscribeOptions | undefined): AbortSignal | undefined {
+  if (options === undefined || options === null) return undefined;
+  if (Object.prototype.toString.call(options) !== '[object Object]')
+    throw invalid('options of subscribe', 'an object such as { signal }', options);
+  for (const [name, value] of Object.entries(options))
+    if (name !== 'signal' && value !== undefined)
+      throw new SynodError('ERR_SYNOD_CONFIG', `subscribe has no option ${show(name)}. It takes only signal.`);
+  const signal = options.signal ?? undefined;
+  if (signal === undefined || typeof signal.addEventListener === 'function') return signal;
+  throw invalid('signal', 'an AbortSignal', signal);
+}
+
+export function notStoreBacked(): SynodError {
+  const text =
+    "subscribe needs a machine with state: 'store'. For other machines, call read, or watch keys of the store.";
+  return new SynodError('ERR_SYNOD_CONFIG', text);
+}

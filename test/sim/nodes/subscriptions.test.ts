@@ -1,0 +1,113 @@
+/** Subscriptions at a node and at a remote client, while leaders die and the shard count changes. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { MachineCalls, SubscribeCall } from '../../../src/api/typed-calls.ts';
+import { openClient } from '../../../src/client/remote/client.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
+import { effort } from '../../support/effort.ts';
+import { expectToPass } from './expect.ts';
+import type { Host } from './host.ts';
+import { idsOf, type Operator } from './operator.ts';
+import { launch, startVoters } from './scene.ts';
+import { seedsFrom } from './simulate.ts';
+
+type Counters = MachineCalls<{ type: string }, string, number> & SubscribeCall<string, number>;
+
+const test = suite('sim subscriptions');
+const MACHINE = new URL('./promise-machine.js?version=1', import.meta.url).href;
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
+
+/** Follows each key's counter through `host` and through a client, and raises the counters throughout `disturb`. */
+async function follow(operator: Operator, host: Host, disturb: () => Promise<void>): Promise<void> {
+  const node = host.node as unknown as Counters;
+  await using client = openClient({ url: [...operator.members].reverse().map(({ url }) => url), timeout: 3000 });
+  const stop = new AbortController();
+  const seen: { key: string; counts: number[] }[] = [];
+  const collect = async (caller: Counters, key: string): Promise<void> => {
+    const counts: number[] = [];
+    seen.push({ key, counts });
+    for await (const count of caller.subscribe(key, 'count', { signal: stop.signal })) counts.push(count ?? 0);
+  };
+  const loops = Promise.all(
+    KEYS.flatMap((key) => [host.execute(() => collect(node, key)), collect(client as unknown as Counters, key)]),
+  );
+  const raise = (key: string) => host.execute(() => node.propose(key, { type: 'count' }, { timeout: 3000 }));
+  const expectCurrent = async (): Promise<void> => {
+    for (const key of KEYS) {
+      const last = await raise(key);
+      const isCurrent = () => seen.every((one) => one.key !== key || one.counts.at(-1) === last);
+      await Promise.race([loops, operator.until(`all subscriptions of ${key} have ${last}`, isCurrent)]);
+    }
+  };
+  await expectCurrent();
+  let isDisturbed = true;
+  // The other keys stay idle, so their subscriptions are waiting when the shards change.
+  const writes = (async () => {
+    while (isDisturbed) await Promise.allSettled([...KEYS.slice(0, 3).map(raise), operator.around.world.sleep(100)]);
+  })();
+  await disturb();
+  isDisturbed = false;
+  await writes;
+  await expectCurrent();
+  stop.abort();
+  await loops;
+  for (const { counts } of seen)
+    assert.equal(
+      counts,
+      [...new Set(counts)].sort((one, other) => one - other),
+    );
+}
+
+function scripted(title: string, script: (operator: Operator, hosts: Host[]) => Promise<void>): void {
+  test(title, async () => {
+    await loadHostedMachine(MACHINE);
+    const run = async (operator: Operator): Promise<void> => {
+      operator.around.hasEndpoints = true;
+      await script(operator, await startVoters(operator, 3));
+    };
+    await expectToPass(seedsFrom(1, effort(1, 8)), run, { shards: 2, workers: 1, machine: MACHINE });
+  });
+}
+
+scripted('answers only advance, and reach the last one, through failovers and an outage', (operator, hosts) =>
+  follow(operator, hosts[0], async () => {
+    const [own, ...others] = hosts;
+    for (const victim of others) {
+      await operator.until(`node ${victim.id} leads`, async () => {
+        for (const host of hosts)
+          await host.execute(async () => host.node?.transferLeadership(0, victim.id)).catch(() => {});
+        return own.node?.status().shards[0].leader === victim.id;
+      });
+      await victim.stop('power cut');
+      await operator.around.world.sleep(3000);
+      await launch(operator, victim);
+      await operator.ready();
+    }
+    for (const host of others) await host.stop('kill');
+    await operator.around.world.sleep(15_000);
+    for (const host of others) await launch(operator, host);
+    await operator.ready();
+  }),
+);
+
+for (const shards of [1, 5])
+  scripted(
+    `answers only advance, and reach the last one, through a change to ${shards} shards`,
+    async (operator, hosts) => {
+      const deploy = async (host: Host): Promise<void> => {
+        await operator.stop([host]);
+        host.start({ members: idsOf(hosts), shards, reshard: 'rolling' });
+        await operator.until(`node ${host.id} opens`, () => host.node !== undefined);
+      };
+      for (const host of hosts.slice(0, 2)) await deploy(host).then(() => operator.ready());
+      await follow(operator, hosts[0], async () => {
+        await deploy(hosts[2]);
+        const isDone = ({ node }: Host) =>
+          node?.status().shards.length === shards && node.status().reshard === undefined;
+        await operator.until('all have the new count', () => hosts.every(isDone));
+        await operator.ready();
+      });
+    },
+  );
+
+test.run();
