@@ -5,11 +5,12 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 passed=0
 failed=0
 times=
+cpu=0
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
 finish() {
-  printf '\n%8s %8s  %s\n%s%6d s %8s  %s\n' wall CPU step "$times" "$SECONDS" '' total
+  printf '\n%8s %8s  %s\n%s%6d s %6d s  %s\n' wall CPU step "$times" "$SECONDS" "$cpu" total
   echo "$passed passed, $failed failed"
   [ "$failed" -eq 0 ]
   exit
@@ -25,6 +26,7 @@ step() {
   read -r wall user system < "$log.time"
   rm "$log.time"
   printf -v times '%s%6d s %6d s  %s\n' "$times" "$wall" "$((user + system))" "$name"
+  cpu=$((cpu + user + system))
   counts=$(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed.*/\1 \2/p' "$log" | tail -n 1)
   read -r step_passed step_failed <<< "${counts:-$((status == 0)) 0}"
   passed=$((passed + step_passed))
@@ -55,7 +57,9 @@ prepare() {
   has_compiler || packages+=(g++)
   step "Node.js" node --version || finish
   step "system packages" install_packages "${packages[@]}"
-  # With a compiler the addon must build. Without one, the TypeScript fallbacks are tested.
-  if has_compiler; then export NATIVE=required; fi
+  # The addon must build, and no test may be skipped for lack of it or of a compiler (test/native/required.test.ts).
+  export NATIVE=required
   step "npm ci" npm ci || finish
+  # Otherwise, several tests would compile it at the same time.
+  step "addon of the tests" node dist/native/build.js --double || finish
 }

@@ -68,6 +68,6 @@ const variant = binding && nativeVariants(binding).find(({ mode }) => mode === '
 if (binding !== undefined && variant !== undefined) testBadBlocks(binding, variant);
 else {
   const test = suite('native/bad-blocks');
-  test('skipped: it needs a compiler and a tmpfs', () => assert.is(variant, undefined));
+  test.skip('needs a compiler and a tmpfs', () => {});
   test.run();
 }

@@ -30,6 +30,6 @@ if (binding !== undefined) {
     binding.logClose(mine);
     rmSync(directory, { recursive: true });
   });
-}
+} else test.skip('needs the addon', () => {});
 
 test.run();

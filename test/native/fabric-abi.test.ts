@@ -288,11 +288,9 @@ function program(): string {
 
 const test = suite('native/fabric-abi');
 
-if (!existsSync(HEADERS))
-  console.log('SKIPPED: the comparison with the headers of libfabric (1): libfabric-dev is not installed');
+const withHeaders = existsSync(HEADERS) ? test : test.skip;
 
-test('the struct layouts, operation tables and constants match the installed libfabric headers', () => {
-  if (!existsSync(HEADERS)) return;
+withHeaders('the struct layouts, operation tables and constants match the installed libfabric headers', () => {
   const args = ['-std=c++17', '-fsyntax-only', '-Wno-invalid-offsetof', `-I${SOURCES}`, '-x', 'c++', '-'];
   const { status, stderr } = spawnSync('c++', args, { input: program(), encoding: 'utf8' });
   assert.is(status, 0, stderr);

@@ -21,10 +21,10 @@ const PROGRAM = `
   });`;
 
 const test = suite('native/fabric-signals');
+const { binding, reason: path } = loadNative('auto');
+const withAddon = linuxPart(binding) === undefined ? test.skip : test;
 
-test('no handler is added or replaced', () => {
-  const { binding, reason: path } = loadNative('auto');
-  if (linuxPart(binding) === undefined) return;
+withAddon('no handler is added or replaced', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, ['-e', PROGRAM, path], { encoding: 'utf8' });
   assert.is(status, 7, stderr);
   const { link, before, after } = JSON.parse(stdout);
@@ -32,9 +32,7 @@ test('no handler is added or replaced', () => {
   assert.is(after, before);
 });
 
-test("the variables of libfabric are set once each, and the application's are kept", () => {
-  const { binding, reason: path } = loadNative('auto');
-  if (linuxPart(binding) === undefined) return;
+withAddon("the variables of libfabric are set once each, and the application's are kept", () => {
   const program = `const binding = require(process.argv[1]);
     const alive = setTimeout(() => {}, 60_000);
     const domain = binding.fabricOpen('shm', '', () => {

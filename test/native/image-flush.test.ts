@@ -34,7 +34,7 @@ if (binding !== undefined) {
     assert.is(binding.imageFlush(file, SIZE, SIZE, false), 0);
     assert.is(binding.imageFlush(join(directory, 'none'), 0, 1, false), -ENOENT);
   });
-}
+} else test.skip('needs the addon', () => {});
 
 if (double !== undefined) {
   test('a snapshot flush finishes even if a log write never completes', () => {
@@ -51,6 +51,6 @@ if (double !== undefined) {
     log.waitDurable(1);
     log.end();
   });
-}
+} else test.skip('needs a compiler', () => {});
 
 test.run();

@@ -4,13 +4,14 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { record, scripts } from '../support/kv-index-scripts.ts';
-import { withSanitized } from './sanitizers.ts';
+import { hasSanitizers, withSanitized } from './sanitizers.ts';
 
 const KINDS = ['apply', 'query', 'reload'];
 
 const test = suite('native: kv indexes');
+const sanitized = hasSanitizers('address,undefined') ? test : test.skip;
 
-test('deep trees agree with a sorted map, without a memory error, a leak or undefined behavior', () => {
+sanitized('deep trees agree with a sorted map, without a memory error, a leak or undefined behavior', () => {
   withSanitized('kv-index-replay.cc', 'address,undefined', (program) => {
     fc.assert(
       fc.property(scripts(800), (steps) => {

@@ -229,7 +229,7 @@ function testHandles(test: LinkSuite, binding: NativeBinding): void {
 const { binding, reason } = loadNative('auto');
 if (binding === undefined) {
   const test = suite('native/link');
-  test('skipped: the addon is not built', () => assert.ok(reason.length > 0));
+  test.skip('needs the addon', () => {});
   test.run();
 } else {
   const probe = new LinkMaker(binding, 'rdma(tcp)');

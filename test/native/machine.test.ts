@@ -38,7 +38,7 @@ function build(name: string, source: string): string {
 }
 
 if (binding === undefined || !hasCompiler) {
-  test('skipped: there is no addon, or no compiler', () => {});
+  test.skip('needs the addon and a C compiler', () => {});
 } else {
   test('the example machine keeps its count while workers crash', async () => {
     const machine = build('tally.so', EXAMPLE);

@@ -256,7 +256,7 @@ const latestCommands = fc.array(fc.oneof(latest, latest, latest, latestDamaged, 
 const test = suite('property: native kv');
 
 if (binding === undefined) {
-  test('skipped: the addon is not available', () => {});
+  test.skip('needs the addon', () => {});
 } else {
   test("the native and the portable machine give equal replies, digests and images, and restore each other's images", () => {
     fc.assert(

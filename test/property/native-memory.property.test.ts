@@ -55,6 +55,6 @@ if (binding !== undefined)
       { numRuns: 30 },
     );
   });
-else test('skipped: the addon is not built', () => {});
+else test.skip('needs the addon', () => {});
 
 test.run();

@@ -18,8 +18,9 @@ test('the portable machine is used if the addon is missing or cannot allocate me
   assert.instance(createMachine({ ...OPTIONS, openNative: () => 'its state could not be allocated' }), KvMachine);
 });
 
-test('with the addon, the native machine is used, and it accepts single commands and queries', () => {
-  if (binding === undefined) return;
+const withAddon = binding === undefined ? test.skip : test;
+
+withAddon('with the addon, the native machine is used, and it accepts single commands and queries', () => {
   const machine = createMachine({ ...OPTIONS, openNative: nativeOpener(binding, 0, 0) });
   assert.instance(machine, NativeMachine);
   const calls = new MachineCalls(machine);
