@@ -28,14 +28,8 @@ import { createStage } from './story.ts';
 
 const test = suite('sim node cases');
 
-let scripts = 0;
-
-/** `npm test` plays every second script. */
 function scripted(title: string, script: Script, settings?: NodeOptions): void {
-  (scripts++ % 2 === 0 ? test : effort(test.skip, test))(
-    title,
-    async () => void (await expectToPass(seedsFrom(1, effort(1, 2)), script, settings)),
-  );
+  test(title, async () => void (await expectToPass(seedsFrom(1, effort(1, 2)), script, settings)));
 }
 
 const isLinked = ({ node }: Host): boolean => (node as Node).links.every(({ state }) => state === 'up');

@@ -23,11 +23,8 @@ import type { Process } from './world.ts';
 
 const test = suite('sim node forks');
 
-let scripts = 0;
-
-/** `npm test` plays every second script. */
 function scripted(title: string, script: Script, settings?: NodeOptions): void {
-  (scripts++ % 2 === 0 ? test : effort(test.skip, test))(title, async () => {
+  test(title, async () => {
     await expectToPass(seedsFrom(1, effort(1, 3)), script, { shards: 1, snapshotLogBytes: 0, ...settings });
   });
 }

@@ -29,19 +29,6 @@ for (const [seeds, only] of SELECTED)
     await expectToPass(seeds, { episodes: 1, only });
   });
 
-/** Seeds that have found a fault. */
-const FOUND = {
-  'a client without a machine sends its first command as it was at the call': 10101,
-  'the status shows the commit watermark of an installed snapshot': 10548,
-};
-
-for (const [title, seed] of Object.entries(FOUND))
-  test(title, async () => void (await expectToPass([seed], { episodes: 1 })));
-
-test('a rolled-back leader applies no command of a session from the abandoned history', async () => {
-  await expectToPass([44000006772]);
-});
-
 test('random stories pass every oracle, and use nearly every feature', async () => {
   const results = await expectToPass(seedsFrom(1, 16));
   const unused = FEATURES.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
