@@ -1,11 +1,19 @@
+/** The lists by which scopes.ts selects files. cpu-seconds.tsv has the cost of each file. */
+type ByFolder = Readonly<Record<string, readonly string[]>>;
+
+/** Returns the paths below `dist/test`. */
+function paths(byFolder: ByFolder): readonly string[] {
+  return Object.entries(byFolder).flatMap(([folder, names]) => names.map((name) => `${folder}/${name}.test.js`));
+}
+
 /**
- * Files that take more than about three CPU seconds even with short effort. `npm test` leaves them to `--long` and
- * `--all`. Unlike the `*.long.test.ts` files, they run with the runner's tuning of V8, which makes them cheaper.
+ * Files that take more than about three CPU seconds even with short effort, and that `npm test` leaves out. Unlike the
+ * `*.long.test.ts` files, they run with the runner's tuning of V8, which makes them cheaper.
  *
  * No feature may be tested only here. The file with its plainest story stays off this list, and runs its variants only
  * with long effort (support/effort.ts).
  */
-const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
+export const LONG_STORIES = paths({
   'faults/resharding': ['crashes'],
   'faults/stress': ['lane.stress', 'ring.stress'],
   'integration/backup': ['moving'],
@@ -47,12 +55,13 @@ const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   'integration/transport': ['transport-faults'],
   'integration/workers': ['supervisor'],
   'model/exhaustive': ['exhaustive'],
-  native: ['bad-blocks', 'faults', 'isolate'],
+  native: ['bad-blocks', 'crash-points', 'faults', 'isolate'],
   property: ['kv-native.property', 'session-table.property', 'store-model.property'],
   'sim/nodes': ['directory-states', 'divergence', 'forks', 'message-copies', 'resharding', 'rolling'],
-};
+});
 
-/** The paths below `dist/test`. */
-export const LONG_STORIES: readonly string[] = Object.entries(BY_FOLDER).flatMap(([folder, names]) =>
-  names.map((name) => `${folder}/${name}.test.js`),
-);
+/** Long files that do not fit into the CPU budget of `.ci/run`. Only `.ci/release` runs them. */
+export const NOT_IN_CI = paths({});
+
+/** Files that `.ci/run` runs with long effort, because their variants are cheap or detect mutations. */
+export const LONG_IN_CI = paths({});

@@ -8,7 +8,7 @@
  */
 import childProcess from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
-import { writeSync } from 'node:fs';
+import { readFileSync, writeSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -16,10 +16,16 @@ import { pathToFileURL } from 'node:url';
 /** The descriptor of the pipe to the parent. Writes are synchronous, so that a crash loses no event. */
 export const EVENTS_FD = 3;
 
+// These are captured before any test can replace them, as the node simulator does.
+const readFile = readFileSync;
+const { cpuUsage } = process;
+const IS_LINUX = process.platform === 'linux';
+
 export type RunEvent =
   /** The next suite starts; number 0 = the file is being loaded. */
   | { kind: 'begin'; fileIndex: number; suiteNumber: number }
-  | { kind: 'result'; passed: number; failed: number; skipped: number }
+  /** `cpuSeconds` is the total since this process started. */
+  | { kind: 'result'; passed: number; failed: number; skipped: number; cpuSeconds: number }
   /** All files were run. */
   | { kind: 'end' };
 
@@ -80,7 +86,7 @@ function forbidThreadsAndProcesses(): void {
 async function runSuite(run: UvuRun): Promise<void> {
   try {
     const [errors, passed, skipped, total] = await run();
-    emit({ kind: 'result', passed, failed: total - passed, skipped });
+    emit({ kind: 'result', passed, failed: total - passed, skipped, cpuSeconds: cpuSeconds() });
     if (errors !== true) console.log(errors);
     else if (passed < total) console.log('✘ a hook threw, or a test threw something that is no Error');
     if (total + skipped === 0) fail('the suite has no tests');
@@ -91,7 +97,16 @@ async function runSuite(run: UvuRun): Promise<void> {
 
 function fail(what: string, error?: unknown): void {
   console.log(`\n✘ ${what}`, error ?? '');
-  emit({ kind: 'result', passed: 0, failed: 1, skipped: 0 });
+  emit({ kind: 'result', passed: 0, failed: 1, skipped: 0, cpuSeconds: cpuSeconds() });
+}
+
+/** Returns the CPU time of this process. On Linux, it includes the child processes that have exited. */
+function cpuSeconds(): number {
+  const { user, system } = cpuUsage();
+  if (!IS_LINUX) return (user + system) / 1e6;
+  // The fields after the command's name; 13 and 14 are the children's user and system time, in hundredths of a second.
+  const fields = readFile('/proc/self/stat', 'utf8').split(') ')[1].split(' ');
+  return (user + system) / 1e6 + (Number(fields[13]) + Number(fields[14])) / 100;
 }
 
 function emit(event: RunEvent): void {

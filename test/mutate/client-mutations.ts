@@ -105,14 +105,14 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'return workerOfLog(logOfGroup(groupId, logs), workers);',
     'return groupId % workers;',
     'a group is routed to a worker that does not host its log (S15)',
-    ['coordinator/workers/topology', 'open-cluster'],
+    ['unit/coordinator/workers/topology.test'],
   ),
   m(
     'rings/layout',
     'WORKER_WORDS + (index - 1) * LINE_WORDS',
     'WORKER_DURABLE_WORD',
     'two logs of a worker share one durability counter',
-    ['rings/layout', 'open-cluster'],
+    ['unit/rings/layout.test'],
   ),
   m(
     'replica/apply/session-table',

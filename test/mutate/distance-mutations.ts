@@ -1,5 +1,5 @@
 /** Mutations that matter only with high latency, low bandwidth, large commands or few file descriptors. */
-import { type Mutation, m } from './mutation.ts';
+import { type Mutation, m, SIM } from './mutation.ts';
 
 export const DISTANCE_MUTATIONS: readonly Mutation[] = [
   m(
@@ -7,7 +7,8 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
     'if (serial <= this.#answered[mode])',
     'if (serial !== this.#asked[mode])',
     'only the response to the newest read-index request counts, which starves reads at high latency',
-    ['sim'],
+    ['unit/paxos/read-index.test'],
+    SIM,
   ),
   m(
     'paxos/read-index',
@@ -28,7 +29,8 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
     '> before)\n            this.#election.promised();',
     '> before)\n            this.#proposer.stepDown();',
     'a member that promised to a distant candidate campaigns against it',
-    ['sim'],
+    ['unit/paxos/election-promise.test'],
+    SIM,
   ),
   m(
     'paxos/proposer',
@@ -56,7 +58,8 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
     'if (!isRefusal(error))',
     'if (true)',
     'a brief shortage of file descriptors stops the group',
-    ['sim'],
+    ['unit/replica/snapshot/receiver.test'],
+    SIM,
   ),
   m(
     'replica/worker/group-runner',

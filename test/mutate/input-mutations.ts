@@ -1,5 +1,5 @@
 /** Mutations of the inputs that the core gets from its own node. */
-import { type Mutation, m } from './mutation.ts';
+import { type Mutation, m, SIM } from './mutation.ts';
 
 const UNIT = ['unit/paxos/inputs'];
 const PROPERTY = ['property/inputs'];
@@ -12,11 +12,23 @@ export const INPUT_MUTATIONS: readonly Mutation[] = [
     'input: a part of an earlier epoch status remains (N1)',
     PROPERTY,
   ),
-  m('paxos/replica', 'if (isSuperseded || isHeld)', 'if (isSuperseded)', 'input: a leader that is held leads on (N2)', [
-    'sim',
-  ]),
+  m(
+    'paxos/replica',
+    'if (isSuperseded || isHeld)',
+    'if (isSuperseded)',
+    'input: a leader that is held leads on (N2)',
+    ['unit/paxos/inputs.test'],
+    SIM,
+  ),
   m('paxos/election', ' && !isHeld', '', 'input: a replica that is held campaigns (N2)', ['exhaustive/inputs']),
-  m('paxos/election', ' || !state.mayLead', '', 'input: a replica that may not lead campaigns (N3)', ['sim']),
+  m(
+    'paxos/election',
+    ' || !state.mayLead',
+    '',
+    'input: a replica that may not lead campaigns (N3)',
+    ['unit/paxos/election.test'],
+    SIM,
+  ),
   m('paxos/inputs', 'this.#catchUp.withdrawn(0, 0);', '', 'input: a lost snapshot is still offered (N6)', UNIT),
   m(
     'paxos/catch-up',

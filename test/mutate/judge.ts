@@ -1,12 +1,16 @@
-/** Decides whether a mutation is detected: a test must fail or hang with it, and the same test must pass without it. */
+/**
+ * Decides whether CI detects a mutation: a test that CI runs must fail or hang with it, at the effort that it has in CI,
+ * and the same test must pass without it.
+ */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
-import type { Mutation } from './mutation.ts';
-import { type Outcome, trial } from './trial.ts';
+import { childFlags } from '../child-settings.ts';
+import { effortOf, hasSlowSuffix, isInScope, isLong } from '../scopes.ts';
+import { type Mutation, SIM } from './mutation.ts';
+import { type Outcome, type Program, trial } from './trial.ts';
 
-/** The killer that stands for seeds of the simulator. Some mutations show up in only one of forty seeds. */
-const SIM = 'sim';
+/** Some mutations show up in only one of forty seeds. */
 const SEEDS = 300;
 const SIM_TICKS = 3000;
 /** A test hangs if it takes this many times as long as the slowest test of the original, and at least `patienceMs`. */
@@ -28,17 +32,23 @@ export interface Verdict {
 export class Judge {
   private readonly root: string;
   private readonly patienceMs: number;
+  private readonly usesSearches: boolean;
   private readonly files: readonly string[];
   /** The furthest trial of each file without a mutation. */
   private readonly originals = new Map<string, { tests: number; outcome: Promise<Outcome> }>();
 
-  /** `root` holds the original `dist`, which is never changed. */
-  constructor(root: string, patienceMs: number) {
+  /**
+   * `root` holds the original `dist`, which is never changed. With `usesSearches`, a mutation's searches run with long
+   * effort, instead of its killers.
+   */
+  constructor(root: string, patienceMs: number, usesSearches = false) {
+    this.usesSearches = usesSearches;
     this.root = root;
     this.patienceMs = patienceMs;
     this.files = readdirSync(join(root, 'dist', 'test'), { recursive: true, encoding: 'utf8' })
       .filter((file) => file.endsWith('.test.js'))
       .map((file) => file.replaceAll(sep, '/'))
+      .filter((file) => usesSearches || isInScope(file, 'ci'))
       .sort();
   }
 
@@ -60,7 +70,7 @@ export class Judge {
 
   private async tryKillers(mutation: Mutation, copy: string): Promise<Verdict> {
     for (const killer of this.killersOf(mutation)) {
-      const { end, passed } = await trial(argumentsOf(killer), copy, {
+      const { end, passed } = await trial(this.programOf(killer), copy, {
         tests: Infinity,
         testMs: this.patienceMs,
         extend: async (before) => HANG_FACTOR * (await this.original(killer, before + 1)).slowestMs,
@@ -74,14 +84,24 @@ export class Judge {
   }
 
   /** Returns the test files that the mutation names: the changed file's own test first, and slow kinds last. */
-  private killersOf({ file, killers }: Mutation): string[] {
+  private killersOf({ file, killers, searches = [] }: Mutation): string[] {
     const own = file.replace(/^src/, 'unit').replace(/\.js$/, '.test.js');
     const rank = (killer: string): number => {
       const cheap = CHEAP.findIndex((folder) => killer.startsWith(folder));
-      return killer === own ? -1 : cheap >= 0 ? cheap : CHEAP.length + Number(/\.(long|release)\./.test(killer));
+      return killer === own ? -1 : cheap >= 0 ? cheap : CHEAP.length + Number(isLong(killer) || hasSlowSuffix(killer));
     };
-    const named = killers.flatMap((part) => (part === SIM ? SIM : this.files.filter((one) => one.includes(part))));
+    const filesOf = (part: string): string[] => this.files.filter((one) => one.includes(part));
+    const named = this.usesSearches
+      ? searches.flatMap((part) => (SIM.includes(part) ? part : filesOf(part)))
+      : killers.flatMap(filesOf);
     return [...new Set(named)].sort((a, b) => rank(a) - rank(b));
+  }
+
+  private programOf(killer: string): Program {
+    if (SIM.includes(killer))
+      return { args: ['dist/test/mutate/some-seeds.js', String(SEEDS), String(SIM_TICKS)], effort: 'long' };
+    const args = [...childFlags(killer), 'dist/test/run-files.js', `dist/test/${killer}`];
+    return { args, effort: effortOf(killer, this.usesSearches ? 'all' : 'ci') };
   }
 
   /**
@@ -92,7 +112,7 @@ export class Judge {
     let known = this.originals.get(killer);
     if (known === undefined || known.tests < tests) {
       const limits = { tests: known === undefined ? tests : Infinity, testMs: ORIGINAL_TEST_MS_MAX };
-      known = { tests: limits.tests, outcome: trial(argumentsOf(killer), this.root, limits) };
+      known = { tests: limits.tests, outcome: trial(this.programOf(killer), this.root, limits) };
       this.originals.set(killer, known);
     }
     return known.outcome;
@@ -105,10 +125,4 @@ export function buildDouble(root: string): Promise<boolean> {
   return new Promise((settle) => {
     execFile(process.execPath, ['dist/native/build.js', '--double'], options, (error) => settle(error === null));
   });
-}
-
-function argumentsOf(killer: string): string[] {
-  return killer === SIM
-    ? ['dist/test/mutate/some-seeds.js', String(SEEDS), String(SIM_TICKS)]
-    : ['dist/test/run-files.js', `dist/test/${killer}`];
 }

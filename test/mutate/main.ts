@@ -1,7 +1,8 @@
 /**
- * `npm run mutate [-- --jobs=N PART…]` applies each mutation to a copy of the compiled tree, and runs the tests that
- * must detect it. It exits with 1 if a mutation survives, if its text no longer exists, or if the test that detects it
- * also fails without it. PART filters by file or description.
+ * `npm run mutate [-- --jobs=N --searches PART…]` applies each mutation to a copy of the compiled tree, and runs the
+ * tests that must detect it, as CI runs them. It exits with 1 if a mutation survives, if its text no longer exists, or if
+ * the test that detects it also fails without it. PART filters by file or description. `--searches` runs the long
+ * searches instead, for the mutations that name any.
  */
 import { cpSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -15,13 +16,18 @@ import { buildDouble, Judge } from './judge.ts';
 const PATIENCE_MS = 10_000;
 const COPIED = ['package.json', 'dist', 'test', 'src', 'workers', 'bench', 'native'];
 
-const { values, positionals } = parseArgs({ options: { jobs: { type: 'string' } }, allowPositionals: true });
+const { values, positionals } = parseArgs({
+  options: { jobs: { type: 'string' }, searches: { type: 'boolean', default: false } },
+  allowPositionals: true,
+});
 const jobs = Number(values.jobs ?? availableParallelism());
 if (!Number.isInteger(jobs) || jobs < 1) throw new Error(`--jobs must be a positive integer, not ${values.jobs}`);
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const copies = join(root, '.mutants');
-const waiting = EVERY_MUTATION.filter(({ file, why }) => positionals.every((part) => `${file} ${why}`.includes(part)));
-const judge = new Judge(root, PATIENCE_MS);
+const waiting = EVERY_MUTATION.filter(({ file, why }) =>
+  positionals.every((part) => `${file} ${why}`.includes(part)),
+).filter(({ searches = [] }) => !values.searches || searches.length > 0);
+const judge = new Judge(root, PATIENCE_MS, values.searches);
 const failures = waiting.length === 0 ? [`no mutation matches ${JSON.stringify(positionals)}`] : [];
 let detected = 0;
 

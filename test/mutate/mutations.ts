@@ -1,17 +1,6 @@
-/**
- * One-line mutations of the compiled code, each of which is a plausible mistake. Each lists what must detect it: test
- * files, by a part of their path, or the simulator ('sim').
- */
+/** Mutations of the consensus core, the driver, sessions and the log. Each is a plausible mistake of one line. */
 
-import { LOG_MUTATIONS } from './log-mutations.ts';
-import { type Mutation, m } from './mutation.ts';
-import { NODE_MUTATIONS } from './node-mutations.ts';
-import { READ_MUTATIONS } from './read-mutations.ts';
-import { SMALL_SCOPE_MUTATIONS } from './small-scope-mutations.ts';
-import { SNAPSHOT_MUTATIONS } from './snapshot-mutations.ts';
-import { STORAGE_MUTATIONS } from './storage-mutations.ts';
-
-const SIM = ['sim'];
+import { type Mutation, m, SIM } from './mutation.ts';
 
 export const MUTATIONS: readonly Mutation[] = [
   // promises and votes
@@ -20,6 +9,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (message[M_BALLOT] < state.promisedBallot) {\n            this.#reject(from, message[M_BALLOT]);\n            return false;\n        }\n        if (!this.#isNewAttempt',
     'if (!this.#isNewAttempt',
     'an acceptor promises a lower ballot',
+    ['unit/paxos/acceptor.test'],
     SIM,
   ),
   m(
@@ -27,6 +17,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (raises)\n            state.promisedBallot = message[M_BALLOT];',
     '',
     'a vote does not raise the promise',
+    ['unit/paxos/acceptor.test'],
     SIM,
   ),
   m(
@@ -34,6 +25,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'this.#accepted(from, message[M_BALLOT], slot, slot + 1, window.voteSequence[i]);',
     'this.#accepted(from, message[M_BALLOT], slot, slot + 1, 0);',
     'a vote is acknowledged before it is durable (S1)',
+    ['unit/paxos/acceptor.test'],
     SIM,
   ),
   m(
@@ -41,6 +33,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'const at = state.send(PROMISE, 1 << from, state.lastSequence);',
     'const at = state.send(PROMISE, 1 << from, 0);',
     'a promise is acknowledged before it is durable (S1)',
+    ['unit/paxos/acceptor.test'],
     SIM,
   ),
   m(
@@ -48,6 +41,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'for (let slot = first > window.base ? first : window.base; slot < window.nextSlot; slot++) {',
     'for (let slot = first > window.base ? first : window.base; slot < window.nextSlot - 1; slot++) {',
     'a promise omits the newest vote',
+    ['unit/paxos/acceptor.test'],
     SIM,
   ),
   m(
@@ -55,6 +49,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'window.voteSequence[i] = state.nextSequence();',
     'window.voteSequence[i] = state.lastSequence; state.nextSequence();',
     'a vote is acknowledged once the previous record is durable',
+    ['unit/paxos/acceptor.test'],
     SIM,
   ),
   // quorums
@@ -63,6 +58,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'return popcount(members & this.voters) >= this.acceptQuorum;',
     'return popcount(members & this.voters) >= this.acceptQuorum - 1;',
     'an accept quorum is one vote too small',
+    ['unit/paxos/quorum.test'],
     SIM,
   ),
   m(
@@ -70,6 +66,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'return popcount(members & this.voters) >= this.prepareQuorum;',
     'return popcount(members & this.voters) >= this.prepareQuorum - 1;',
     'a prepare quorum is one promise too small',
+    ['unit/paxos/quorum.test'],
     SIM,
   ),
   m(
@@ -77,7 +74,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'return Math.floor(memberCount / 2) + 1;',
     'return Math.floor(memberCount / 2);',
     'half of the members count as a majority',
-    ['unit/paxos', 'sim'],
+    ['unit/paxos/quorum.test'],
   ),
   // proposer
   m(
@@ -85,6 +82,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'this.ballot = nextBallot(state.seenBallot, state.configuration.nodeId);',
     'this.ballot = nextBallot(0, state.configuration.nodeId);',
     'a candidate reuses ballots',
+    ['unit/paxos/proposer.test'],
     SIM,
   ),
   m(
@@ -99,6 +97,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (message[M_COMMIT] > state.commitWatermark)\n            return message[M_COMMIT];',
     '',
     'a candidate proposes below the commit watermark of its quorum (S6)',
+    ['unit/paxos/proposer.test'],
     SIM,
   ),
   m(
@@ -106,7 +105,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (this.#ledger.reportsOf(from) !== message[PROMISE_VOTES])\n            return -1;',
     '',
     'a promise counts although some of its reported votes are missing (I9)',
-    ['unit/paxos', 'sim'],
+    ['unit/paxos/proposer.test'],
   ),
   m(
     'paxos/proposer',
@@ -134,20 +133,21 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (state.role !== LEADER || message[M_BALLOT] !== this.ballot)\n            return;\n        const window',
     'if (state.role !== LEADER)\n            return;\n        const window',
     'a leader counts votes of another ballot',
-    ['sim', 'unit/paxos'],
+    ['unit/paxos/proposer.test'],
   ),
   m(
     'paxos/proposer',
     'if (window.voteSequence[i] > state.persistedSequence)\n                break;',
     '',
     'a leader counts its own vote before it is durable',
-    ['sim', 'unit/paxos'],
+    ['unit/paxos/proposer.test'],
   ),
   m(
     'paxos/proposer',
     'if (length === 0) {',
     'if (length >= 0) {',
     'a slot with a reported vote is filled with a no-op',
+    ['unit/paxos/proposer.test'],
     SIM,
   ),
   m(
@@ -155,14 +155,14 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (ballot < best)\n            return;',
     'if (ballot > best && best > 0)\n            return;',
     'the reported vote with the lowest ballot wins',
-    ['unit/paxos/promise-tracker', ...SIM],
+    ['unit/paxos/promise-tracker.test'],
   ),
   m(
     'paxos/promise-tracker',
     'this.#reports[from] = 0;\n            this.#state',
     'this.#state',
     'two promises of one member are mixed up',
-    ['sim', 'unit/paxos'],
+    ['unit/paxos/promise-tracker.test'],
   ),
   // learner
   m(
@@ -170,6 +170,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'state.window.voteBallot[i] === state.heardBallot',
     'state.window.voteBallot[i] > 0',
     "a vote of any ballot below the leader's watermark is learned as chosen (S5)",
+    ['unit/paxos/learner.test'],
     SIM,
   ),
   m(
@@ -177,6 +178,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'while (state.nextEpochSlot === 0 && slot < stop && this.isLearned(slot))',
     'while (slot < stop && (this.isLearned(slot) || slot + 1 < state.heardCommit))',
     'the commit watermark skips a slot that is not learned',
+    ['unit/paxos/learner.test'],
     SIM,
   ),
   m(
@@ -184,6 +186,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'const sequence = this.#acceptor.promise(ballot);',
     'const sequence = 0;',
     'a heartbeat round is confirmed without a durable promise (S20)',
+    ['unit/paxos/follower-heartbeat.test'],
     SIM,
   ),
   m(
@@ -191,6 +194,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'return this.#state.commitWatermark > end ? this.#state.commitWatermark : end;',
     'return 0;',
     'the read index is below the commit watermark',
+    ['unit/paxos/replica.test'],
     SIM,
   ),
   m(
@@ -205,6 +209,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (end > state.commitWatermark)\n            end = state.commitWatermark;',
     'if (end > state.window.nextSlot)\n            end = state.window.nextSlot;',
     'catch-up serves slots that are not chosen',
+    ['property/catch-up'],
     SIM,
   ),
   m(
@@ -212,6 +217,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (ballot > state.promisedBallot) {',
     'if (ballot < state.promisedBallot) {',
     'a restart forgets the promise',
+    ['unit/paxos/recovery.test'],
     SIM,
   ),
   m(
@@ -219,13 +225,14 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (ballot > 0)\n        recoverPromise(state, ballot, sequence);\n    const window',
     'const window',
     'a recovered vote does not raise the promise',
-    ['unit/paxos/recovery', 'sim'],
+    ['unit/paxos/recovery.test'],
   ),
   m(
     'paxos/slot-window',
     'if (slot >= this.#nextSlot)',
     'if (slot > this.#nextSlot)',
     'the next free slot is off by one',
+    ['interaction/interaction.test'],
     SIM,
   ),
   // driver
@@ -234,6 +241,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (words[at + M_SEQUENCE] <= this.#ledger.durable)',
     'if (words[at + M_SEQUENCE] >= 0)',
     'messages are sent before their records are durable',
+    ['unit/replica/group/driver.test'],
     SIM,
   ),
   m(
@@ -241,13 +249,14 @@ export const MUTATIONS: readonly Mutation[] = [
     'this.#ends[(durable + 1) & this.#mask] <= position',
     'this.#ends[durable & this.#mask] <= position',
     'a record counts as durable once the previous record is',
-    ['unit/replica/worker', 'sim'],
+    ['unit/replica/group/persist-tracker.test'],
   ),
   m(
     'replica/group/driver',
     'this.#appliedWatermark += 1;',
     'this.#appliedWatermark += 2;',
     'a slot is skipped when applying',
+    ['unit/replica/group/driver.test'],
     SIM,
   ),
   m(
@@ -262,6 +271,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (record.kind !== KIND_VOTE_AGAIN)',
     'if (record.kind === KIND_VOTE)',
     'a restart loses learned values',
+    ['unit/replica/group/recovery.test'],
     SIM,
   ),
   // sessions
@@ -270,6 +280,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'const expected = this.last[index] + 1;',
     'const expected = this.last[index];',
     'duplicate detection is off by one',
+    ['unit/replica/apply/session-table.test'],
     SIM,
   ),
   m(
@@ -277,6 +288,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'return numbers[at] < expected ? DUPLICATE : GAP;',
     'return FRESH;',
     'duplicate and out-of-order commands are applied',
+    ['unit/replica/apply/session-table.test'],
     SIM,
   ),
   m(
@@ -284,6 +296,7 @@ export const MUTATIONS: readonly Mutation[] = [
     'this.last[index] = this.last[index] + count;',
     '',
     'a session does not record which commands were applied',
+    ['unit/replica/apply/session-table.test'],
     SIM,
   ),
   m(
@@ -298,14 +311,14 @@ export const MUTATIONS: readonly Mutation[] = [
     'if (replica.confirmedRound < this.#serial[0])\n            return false;',
     '',
     'reads are answered without a confirmed heartbeat round',
-    ['unit/replica/requests/read-queue', 'sim'],
+    ['unit/replica/requests/read-queue.test'],
   ),
   m(
     'replica/requests/read-queue',
     'if (!isSettled || this.#driver.appliedWatermark < this.#index[0])',
     'if (!isSettled)',
     'reads are answered before the read index is applied',
-    ['sim', 'unit/replica/worker'],
+    ['unit/replica/requests/read-queue.test'],
   ),
   // log
   m(
@@ -408,10 +421,4 @@ export const MUTATIONS: readonly Mutation[] = [
     'an idle log never records that its last records are durable (S11)',
     ['sim/idle-rot'],
   ),
-  ...STORAGE_MUTATIONS,
-  ...LOG_MUTATIONS,
-  ...SNAPSHOT_MUTATIONS,
-  ...NODE_MUTATIONS,
-  ...READ_MUTATIONS,
-  ...SMALL_SCOPE_MUTATIONS,
 ];

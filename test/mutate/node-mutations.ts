@@ -2,9 +2,7 @@
  * Mutations of lanes, forwarding, follower reads, leases, held messages and growing buffers, and of fixes that have
  * regression tests.
  */
-import { type Mutation, m } from './mutation.ts';
-
-const SIM = ['sim'];
+import { type Mutation, m, SIM } from './mutation.ts';
 
 export const NODE_MUTATIONS: readonly Mutation[] = [
   m(
@@ -12,7 +10,7 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     '>= this.#wait.time',
     '>= Number.POSITIVE_INFINITY',
     'commands that were lost on the way to the leader are not sent again',
-    ['unit/replica/requests/forwarder', ...SIM],
+    ['unit/replica/requests/forwarder.test'],
   ),
   m(
     'replica/worker/group-runner',
@@ -40,6 +38,7 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     'this.#numbers[FENCED] = last;',
     'this.#numbers[FENCED] = this.writer.oldestNumber - 1;',
     'commands that were applied before a fence are taken back, and so dropped or applied twice (S18)',
+    ['unit/coordinator/calls/lane-client-fence.test'],
     SIM,
   ),
   m(
@@ -61,14 +60,14 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     'if (round > confirmed)',
     'if (false)',
     'a follower gets a read index before the heartbeat round is confirmed (S20)',
-    ['unit/paxos/read-index', 'sim'],
+    ['unit/paxos/read-index.test'],
   ),
   m(
     'paxos/read-index',
     'this.#answered[mode] = serial;',
     'this.#answered[mode] = this.#asked[mode];',
     'the response to an earlier read-index request is used for the newest one (S20)',
-    ['unit/paxos/read-index', 'property'],
+    ['unit/paxos/read-index.test'],
   ),
   m(
     'paxos/lease-grant',
@@ -96,7 +95,7 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     "throw blocks.damaged('it ends too early')",
     'return',
     'a truncated snapshot is accepted (S16)',
-    ['storage/snapshot/format', ...SIM],
+    ['unit/storage/snapshot/format.test'],
   ),
   m(
     'paxos/proposer',
@@ -117,7 +116,7 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     'if (!this.active || !this.isRouteUnchanged()) {',
     'if (!this.active) {',
     'torn bytes are passed on after the route has changed',
-    ['stress/lane', 'unit/rings', 'property/lane'],
+    ['unit/rings/lane-route.test'],
   ),
   m(
     'rings/lane-reader',

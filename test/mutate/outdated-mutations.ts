@@ -1,11 +1,7 @@
 /** Mutations that let an outdated member fork the data, or keep a live majority from serving. */
 import { type Mutation, m } from './mutation.ts';
 
-/**
- * The random histories of the node simulator detect these mutations. The scripted cases still detect them if a code
- * change alters what each seed does.
- */
-const SIM = ['sim/nodes/nodes.long.test', 'sim/nodes/cases.test'];
+const CASES = ['sim/nodes/cases.test'];
 const FORKS = ['sim/nodes/forks.test'];
 
 const DIVERGENCE = ['sim/nodes/divergence.test'];
@@ -16,49 +12,49 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'isHeld: isUnverified ? voters <= 2 :',
     'isHeld: isUnverified ? false :',
     'outdated: an old copy of the first node serves without waiting for its peers (T19)',
-    SIM,
+    CASES,
   ),
   m(
     'coordinator/identity/stamp-exchange',
     '?.merge(reported);',
     '?.merge([]);',
     'outdated: only the node that ran `synod accept` knows which members it excluded (T16)',
-    SIM,
+    CASES,
   ),
   m(
     'paxos/rejoin',
     'if (receivers === 0)',
     "assert(this.#asked !== 0 || !state.isRejoining, 'alone'); if (receivers === 0)",
     'outdated: a former sole voter cannot rejoin',
-    SIM,
+    CASES,
   ),
   m(
     'coordinator/membership/announcements',
     'unlinked.includes(member) ||',
     '(unlinked.includes(member) && member.id > id) ||',
     'outdated: only the node with the lower id probes its peer (T19)',
-    SIM,
+    CASES,
   ),
   m(
     'coordinator/membership/changes',
     'this.#adoptAnnounced(about.set);',
     'if (directory.isUnverified) this.#adoptAnnounced(about.set);',
     'outdated: a member that missed a change never adopts a later member set (T19)',
-    SIM,
+    CASES,
   ),
   m(
     'paxos/election',
     '(!state.isUnverified || (state.configuration.peers & ~state.waivedMembers) === 0)',
     'state.configuration.peers === 0',
     'outdated: a sole voter cannot be elected without its standby',
-    SIM,
+    CASES,
   ),
   m(
     'coordinator/membership/tracker',
     'present.wanted !== undefined && !isUnderWay;',
     'present.wanted !== undefined && !isUnderWay && wanted.every(({ id }) => present.members.some((one) => one.id === id && one.isVoter));',
     'outdated: a pending change cannot be abandoned if there is a standby',
-    SIM,
+    CASES,
   ),
   m(
     'replica/group/driver',

@@ -59,6 +59,6 @@ export const READ_MUTATIONS: readonly Mutation[] = [
     'this.noteUnknown(before);\n        this.#assignNewId(index);',
     '',
     'the previous owner of a resumed session can still use it',
-    ['unit/replica/apply/session-table', 'property/session'],
+    ['unit/replica/apply/session-table.test'],
   ),
 ];

@@ -1,4 +1,4 @@
-/** Mutations of the core that the exhaustive search or the model-based property tests must detect. */
+/** Mutations of the core that the exhaustive search or the model-based property tests must find. */
 import { type Mutation, m } from './mutation.ts';
 
 const WALK = ['exhaustive/exhaustive.test', 'exhaustive/exhaustive.release'];
@@ -9,6 +9,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'popcount(members & this.voters) >= this.acceptQuorum',
     'popcount(members & this.voters) >= this.acceptQuorum - 1',
     'small scope: an accept quorum is one vote too small',
+    ['unit/paxos/quorum.test'],
     WALK,
   ),
   m(
@@ -16,6 +17,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'popcount(members & this.voters) >= this.prepareQuorum',
     'popcount(members & this.voters) >= this.prepareQuorum - 1',
     'small scope: a prepare quorum is one promise too small',
+    ['unit/paxos/quorum.test'],
     WALK,
   ),
   m(
@@ -23,6 +25,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'for (let slot = first > window.base ? first : window.base;',
     'for (let slot = (first > window.base ? first : window.base) + 1;',
     'small scope: a PROMISE omits the first vote',
+    ['unit/paxos/acceptor.test'],
     WALK,
   ),
   m(
@@ -30,6 +33,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'state.send(PROMISE, 1 << from, state.lastSequence)',
     'state.send(PROMISE, 1 << from, 0)',
     'small scope: PROMISE is sent before the promise is durable',
+    ['unit/paxos/acceptor.test'],
     WALK,
   ),
   m(
@@ -37,6 +41,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'slot + 1, window.voteSequence[i])',
     'slot + 1, 0)',
     'small scope: ACCEPTED is sent before the vote is durable',
+    ['unit/paxos/acceptor.test'],
     WALK,
   ),
   m(
@@ -44,6 +49,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'state.send(PREPARE, to, state.promiseSequence)',
     'state.send(PREPARE, to, 0)',
     "small scope: PREPARE is sent before the candidate's own promise is durable",
+    ['unit/paxos/proposer.test'],
     WALK,
   ),
   m(
@@ -51,6 +57,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'const slot = message[M_SLOT];\n        if (message[M_BALLOT] < state.promisedBallot) {',
     'const slot = message[M_SLOT];\n        if (message[M_BALLOT] < 0) {',
     'small scope: an acceptor votes in a ballot below its promise',
+    ['unit/paxos/acceptor.test'],
     WALK,
   ),
   m(
@@ -58,14 +65,23 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'window.voteBallot[i] = ballot;',
     'window.voteBallot[i] = 0;',
     'small scope: recovery forgets the ballots of votes',
+    ['unit/paxos/recovery.test'],
     WALK,
   ),
-  m('paxos/recovery', 'state.promisedBallot = ballot;', '', 'small scope: recovery forgets promises', WALK),
+  m(
+    'paxos/recovery',
+    'state.promisedBallot = ballot;',
+    '',
+    'small scope: recovery forgets promises',
+    ['unit/paxos/recovery.test'],
+    WALK,
+  ),
   m(
     'paxos/learner',
     '&& state.window.voteBallot[i] === state.heardBallot)',
     ')',
     "small scope: a vote of any ballot below the leader's watermark is learned as chosen (S5)",
+    ['unit/paxos/learner.test'],
     ['exhaustive/exhaustive.release'],
   ),
   m(
@@ -73,6 +89,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'if (this.#ledger.reportsOf(from) !== message[PROMISE_VOTES])\n            return -1;',
     '',
     'small scope: a PROMISE counts although some of its reported votes are missing',
+    ['unit/paxos/proposer.test'],
     WALK,
   ),
   m(
@@ -80,6 +97,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'if (message[M_COMMIT] > state.commitWatermark)\n            return message[M_COMMIT];',
     '',
     'small scope: a candidate proposes below the commit watermark of a member of its quorum',
+    ['unit/paxos/proposer.test'],
     WALK,
   ),
   m(

@@ -2,18 +2,15 @@
  * Mutations that the simulator's disk, link and member faults must detect: damage, lost state, rejoining, and elections
  * with broken links.
  */
-import { DEVICE_MUTATIONS } from './device-mutations.ts';
-import { type Mutation, m } from './mutation.ts';
-
-const SIM = ['sim'];
+import { type Mutation, m, SIM } from './mutation.ts';
 
 export const STORAGE_MUTATIONS: readonly Mutation[] = [
-  ...DEVICE_MUTATIONS,
   m(
     'storage/wal/open',
     'recovery.damage !== undefined || options.hasLostState === true',
     'recovery.damage !== undefined',
     'a member that lost its directory votes as if it were new (S13)',
+    ['unit/storage/wal/open.test'],
     SIM,
   ),
   m(
@@ -21,6 +18,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'cut: recovery.endPosition,\n        hasLostState,',
     'cut: recovery.endPosition,\n        hasLostState: options.hasLostState === true,',
     'log damage is forgotten at the next restart (S12)',
+    ['unit/storage/wal/open.test'],
     SIM,
   ),
   m(
@@ -28,6 +26,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'if (this.#floor > this.#prefixEnd)',
     'if (false)',
     'a gap in records that were known to be durable is treated as a torn write (S11)',
+    ['unit/storage/wal/recovery.test'],
     SIM,
   ),
   m(
@@ -42,6 +41,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'this.#loseHeader(base, view.incarnation);',
     'break;',
     'a segment with a corrupt header is skipped silently (S11)',
+    ['unit/storage/wal/recovery.test'],
     SIM,
   ),
   m(
@@ -49,6 +49,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'if (segments[0].header?.hasLostState === true)\n            this.#onStateLost();',
     '',
     'recovery ignores the flag that records a loss of state (S12)',
+    ['unit/storage/wal/open.test'],
     SIM,
   ),
   m(
@@ -56,6 +57,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'return crc === this.#words[index + layout.ENTRY_VALUE_CRC_WORD];',
     'return true;',
     'recovery does not verify the checksum of a value',
+    ['unit/storage/wal/segment-scan.test'],
     SIM,
   ),
   m(
@@ -63,6 +65,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     "state.onVotingEvent('loss');",
     '',
     'a member that lost its state votes without rejoining (S12)',
+    ['unit/paxos/recovery.test'],
     SIM,
   ),
   m(
@@ -112,6 +115,6 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'if (message[M_COMMIT] > this.#leaderlessCommit)\n            this.#leaderlessCommit = message[M_COMMIT];',
     'if (message[M_COMMIT] > this.campaignAt)\n            this.campaignAt = message[M_COMMIT];',
     'one member without a leader is enough to start an election',
-    ['unit/paxos/election', 'sim/partial-meshes'],
+    ['unit/paxos/election.test'],
   ),
 ];

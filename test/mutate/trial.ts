@@ -4,6 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { childEnvironment } from '../child-settings.ts';
+import type { Effort } from '../scopes.ts';
 
 /** What uvu prints after each test. `run-files.ts` and `some-seeds.ts` print the same marks. */
 const MARKS = /[•✘] /g;
@@ -25,13 +27,18 @@ export interface Limits {
   extend?: (passed: number) => Promise<number>;
 }
 
-/** `args` are those of `node`. The process, its descendants and its temporary files are gone afterwards. */
-export function trial(args: readonly string[], cwd: string, limits: Limits): Promise<Outcome> {
+export interface Program {
+  /** The arguments of `node`. */
+  args: readonly string[];
+  effort: Effort;
+}
+
+/** The process, its descendants and its temporary files are gone afterwards. */
+export function trial({ args, effort }: Program, cwd: string, limits: Limits): Promise<Outcome> {
   const scratch = mkdtempSync(join(tmpdir(), 'synod-'));
-  const env = { SYNOD_CONTRACTS: '1', TEST_EFFORT: 'long', TMPDIR: scratch, NODE_EXTRA_CA_CERTS: undefined };
-  const child = spawn(process.execPath, ['--v8-pool-size=1', ...args], {
+  const child = spawn(process.execPath, args, {
     cwd,
-    env: { ...process.env, ...env },
+    env: { ...childEnvironment(effort), TEST_EFFORT: effort, TMPDIR: scratch },
     stdio: ['ignore', 'pipe', 'ignore', 'pipe'],
     detached: true,
   });

@@ -1,6 +1,6 @@
 /**
- * Scales a test: `short` in `npm test`, which has two minutes, and `long` in `npm run ci` and in mutation runs. CI
- * runs only `long`, which must therefore cover everything that `short` does.
+ * Scales a test: `short` in `npm test`, and `long` in the release check. CI and the mutation runs use `short`, unless
+ * the file is listed in LONG_IN_CI. `long` must cover everything that `short` does.
  */
 export function effort<T>(short: T, long: T): T {
   return process.env['TEST_EFFORT'] === 'long' ? long : short;

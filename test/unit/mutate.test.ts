@@ -1,8 +1,10 @@
-/** Checks that every mutation still finds its text and its tests. */
+/** Checks that every mutation still finds its text, and names tests that CI runs. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { EVERY_MUTATION } from '../mutate/every-mutation.ts';
+import { SIM } from '../mutate/mutation.ts';
+import { isInScope } from '../scopes.ts';
 
 const test = suite('mutate');
 
@@ -17,13 +19,34 @@ test('the text of every mutation occurs exactly once in its compiled file', () =
   );
 });
 
-test('every test that a mutation names exists', () => {
-  const files = readdirSync(new URL('..', import.meta.url), { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.test.js'))
-    .map((file) => file.replaceAll('\\', '/'));
-  const named = new Set(EVERY_MUTATION.flatMap(({ killers }) => killers));
+const FILES = readdirSync(new URL('..', import.meta.url), { recursive: true, encoding: 'utf8' })
+  .filter((file) => file.endsWith('.test.js'))
+  .map((file) => file.replaceAll('\\', '/'));
+
+const unmatched = (parts: readonly string[], files: readonly string[]): string[] =>
+  [...new Set(parts)].filter((part) => !files.some((file) => file.includes(part)));
+
+test('every mutation names a test, and CI runs every test that is named', () => {
   assert.equal(
-    [...named].filter((part) => part !== 'sim' && !files.some((file) => file.includes(part))),
+    EVERY_MUTATION.filter(({ killers }) => killers.length === 0 || killers.includes(SIM[0])),
+    [],
+  );
+  const inCi = FILES.filter((file) => isInScope(file, 'ci'));
+  assert.equal(
+    unmatched(
+      EVERY_MUTATION.flatMap(({ killers }) => killers),
+      inCi,
+    ),
+    [],
+  );
+});
+
+test('every search that a mutation names exists', () => {
+  assert.equal(
+    unmatched(
+      EVERY_MUTATION.flatMap(({ searches = [] }) => searches),
+      [...FILES, ...SIM],
+    ),
     [],
   );
 });

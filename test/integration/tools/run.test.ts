@@ -1,6 +1,6 @@
 /** The runner itself, in child processes on fixture suites: every way to fail must be counted and named. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -76,9 +76,22 @@ test('files run in parallel, and the output of each stays together', ({ root }) 
   for (const own of ['a', 'b']) assert.match(output, new RegExp(`${own} begins\\s+${own} ends`));
 });
 
-test('a longer run names its slowest files', ({ root }) => {
+test('a longer run gives the CPU time of its slowest files and of each folder', ({ root }) => {
   const fixtures = Object.fromEntries(Array.from({ length: 11 }, (_, index) => [`unit/${index}.test.js`, PASSING]));
-  assert.match(run(root, fixtures).output, /slowest:(\n *\d+\.\d s {2}unit\/\d+\.test\.js){10}\n/);
+  const { output } = run(root, fixtures);
+  assert.match(output, /slowest files:(\n *\d+\.\d s {2}unit\/\d+\.test\.js){10}\n/);
+  assert.match(output, /by folder:\n *(\d+\.\d) s {2}unit\/\n *\1 s {2}total\n/);
+});
+
+test('the slowest file of the table starts first, and --record replaces only what has passed', ({ root }) => {
+  const [table, built] = [join(root, 'test', 'cpu-seconds.tsv'), join(root, 'dist', 'test')];
+  mkdirSync(join(root, 'test'));
+  for (const name of 'abc') writeFileSync(join(root, 'test', `${name}.test.ts`), '');
+  writeFileSync(table, 'file\na.test.ts\t500.0\t7.0\nb.test.ts\t900.0\t-\ngone.test.ts\t1.0\t-\n');
+  const fixtures = { 'a.test.js': PASSING, 'b.test.js': 'throw 1', 'c.test.js': PASSING };
+  assert.match(run(built, fixtures, '--jobs=1', '--record').output, /b\.test\.js.*a\.test\.js.*c\.test\.js/s);
+  const rows = /^file.*\na\.test\.ts\t\d\d?\.\d\t7\.0\nb\.test\.ts\t900\.0\t-\nc\.test\.ts\t\d+\.\d\t-\n$/;
+  assert.match(readFileSync(table, 'utf8'), rows);
 });
 
 test('a compiled test whose source was deleted does not run', ({ root }) => {

@@ -26,13 +26,14 @@ import { FileSegmentReader, type SegmentReader, segmentFileName } from '../../sr
 import type { RecordVisitor } from '../../src/storage/wal/segment-scan.ts';
 import type { WalDevice } from '../../src/storage/wal/wal.ts';
 import type { WalWriter } from '../../src/storage/wal/writer.ts';
+import { effort } from '../support/effort.ts';
 import { appendVote, IDENTITY } from '../support/log-fixture.ts';
 import { type MediumEvent, PowerCut } from '../support/power-cut.ts';
 import { RecordingFs } from '../support/recording-fs.ts';
 import { loadDouble } from './double.ts';
 import { nativeVariants, type Variant } from './log-bench.ts';
 
-const SEEDS = 2;
+const SEEDS = effort(1, 2);
 const ROUNDS = 3;
 const RANDOM_IMAGES = 3;
 const VALUE_BYTES = 9000;
@@ -254,8 +255,8 @@ function testRecycling(label: string, parent: string, watch: Watch): void {
   const test = suite<{ log: CrashedLog }>(`native/recycling ${label}`);
   test.after.each(({ log }) => log.end());
 
-  test('the old bytes of a recycled segment are never mistaken for new records', (context) => {
-    const prng = new Prng(SEEDS + 1);
+  effort(test.skip, test)('the old bytes of a recycled segment are never mistaken for new records', (context) => {
+    const prng = new Prng(3);
     const log = new CrashedLog(parent, watch, prng, LOG_BLOCK_BYTES);
     context.log = log;
     const { log: writer } = log;

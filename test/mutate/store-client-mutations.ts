@@ -1,0 +1,106 @@
+/** Mutations of the store and the recipes. Most restore a fault that a release has had. */
+import { type Mutation, m } from './mutation.ts';
+
+export const STORE_CLIENT_MUTATIONS: readonly Mutation[] = [
+  m(
+    'client/failed-messages',
+    'if (listed.has(message.id))',
+    'if (false)',
+    'store: failed messages are listed twice around a resharding',
+    ['unit/client/failed-messages.test'],
+  ),
+  m(
+    'client/failed-messages',
+    'if (!isRerouted(host, routing))',
+    'if (true)',
+    'store: failed messages are omitted around a resharding',
+    ['unit/client/failed-messages.test'],
+  ),
+  m(
+    'client/store/transaction',
+    'if (read.operand === 0)',
+    'if (false)',
+    'store: a transaction misses an absent key that a resharding has moved',
+    ['unit/client/store/transaction.test'],
+  ),
+  m(
+    'client/store/held-writes',
+    'shards !== this.#shards',
+    'false',
+    'store: writes overtake a starting watch after a resharding',
+    ['unit/client/store/watch-start.test'],
+  ),
+  m(
+    'client/store/keep-alive',
+    'this.#records?.clear();',
+    '',
+    'store: a lease loses a key if the shard count changes and then returns',
+    ['integration/resharding/reshard-clients.test'],
+  ),
+  m(
+    'client/store/keep-alive',
+    '!this.#isOver && performance.now() >= this.#validUntil',
+    'false',
+    'store: a lock counts as held after its time has run out',
+    ['unit/client/store/keep-alive.test'],
+  ),
+  m(
+    'client/store/idempotency',
+    'bytes[offset] === KV_ID_REUSED',
+    'false',
+    'store: an id that is reused for another write is not reported',
+    ['unit/client/store/store.test'],
+  ),
+  m('client/store/own-changes', '!isRepeated && !others.has(change)', 'true', 'store: a watch reports a change twice', [
+    'unit/client/store/own-changes.test',
+  ]),
+  m(
+    'client/recipes/queue-workers',
+    'return this[GET_SIGNAL]();',
+    'return Object.getOwnPropertyDescriptor(this, GET_SIGNAL).value();',
+    'recipes: the signal of a wrapped job cannot be read',
+    ['unit/client/recipes/queue-workers.test', 'unit/client/recipes/queue.test'],
+  ),
+  m(
+    'client/recipes/callback-errors',
+    'cause === undefined ? [] : [cause]',
+    '[]',
+    "recipes: a failed job loses its error's cause",
+    ['unit/client/recipes/callback-errors.test'],
+  ),
+  m(
+    'client/recipes/rate-limiter',
+    'usedUs - costUs > holdsUs',
+    'false',
+    'recipes: a rate limiter admits calls beyond its limit',
+    ['unit/client/recipes/rate-limiter.test'],
+  ),
+  m(
+    'client/recipes/barrier',
+    'present.size >= parties',
+    'present.size >= parties - 1',
+    'recipes: a barrier opens one party too early',
+    ['unit/client/recipes/barrier.test'],
+  ),
+  m(
+    'client/recipes/election',
+    'leader.token < first.token',
+    'leader.token > first.token',
+    'recipes: the newest candidate is reported as the leader',
+    ['unit/client/recipes/election.test'],
+  ),
+  m(
+    'client/recipes/schedule',
+    'last <= Date.now() + CLOCK_SKEW_MS',
+    'true',
+    'recipes: a period in the future stops a schedule silently',
+    ['unit/client/recipes/schedule.test'],
+  ),
+  m(
+    'client/recipes/live-config',
+    'change.revision > this.#revision',
+    'true',
+    'recipes: a configuration returns to an older value',
+    ['unit/client/recipes/live-config.test'],
+  ),
+];
