@@ -6,7 +6,7 @@ import { Observation } from './observation.ts';
 
 const test = suite('integration: concurrent programs');
 
-test('the programs keep their invariants, embedded and remote', async () => {
+test('the programs keep their invariants, embedded, remote and at a lagging node', async () => {
   for (const [name, seen] of await observeRelease(THIS_CHECKOUT, 1)) {
     assert.equal([...seen.violations], [], `${name}: ${seen}`);
     assert.ok(seen.calls > 0, name);

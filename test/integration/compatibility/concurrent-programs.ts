@@ -18,18 +18,18 @@ export const PAYLOAD_BYTES_MAX = 1 << 17;
 export interface Stage {
   api: ReleaseApi & { openNode: typeof openNode };
   url: string;
-  /** The embedded handle and the remote one, and a store on each. */
+  /** An embedded handle and a remote one, or three nodes, and a store on each. */
   hosts: (Node | Client)[];
   stores: Store[];
   prng: Prng;
   seen: Observation;
 }
 
-const many = <Value>(length: number, call: (at: number) => Promise<Value>): Promise<Value[]> =>
+export const many = <Value>(length: number, call: (at: number) => Promise<Value>): Promise<Value[]> =>
   Promise.all(Array.from({ length }, (_, at) => call(at)));
-const refusal = (): Error => Object.assign(new Error('refused'), { code: 'REFUSED' });
-const plusOne = (text = '0'): string => `${Number(text) + 1}`;
-const stored = async (store: Store, key: string): Promise<string> => (await store.get(key))?.value ?? '';
+export const refusal = (): Error => Object.assign(new Error('refused'), { code: 'REFUSED' });
+export const plusOne = (text = '0'): string => `${Number(text) + 1}`;
+export const stored = async (store: Store, key: string): Promise<string> => (await store.get(key))?.value ?? '';
 
 const counted =
   (seen: Observation) =>
@@ -39,7 +39,7 @@ const counted =
   };
 
 /** Repeats `background` until `work` has ended. */
-async function during(background: () => Promise<unknown>, work: () => Promise<unknown>): Promise<void> {
+export async function during(background: () => Promise<unknown>, work: () => Promise<unknown>): Promise<void> {
   let isOver = false;
   const repeat = async (): Promise<void> => {
     while (!isOver) await background();
@@ -52,7 +52,11 @@ async function during(background: () => Promise<unknown>, work: () => Promise<un
   ]);
 }
 
-function transact(store: Store, key: string, change: (old?: string) => string | Promise<string>): Promise<Result> {
+export function transact(
+  store: Store,
+  key: string,
+  change: (old?: string) => string | Promise<string>,
+): Promise<Result> {
   return store.transaction(async (tx) => {
     const value = await change((await tx.get(key))?.value);
     tx.put(key, value);
@@ -61,7 +65,7 @@ function transact(store: Store, key: string, change: (old?: string) => string | 
 }
 
 /** Appends an item by an update or a transaction, whose function may be slow or throw. Resolves with the outcome. */
-async function append(
+export async function append(
   { prng, seen }: Stage,
   store: Store,
   key: string,
@@ -86,7 +90,7 @@ async function append(
   return outcome;
 }
 
-async function checkAppends({ stores, seen }: Stage, key: string, history: AppendHistory): Promise<void> {
+export async function checkAppends({ stores, seen }: Stage, key: string, history: AppendHistory): Promise<void> {
   const violation = history.violation(await stored(stores[0], key));
   if (violation !== undefined) seen.require(false, violation);
 }
