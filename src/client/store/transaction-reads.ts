@@ -8,19 +8,25 @@
  *
  * To save that repetition, a read that is sent alone carries the checks at once. Their failure does not end the attempt,
  * because the value may still overlap. Otherwise a transaction that only reads could never get past a busy key.
+ *
+ * Reads are linearizable until one has been answered. At a node, later ones are local, at or above the position of that
+ * answer. The snapshot thus lies within the call, and an attempt waits for one confirmation. A local read also fetches
+ * the key's date. If that has passed, the read is repeated as a linearizable one, which waits for the key's expiry.
  */
 import { type Decode, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
+import type { ProposeOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
-import { fromWords, wordAt } from '../../base/bits.ts';
+import { align, fromWords, wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { commandWriter, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
-import { CHECK_REVISION, ITEM_GET, ITEM_RESULT_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { readInspection } from '../../machine/kv/protocol/decode.ts';
+import { CHECK_REVISION, ITEM_GET, ITEM_INSPECT, ITEM_RESULT_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { KV_MALFORMED, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
 import type { Attempts } from './attempts.ts';
 import { binaryText, keyAfter } from './keyspace.ts';
-import type { KvCalls } from './kv-calls.ts';
+import { type KvCalls, localRead } from './kv-calls.ts';
 import { itemOf } from './operations.ts';
 import { fieldAt } from './value-fields.ts';
 
@@ -67,11 +73,21 @@ function decodeRead(codec: Codec<unknown>, bytes: Uint8Array, offset: number): R
   return { value, revision: numberAt(bytes, result + KV_REPLY_REVISION_BYTE), readAt, failed: -1 };
 }
 
+/** True if the reply to a local read has a key whose date has passed. Its inspection follows its value. */
+function isPastItsDate(bytes: Uint8Array, offset: number): boolean {
+  const result = offset + KV_REPLY_BYTES;
+  if (bytes[offset] !== KV_OK || bytes[result] !== KV_OK) return false;
+  const inspection = result + ITEM_RESULT_BYTES + align(wordAt(bytes, result + 4), 4) + ITEM_RESULT_BYTES;
+  const { expiresAt } = readInspection({ status: KV_OK, revision: 0, value: bytes.subarray(inspection) });
+  return expiresAt !== undefined && expiresAt <= Date.now();
+}
+
 /** A read in flight. It needs a promise only if it is not answered at once, on the calling thread. */
 interface Fetch {
   reads: TransactionReads;
   target: Target;
   checked: number;
+  isLocal: boolean;
   outcome: Read | Promise<Read> | undefined;
   resolve: Resolve<Read> | undefined;
 }
@@ -83,9 +99,9 @@ function settle(fetch: Fetch, outcome: Read | Promise<Read>): void {
 
 const FETCH_RECEIVER: Receiver<Fetch> = {
   reply(fetch, bytes, offset) {
-    const { reads, target, checked } = fetch;
-    const isUpgraded = bytes[offset] !== KV_MALFORMED;
-    settle(fetch, isUpgraded ? decodeRead(target.codec, bytes, offset) : reads.query(target, checked));
+    const { reads, target, checked, isLocal } = fetch;
+    const isUsable = bytes[offset] !== KV_MALFORMED && !(isLocal && isPastItsDate(bytes, offset));
+    settle(fetch, isUsable ? decodeRead(target.codec, bytes, offset) : reads.query(target, checked));
   },
   fail: (fetch, error) => settle(fetch, Promise.reject(error)),
 };
@@ -120,25 +136,37 @@ export class TransactionReads {
 
   /** Reads a key and, atomically with that read, verifies the first `checked` earlier reads. */
   fetch(target: Target, checked: number): Read | Promise<Read> {
-    if (!this.#attempts.isUnlimited) return this.query(target, checked);
-    const fetch: Fetch = { reads: this, target, checked, outcome: undefined, resolve: undefined };
-    this.#calls.sendQuery(target.route, this.#encode(target, checked), FETCH_RECEIVER, fetch);
+    // The first read to be added was linearizable, and the handle's local reads never go back behind an answer.
+    const isLocal = this.checks.length > 0 && this.#calls.prefersLocalRead(target.route);
+    if (this.#attempts.isUnlimited) return this.#send(target, checked, isLocal, undefined);
+    return isLocal ? this.#fetchLocallyWithin(target, checked) : this.query(target, checked);
+  }
+
+  #fetchLocallyWithin(target: Target, checked: number): Promise<Read> {
+    return this.#attempts.wait((step) => Promise.resolve(this.#send(target, checked, true, step)));
+  }
+
+  #send(target: Target, checked: number, isLocal: boolean, limits: ProposeOptions | undefined): Read | Promise<Read> {
+    const fetch: Fetch = { reads: this, target, checked, isLocal, outcome: undefined, resolve: undefined };
+    const query = this.#encode(target, checked, isLocal);
+    this.#calls.sendQuery(target.route, query, FETCH_RECEIVER, fetch, isLocal ? localRead(limits) : limits);
     if (fetch.outcome !== undefined) return fetch.outcome;
     const read = newPromise<Read>();
     fetch.resolve = takeResolve<Read>();
     return read;
   }
 
-  /** Like `fetch`, but within the limits of the transaction, and the shard is upgraded if necessary. */
+  /** Like `fetch`, but always linearizable, and the shard is upgraded if necessary. */
   query(target: Target, checked: number): Promise<Read> {
-    const encode = () => this.#encode(target, checked);
+    const encode = () => this.#encode(target, checked, false);
     const decode: Decode<Read> = (bytes, offset) => decodeRead(target.codec, bytes, offset);
     return this.#attempts.wait((step) => this.#calls.query(target.route, encode, decode, step));
   }
 
-  #encode({ name }: Target, checked: number): Uint8Array {
+  #encode({ name }: Target, checked: number, isLocal: boolean): Uint8Array {
     const checks = checked === this.checks.length ? this.checks : this.checks.slice(0, checked);
-    return commandWriter.atomic(checks, [itemOf(ITEM_GET, name)], NO_ITEMS);
+    const get = itemOf(ITEM_GET, name);
+    return commandWriter.atomic(checks, isLocal ? [get, itemOf(ITEM_INSPECT, name)] : [get], NO_ITEMS);
   }
 
   /** Adds the result of `fetch` to the snapshot, and returns it or a newer one. Throws if the attempt must restart. */

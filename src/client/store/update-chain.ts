@@ -1,7 +1,7 @@
 /** The state that the concurrent updates of one key and handle share, and the read with which it begins (update.ts). */
 import { newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { ReadOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { fromWords, wordAt } from '../../base/bits.ts';
 import { commandWriter } from '../../machine/kv/protocol/command-writer.ts';
@@ -29,12 +29,16 @@ export class Version {
   readonly value: Field | undefined;
   /** Undefined unless the value is known to have been stored. It is 0 if the key does not exist. */
   revision: number | undefined;
-  /** The chain's clock when the read or write was sent. */
+  /** The chain's clock when the read or write was sent. It is 0 for a local read, which may be of any age. */
   sentAt = 0;
   /** The `sentAt` of the read from which this version descends. */
   origin = 0;
   /** Resolves once the outcome of the write has been recorded. */
   written: Promise<unknown> | undefined;
+  /** True if the value was read from the local replica, which may lag. */
+  isLocal = false;
+  /** For a local read, the write whose condition names it. */
+  successor: Version | undefined;
 
   constructor(value: Field | undefined, revision: number | undefined) {
     this.value = value;
@@ -67,6 +71,10 @@ export class Chain {
   conditionLengthMax = CONDITION_LENGTH_MAX;
   /** The calls that wait for the turn, a revision or room in the window. */
   queue: TurnQueue | undefined;
+  /** True until the first read is answered. Only that read may be local. */
+  isNew = true;
+  /** The `origin` of a local read, until a write that descends from it has succeeded. */
+  #localOrigin = -1;
   #window = WINDOW_MAX;
   #inFlight = 0;
   /** Without an outcome by this tick, the chain stops sending, so that an outage leaves few outcomes unknown. */
@@ -128,6 +136,7 @@ export class Chain {
   /** Makes a write the tip. Either `confirm`, `lose` or `breakAt` must follow. */
   extend(write: Version, isExpired: boolean): void {
     write.sentAt = ++this.clock;
+    if (this.tip?.isLocal) this.tip.successor = write;
     // An expired write leaves no key. That guess has no `sentAt`, so a function that throws for it runs again.
     this.tip = isExpired ? Object.assign(new Version(undefined, 0), { origin: write.origin }) : write;
     if (this.#inFlight++ === 0) this.#dueAt = this.#all.ticks.nextDue();
@@ -148,10 +157,16 @@ export class Chain {
 
   confirm(write: Version, revision: number): void {
     write.revision = revision;
+    if (this.restsOnLocalRead(write)) this.#localOrigin = -1;
     this.losses = 0;
     this.#progress?.noteServed();
     this.#window = Math.min(this.#window + WINDOW_STEP, WINDOW_MAX);
     this.#endWrite();
+  }
+
+  /** True if a version descends from a local read that no write has confirmed. */
+  restsOnLocalRead(version: Version): boolean {
+    return version.origin === this.#localOrigin;
   }
 
   /** Records that a write has met another writer's value or turn. */
@@ -164,9 +179,20 @@ export class Chain {
 
   /** Starts again from a read that was sent at `sentAt`, unless the tip was sent at `freshAfter` or later. */
   offer(read: Version, sentAt: number, freshAfter: number): void {
+    this.isNew = false;
     if (this.tip !== undefined && this.tip.sentAt >= freshAfter) return;
     read.sentAt = sentAt;
     read.origin = sentAt;
+    this.tip = read;
+  }
+
+  /** Starts from a local read, unless another read was answered first. */
+  offerLocal(read: Version): void {
+    if (!this.isNew) return;
+    this.isNew = false;
+    this.#localOrigin = ++this.clock;
+    read.isLocal = true;
+    read.origin = this.#localOrigin;
     this.tip = read;
   }
 
@@ -203,7 +229,7 @@ export class VersionRead {
     this.#codec = codec;
   }
 
-  send(calls: KvCalls, route: string, name: Field, options?: ProposeOptions): Version | Promise<Version> {
+  send(calls: KvCalls, route: string, name: Field, options?: ReadOptions): Version | Promise<Version> {
     calls.sendQuery(route, commandWriter.singleKey(KV_GET, name, ''), VersionRead.#receiver, this, options);
     if (this.#outcome !== undefined) return this.#outcome;
     const version = newPromise<Version>();

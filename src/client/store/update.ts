@@ -9,6 +9,9 @@
  * that keeps losing claims the key's turn (key-turn.ts). A window bounds the writes in flight, and with them the work
  * that a break wastes. A write with an unknown outcome is never repeated.
  *
+ * At a node, the first read of a chain is local, which saves a round trip. The replica may lag, so that value confirms no
+ * error, and a conflict with it is no lost race. All later reads are linearizable.
+ *
  * An attempt is a sequence of steps instead of an async function, whose frame would double the memory that the garbage
  * collector copies for each pending call. The application's function runs in a promise callback, never in a receiver,
  * so that it keeps the caller's async context.
@@ -18,6 +21,7 @@
 
 import { limitOptions, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
+import type { ProposeOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
@@ -30,6 +34,7 @@ import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
 import { KeyTurn, LOSSES_BEFORE_CLAIM, turnIsFree } from './key-turn.ts';
 import { type AnyKey, fieldOfKey } from './keyspace.ts';
+import { localRead } from './kv-calls.ts';
 import { itemOf, putField } from './operations.ts';
 import { notUpgraded } from './shard-versions.ts';
 import { TurnQueue } from './turn-queue.ts';
@@ -39,6 +44,8 @@ import { decodeField, encodeChanged } from './value-fields.ts';
 
 const TURN_CHECK_INDEX = 1;
 const NO_ITEMS: readonly InlineItem[] = [];
+/** These say that nothing was written. With the key's current value, the function might have thrown before the write. */
+const REFUSALS: readonly string[] = ['ERR_SYNOD_LOST', 'ERR_SYNOD_STATE_FULL', 'ERR_SYNOD_DISK_FULL'];
 
 /** One call of `update`. The constructor throws for an invalid key, and `attempt` must follow it at once. */
 export class Update {
@@ -106,10 +113,12 @@ export class Update {
   }
 
   #begin(): void {
-    const { tip, isContested, hasQueue } = this.#chain;
+    const { tip, isContested, hasQueue, isNew } = this.#chain;
     try {
       const needsRead = tip === undefined ? !isContested && !hasQueue : tip.sentAt < this.#freshAfter;
-      const reading = needsRead ? this.#read(this.#freshAfter) : undefined;
+      let reading: Promise<void> | undefined;
+      if (isNew && this.#store.calls.prefersLocalRead(this.#route)) reading = this.#readLocally();
+      else if (needsRead) reading = this.#read(this.#freshAfter);
       if (reading !== undefined) this.#after(reading, this.#apply);
       // The function never runs before `update` has returned, so this also waits if there is nothing to wait for.
       else Promise.resolve(this).then(Update.#toApply);
@@ -125,18 +134,31 @@ export class Update {
   /** Reads the key and offers the result to the chain. Returns undefined if that is already done. */
   #read(freshAfter: number): Promise<void> | undefined {
     const sentAt = ++this.#chain.clock;
-    const read =
-      this.#ownAttempts === undefined
-        ? new VersionRead(this.#codec).send(this.#store.calls, this.#route, this.#name)
-        : this.#readWithin(this.#ownAttempts);
+    const read = this.#fetch(false);
     if (isPromise(read)) return this.#offerLater(read, sentAt, freshAfter);
     this.#chain.offer(read, sentAt, freshAfter);
     return undefined;
   }
 
-  #readWithin(attempts: Attempts): Promise<Version> {
-    const read = new VersionRead(this.#codec);
-    return attempts.wait((step) => Promise.resolve(read.send(this.#store.calls, this.#route, this.#name, step)));
+  #readLocally(): Promise<void> | undefined {
+    const read = this.#fetch(true);
+    if (isPromise(read)) return read.then(this.#chain.offerLocal.bind(this.#chain));
+    this.#chain.offerLocal(read);
+    return undefined;
+  }
+
+  #fetch(isLocal: boolean): Version | Promise<Version> {
+    if (this.#ownAttempts !== undefined) return this.#fetchWithin(this.#ownAttempts, isLocal);
+    return this.#sendRead(isLocal, undefined);
+  }
+
+  #fetchWithin(attempts: Attempts, isLocal: boolean): Promise<Version> {
+    return attempts.wait((step) => Promise.resolve(this.#sendRead(isLocal, step)));
+  }
+
+  #sendRead(isLocal: boolean, limits: ProposeOptions | undefined): Version | Promise<Version> {
+    const options = isLocal ? localRead(limits) : limits;
+    return new VersionRead(this.#codec).send(this.#store.calls, this.#route, this.#name, options);
   }
 
   #offerLater(read: Promise<Version>, sentAt: number, freshAfter: number): Promise<void> {
@@ -150,7 +172,7 @@ export class Update {
       return;
     }
     const base = this.#chain.tip as Version;
-    const startMs = this.#ownAttempts?.conflicts || this.#isQueued ? performance.now() : undefined;
+    const startMs = this.#ownAttempts && performance.now();
     let field: Field;
     try {
       field = encodeChanged(this.#codec, base.value, this.#change);
@@ -172,9 +194,22 @@ export class Update {
   async #confirmThrow(base: Version, error: unknown): Promise<void> {
     this.#leaveQueue();
     await this.#endTurn();
+    if (base.isLocal && (await this.#wasCurrent(base))) throw error;
     if (base.revision === undefined) await this.#attempts.waitFor(base.written as Promise<unknown>);
     if (base.revision !== undefined && base.sentAt > this.#startedAt) throw error;
     this.#freshAfter = this.#startedAt;
+  }
+
+  /** Finds out whether a local read was current during this call, and gives the chain a linearizable one. */
+  async #wasCurrent(local: Version): Promise<boolean> {
+    const sentAt = ++this.#chain.clock;
+    const stored = await this.#fetch(false);
+    const { successor } = local;
+    const isUnchanged = stored.revision === local.revision;
+    // A later call may have replaced the value. If its write succeeds, the value was current until then.
+    if (!isUnchanged && successor !== undefined) await this.#attempts.waitFor(successor.written as Promise<unknown>);
+    this.#chain.offer(stored, sentAt, this.#startedAt);
+    return isUnchanged || successor?.revision !== undefined;
   }
 
   /** Takes one step towards a tip on which a write can build. One call at a time does so, and the others wait. */
@@ -258,16 +293,24 @@ export class Update {
   }
 
   #onConflict({ failed }: AtomicAnswer): void {
-    this.#chain.lose(this.#version as Version, failed.includes(TURN_CHECK_INDEX));
-    this.#attempts.conflicts += 1;
+    const version = this.#version as Version;
+    const isTurnTaken = failed.includes(TURN_CHECK_INDEX);
+    if (this.#chain.restsOnLocalRead(version) && !isTurnTaken) this.#chain.breakAt(version);
+    else {
+      this.#chain.lose(version, isTurnTaken);
+      this.#attempts.conflicts += 1;
+    }
     this.#attempts.follow(this.#chain.progress);
     this.#end?.(this);
   }
 
-  /** Fails the call, unless the command may fit once it has shorter conditions. */
+  /** Fails the call, unless the error may be due to a local read, or the command may fit with shorter conditions. */
   #onWriteFailure(error: unknown): void {
-    this.#chain.breakAt(this.#version as Version);
-    if (this.#isBare || (error as SynodError)?.code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE') this.#fail(error);
+    const version = this.#version as Version;
+    const code = (error as SynodError)?.code;
+    this.#chain.breakAt(version);
+    if (this.#chain.restsOnLocalRead(version) && REFUSALS.includes(code)) this.#end?.(this);
+    else if (this.#isBare || code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE') this.#fail(error);
     else {
       this.#isBare = true;
       this.#chain.conditionLengthMax = -1;

@@ -22,6 +22,7 @@ import {
   CLIENT_CLOSING_WORD,
   CLIENT_EVICTED,
   DOORBELL_ASLEEP,
+  LANE_READS_SESSION,
   LANE_READS_STALE,
   LANE_WRITES,
 } from '../../rings/layout.ts';
@@ -207,6 +208,17 @@ export class Dispatcher implements LaneHost, SessionHost {
     const payload = lacksKey(this.#machineForm, bytes) ? withKey(key, bytes) : bytes;
     if (kind === LANE_WRITES) this.tracer.send('propose', proposals, payload, to, context, options);
     else this.tracer.send('read', this.#localReads?.calleeFor(proposals) ?? proposals, payload, to, context, options);
+  }
+
+  /**
+   * True if a session read of `key` saves a round trip, and is likely to be recent. A node that is out of touch reads
+   * linearizably before it writes, so that its timeout says that nothing was done.
+   */
+  prefersLocalRead(key: string): boolean {
+    if (isWhole(this.topology)) return false;
+    const group = this.host.shardOf(key);
+    const hasLane = this.#tables[LANE_READS_SESSION][group] !== undefined || this.lanes.hasSpare(group);
+    return hasLane && this.router.isInTouch(group);
   }
 
   /** Proposes one of the commands for messages, which no caller may send (machine/kv/protocol/message-commands). */

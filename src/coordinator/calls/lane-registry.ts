@@ -118,6 +118,11 @@ export class LaneRegistry {
     return client;
   }
 
+  /** True if a lane that only makes calls faster may be opened. Other threads may need the remaining ones. */
+  hasSpare(group: GroupId): boolean {
+    return Atomics.load(this.#countWords, countOf(group)) < LANES_PER_GROUP_MAX / 4;
+  }
+
   /** Decrements the group's lane count, after a lane has been removed from the workers. */
   uncount(group: GroupId): void {
     Atomics.sub(this.#countWords, countOf(group), 1);

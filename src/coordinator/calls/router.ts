@@ -9,11 +9,13 @@
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { asRetryable, SynodError } from '../../base/errors.ts';
+import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   CLIENT_CLOSING_WORD,
+  CLIENT_CUT_OFF_WORD,
   DOORBELL_WORDS,
   DOUBT_DISPUTED,
   DOUBT_NONE,
@@ -28,6 +30,7 @@ import {
   LOG_FULL,
   REUSES_ALWAYS,
   REUSES_FOR_KEYS,
+  ROLE_FOLLOWER,
   ROLE_LEADER,
   ROLE_REMOVED,
 } from '../../rings/layout.ts';
@@ -234,6 +237,18 @@ export class Router {
     const refusal = this.refusalOf(group);
     if (refusal === undefined && this.#isAtMemoryLimit(group)) return AT_MEMORY_LIMIT;
     return (refusal ?? this.growthRefusalOf(group))?.message;
+  }
+
+  /** Records whether this node lacks links to a majority, for the routers of all threads. An idle leader would not notice. */
+  setCutOff(isCutOff: boolean): void {
+    if (this.#changeCounter !== undefined) Atomics.store(this.#changeCounter, CLIENT_CUT_OFF_WORD, Number(isCutOff));
+  }
+
+  /** False if this node knows that it could not confirm a command of the group soon. */
+  isInTouch(group: GroupId): boolean {
+    const { role, leaderHint, slotsBehind } = this.#groups[group].statuses[0];
+    const isLed = role === ROLE_LEADER || (role === ROLE_FOLLOWER && leaderHint >= 0);
+    return isLed && slotsBehind <= VOTING_LAG_SLOTS_MAX && this.#changeCounter?.[CLIENT_CUT_OFF_WORD] !== 1;
   }
 
   statusOf(group: GroupId, replica: number): StatusReader {
