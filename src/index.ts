@@ -42,8 +42,8 @@ export type {
   WorkerStatus,
 } from './api/status.ts';
 export { structured } from './api/structured-codec.ts';
-export type { MachineCalls, RepliesByType } from './api/typed-calls.ts';
-export { ERROR_CODES, type ErrorCode, SynodError } from './base/errors.ts';
+export type { MachineCalls, RepliesByType, SubscribeCall, SubscribeOptions, Subscription } from './api/typed-calls.ts';
+export { ERROR_CODES, type ErrorCode, type SchemaIssue, SynodError } from './base/errors.ts';
 export { type FailedMessage, type FailedMessages, failedMessages } from './client/failed-messages.ts';
 export { kv, type OpenStore, type StoreOptions } from './client/store/open.ts';
 export type * from './client/store/types.ts';
