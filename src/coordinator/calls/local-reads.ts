@@ -36,7 +36,7 @@ import { KV_GET, KV_HEADER_BYTES } from '../../machine/kv/protocol/single-key.ts
 import { UnappliedSlots } from '../../machine/kv/unapplied-slots.ts';
 import type { NativeBinding, NativeReader } from '../../platform/addon/binding.ts';
 import { KeyMarks } from '../../rings/key-marks.ts';
-import { LEASE_END, LEASE_INDEX, loadLease } from '../../rings/lane-lease.ts';
+import { LEASE_END, LEASE_INDEX, loadLease, noteLeaseUse } from '../../rings/lane-lease.ts';
 import { LANE_READS, LANE_READS_LEASE, ROLE_LEADER } from '../../rings/layout.ts';
 import { StatusReader, windowIdOf } from '../../rings/status-block.ts';
 import type { LaneClient } from './lane-client.ts';
@@ -148,6 +148,7 @@ export class LocalReads {
   ): boolean {
     const lease = this.#lease;
     if (!loadLease(words, lease)) return false;
+    noteLeaseUse(words);
     if (unapplied !== undefined)
       lease[LEASE_INDEX] = unapplied.indexFor(query, 0, query.length, lease[LEASE_INDEX], status.applied);
     if (status.applied < lease[LEASE_INDEX]) return false;

@@ -44,6 +44,8 @@ const DATA_BURSTS_MAX = 112;
  */
 const LINGER_MS = 200;
 const PINGS_SKIPPED_MAX = 9;
+/** This many pings are never skipped, because the first one often meets a host that is busy starting. */
+const FIRST_PINGS = 3;
 /** The largest burst that is copied. Under TLS it is copied again, and should fit the pool of `Buffer.allocUnsafe`. */
 const COPIED_BYTES_MAX = { tcp: 1 << 15, tls: 4000 };
 /** The burst that is being sent. All channels of a thread share it. */
@@ -101,7 +103,8 @@ export class SocketChannel implements Channel {
   #hasTriedOneBuffer = false;
   #heardMs: number;
   #wasPinged = false;
-  #pingsSkipped = PINGS_SKIPPED_MAX;
+  #pings = 0;
+  #pingsSkipped = 0;
 
   /**
    * The constructor starts reading from the socket at once, so the callbacks in `options.events` must be ready to be
@@ -170,7 +173,9 @@ export class SocketChannel implements Channel {
    * measure the round-trip time.
    */
   ping(): void {
-    this.#pingsSkipped = this.#wasPinged && this.#pingsSkipped < PINGS_SKIPPED_MAX ? this.#pingsSkipped + 1 : 0;
+    this.#pings += 1;
+    const maySkip = this.#wasPinged && this.#pings > FIRST_PINGS;
+    this.#pingsSkipped = maySkip && this.#pingsSkipped < PINGS_SKIPPED_MAX ? this.#pingsSkipped + 1 : 0;
     this.#wasPinged = false;
     if (this.#pingsSkipped === 0 && this.#hasBurstRoom()) this.#writeSmall(BURST_PING, clockStamp(this.#now()));
   }
