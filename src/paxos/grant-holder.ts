@@ -69,6 +69,16 @@ export class GrantHolder {
     return this.#grantor >= 0;
   }
 
+  /**
+   * Returns true if the last request for a grant is unanswered, given the highest serial number that has been answered.
+   * Only the response to the last one is taken, so overlapping requests that all asked would never get a grant.
+   *
+   * ensures O6: no request asks for a grant while this is true, unless it repeats one that has timed out
+   */
+  awaitsReply(answered: number): boolean {
+    return this.hasAsked && this.#serial > answered;
+  }
+
   get needsRenewal(): boolean {
     return this.#isEligible && this.#state.clock[0] - this.#askedMs >= this.#terms.leaseMs / RENEWALS_PER_LEASE;
   }

@@ -6,10 +6,11 @@
  *   follower                                   leader
  *   a batch of reads closes                      │
  *   ├── READ_INDEX serial, promise ─────────────▶│ index = current read index
- *   │   (later batches wait for the next)        ├── HEARTBEAT round ──▶ accept quorum
+ *   │   (later batches get later requests)       ├── HEARTBEAT round ──▶ accept quorum
  *   │◀─ READ_INDEX_REPLY serial, index ──────────┤ confirmed
  *   │ applied ≥ index: the queries run
  *
+ * Over a far link several requests are in flight (read-spacing.ts). Otherwise the next one waits for the response.
  * The round is skipped under a lease, and if the follower and the leader are an accept quorum by themselves. The
  * same messages carry read grants (grant-holder.ts, grant-issuer.ts).
  * @hot
@@ -35,6 +36,7 @@ import {
   READ_INDEX_REPLY,
   READ_INDEX_SERIAL,
 } from './message.ts';
+import { CONFIRMATIONS_PER_ROUND_TRIP, readSpacingUs } from './read-spacing.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
 
 /**
@@ -46,10 +48,10 @@ export const READ_BY_LEASE = 1;
 const MODES = 2;
 /**
  * A leader stores at most this many pending read index requests for each follower and each confirmation mode (heartbeat
- * round or lease). It keeps the oldest request, which is answered next, and the newest.
+ * round or lease). It keeps the oldest requests, which are answered next, and the newest.
  */
-const DEPTH = 2;
-const ENTRIES = MEMBERS_MAX * MODES * DEPTH;
+export const DEPTH = CONFIRMATIONS_PER_ROUND_TRIP + 2;
+export const ENTRIES = MEMBERS_MAX * MODES * DEPTH;
 const NONCE_MAX = 2 ** 31 - 1;
 /**
  * The value of `#keptFor` while this replica is a follower that relays read index requests for members that cannot
@@ -106,9 +108,12 @@ export class ReadIndex {
    * stored them as a follower in order to relay them.
    */
   #keptFor = PASSED_ON;
-  /** The mask of the members that got an index before it was committed here, and the highest such index. */
+  /** The mask of the members that got an index before it was committed here, and the first and the highest such index. */
   #uninformed = 0;
+  #firstUnannounced: Slot = 0;
   #unannounced: Slot = 0;
+  /** The time between two confirmations of one lane in microseconds, or 0 if they must not overlap. */
+  spacingUs = 0;
 
   constructor(state: ReplicaState, prng: Prng, holder?: GrantHolder, issuer?: GrantIssuer) {
     this.#state = state;
@@ -122,14 +127,16 @@ export class ReadIndex {
   /**
    * Requests a read index for the reads that are waiting now, and returns a serial number. Those reads may use the read
    * index once `answered(mode)` has reached that number.
+   *
+   * ensures X13: the request with that number is sent after this call began, and at once if requests may overlap
    */
   request(mode: number): number {
     assert(mode === READ_BY_ROUND || mode === READ_BY_LEASE, 'a read must be confirmed by a round or by a lease');
-    if (this.#isAwaited(mode)) {
+    if (this.#isAwaited(mode) && this.spacingUs === 0) {
       this.#wanted[mode] = this.#asked[mode] + 1;
       return this.#wanted[mode];
     }
-    this.#begin(mode);
+    this.#begin(mode, false);
     this.#sinceTick[mode] = this.#state.tick;
     this.#wanted[mode] = this.#asked[mode];
     return this.#asked[mode];
@@ -155,7 +162,7 @@ export class ReadIndex {
   }
 
   /** ensures X7: a request names this replica's promise only if the replica cannot have forgotten a higher one */
-  #begin(mode: number): void {
+  #begin(mode: number, isRetry: boolean): void {
     const state = this.#state;
     const floor = Math.floor(state.clock[0] * SERIALS_PER_MS);
     const next = this.#asked[mode] + 1;
@@ -172,7 +179,8 @@ export class ReadIndex {
     words[at + READ_INDEX_SERIAL] = this.#asked[mode];
     words[at + READ_INDEX_NONCE] = this.#nonce;
     if (state.voting === 'trusted' && !state.hasVotedForStop) words[at + M_BALLOT] = state.promisedBallot;
-    if (mode === READ_BY_LEASE) this.#holder?.ask(at, leader);
+    if (mode === READ_BY_LEASE && (isRetry || this.#holder?.awaitsReply(this.#answered[mode]) === false))
+      this.#holder?.ask(at, leader);
   }
 
   /**
@@ -195,7 +203,7 @@ export class ReadIndex {
     this.#index[mode] = message[READ_INDEX_ANSWER] as Slot;
     if (this.#pending !== 0 && this.#keptFor === PASSED_ON) this.#answerPassedOn(mode);
     if (this.#isAwaited(mode) && serial === this.#asked[mode]) {
-      this.#begin(mode);
+      this.#begin(mode, false);
       this.#sinceTick[mode] = this.#state.tick;
     }
     if (CONTRACTS) ensures(this.#answered[mode] === serial, 'X2: a response must not cover more than was requested');
@@ -205,13 +213,14 @@ export class ReadIndex {
   onTick(): void {
     const state = this.#state;
     const { retryTicks } = state.timing;
+    this.spacingUs = readSpacingUs(state);
     if (this.#holder?.needsRenewal === true && !this.#isAwaited(READ_BY_LEASE)) this.request(READ_BY_LEASE);
     for (let mode = 0; mode < MODES; mode++) {
       if (!this.#isAwaited(mode)) continue;
       const since = state.tick - (this.#askTick[mode] as Tick);
       const patience = Math.min(retryTicks + this.#tookTicks[mode], RETRY_FACTOR_MAX * retryTicks);
       const isLate = since >= patience || this.#askedMember[mode] !== state.nextHopToLeader;
-      if (isLate && since > 0) this.#begin(mode);
+      if (isLate && since > 0) this.#begin(mode, true);
     }
   }
 
@@ -236,8 +245,13 @@ export class ReadIndex {
    */
   announce(): void {
     const members = this.#uninformed;
-    if (members === 0 || this.#commitBallot(this.#unannounced) === 0) return;
-    this.#reply(members, READ_BY_ROUND, this.#unannounced, 0, 0);
+    if (members === 0 || this.#commitBallot(this.#firstUnannounced) === 0) return;
+    // Under vote notices every new index may be open, so the earlier ones must not wait for the highest.
+    const { commitWatermark, heardCommit, role } = this.#state;
+    const index = Math.min(this.#unannounced, commitWatermark, role === LEADER ? commitWatermark : heardCommit);
+    this.#reply(members, READ_BY_ROUND, index, 0, 0);
+    this.#firstUnannounced = index + 1;
+    if (index < this.#unannounced) return;
     this.#uninformed = 0;
     this.#unannounced = 0;
   }
@@ -296,12 +310,17 @@ export class ReadIndex {
   }
 
   /**
-   * Chooses which of the two entries starting at `first` stores a new request: a free entry, or else the entry of the
-   * newer request. The older request is never overwritten, so that retries cannot starve it.
+   * Chooses which of the DEPTH entries starting at `first` stores a new request: a free entry, or else the entry of the
+   * newest request. The older requests are never overwritten, so that retries cannot starve them.
    */
   #entryFor(first: number): number {
     if (this.#round[first] === 0) return first;
-    return this.#round[first + 1] === 0 || this.#round[first + 1] > this.#round[first] ? first + 1 : first;
+    let newest = first;
+    for (let place = first + 1; place < first + DEPTH; place++) {
+      if (this.#round[place] === 0) return place;
+      if (this.#round[place] > this.#round[newest]) newest = place;
+    }
+    return newest;
   }
 
   /**
@@ -312,7 +331,8 @@ export class ReadIndex {
   onConfirmed(confirmed: number): void {
     if (this.#pending === 0) return;
     let pending = 0;
-    for (let place = 0; place < ENTRIES; place++) {
+    const end = (32 - Math.clz32(this.#pending)) * MODES * DEPTH;
+    for (let place = 0; place < end; place++) {
       const round = this.#round[place];
       if (round === 0) continue;
       const from = Math.floor(place / (MODES * DEPTH));
@@ -342,6 +362,7 @@ export class ReadIndex {
     words[at + READ_INDEX_NONCE] = nonce;
     words[at + M_BALLOT] = this.#commitBallot(index);
     if (words[at + M_BALLOT] > 0) return at;
+    if (this.#uninformed === 0 || index < this.#firstUnannounced) this.#firstUnannounced = index;
     this.#uninformed |= to;
     if (index > this.#unannounced) this.#unannounced = index;
     return at;
@@ -366,7 +387,7 @@ export class ReadIndex {
    * serial number of the request that this replica made on its behalf.
    */
   #answerPassedOn(mode: number): void {
-    for (let from = 0; from < MEMBERS_MAX; from++) {
+    for (let from = 0; this.#pending >>> from !== 0; from++) {
       for (let place = (from * MODES + mode) * DEPTH, end = place + DEPTH; place < end; place++) {
         const serial = this.#round[place];
         if (serial === 0 || serial > this.#answered[mode]) continue;

@@ -9,7 +9,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { LeaderHeartbeat } from '../../src/paxos/leader-heartbeat.ts';
 import { Lease } from '../../src/paxos/lease.ts';
 import { HEARTBEAT_REPLY, READ_INDEX } from '../../src/paxos/message.ts';
-import { READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';
+import { DEPTH, READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';
 import { LEADER } from '../../src/paxos/replica-state.ts';
 import { drain, LEASE, makeState, message, TIMING } from '../support/core.ts';
 
@@ -41,12 +41,11 @@ class Ledger {
   confirmed = 0;
   readonly newest = new Array<number>(MEMBERS).fill(0);
   readonly heardAt = new Array<number>(MEMBERS).fill(0);
-  /** For each member, the rounds that its oldest and its newest read request wait for. */
+  /** For each member, the rounds that its oldest read requests and its newest one wait for. */
   readonly waiting = new Map<number, number[]>();
 
   ask(member: number, round: number): void {
-    const [oldest] = this.waiting.get(member) ?? [];
-    this.waiting.set(member, oldest === undefined ? [round] : [oldest, round]);
+    this.waiting.set(member, [...(this.waiting.get(member) ?? []).slice(0, DEPTH - 1), round]);
   }
 
   /** Returns the members whose read requests can now be answered, with one entry per request. */

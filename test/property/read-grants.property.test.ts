@@ -69,6 +69,9 @@ function play(members: number, prng: Prng): number {
   const group = new CheckedGroup(members, { ...GRANTS, driftPpm: DRIFT * 1e6 }, HASTY);
   const delivered: Float64Array[] = [];
   group.delivered = delivered;
+  // Over far links, requests overlap.
+  for (const { inputs } of group.replicas)
+    if (prng.chance(0.5)) for (let m = 0; m < members; m++) inputs.setRoundTrip(m, 20_000);
   const rates = group.replicas.map(() => prng.pick([1 - DRIFT, 1 + DRIFT]));
   let cutOff = -1;
   const lead = (chance: number, input: (leader: number) => unknown): void => {

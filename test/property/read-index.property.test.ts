@@ -13,13 +13,15 @@ import { CoreGroup, without } from '../support/core-group.ts';
 
 const test = suite('property: read-index');
 
-test('X1, X2, X6: local and relayed reads get an index that the leader issued after they arrived', () => {
+test('X1, X2, X6, X13: local and relayed reads get an index that the leader issued after they arrived', () => {
   const step = fc.tuple(fc.constantFrom('read', 'pass on', 'answer', 'answer', 'lose', 'wait', 'stray'), fc.nat(9));
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
+    fc.property(fc.array(step, { maxLength: 80 }), fc.boolean(), (steps, isFar) => {
       const state = makeState();
+      state.roundTripsUs.fill(isFar ? 60_000 : 100);
       state.leaderHint = 1;
       const reads = new ReadIndex(state, new Prng(1));
+      reads.onTick();
       /** The leader's index grows with every event, so it shows the order of events. */
       let now = 0;
       let nonce = 0;
@@ -59,6 +61,7 @@ test('X1, X2, X6: local and relayed reads get an index that the leader issued af
           reads.onReply(answer);
         }
         take();
+        if (verb === 'read' && isFar) assert.is(underWay.at(-1)?.serial, own.at(-1)?.serial, 'X13');
         for (const { serial, at } of own)
           if (reads.answered(READ_BY_ROUND) >= serial) assert.ok(reads.indexOf(READ_BY_ROUND) > at, 'X2');
       }

@@ -5,9 +5,10 @@ import { UNUSED_MS } from '../../../src/paxos/grant-holder.ts';
 import * as M from '../../../src/paxos/message.ts';
 import { READ_BY_LEASE } from '../../../src/paxos/read-index.ts';
 import type { Replica } from '../../../src/paxos/replica.ts';
-import { stateOf } from '../../support/core.ts';
+import { stateOf, TIMING } from '../../support/core.ts';
 import { ofKind, without } from '../../support/core-group.ts';
 import { GRANTS, GrantGroup, TICK_MS } from '../../support/grant-group.ts';
+import { NoticeGroup } from '../../support/notice-group.ts';
 
 const { leaseMs } = GRANTS;
 const test = suite('paxos/grant-holder');
@@ -132,6 +133,37 @@ test('a commit notice asks for no lease, but recalls no grant', () => {
   group.act(0, (leader) => leader.announceCommit());
   group.settle();
   assert.equal([group.replicas[1].commitWatermark, group.holds(1), group.holders], [slot + 1, true, 0b10]);
+});
+
+test('O6: of overlapping requests only one asks for a grant, which counts from its own sending', () => {
+  const group = new NoticeGroup();
+  group.tick(1);
+  const askedMs = group.clocks[1];
+  const requests = [1, 2, 3].flatMap(() => {
+    group.ask(1);
+    group.clocks[1] += 10;
+    return group.take();
+  });
+  assert.equal(
+    requests.map((one) => one[M.READ_INDEX_GRANT]),
+    [M.GRANT_ASK, 0, 0],
+  );
+  group.deliver(requests[0]);
+  const [reply] = group.take();
+  group.deliver(reply);
+  assert.is(group.replicas[1].grant.endMs, askedMs + reply[M.READ_INDEX_GRANT_MS]);
+  assert.ok(group.holds(1));
+  group.ask(1);
+  assert.is(group.take()[0][M.READ_INDEX_GRANT], M.GRANT_ASK);
+});
+
+test('O6: a request for a grant that was lost is repeated', () => {
+  const group = new NoticeGroup();
+  group.tick(1);
+  group.ask(1);
+  group.take();
+  group.run(TIMING.retryTicks * TICK_MS, [1]);
+  assert.ok(group.holds(1));
 });
 
 test.run();

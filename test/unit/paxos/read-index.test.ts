@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Prng } from '../../../src/base/prng.ts';
 import { M_BALLOT, M_FROM, M_TO, READ_INDEX, READ_INDEX_REPLY } from '../../../src/paxos/message.ts';
-import { READ_BY_LEASE, READ_BY_ROUND, ReadIndex } from '../../../src/paxos/read-index.ts';
+import { DEPTH, READ_BY_LEASE, READ_BY_ROUND, ReadIndex } from '../../../src/paxos/read-index.ts';
 import { FOLLOWER, LEADER } from '../../../src/paxos/replica-state.ts';
 import { drain, LEASE, makeState, message, stateOf } from '../../support/core.ts';
 import { CoreGroup, type Filter, ofKind } from '../../support/core-group.ts';
@@ -183,17 +183,17 @@ test('a leader with a lease responds at once', () => {
 
 test('a retried request does not prevent the response to the first', () => {
   const { reads, ask, answers } = leader();
-  ask(1, 5, 30, 8);
-  ask(1, 6, 33, 9);
-  ask(1, 7, 34, 10);
-  reads.onConfirmed(8);
-  assert.equal(answers(), [[0b010, 5, 30, READ_BY_ROUND]]);
-  ask(1, 8, 35, 11);
-  ask(1, 9, 36, 12);
-  reads.onConfirmed(10);
-  assert.equal(answers(), [[0b010, 7, 34, READ_BY_ROUND]], 'the older of two is kept, the newer gives way');
-  reads.onConfirmed(12);
-  assert.equal(answers(), [[0b010, 9, 36, READ_BY_ROUND]]);
+  const serials = (): number[] => answers().map(([, serial]) => serial);
+  const last = DEPTH + 5;
+  for (let serial = 1; serial <= last; serial++) ask(1, serial, 30 + serial, serial);
+  reads.onConfirmed(1);
+  assert.equal(answers(), [[0b010, 1, 31, READ_BY_ROUND]]);
+  for (const serial of [last + 1, last + 2]) ask(1, serial, 30 + serial, serial);
+  reads.onConfirmed(last + 1);
+  const older = Array.from({ length: DEPTH - 2 }, (_, n) => n + 2);
+  assert.equal(serials(), [...older, last], 'the older requests are kept, and the newest gives way');
+  reads.onConfirmed(last + 2);
+  assert.equal(serials(), [last + 2]);
 });
 
 test('X6: a relaying member requests an index for both, and passes on the response', () => {
@@ -341,6 +341,39 @@ test('X9: a relay names no ballot for slots that it has fetched, which that ball
     return drain(state.outbox).at(-1)?.ballot;
   });
   assert.equal(ballots, [9, 0]);
+});
+
+test('X13: over a far link, each request is sent at once, and any response covers the earlier ones', () => {
+  const { state, reads, asked, reply } = make();
+  state.roundTripsUs.fill(60_000);
+  reads.onTick();
+  const serials = [1, 2, 3].map(() => reads.request(READ_BY_ROUND));
+  assert.equal([asked(), new Set(serials).size], [serials, 3]);
+  reply(serials[1], 7);
+  assert.equal([reads.answered(READ_BY_ROUND), asked()], [serials[1], []]);
+  reply(serials[2], 8);
+  assert.equal([reads.isAsking, asked()], [false, []]);
+});
+
+test('X5: a leader answers each of the overlapping requests of one member after its own round', () => {
+  const { reads, ask, answers } = leader();
+  for (let serial = 1; serial <= DEPTH; serial++) ask(2, serial, 0, serial);
+  for (let round = 1; round <= DEPTH; round++) {
+    reads.onConfirmed(round);
+    assert.equal(answers(), [[0b100, round, 0, READ_BY_ROUND]]);
+  }
+});
+
+test('X10: the commit of an index is announced although a later index is still open', () => {
+  const { state, reads, ask, answers } = leader();
+  state.promisedBallot = 5;
+  for (const index of [1, 2]) ask(1, index, index, 0);
+  answers();
+  for (const commit of [1, 2]) {
+    state.window.advance(commit);
+    for (let step = 0; step < 2; step++) reads.announce();
+    assert.equal(answers(), [[0b010, 0, commit, READ_BY_ROUND]]);
+  }
 });
 
 test.run();

@@ -176,6 +176,7 @@ export class FakeGroup {
         readIndex: 0,
         isLeader: true,
         holdsLease: true,
+        reads: { spacingUs: 0 },
         notices: { onLeaseRead: () => {} },
         state: { leadershipSerial: 1, hasState: true },
       },

@@ -8,6 +8,7 @@ import { Applier } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
 import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
+import { BURST_BATCHES, LATER_BATCHES_MAX } from '../../../../src/replica/requests/read-batches.ts';
 import { ReadQueue } from '../../../../src/replica/requests/read-queue.ts';
 import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
@@ -57,8 +58,17 @@ class FakeDriver {
         this.leaseReads += 1;
       },
     },
-    state: { leadershipSerial: SERIAL, hasState: true, tick: 0, timing: { electionTimeoutTicks: 40 } },
+    state: {
+      leadershipSerial: SERIAL,
+      hasState: true,
+      tick: 0,
+      timing: { electionTimeoutTicks: 40 },
+      clock: [0],
+      heardBallot: 1,
+      commitWatermark: 1000,
+    },
     reads: {
+      spacingUs: 0,
       answered: (mode: number): number => this.answers[mode],
       indexOf: (mode: number): number => this.indexes[mode],
     },
@@ -67,6 +77,7 @@ class FakeDriver {
   rounds = 0;
   /** Whether the lease still holds after the queries ran. */
   lasts = true;
+  readClock(): void {}
   checkLease(): boolean {
     return this.lasts;
   }
@@ -419,6 +430,124 @@ test('a read queue serves only read lanes', () => {
   const writes = new LaneServer(1, createLane(1 << 12, LANE_WRITES, 1), createRing(1024));
   const open = () => new ReadQueue(writes, driver as unknown as GroupDriver, portableBulk, 1024, { isFull: false });
   assert.throws(open, /read lane/);
+});
+
+/** A queue at a far link, with one batch waiting for each of `values`. */
+function pipelined(isLeader: boolean, values: number[], kind = LANE_READS) {
+  const made = make(1 << 14, 1 << 12, kind);
+  const { driver, queue, consumer, ask } = made;
+  driver.replica.isLeader = isLeader;
+  driver.replica.reads.spacingUs = 5000;
+  for (const value of values) {
+    driver.replica.state.clock[0] += 5;
+    ask(value);
+    queue.work();
+  }
+  const answered = (): (number | undefined)[] => {
+    while (queue.work() > 0);
+    return words(consumer);
+  };
+  return { ...made, answered };
+}
+
+test('X15: over a far link each batch has a round and an index of its own, and waits for no other', () => {
+  const { driver, ask, answered } = pipelined(true, [1, 2]);
+  driver.replica.readIndex = 11;
+  ask(3);
+  assert.equal([answered(), driver.rounds], [[], 3]);
+  driver.replica.confirmedRound = 1;
+  assert.equal(answered(), [1]);
+  driver.replica.confirmedRound = 3;
+  assert.equal(answered(), [2]);
+  driver.appliedWatermark = 11;
+  assert.equal([answered(), driver.rounds], [[3], 3]);
+});
+
+test("X15: a follower's batches share the newest answer that covers them", () => {
+  const { driver, answered } = pipelined(false, [1, 2, 3]);
+  Object.assign(driver, { answers: [2, 0], indexes: [11, 0] });
+  assert.equal([answered(), driver.questions[0]], [[], 3]);
+  Object.assign(driver, { answers: [3, 0], indexes: [12, 0], appliedWatermark: 11 });
+  assert.equal(answered(), [1, 2]);
+  driver.appliedWatermark = 12;
+  assert.equal(answered(), [3]);
+});
+
+test('on one host, a batch waits for the one before it', () => {
+  const { driver, queue, ask } = make();
+  for (const value of [1, 2, 3]) {
+    ask(value);
+    queue.work();
+  }
+  assert.is(driver.rounds, 1);
+});
+
+test('confirmations are spaced after a short burst, and their number is bounded', () => {
+  const { driver, ask, answered } = pipelined(true, [0]);
+  driver.replica.state.clock[0] = 1000;
+  const askFor = (count: number, apartMs: number): void => {
+    for (let n = 0; n < count; n++) {
+      driver.replica.state.clock[0] += apartMs;
+      ask(n);
+      answered();
+    }
+  };
+  askFor(10, 0);
+  assert.is(driver.rounds, 1 + BURST_BATCHES);
+  askFor(10, 1);
+  assert.is(driver.rounds, 3 + BURST_BATCHES);
+  askFor(50, 5);
+  assert.is(driver.rounds, 1 + LATER_BATCHES_MAX);
+});
+
+test('X15: after a change of leadership, one new round confirms all waiting batches', () => {
+  const { driver, answered } = pipelined(true, [1, 2, 3]);
+  driver.replica.state.leadershipSerial += 1;
+  driver.replica.confirmedRound = 3;
+  assert.equal([answered(), driver.rounds], [[], 4]);
+  driver.replica.confirmedRound = 4;
+  assert.equal(answered(), [1, 2, 3]);
+});
+
+test('a full disk rejects all waiting batches together', () => {
+  const { driver, log, queue, consumer } = pipelined(false, [1, 2, 3]);
+  Object.assign(driver.replica.state, { window: { nextSlot: 10 } });
+  Object.assign(driver, { answers: [1, 0], indexes: [11, 0] });
+  log.isFull = true;
+  queue.work();
+  assert.equal(
+    takeCompletions(consumer).replies.map(({ status }) => status),
+    new Array(3).fill(REPLY_NO_SPACE),
+  );
+});
+
+for (const cause of ['a new leader is heard', 'nothing is committed for an election timeout'])
+  test(`a batch whose index covers open slots asks again once ${cause}`, () => {
+    const { driver, answered } = pipelined(false, [1]);
+    const { state } = driver.replica;
+    Object.assign(driver, { answers: [1, 0], indexes: [20, 0] });
+    for (const commitWatermark of [10, 11, 12, 12]) {
+      Object.assign(state, { commitWatermark, tick: state.tick + 40 });
+      assert.equal([answered(), driver.questions[0]], [[], 1]);
+    }
+    if (cause.includes('leader')) state.heardBallot += 1;
+    else state.tick += 1;
+    assert.equal([answered(), driver.questions[0]], [[], 2]);
+    Object.assign(driver, { answers: [2, 0], indexes: [12, 0], appliedWatermark: 12 });
+    assert.equal(answered(), [1]);
+  });
+
+test('a read under the lease is reported, so that vote notices pause', () => {
+  for (const [kind, reports] of [
+    [LANE_READS, 0],
+    [LANE_READS_LEASE, 1],
+  ]) {
+    const { driver, ask, answered } = pipelined(true, [], kind);
+    driver.replica.holdsLease = true;
+    ask(1);
+    answered();
+    assert.is(driver.replica.notices.leaseReads, reports);
+  }
 });
 
 test.run();
