@@ -1,4 +1,5 @@
 /** What a cluster or node knows about the servers in front of it. They are closed together with their owner. */
+import type { CredentialStatus } from './credential-status.ts';
 import type { Overview } from './overview.ts';
 
 /** A node's listeners for clients. */
@@ -8,6 +9,8 @@ export interface NodeEndpoint {
   readonly respUrl: string | undefined;
   /** True while a Redis command is in progress, which may need further calls to the node. */
   readonly isBusy: boolean;
+  /** The state of the access file, and of the TLS files as the listeners use them. */
+  readonly credentials?: CredentialStatus;
   /** Reloads the certificate files now. */
   reloadTls(): Promise<void>;
   /** Returns the listeners' counters as Prometheus text. */

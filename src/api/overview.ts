@@ -5,6 +5,7 @@
  *
  * Times are in milliseconds since 1970. Latencies are in milliseconds, and null if there were no commands.
  */
+import type { ExpiringPart } from './credential-status.ts';
 
 export type Level = 'ok' | 'wait' | 'warn' | 'bad';
 export type MemberState = 'up' | 'down' | 'starting';
@@ -50,8 +51,12 @@ export interface MemberOverview {
   /** `logRate` is the number of WAL bytes written per second, and `kept` is the number of WAL bytes retained. */
   logRate: number;
   kept: number;
-  /** When the member's certificate expires; null if it has none or the time is unknown. */
+  /** The earliest end of the certificates and revocation lists that the member uses; null if none is known. */
   certificateEnd: number | null;
+  /** What ends at `certificateEnd`. If it is absent, that is the member's own certificate. */
+  endingPart?: ExpiringPart;
+  /** The TLS and access files that the member cannot read or use. It is absent if there are none. */
+  unusableFiles?: string[];
   /** False if the member has sent no recent status report. Its statistics are then placeholders. */
   isHeard: boolean;
   restarts: number;

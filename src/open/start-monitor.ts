@@ -1,5 +1,6 @@
 /** Attaches health monitoring to a handle, and opens the monitor's server if `monitorListen` is set. */
 
+import { combineStatuses } from '../api/credential-status.ts';
 import type { Sample } from '../api/prometheus.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
@@ -7,7 +8,13 @@ import type { Cluster } from '../engine/cluster.ts';
 import type { Node } from '../engine/node.ts';
 import { healthSamples } from '../server/metrics/prom-client.ts';
 import { Monitor, type MonitorSource } from '../server/monitor/monitor.ts';
-import { certificateEndOf, type Extras, observeCluster, observeNode } from '../server/monitor/observe.ts';
+import {
+  describeCredentials,
+  type Extras,
+  type MemberCredentials,
+  observeCluster,
+  observeNode,
+} from '../server/monitor/observe.ts';
 import { PeerStatusExchange } from '../server/monitor/peer-status.ts';
 import { MonitorServer, type MonitorServerOptions, overviewSamples, watchFreeSpace } from '../server/monitor/server.ts';
 
@@ -25,15 +32,16 @@ export async function startClusterMonitor(cluster: Cluster, config: Config): Pro
 
 export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<void> {
   const extras = extrasOf(node, config.directory);
-  const certificateEnd = () => certificateEndOf(config.tls?.cert);
-  const exchange = startStatusExchange(node, config, certificateEnd);
+  const credentials = (): MemberCredentials =>
+    describeCredentials(combineStatuses([node.peers.credentials, node.endpoint?.credentials]));
+  const exchange = startStatusExchange(node, config, credentials);
   const observe = () => {
     const status = node.status();
     const { entries } = node.peers.members;
     const ids = entries.map(({ id }) => id);
     const heard = exchange.reports();
     const reports = entries.map(({ place }) => heard[place]);
-    const own = { behind: exchange.behind, certificateEnd: certificateEnd() };
+    const own = { behind: exchange.behind, ...credentials() };
     const seen = observeNode(status, ids, reports, own, extras(), (id) => exchange.isSeen(id));
     exchange.requestReports(status);
     return {
@@ -65,7 +73,7 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
 function startStatusExchange(
   node: Node,
   { directory }: NodeConfig,
-  certificateEnd: () => number | null,
+  credentials: () => MemberCredentials,
 ): PeerStatusExchange {
   const self = node.coordinator.topology.hosted[0];
   const hostOf = (member: number): string =>
@@ -74,7 +82,7 @@ function startStatusExchange(
     members: MEMBERS_MAX,
     self,
     status: () => node.status(),
-    certificateEnd,
+    credentials,
     free: watchFreeSpace(directory),
     monitorPort: () => portFor(hostOf(self), node.monitor?.url),
     urlOf: (member, port) => `http://${formatAddress({ host: hostOf(member), port })}/`,

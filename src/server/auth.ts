@@ -10,6 +10,7 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { type AccessEntry, ROLES, type Role } from '../config/index.ts';
 import { dnsNamesOf, nodeName } from '../transport/tls/identity.ts';
+import { describeRefusedCertificate } from './certified-sockets.ts';
 import { AccessDenied } from './rejections.ts';
 
 /** The role that a client needs in order to use a route. 'anybody' means that the route needs no credentials. */
@@ -59,6 +60,8 @@ export class Authorizer {
     if (node !== undefined) return { name: node, role: 'operate' };
     if (names.length > 0)
       throw new AccessDenied(401, 'certificate', `The certificate of ${names.join(', ')} is not in client.access.`);
+    const refusal = describeRefusedCertificate(socket);
+    if (refusal !== undefined) throw new AccessDenied(401, 'certificate', refusal);
     throw new AccessDenied(
       401,
       'nobody',
@@ -95,12 +98,9 @@ export function digestOf(token: string): string {
   return createHash('sha256').update(token).digest('hex');
 }
 
-/**
- * Returns the DNS names in the client's verified certificate, or an empty list. `socket.authorized` does not prove that
- * there is a certificate, because Node.js also sets it for a resumed TLS session that has none.
- */
+/** Returns the DNS names in the client's verified certificate, or an empty list. */
 function namesOf(socket: Socket): readonly string[] {
   const { authorized, getPeerCertificate } = socket as Partial<TLSSocket>;
   if (authorized !== true || getPeerCertificate === undefined) return [];
-  return dnsNamesOf((socket as TLSSocket).getPeerCertificate().subjectaltname);
+  return dnsNamesOf((socket as TLSSocket).getPeerCertificate()?.subjectaltname);
 }

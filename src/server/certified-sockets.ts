@@ -1,52 +1,58 @@
 /**
- * Closes the connections of clients whose certificates appear in a new revocation list. TLS itself checks the list only
- * during the handshake, so these connections would otherwise stay open.
+ * The TLS rules of the client ports. A handshake completes even if the client's certificate is missing or refused,
+ * because Node.js would otherwise disconnect without an alert, and the client could not learn the reason. The server
+ * must therefore call `refuseUncertified` or apply its access rules before it serves a connection.
  */
-import type { DetailedPeerCertificate, SecureContextOptions, Server, TLSSocket } from 'node:tls';
+import type { Socket } from 'node:net';
+import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from 'node:tls';
+import { CertifiedConnections, withoutResumption } from '../transport/tls/certified-connections.ts';
+import { AccessDenied } from './rejections.ts';
 
-/**
- * The longest time that a TLS handshake can take. A handshake that began under the previous revocation list may still
- * succeed, so the connections are checked again after this time.
- */
-const HANDSHAKE_MS_MAX = 6000;
-const DER_INTEGER = 2;
-/** The DER tag and length bytes of the two time types, UTCTime and GeneralizedTime. */
-const DER_TIMES = [Buffer.of(0x17, 13), Buffer.of(0x18, 15)];
+const PROBLEMS: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: 'it or its authority has expired',
+  CERT_NOT_YET_VALID: 'it or its authority is not valid yet',
+  CERT_REVOKED: 'it or its authority is revoked',
+  CRL_HAS_EXPIRED: "the node's revocation list (tls.revoked) has expired",
+  CRL_NOT_YET_VALID: "the node's revocation list (tls.revoked) is not valid yet",
+  UNABLE_TO_GET_CRL: "the node's tls.ca or tls.revoked does not cover its authority",
+  INVALID_PURPOSE: 'it may not be used for clientAuth',
+};
 
+export function serverOptions(tls: SecureContextOptions): TlsOptions {
+  return { requestCert: true, rejectUnauthorized: false, minVersion: 'TLSv1.3', ...withoutResumption(tls) };
+}
+
+/** Closes a server's connections when their certificates are no longer trusted. */
 export class CertifiedSockets {
-  readonly #sockets = new Set<TLSSocket>();
-  #timer: NodeJS.Timeout | undefined;
+  readonly #server: Server;
+  readonly #connections: CertifiedConnections;
 
-  constructor(server: Server) {
-    server.on('secureConnection', (socket: TLSSocket) => {
-      if (socket.authorized) this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)));
-    });
+  constructor(server: Server, tls: SecureContextOptions) {
+    this.#server = server;
+    this.#connections = new CertifiedConnections(tls);
+    this.#connections.follow(server);
   }
 
-  closeRevoked({ crl }: SecureContextOptions): void {
-    clearTimeout(this.#timer);
-    if (crl === undefined) return;
-    const blocks = String(crl).matchAll(/-----BEGIN X509 CRL-----([^-]*)/g);
-    const lists = Buffer.concat([...blocks].map(([, base64]) => Buffer.from(base64, 'base64')));
-    const close = (): void => {
-      for (const socket of this.#sockets) if (isListed(socket.getPeerCertificate(true), lists)) socket.destroy();
-    };
-    close();
-    this.#timer = setTimeout(close, HANDSHAKE_MS_MAX).unref();
+  /** Uses these files for new connections, and judges the open ones by them. */
+  renew(tls: SecureContextOptions): void {
+    this.#server.setSecureContext(serverOptions(tls));
+    this.#connections.renew(tls);
   }
 }
 
-/**
- * True if the DER-encoded revocation lists contain the certificate or one of its issuers. The lists are not parsed,
- * only searched for the serial number followed by a time field. This may match the same serial number from another
- * authority, but such a false match only makes the client reconnect.
- */
-function isListed(certificate: DetailedPeerCertificate | null | undefined, lists: Buffer): boolean {
-  if (certificate?.serialNumber === undefined) return false;
-  const { serialNumber: hex, issuerCertificate: issuer } = certificate;
-  const digits = hex.length % 2 === 0 ? hex : `0${hex}`;
-  const serial = Buffer.from(/^[0-7]/.test(digits) ? digits : `00${digits}`, 'hex');
-  const entry = Buffer.concat([Buffer.of(DER_INTEGER, serial.length), serial]);
-  if (DER_TIMES.some((time) => lists.includes(Buffer.concat([entry, time])))) return true;
-  return issuer !== certificate && isListed(issuer, lists);
+/** Says why the certificate that a client presented was refused. Returns undefined if it was valid, or if there is none. */
+export function describeRefusedCertificate(socket: Socket): string | undefined {
+  const { encrypted, authorized, authorizationError } = socket as Partial<TLSSocket>;
+  if (!encrypted || authorized || (socket as TLSSocket).getPeerCertificate()?.raw === undefined) return undefined;
+  const code = String(authorizationError);
+  const problem = PROBLEMS[code] ?? "it does not lead to an authority in the node's tls.ca";
+  return `The client certificate was refused, because ${problem} (${code}). Check tls.cert (--tls-cert).`;
+}
+
+/** For a port without access rules: returns the error for a TLS connection that has no valid certificate. */
+export function refuseUncertified(socket: Socket): AccessDenied | undefined {
+  const { encrypted, authorized } = socket as Partial<TLSSocket>;
+  if (!encrypted || (authorized && !socket.destroyed)) return undefined;
+  const missing = 'The node requires a valid client certificate: check tls.cert (--tls-cert).';
+  return new AccessDenied(401, 'handshake', describeRefusedCertificate(socket) ?? missing);
 }

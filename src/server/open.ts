@@ -3,20 +3,18 @@
  * The certificates and the file of client roles are reloaded when they change.
  */
 
+import { combineStatuses } from '../api/credential-status.ts';
 import type { NodeEndpoint } from '../api/endpoints.ts';
 import { renderMetrics } from '../api/prometheus.ts';
-import { isLoopback, type NodeConfig, readAccessFile, replyBudgetBytes } from '../config/index.ts';
+import { isLoopback, type NodeConfig, replyBudgetBytes } from '../config/index.ts';
 import { keyOfKvCommand } from '../machine/kv/protocol/single-key.ts';
-import { versionOf } from '../transport/tls/certificates.ts';
-import { Authorizer } from './auth.ts';
+import { AccessFile } from './access-file.ts';
 import { HttpServer } from './http/server.ts';
 import { RedisListener } from './resp/listener.ts';
 import { RespServer } from './resp/server.ts';
 import { upgradeTo } from './resp/upgrade.ts';
 import type { ClientTarget } from './target.ts';
 import { loadNodeTls } from './tls.ts';
-
-const FILES_CHECK_MS = 2000;
 
 /**
  * Opens the node's HTTP and Redis listeners, or resolves with undefined if neither is configured. A listener on a
@@ -37,7 +35,12 @@ export async function openNodeEndpoint(
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
   const lineage = target.peers?.members.lineage;
-  const cluster = lineage && { name: config.cluster, id: lineage[lineage.length - 1], origins: lineage.slice(0, -1) };
+  const cluster = lineage && {
+    name: config.cluster,
+    id: lineage[lineage.length - 1],
+    origins: lineage.slice(0, -1),
+    restoredAt: target.peers?.members.restoredAt,
+  };
   const options = { target, cluster, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
   const replyBytesMax = replyBudgetBytes(config.memoryBytesMax);
   const limits = { connectionsMax: config.resp.connectionsMax, serverBytesMax: replyBytesMax };
@@ -55,32 +58,26 @@ export async function openNodeEndpoint(
       `Redis clients: with ${config.shards} shards, a transaction, script or MSET fails with CROSSSLOT unless its keys ` +
         'have a common {tag}. To replace a single Redis server, use database 1: end the URL with /1.',
     );
-  const reload = async (): Promise<void> => {
-    if (material === undefined) return;
-    await material.reload();
-    if (isRemote(listen)) endpoint?.renewTls(material.options);
-    redis?.renewTls(material.options);
-  };
-  const check = async (): Promise<void> => {
-    try {
-      if (await material?.hasChanged()) await reload();
-    } catch (error) {
-      warn(`client endpoint: keeping the previous certificates: ${String(error)}`);
-    }
-    try {
-      if (await file?.hasChanged()) (endpoint ?? resp).renewAccess((file as AccessFile).access);
-    } catch (error) {
-      warn(`client endpoint: keeping the previous access rules: ${String(error)}`);
-    }
-  };
-  const timer = setInterval(() => void check(), FILES_CHECK_MS).unref();
+  let tlsInUse = material?.options;
+  // The transport loads the same files, and warns of those that cannot be used.
+  const unwatchTls = material?.watch(() => {
+    if (tlsInUse === material.options) return;
+    tlsInUse = material.options;
+    endpoint?.renewTls(tlsInUse);
+    redis?.renewTls(tlsInUse);
+  });
+  const unwatchAccess = file?.watch((access) => (endpoint ?? resp).renewAccess(access), warn);
   return {
     url: endpoint?.url ?? '',
     respUrl: redis?.url,
     get isBusy() {
       return redis?.isBusy === true;
     },
-    reloadTls: reload,
+    get credentials() {
+      const unusableFiles = file?.problem === undefined ? [] : [file.path];
+      return combineStatuses([material?.status, { expiry: undefined, unusableFiles }]);
+    },
+    reloadTls: async () => await material?.reload(),
     metrics: () => endpoint?.metrics() ?? renderMetrics(resp.samples()),
     suspend: (withinMs) => resp.suspend(withinMs),
     resume() {
@@ -88,40 +85,9 @@ export async function openNodeEndpoint(
       resp.resume();
     },
     async close(withinMs) {
-      clearInterval(timer);
+      unwatchTls?.();
+      unwatchAccess?.();
       await Promise.all([endpoint?.close(withinMs), redis?.close(withinMs)]);
     },
   };
-}
-
-/** Tracks the `client.access` file, which assigns roles to clients, and keeps the rules from its last valid version. */
-class AccessFile {
-  access: Authorizer;
-  readonly #path: string;
-  readonly #cluster: string;
-  #version: string;
-
-  private constructor(path: string, cluster: string, version: string, access: Authorizer) {
-    this.#path = path;
-    this.#cluster = cluster;
-    this.#version = version;
-    this.access = access;
-  }
-
-  static async read(path: string, cluster: string): Promise<AccessFile> {
-    const version = await versionOf(path);
-    return new AccessFile(path, cluster, version, new Authorizer(await readAccessFile(path), cluster));
-  }
-
-  /**
-   * Reloads the access file if it has changed, and returns whether it did. If the new content is invalid, this throws
-   * once, and the file is not read again until it changes again.
-   */
-  async hasChanged(): Promise<boolean> {
-    const version = await versionOf(this.#path);
-    if (version === this.#version) return false;
-    this.#version = version;
-    this.access = new Authorizer(await readAccessFile(this.#path), this.#cluster);
-    return true;
-  }
 }

@@ -4,6 +4,7 @@
  */
 
 import type { Sample } from '../api/prometheus.ts';
+import { REFUSED_CERTIFICATE_HEADER } from '../api/refused-certificate.ts';
 import { LogThrottle } from '../base/log-throttle.ts';
 import { HttpError } from './http-error.ts';
 
@@ -11,10 +12,10 @@ import { HttpError } from './http-error.ts';
  * Why a request was rejected.
  *
  *   nobody               neither a token nor a certificate was presented
- *   token, certificate   the credential is unknown
+ *   token, certificate   the credential is unknown or invalid
  *   role                 the client's role is insufficient
  *   host                 the request may come from a web page
- *   handshake            the TLS handshake failed
+ *   handshake            the TLS handshake failed, or a port without access rules got no valid certificate
  */
 export type RefusalReason = (typeof REASONS)[number];
 const REASONS = ['nobody', 'token', 'certificate', 'role', 'host', 'handshake'] as const;
@@ -26,6 +27,12 @@ export class AccessDenied extends HttpError {
   constructor(status: 401 | 403, reason: RefusalReason, message: string) {
     super(status, message);
     this.reason = reason;
+  }
+
+  /** A refused certificate also ends the connection, because only a new handshake can bring another verdict. */
+  get headers(): Record<string, string> {
+    if (this.reason === 'handshake') return { connection: 'close', [REFUSED_CERTIFICATE_HEADER]: 'true' };
+    return this.reason === 'certificate' ? { connection: 'close' } : {};
   }
 }
 

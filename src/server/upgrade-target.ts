@@ -11,10 +11,10 @@ export interface UpgradeTarget {
   /**
    * Answers the request with 101 and takes its socket, or answers with an error and closes it.
    *
-   * @param checkHost Throws AccessDenied if the request is for a host name that the endpoint does not serve.
+   * @param check Throws AccessDenied if the endpoint refuses the request's host name or certificate.
    * @returns The HTTP status.
    */
-  accept(request: IncomingMessage, head: Buffer, checkHost: () => void): number;
+  accept(request: IncomingMessage, head: Buffer, check: () => void): number;
   renewAccess(access: Authorizer): void;
   samples(): Sample[];
   close(withinMs: number): Promise<void>;

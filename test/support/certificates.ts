@@ -3,7 +3,14 @@ import { createPrivateKey, webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { makeAuthority, type Signed, signNode, validFor } from '../../src/cli/commands/cert-authority.ts';
+import { generate } from 'selfsigned';
+import {
+  makeAuthority,
+  type Signed,
+  signNode,
+  type Validity,
+  validFor,
+} from '../../src/cli/commands/cert-authority.ts';
 import type { TlsFiles } from '../../src/transport/tls/checks.ts';
 import { nodeName } from '../../src/transport/tls/identity.ts';
 
@@ -37,36 +44,63 @@ export class TestCertificates {
     return files;
   }
 
-  /** Creates a revocation list from the CA. It always has an entry, because the standard forbids an empty list. */
+  /** Writes a revocation list from the CA, and returns its path. */
   async list(revoked: string[]): Promise<string> {
     this.#count += 1;
     const path = join(this.directory, `${this.#count}-revoked.pem`);
-    // Its version follows that of selfsigned, so that the process has one copy of its global registry of algorithms.
-    const { X509Certificate, X509CrlGenerator } = await import('@peculiar/x509');
-    const signingAlgorithm = { name: 'ECDSA', hash: 'SHA-256', namedCurve: 'P-256' };
-    const der = createPrivateKey(this.authority.key).export({ type: 'pkcs8', format: 'der' });
-    const { notBefore, notAfter } = validFor(1);
-    const list = await X509CrlGenerator.create({
-      issuer: new X509Certificate(this.authority.certificate).subject,
-      thisUpdate: notBefore,
-      nextUpdate: notAfter,
-      entries: [
-        { serialNumber: '01', revocationDate: notBefore },
-        // Without a leading zero byte, the generator writes a serial number with its top bit set as a negative number.
-        ...revoked.map((pem) => ({
-          serialNumber: new X509Certificate(pem).serialNumber.replace(/^(?=[89a-f])/i, '00'),
-          revocationDate: notBefore,
-        })),
-      ],
-      signingAlgorithm,
-      signingKey: await webcrypto.subtle.importKey('pkcs8', der, signingAlgorithm, false, ['sign']),
-    });
-    // OpenSSL expects a different PEM label.
-    writeFileSync(path, list.toString('pem').replaceAll(/(BEGIN|END) CRL/g, '$1 X509 CRL'));
+    writeFileSync(path, await makeList(this.authority, revoked));
     return path;
   }
 
   remove(): void {
     rmSync(this.directory, { recursive: true, force: true });
   }
+}
+
+/** Returns a revocation list. It always has an entry, because the standard forbids an empty list. */
+export async function makeList(
+  authority: Signed,
+  revoked: string[] = [],
+  { notBefore, notAfter } = validFor(1),
+): Promise<string> {
+  // Its version follows that of selfsigned, so that the process has one copy of its global registry of algorithms.
+  const { X509Certificate, X509CrlGenerator } = await import('@peculiar/x509');
+  const signingAlgorithm = { name: 'ECDSA', hash: 'SHA-256', namedCurve: 'P-256' };
+  const der = createPrivateKey(authority.key).export({ type: 'pkcs8', format: 'der' });
+  const list = await X509CrlGenerator.create({
+    issuer: new X509Certificate(authority.certificate).subject,
+    thisUpdate: notBefore,
+    nextUpdate: notAfter,
+    entries: [
+      { serialNumber: '01', revocationDate: notBefore },
+      // Without a leading zero byte, the generator writes a serial number with its top bit set as a negative number.
+      ...revoked.map((pem) => ({
+        serialNumber: new X509Certificate(pem).serialNumber.replace(/^(?=[89a-f])/i, '00'),
+        revocationDate: notBefore,
+      })),
+    ],
+    signingAlgorithm,
+    signingKey: await webcrypto.subtle.importKey('pkcs8', der, signingAlgorithm, false, ['sign']),
+  });
+  // OpenSSL expects a different PEM label.
+  return `${list.toString('pem').replaceAll(/(BEGIN|END) CRL/g, '$1 X509 CRL')}\n`;
+}
+
+/** Creates an intermediate authority that `parent` signs, or a root if there is no parent. */
+export async function makeIssuer(name: string, parent: Signed | undefined, validity: Validity): Promise<Signed> {
+  const { cert, private: key } = await generate([{ name: 'commonName', value: name }], {
+    keyType: 'ec',
+    algorithm: 'sha256',
+    notBeforeDate: validity.notBefore,
+    notAfterDate: validity.notAfter,
+    ...(parent && { ca: { cert: parent.certificate, key: parent.key } }),
+    extensions: [{ name: 'basicConstraints', cA: true, critical: true }],
+  });
+  return { certificate: `${cert}\n`, key };
+}
+
+/** Signs a certificate, and appends that of its intermediate authority. */
+export async function signBelow(issuer: Signed, names: string[], validity: Validity): Promise<Signed> {
+  const { certificate, key } = await signNode(issuer, names, validity);
+  return { certificate: certificate + issuer.certificate, key };
 }

@@ -6,7 +6,7 @@
  *   ca.pem          trusted by every node      ca-key.pem         keep it secret: its holder can join the cluster
  *   node-<id>.pem   a node's certificate       node-<id>-key.pem  its key, for that node only
  */
-import { X509Certificate } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
@@ -17,6 +17,7 @@ const OWNER_ONLY = 0o600;
 const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
 const NODE_DAYS = 365;
+const NAME_BYTES = 8;
 
 /** A certificate and its key in PEM format. */
 export interface Signed {
@@ -125,7 +126,8 @@ async function loadOrCreateAuthority(certificatePath: string, keyPath: string): 
       `${found} exists, but ${missing} is missing. Put it back to sign with this CA, or use an empty directory for a new CA.`,
     );
   }
-  const authority = await makeAuthority('Synod development authority');
+  // OpenSSL tries only the first authority of a name, so an old and a new one could not be trusted together otherwise.
+  const authority = await makeAuthority(`Synod development authority ${randomBytes(NAME_BYTES).toString('hex')}`);
   writeFileSync(certificatePath, authority.certificate);
   writeFileSync(keyPath, authority.key, { mode: OWNER_ONLY });
   return authority;

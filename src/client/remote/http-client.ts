@@ -3,13 +3,15 @@
  * single attempts and classifies their failures; `NodePool` chooses the node, retries and keeps the deadline.
  */
 import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http';
-import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import { request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../../api/cluster-identity.ts';
+import { socketLookup } from '../../api/name-lookup.ts';
+import { REFUSED_CERTIFICATE_HEADER } from '../../api/refused-certificate.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
 import { ClusterGuard } from './cluster-guard.ts';
-import { type Cancellation, NodePool, type PoolNode, type PoolRequest } from './node-pool.ts';
-import { type ClientTls, handshakeFailure, isAlert, readTls } from './tls-options.ts';
+import { type Cancellation, HandshakeError, NodePool, type PoolNode, type PoolRequest } from './node-pool.ts';
+import { ClientCertificates, type ClientTls, handshakeFailure, isAlert } from './tls-options.ts';
 
 export interface HttpClientOptions {
   urls: readonly URL[];
@@ -62,6 +64,8 @@ const GRACE_MS = 1000;
  */
 export const NODE_SHARE = 0.9;
 const ANSWER_BYTES_MAX = 1 << 26;
+/** An idle socket is closed after this long, before a gateway can silently forget it. Busy sockets are not affected. */
+const IDLE_MS = 4000;
 
 export class HttpClient {
   readonly pool: NodePool;
@@ -71,6 +75,7 @@ export class HttpClient {
   readonly #options: HttpClientOptions;
   /** The sockets of each node, and the node's rank when they were last used. */
   readonly #agents = new Map<PoolNode, { agent: PlainAgent; failure: number }>();
+  #certificates: ClientCertificates | undefined;
 
   constructor(options: HttpClientOptions) {
     this.#options = options;
@@ -157,16 +162,22 @@ export class HttpClient {
   }
 
   #agent(node: PoolNode): PlainAgent {
-    const { connections, tls } = this.#options;
-    const options = connections === undefined ? {} : { keepAlive: true, maxSockets: connections };
     const known = this.#agents.get(node);
-    const isTls = node.url.protocol === 'https:';
-    const agent = known?.agent ?? (isTls ? new TlsAgent({ ...options, ...readTls(tls) }) : new PlainAgent(options));
+    const agent = known?.agent ?? this.#makeAgent(node.url);
     // After a failure, idle sockets would lead to the same node again. A balancer may give a new one another node.
     if (known !== undefined && node.failure > known.failure)
       for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
     if (known?.failure !== node.failure) this.#agents.set(node, { agent, failure: node.failure });
     return agent;
+  }
+
+  #makeAgent({ protocol }: URL): PlainAgent {
+    const { connections, tls } = this.#options;
+    const reuse = connections === undefined ? {} : { keepAlive: true, maxSockets: connections, timeout: IDLE_MS };
+    const options = { ...reuse, lookup: socketLookup() };
+    if (protocol !== 'https:') return new PlainAgent(options);
+    this.#certificates ??= new ClientCertificates(tls);
+    return this.#certificates.makeAgent(options);
   }
 
   #checkCluster(
@@ -228,7 +239,7 @@ export class HttpClient {
         const taken =
           statusCode < 300
             ? take(response).then(resolve)
-            : collect(response).then((bytes) => reject(failureOf(url, statusCode, bytes, broken)));
+            : collect(response).then((bytes) => reject(failureOf(url, response, bytes, broken)));
         taken.catch(() => reject(broken()));
       });
       request.on('error', (error: NodeJS.ErrnoException) => {
@@ -276,8 +287,16 @@ async function collect(response: IncomingMessage): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-function failureOf(url: URL, status: number, bytes: Uint8Array, broken: (what: string) => SynodError): SynodError {
+function failureOf(
+  url: URL,
+  response: IncomingMessage,
+  bytes: Uint8Array,
+  broken: (what: string) => SynodError,
+): SynodError {
+  const { statusCode: status = 0, headers } = response;
   const reported = readFailure(bytes);
+  if (reported !== undefined && REFUSED_CERTIFICATE_HEADER in headers)
+    return new HandshakeError(`The TLS handshake with ${url.origin} failed. ${reported.message}`);
   // Report a node's ERR_SYNOD_CLOSED as unreachable, because the caller would take that code to mean that its own
   // client is closed.
   if (reported?.code === 'ERR_SYNOD_CLOSED') return noNodeAt(url, 'the node is shutting down');

@@ -1,10 +1,16 @@
 /** Loads a client's TLS settings, and turns TLS failures into errors that name the setting to fix. */
 import { readFileSync } from 'node:fs';
-import { checkServerIdentity, createSecureContext, type PeerCertificate } from 'node:tls';
+import { Agent, type AgentOptions } from 'node:https';
+import { resolve } from 'node:path';
+import type { Duplex } from 'node:stream';
+import { checkServerIdentity, createSecureContext, type PeerCertificate, type SecureContext } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { HandshakeError } from './node-pool.ts';
 
-/** A client's TLS settings. Each value is either the path of a PEM file or the PEM content itself. */
+/**
+ * A client's TLS settings. Each value is either the path of a PEM file or the PEM content itself. Files are read again
+ * for each new connection, so a renewal needs no restart.
+ */
 export interface ClientTls {
   /** The authority that signed the nodes' certificates. Default: the authorities that Node.js trusts. */
   ca?: string | Uint8Array | undefined;
@@ -14,21 +20,61 @@ export interface ClientTls {
   key?: string | Uint8Array | undefined;
 }
 
-/**
- * Loads and validates the TLS settings, and returns them as options for an HTTPS agent. Error messages never include a
- * value that could be a private key.
- */
-export function readTls(tls: ClientTls): object {
-  if ((tls.cert === undefined) !== (tls.key === undefined))
-    throw new SynodError('ERR_SYNOD_CONFIG', 'tls.cert and tls.key (--tls-cert, --tls-key) must be given together.');
-  const options = { ca: readPem('ca', tls.ca), cert: readPem('cert', tls.cert), key: readPem('key', tls.key) };
+const NAMES = ['ca', 'cert', 'key'] as const;
+
+/** A client's certificates, as its files hold them now. Error messages never include a value that could be a key. */
+export class ClientCertificates {
+  readonly #tls: ClientTls;
+  #contents: (Buffer | undefined)[];
+  #context: SecureContext;
+
+  /** @throws {SynodError} `ERR_SYNOD_CONFIG` if the files cannot be read or do not match. */
+  constructor(tls: ClientTls) {
+    if ((tls.cert === undefined) !== (tls.key === undefined))
+      throw new SynodError('ERR_SYNOD_CONFIG', 'tls.cert and tls.key (--tls-cert, --tls-key) must be given together.');
+    this.#contents = readAll(tls);
+    this.#context = makeContext(this.#contents);
+    // The process may change its working directory later.
+    this.#tls = Object.fromEntries(NAMES.map((name) => [name, isPath(tls[name]) ? resolve(tls[name]) : tls[name]]));
+  }
+
+  /** Returns an agent that reads the files for each connection. It resumes no session, which would keep an old identity. */
+  makeAgent(options: AgentOptions): Agent {
+    const identity = this.#tls.ca === undefined ? {} : { checkServerIdentity: checkNodeName };
+    const agent = new Agent({ ...options, ...identity, maxCachedSessions: 0 }) as Agent & Connecting;
+    const connect = agent.createConnection.bind(agent);
+    agent.createConnection = (target: object) => connect({ ...target, secureContext: this.#refresh() });
+    return agent;
+  }
+
+  #refresh(): SecureContext {
+    try {
+      const contents = readAll(this.#tls);
+      if (contents.some((bytes, at) => bytes?.equals(this.#contents[at] as Buffer) === false))
+        this.#context = makeContext(contents);
+      this.#contents = contents;
+    } catch {
+      // reason: a renewal may have replaced only one of the files so far, and the previous ones may still be valid.
+    }
+    return this.#context;
+  }
+}
+
+interface Connecting {
+  createConnection(options: object): Duplex;
+}
+
+function readAll(tls: ClientTls): (Buffer | undefined)[] {
+  return NAMES.map((name) => readPem(name, tls[name]));
+}
+
+function makeContext([ca, cert, key]: readonly (Buffer | undefined)[]): SecureContext {
   try {
-    createSecureContext(options);
+    return createSecureContext({ ca, cert, key });
   } catch (cause) {
     const message = `tls.cert and tls.key are not a PEM certificate and its key (${(cause as NodeJS.ErrnoException).code}).`;
     throw new SynodError('ERR_SYNOD_CONFIG', message, { cause });
   }
-  return tls.ca === undefined ? options : { ...options, checkServerIdentity: checkNodeName };
 }
 
 /**
@@ -39,6 +85,8 @@ function checkNodeName(host: string, certificate: PeerCertificate): Error | unde
   const isNode = /(^|, )DNS:synod-node-\d+(\.|,|$)/i.test(certificate.subjectaltname ?? '');
   return isNode ? undefined : checkServerIdentity(host, certificate);
 }
+
+const isPath = (value: ClientTls['ca']): value is string => typeof value === 'string' && !value.includes('-----BEGIN');
 
 function readPem(name: string, value: ClientTls['ca']): Buffer | undefined {
   if (value === undefined) return undefined;

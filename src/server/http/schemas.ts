@@ -1,6 +1,7 @@
 /**
  * The JSON schemas of the endpoint's responses. They mirror the types in api/status.ts and api/overview.ts.
  */
+import { EXPIRING_PARTS } from '../../api/credential-status.ts';
 import { ROLES, STAGE_NAMES } from '../../api/status.ts';
 
 export const [STRING, INTEGER, NUMBER, BOOLEAN] = ['string', 'integer', 'number', 'boolean'].map((type) => ({ type }));
@@ -142,6 +143,8 @@ const OVERVIEW_SCHEMAS = {
       ...each('isNonVoting isUnsettled', BOOLEAN),
       fault: words('forked', 'diverged', 'stopped'),
       mismatch: words('history', 'state'),
+      endingPart: words(...EXPIRING_PARTS),
+      unusableFiles: arrayOf(STRING),
     },
   ),
   Overview: object(

@@ -9,6 +9,7 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
+import { bindHost } from '../../api/bind-host.ts';
 import {
   CLUSTER_HEADER,
   type ClusterIdentity,
@@ -24,7 +25,7 @@ import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import type { Authorizer, RequiredRole } from '../auth.ts';
-import { CertifiedSockets } from '../certified-sockets.ts';
+import { CertifiedSockets, refuseUncertified, serverOptions } from '../certified-sockets.ts';
 import { HttpError } from '../http-error.ts';
 import { listenError } from '../listen-error.ts';
 import { OpenFiles } from '../open-files.ts';
@@ -157,10 +158,8 @@ export class HttpServer {
     this.#budget = new TransferBudget(options.replyBytesMax ?? Number.POSITIVE_INFINITY);
     this.#rejections = this.#upgrade?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
-    // A client certificate is mandatory only if there are no access rules. With access rules, a client may use a token
-    // instead, and a certificate that fails verification is ignored.
-    this.#server = makeServer(options.tls, options.access === undefined);
-    this.#certified = options.tls && new CertifiedSockets(this.#server as TlsServer);
+    this.#server = makeServer(options.tls);
+    this.#certified = options.tls && new CertifiedSockets(this.#server as TlsServer, options.tls);
     this.#server.on('connection', (socket: Socket) => this.#accept(socket));
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
     if (this.#upgrade !== undefined) this.#serveUpgrades(this.#upgrade);
@@ -200,10 +199,9 @@ export class HttpServer {
     return `${this.#options.tls === undefined ? 'http' : 'https'}://${formatAddress(this.address)}`;
   }
 
-  /** Uses these certificates for new connections, and closes the connections of revoked clients. */
+  /** Uses these certificates for new connections, and closes the connections of clients that they do not admit. */
   renewTls(tls: SecureContextOptions): void {
-    (this.#server as TlsServer).setSecureContext(tls);
-    this.#certified?.closeRevoked(tls);
+    this.#certified?.renew(tls);
   }
 
   /**
@@ -247,7 +245,7 @@ export class HttpServer {
       const fail = (cause: Error): void => reject(listenError(setting, listen, cause));
       this.#server.once('error', fail);
       // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
-      this.#server.listen({ host, port, backlog: BACKLOG, exclusive: true }, () => {
+      this.#server.listen({ ...bindHost(host), port, backlog: BACKLOG, exclusive: true }, () => {
         this.#server.off('error', fail);
         this.#server.on('error', () => {});
         resolve();
@@ -265,7 +263,10 @@ export class HttpServer {
 
   #serveUpgrades(upgrade: UpgradeTarget): void {
     this.#server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
-      const status = upgrade.accept(request, head, () => this.#checkHost(request.headers.host ?? ''));
+      const status = upgrade.accept(request, head, () => {
+        this.#checkCertificate(socket);
+        this.#checkHost(request.headers.host ?? '');
+      });
       this.#count(`/routing ${status}`);
       if (status === 101) this.#connections.detach(socket);
     });
@@ -291,6 +292,7 @@ export class HttpServer {
   async #answer(exchange: HttpExchange, path: string, response: ServerResponse): Promise<void> {
     const { request } = exchange;
     try {
+      this.#checkCertificate(request.socket);
       // A load balancer's HTTP/1.0 probe has no Host header. A browser always sends one, so this admits no web page.
       const isProbe = exchange.authority === '' && this.#routes.get(exchange.path)?.role === 'anybody';
       if (!isProbe) this.#checkHost(exchange.authority);
@@ -310,8 +312,11 @@ export class HttpServer {
         }
       }
     } catch (error) {
-      if (error instanceof AccessDenied)
+      if (error instanceof AccessDenied) {
         this.#rejections.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
+        if (!response.headersSent)
+          for (const [name, value] of Object.entries(error.headers)) response.setHeader(name, value);
+      }
       exchange.fail(error);
     } finally {
       exchange.release();
@@ -357,6 +362,12 @@ export class HttpServer {
   #nameOf(path: string): string {
     if (this.#routes.has(path)) return path;
     return this.#routes === ROUTES && path.startsWith(KV_PATH) ? KV_PATH : 'other';
+  }
+
+  /** A client certificate is mandatory only without access rules. With them, a client may use a token instead. */
+  #checkCertificate(socket: Socket): void {
+    const refusal = this.#access === undefined ? refuseUncertified(socket) : undefined;
+    if (refusal !== undefined) throw refusal;
   }
 
   /**
@@ -439,13 +450,7 @@ function cpuSeconds(): number {
   return (user + system) / US_PER_SECOND;
 }
 
-function makeServer(tls: SecureContextOptions | undefined, needsCertificate: boolean): Server | TlsServer {
+function makeServer(tls: SecureContextOptions | undefined): Server | TlsServer {
   if (tls === undefined) return createServer(SERVER_OPTIONS);
-  const mutual = {
-    requestCert: true,
-    rejectUnauthorized: needsCertificate,
-    minVersion: 'TLSv1.3',
-    handshakeTimeout: HEADERS_MS_MAX,
-  } as const;
-  return createTlsServer({ ...SERVER_OPTIONS, ...mutual, ...tls });
+  return createTlsServer({ ...SERVER_OPTIONS, ...serverOptions(tls), handshakeTimeout: HEADERS_MS_MAX });
 }

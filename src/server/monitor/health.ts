@@ -4,6 +4,7 @@
  */
 
 import type { LogState, MemberOverview, Problem, Verdict } from '../../api/overview.ts';
+import { expiryProblems, fileProblems } from './credential-health.ts';
 import { describeFaults, joined, replicaProblems } from './faults.ts';
 
 export interface HealthInput {
@@ -42,16 +43,15 @@ export function assessHealth(cluster: HealthInput): Verdict {
     const text = 'Calls wait while the data is moved. If this lasts, synod status names the members that are awaited.';
     return { level: 'warn', title: 'Paused for resharding', text, voting, needed, problems: [] };
   }
-  const problems = [
-    ...nodes.flatMap(problemsOf),
-    ...findBrokenLinks(nodes),
-    ...nodes.flatMap((node) => checkCertificateExpiry(node, at)),
-  ];
+  const ofFiles = nodes.flatMap((node) => fileProblems(node, whereOf(node)));
+  const endings = nodes.flatMap((node) => expiryProblems(node, whereOf(node), at));
+  endings.sort((left, right) => left.since - right.since);
+  const problems = [...nodes.flatMap(problemsOf), ...findBrokenLinks(nodes), ...ofFiles, ...endings];
   problems.sort((left, right) => right.since - left.since);
   const faults = describeFaults(nodes);
   const say = (level: Verdict['level'], headline: string, text: string): Verdict => ({
-    level,
-    title: [headline, ...faults].join(', '),
+    level: level === 'ok' && ofFiles.length > 0 ? 'warn' : level,
+    title: [headline, ...faults, ...ofFiles.map(({ what }) => what)].join(', '),
     text,
     voting,
     needed,
@@ -92,7 +92,7 @@ export function assessHealth(cluster: HealthInput): Verdict {
   const spare = nodes.length === 1 ? `It is the only ${kind}.` : describeFaultTolerance(kind, nodes);
   if (advice !== undefined) return say('warn', title, `${advice} ${spare}`);
   if (missing.length > 0 || faults.length > 0) return say('warn', title, `Every shard has a leader. ${spare}`);
-  const problem = describeWorstProblem(nodes, at);
+  const problem = describeWorstProblem(nodes, endings[0]);
   if (problem !== undefined) return say('warn', `Serving, ${problem[0]}`, `${problem[1]} ${spare}`);
   const presence = nodes.every(({ isHeard }) => isHeard) ? 'up' : 'connected';
   return say('ok', title, `Every shard has a leader, every ${kind} is ${presence}. ${spare}`);
@@ -102,7 +102,10 @@ export function assessHealth(cluster: HealthInput): Verdict {
  * Describes the worst remaining problem of a cluster whose members are all up and whose shards all have leaders.
  * Returns a suffix for the title and an explanatory sentence, or undefined if there is no problem.
  */
-function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [string, string] | undefined {
+function describeWorstProblem(
+  nodes: readonly MemberOverview[],
+  ending: Problem | undefined,
+): [string, string] | undefined {
   const led = 'Every shard has a leader.';
   const slow = nodes.find(({ log }) => log === 'slow');
   if (slow !== undefined) return [`${slow.name} has a slow disk`, led];
@@ -116,8 +119,7 @@ function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [st
     const others = joined(unreachablePeers(apart, nodes).map(({ name }) => name));
     return [`${apart.name} has no link to ${others}`, led];
   }
-  const [ending] = nodes.flatMap((node) => checkCertificateExpiry(node, at));
-  return ending === undefined ? undefined : [`${ending.what}`, led];
+  return ending === undefined ? undefined : [ending.what, led];
 }
 
 /** True if the member has a vote and a usable disk, even if one of its shards has stopped. */
@@ -222,26 +224,6 @@ function problemsOf(member: MemberOverview): Problem[] {
 /** Returns the members that are running, but to which the given member has no network link. */
 function unreachablePeers({ state, unlinked }: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
   return unlinked.flatMap((other) => (state === 'up' && nodes[other]?.state === 'up' ? [nodes[other]] : []));
-}
-
-const DAY_MS = 86_400_000;
-const EXPIRY_WARNING_DAYS = 14;
-
-/** Reports a certificate that expires soon. */
-function checkCertificateExpiry(node: MemberOverview, at: number): Problem[] {
-  const { name, certificateEnd: end } = node;
-  if (end === null || end - at > EXPIRY_WARNING_DAYS * DAY_MS) return [];
-  const days = Math.max(0, Math.floor((end - at) / DAY_MS));
-  return [
-    {
-      level: days < 2 ? 'bad' : 'warn',
-      since: end - EXPIRY_WARNING_DAYS * DAY_MS,
-      what: `the certificate of ${name} expires in ${days} ${days === 1 ? 'day' : 'days'}`,
-      why: 'After that, other nodes will reject its connections. Replace the file; it is reloaded automatically.',
-      where: whereOf(node),
-      command: 'synod config print | grep tls',
-    },
-  ];
 }
 
 /** Returns one problem for each broken network link between two running members, even if both of them report it. */

@@ -3,8 +3,7 @@
  * node.
  */
 
-import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import type { CredentialStatus } from '../../api/credential-status.ts';
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import type { Fault, LogState, Overview } from '../../api/overview.ts';
 import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
@@ -294,16 +293,12 @@ export function observeOverview(overview: Overview): Observation {
   return { ...rest, commands: acknowledged, nodes: nodes.map((node) => ({ ...node, logBytes: 0 })) };
 }
 
-/**
- * Returns a certificate's expiry in milliseconds since 1970, or null if the file is missing or invalid. The file is
- * read on every call, because renewals replace it in place.
- */
-export function certificateEndOf(path: string | undefined): number | null {
-  if (path === undefined) return null;
-  try {
-    const end = Date.parse(new X509Certificate(readFileSync(path)).validTo);
-    return Number.isNaN(end) ? null : end;
-  } catch {
-    return null;
-  }
+export type MemberCredentials = Pick<Member, 'certificateEnd' | 'endingPart' | 'unusableFiles'>;
+
+export function describeCredentials({ expiry, unusableFiles }: CredentialStatus): MemberCredentials {
+  return {
+    certificateEnd: expiry?.at ?? null,
+    ...(expiry !== undefined && expiry.part !== 'certificate' && { endingPart: expiry.part }),
+    ...(unusableFiles.length > 0 && { unusableFiles: [...unusableFiles] }),
+  };
 }

@@ -9,9 +9,10 @@
  * may send more or fewer fields.
  */
 
+import { EXPIRING_PARTS } from '../../api/credential-status.ts';
 import type { LogState, MemberState } from '../../api/overview.ts';
 import type { NodeStatus } from '../../api/status.ts';
-import { describeSelf, FAULTS, type Member, type PeerStatus, unlinkedIds } from './observe.ts';
+import { describeSelf, FAULTS, type Member, type MemberCredentials, type PeerStatus, unlinkedIds } from './observe.ts';
 
 /** A peer's status report is ignored once it is older than this. */
 const REPORT_AGE_MS_MAX = 3500;
@@ -44,8 +45,7 @@ export interface PeerStatusPorts {
   self: number;
   status(): NodeStatus;
   free(): number | null;
-  /** Returns the certificate's expiry in milliseconds since 1970. */
-  certificateEnd(): number | null;
+  credentials(): MemberCredentials;
   /** Returns the monitor's port if other nodes can reach it, and otherwise 0. */
   monitorPort(): number;
   /** Returns the URL of a member's dashboard. */
@@ -167,7 +167,7 @@ export class PeerStatusExchange {
   }
 
   #row(): StatusMessage {
-    const { now, status, free, monitorPort, certificateEnd } = this.#ports;
+    const { now, status, free, monitorPort, credentials } = this.#ports;
     const atMs = now();
     if (this.#cachedReport !== undefined && atMs - this.#cachedReport.atMs < FRESH_MS)
       return this.#cachedReport.message;
@@ -180,7 +180,7 @@ export class PeerStatusExchange {
     const message = {
       ...{ isUnsettled, fault, mismatch, epoch: known.epoch },
       ...{ ...row, ...slotsOf(known), free: free(), monitorPort: monitorPort() },
-      certificateEnd: certificateEnd(),
+      ...credentials(),
       unlinked: unlinkedIds(known),
     };
     // A new node gains its vote within milliseconds. An outdated report would show a serving cluster without a majority.
@@ -207,7 +207,11 @@ function rowOf(message: StatusMessage): Partial<Member> {
   const figure = (name: string): number | null => (typeof message[name] === 'number' ? numberOf(message[name]) : null);
   const fault = FAULTS.find((one) => one === message['fault']);
   const mismatch = MISMATCHES.find((one) => one === message['mismatch']);
+  const endingPart = EXPIRING_PARTS.find((one) => one === message['endingPart']);
+  const unusableFiles = [message['unusableFiles']].flat().filter((path) => typeof path === 'string');
   return {
+    ...(endingPart && { endingPart }),
+    ...(unusableFiles.length > 0 && { unusableFiles }),
     ...(fault && { fault }),
     ...(mismatch && { mismatch }),
     state: STATES.find((state) => state === message['state']) ?? 'up',

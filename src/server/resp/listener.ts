@@ -5,9 +5,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
+import { bindHost } from '../../api/bind-host.ts';
 import { type Address, formatAddress } from '../../config/index.ts';
-import { CertifiedSockets } from '../certified-sockets.ts';
+import { CertifiedSockets, refuseUncertified, serverOptions } from '../certified-sockets.ts';
 import { listenError } from '../listen-error.ts';
+import type { AccessDenied } from '../rejections.ts';
 import { RedisBackend } from './redis-backend.ts';
 import { RedisConnection } from './redis-connection.ts';
 import { ScriptQueue } from './scripts/queue.ts';
@@ -19,13 +21,15 @@ import type { RespServer } from './server.ts';
  */
 const SPARE_SOCKETS = 256;
 const BACKLOG = 4096;
+/** How long a refused client may take to read the reason. Closing a socket with unread input would reset it. */
+const LINGER_MS = 1000;
 
 export class RedisListener {
   readonly #resp: RespServer;
   #backend: RedisBackend;
   #scripts: ScriptQueue;
   readonly #server: Server;
-  /** Tracks the TLS connections so that those with revoked certificates can be closed. Undefined without TLS. */
+  /** Undefined without TLS. */
   readonly #certified: CertifiedSockets | undefined;
   readonly #sockets = new Set<Socket>();
   readonly #connections = new Set<RedisConnection>();
@@ -35,7 +39,7 @@ export class RedisListener {
     const listener = new RedisListener(resp, tls);
     try {
       // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
-      const options = { host: listen.host, port: listen.port, backlog: BACKLOG, exclusive: true };
+      const options = { ...bindHost(listen.host), port: listen.port, backlog: BACKLOG, exclusive: true };
       await once(listener.#server.listen(options), 'listening');
     } catch (cause) {
       throw listenError('resp.listen', listen, cause);
@@ -48,14 +52,11 @@ export class RedisListener {
     this.#backend = new RedisBackend(resp);
     this.#scripts = new ScriptQueue(resp, this.#backend);
     const accept = (socket: Socket): void => this.#accept(socket);
-    // A client certificate is mandatory only if there are no access rules. With access rules, a client may authenticate
-    // with a token instead.
-    const mutual = { requestCert: true, rejectUnauthorized: resp.access === undefined, minVersion: 'TLSv1.3' } as const;
     this.#server =
       tls === undefined
         ? createServer(accept)
-        : createTlsServer({ ...mutual, handshakeTimeout: resp.limits.authMs, ...tls }, accept);
-    this.#certified = tls && new CertifiedSockets(this.#server as TlsServer);
+        : createTlsServer({ ...serverOptions(tls), handshakeTimeout: resp.limits.authMs }, accept);
+    this.#certified = tls && new CertifiedSockets(this.#server as TlsServer, tls);
     this.#server.maxConnections = resp.limits.connectionsMax + SPARE_SOCKETS;
     this.#server.on('error', () => {});
     this.#server.on('connection', (socket: Socket) => {
@@ -83,11 +84,9 @@ export class RedisListener {
     return false;
   }
 
-  /** Uses these certificates for new connections, and closes the connections of revoked clients. */
+  /** Uses these certificates for new connections, and closes the connections of clients that they do not admit. */
   renewTls(tls: SecureContextOptions): void {
-    if (this.#certified === undefined) return;
-    (this.#server as TlsServer).setSecureContext(tls);
-    this.#certified.closeRevoked(tls);
+    this.#certified?.renew(tls);
   }
 
   /** Drops what is known about the shards, which are being replaced. No connection may be open. */
@@ -109,9 +108,19 @@ export class RedisListener {
     socket.on('error', () => {});
     // Allow a half-open socket, so that a client that has closed its sending side still gets its replies.
     socket.allowHalfOpen = true;
-    if (this.#resp.isClosing) socket.destroy();
+    // A client certificate is mandatory only without access rules. With them, a client may use a token instead.
+    const refusal = this.#resp.access === undefined ? refuseUncertified(socket) : undefined;
+    if (this.#resp.isClosing || socket.destroyed) socket.destroy();
+    else if (refusal !== undefined) this.#refuse(socket, refusal);
     else if (this.#resp.hasCapacity(socket)) this.#serve(socket);
     else socket.resume().end('-ERR max number of clients reached\r\n', () => socket.destroy());
+  }
+
+  #refuse(socket: Socket, { reason, message }: AccessDenied): void {
+    this.#resp.rejections.add(reason, socket.remoteAddress, 'a connection', message);
+    const timer = setTimeout(() => socket.destroy(), LINGER_MS);
+    socket.once('close', () => clearTimeout(timer));
+    socket.resume().end(`-NOAUTH ${message}\r\n`);
   }
 
   #serve(socket: Socket): void {

@@ -19,18 +19,18 @@ const LINGER_MS = 1000;
 export function upgradeTo(server: RespServer): UpgradeTarget {
   return {
     rejections: server.rejections,
-    accept: (request, head, checkHost) => acceptUpgrade(server, request, head, checkHost),
+    accept: (request, head, check) => acceptUpgrade(server, request, head, check),
     renewAccess: (access) => server.renewAccess(access),
     samples: () => server.samples(),
     close: (withinMs) => server.close(withinMs),
   };
 }
 
-function acceptUpgrade(server: RespServer, request: IncomingMessage, head: Buffer, checkHost: () => void): number {
+function acceptUpgrade(server: RespServer, request: IncomingMessage, head: Buffer, check: () => void): number {
   const { socket } = request;
   socket.on('error', () => {});
   try {
-    checkHost();
+    check();
     if (request.headers.origin !== undefined)
       throw new AccessDenied(403, 'host', 'A web page may not open this protocol. Remove the Origin header.');
     server.access?.admit(request, 'read');
@@ -57,9 +57,10 @@ function tooManyConnections({ files, limits }: RespServer, socket: Socket): Syno
 function refuse(socket: Socket, error: AccessDenied | SynodError): number {
   const status = error instanceof AccessDenied ? error.status : 503;
   const body = `${JSON.stringify({ error: { code: error.code, message: error.message, retryable: status === 503 } })}\n`;
+  const own = { ...(error instanceof AccessDenied && error.headers), connection: 'close' };
   const headers = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
-    'connection: close',
+    ...Object.entries(own).map(([name, value]) => `${name}: ${value}`),
     'content-type: application/json',
     `content-length: ${Buffer.byteLength(body)}`,
     ...(status === 401 ? ['www-authenticate: Bearer'] : []),

@@ -7,10 +7,12 @@
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
+import { bindHost } from '../../api/bind-host.ts';
 import type { Reason } from '../../api/link-reasons.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HANDSHAKE_MS_MAX, PENDING_MAX, PENDING_PER_ADDRESS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
+import { CertifiedConnections, withoutResumption } from '../tls/certified-connections.ts';
 import { lineOf } from './dialer.ts';
 import { describeError, isLoopback, type PeerSocket } from './peer-socket.ts';
 
@@ -39,6 +41,9 @@ export class Listener {
   /** The number of unfinished handshakes for each remote address. */
   readonly #pending = new Map<string, number>();
   #pendingCount = 0;
+  #unwatch: (() => void) | undefined;
+  /** Applies reloaded certificates to new and open connections. */
+  #renew = (): void => {};
 
   constructor(material: TlsCertificates | undefined, isInsecure: boolean, events: ListenerEvents) {
     this.#material = material;
@@ -61,21 +66,19 @@ export class Listener {
         reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
       });
       // Without `exclusive`, a worker of node:cluster would listen through its primary, and share the port.
-      server.listen({ host, port, exclusive: true }, () => {
+      server.listen({ ...bindHost(host), port, exclusive: true }, () => {
         server.removeAllListeners('error');
         server.on('error', (error) => this.#events.onRefused('closed', describeError(error), ''));
+        this.#renew();
+        this.#unwatch = this.#material?.watch(this.#renew);
         const address = server.address() as AddressInfo;
         resolve({ host: address.address, port: address.port });
       });
     });
   }
 
-  /** Uses the reloaded certificates for new connections. */
-  renew(): void {
-    if (this.#material !== undefined) this.#tls?.setSecureContext(this.#material.options);
-  }
-
   close(): void {
+    this.#unwatch?.();
     this.#server.close();
     for (const socket of this.#sockets) socket.destroy();
   }
@@ -104,14 +107,24 @@ export class Listener {
    * connection limits, so that excess connections cost no TLS handshake.
    */
   #makeTls(material: TlsCertificates): TlsServer {
+    let { options } = material;
     const server = createTlsServer({
-      ...material.options,
+      ...withoutResumption(options),
       requestCert: true,
       rejectUnauthorized: true,
       handshakeTimeout: HANDSHAKE_MS_MAX,
     });
+    const certified = new CertifiedConnections(options);
+    certified.follow(server);
+    this.#renew = () => {
+      if (options === material.options) return;
+      options = material.options;
+      server.setSecureContext(withoutResumption(options));
+      certified.renew(options);
+    };
     server.on('secureConnection', (socket) => {
       socket.on('error', ignore);
+      if (socket.destroyed) return;
       const release = this.#releases.get(nameOf(socket)) ?? ((): void => {});
       this.#events.onLine(lineOf(socket, material, socket.remoteAddress ?? ''), release);
     });

@@ -1,96 +1,240 @@
 /**
  * A node's certificates. They are read at startup and again whenever a file changes, so rotation and revocation need no
- * restart. If the new files are invalid, the last valid ones stay in use.
+ * restart. New files replace working ones only after a handshake of the node with itself.
+ *
+ * The files form three parts: the lists, the authorities, and the certificate with its key. If they do not work
+ * together, the new parts that do work are used, so that a failed renewal does not hold up a revocation. The others are
+ * tried again at every check, because time or a change of permissions may cure them.
  */
 import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import type { CredentialStatus } from '../../api/credential-status.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { TlsFiles } from './checks.ts';
-import { checkForms, checkNode } from './checks.ts';
+import { checkForms, checkNode, explainHandshakeError, type TlsFiles } from './checks.ts';
+import { splitLists } from './revocation-list.ts';
+import { findHandshakeError } from './self-handshake.ts';
+import { Trust } from './trust.ts';
+
+/** The interval at which the TLS files and the access file are checked for changes. */
+export const FILES_CHECK_MS = 2000;
+
+const NAMES = ['revoked', 'ca', 'certificate', 'key'] as const;
+type Name = (typeof NAMES)[number];
+type Contents = Record<Name, Buffer>;
+
+const OWN = ['certificate', 'key'] as const;
+/** The sets of new files that are tried, in this order. Those that can withdraw access come first. */
+const SELECTIONS: readonly (readonly Name[])[] = [
+  NAMES,
+  ['revoked', 'ca'],
+  ['revoked', ...OWN],
+  ['ca', ...OWN],
+  ['revoked'],
+  ['ca'],
+  OWN,
+];
+/** These errors do not prevent a start, because a wrong clock may cause them, or a later file may cure them. */
+const PASSING_ERRORS = /^(?:CERT|CRL)_(?:HAS_EXPIRED|NOT_YET_VALID|REVOKED)$/;
+
+interface Loaded {
+  contents: Contents;
+  options: SecureContextOptions;
+  /** OpenSSL's error in the handshake with these files. */
+  failure: string | undefined;
+}
 
 export class TlsCertificates {
   readonly clusterName: string;
   readonly #files: TlsFiles;
-  #options: SecureContextOptions = {};
-  #version = '';
+  #loaded: Loaded;
+  #version: string;
+  #expiry: CredentialStatus['expiry'];
+  /** The files whose present contents are not in use, and the reason. */
+  #refused: { names: readonly Name[]; error: SynodError } | undefined;
+  #lastCheck: Promise<void> = Promise.resolve();
   #refreshing: Promise<void> | undefined;
+  readonly #watchers = new Set<() => void>();
+  #timer: NodeJS.Timeout | undefined;
 
-  private constructor(files: TlsFiles) {
+  private constructor(files: TlsFiles, loaded: Loaded, version: string) {
     this.#files = files;
     this.clusterName = files.clusterName;
+    this.#loaded = loaded;
+    this.#version = version;
+    this.#use(loaded);
   }
 
   /** Rejects with ERR_SYNOD_TLS if a file cannot be read or the files do not match each other. */
   static async load(files: TlsFiles): Promise<TlsCertificates> {
-    const material = new TlsCertificates(files);
-    await material.reload();
-    return material;
+    const version = await versionOfAll(files);
+    const contents = {} as Contents;
+    for (const name of ['ca', ...OWN, 'revoked'] as const) contents[name] = await read(files[name]);
+    const loaded = await examine(files, contents);
+    const { failure } = loaded;
+    if (failure !== undefined && files.nodeId !== undefined && !PASSING_ERRORS.test(failure))
+      throw explainHandshakeError(files, failure).error;
+    return new TlsCertificates(files, loaded, version);
   }
 
-  /** The TLS options for this node's servers and clients. They require TLS 1.3. */
+  /** The TLS options for this node's servers and clients. The object is replaced when other files come into use. */
   get options(): SecureContextOptions {
-    return this.#options;
+    return this.#loaded.options;
   }
 
-  /** Reads the files again. If they are invalid, it rejects with ERR_SYNOD_TLS and keeps the previous certificates. */
-  async reload(): Promise<void> {
-    // Record the files' current state (inode, size and modification time) before validating them, so that invalid files
-    // are not reloaded until one of them changes again.
-    this.#version = await this.#fileVersion();
-    const { ca, certificate, key, revoked, nodeId } = this.#files;
-    const contents = { ca: await read(ca), certificate: await read(certificate), key: await read(key) };
-    checkForms(this.#files, contents);
-    const options: SecureContextOptions = {
-      ca: contents.ca,
-      cert: contents.certificate,
-      key: contents.key,
-      ...(revoked === '' ? {} : { crl: await read(revoked) }),
-      minVersion: 'TLSv1.3',
-      maxVersion: 'TLSv1.3',
+  get status(): CredentialStatus {
+    const { failure } = this.#loaded;
+    const paths = (this.#refused?.names ?? []).map((name) => this.#files[name]);
+    // `expiry` already reports what has expired.
+    if (failure !== undefined && !failure.endsWith('_HAS_EXPIRED'))
+      paths.push(explainHandshakeError(this.#files, failure).path);
+    return { expiry: this.#expiry, unusableFiles: [...new Set(paths)] };
+  }
+
+  /** Says for the log what is wrong with the files, or is undefined if they are in use and work. */
+  get warning(): string | undefined {
+    const { failure } = this.#loaded;
+    if (this.#refused !== undefined)
+      return `The new certificates cannot be used, so the previous ones stay in effect: ${this.#refused.error.message}`;
+    return failure && explainHandshakeError(this.#files, failure).error.message;
+  }
+
+  /** Checks the files regularly, and calls `onChecked` after every check, until the returned function is called. */
+  watch(onChecked: () => void): () => void {
+    this.#watchers.add(onChecked);
+    this.#timer ??= setInterval(() => void this.refresh(), FILES_CHECK_MS).unref();
+    return () => {
+      this.#watchers.delete(onChecked);
+      if (this.#watchers.size > 0) return;
+      clearInterval(this.#timer);
+      this.#timer = undefined;
     };
-    try {
-      createSecureContext(options);
-    } catch (cause) {
-      throw new SynodError(
-        'ERR_SYNOD_TLS',
-        `The certificate ${certificate}, its key ${key} and the authority ${ca} do not match: ` +
-          `${String(cause)}. Check them, or create new ones with npx synod cert.`,
-        { cause },
-      );
-    }
-    if (nodeId !== undefined) checkNode(this.#files, contents, nodeId);
-    this.#options = options;
   }
 
-  /** Returns true if any file has changed since the last `reload`. */
-  async hasChanged(): Promise<boolean> {
-    return (await this.#fileVersion()) !== this.#version;
+  /** Reads the files again. Rejects with ERR_SYNOD_TLS if some cannot be used, and keeps their previous contents. */
+  async reload(): Promise<void> {
+    await this.#enqueue(() => this.#read());
+    if (this.#refused !== undefined) throw this.#refused.error;
   }
 
-  /** Reloads changed files, for a user that has no timer. It ignores invalid ones, about which the transport warns. */
+  /** Reads the files again if they have changed or did not work. `status` and `warning` report the result. */
   refresh(): Promise<void> {
-    this.#refreshing ??= this.hasChanged()
-      .then((hasChanged) => (hasChanged ? this.reload() : undefined))
-      .catch(() => {})
-      .finally(() => {
-        this.#refreshing = undefined;
-      });
+    this.#refreshing ??= this.#enqueue(async () => {
+      const hasProblem = this.#refused !== undefined || this.#loaded.failure !== undefined;
+      if (hasProblem || (await this.hasChanged())) await this.#read();
+    }).finally(() => {
+      this.#refreshing = undefined;
+    });
     return this.#refreshing;
   }
 
-  async #fileVersion(): Promise<string> {
-    const { ca, certificate, key, revoked } = this.#files;
-    const parts = await Promise.all([ca, certificate, key, revoked].map(versionOf));
-    return parts.join('|');
+  /** Returns true if any file has changed since it was last read. */
+  async hasChanged(): Promise<boolean> {
+    return (await versionOfAll(this.#files)) !== this.#version;
+  }
+
+  /** Checks run one at a time, so that older contents never replace newer ones. */
+  #enqueue(check: () => Promise<void>): Promise<void> {
+    const run = async (): Promise<void> => {
+      await check();
+      for (const onChecked of this.#watchers) onChecked();
+    };
+    this.#lastCheck = this.#lastCheck.then(run, run);
+    return this.#lastCheck;
+  }
+
+  async #read(): Promise<void> {
+    this.#version = await versionOfAll(this.#files);
+    const changed: Partial<Contents> = {};
+    const unreadable: Name[] = [];
+    let error: SynodError | undefined;
+    for (const name of NAMES) {
+      try {
+        const bytes = await read(this.#files[name]);
+        if (!bytes.equals(this.#loaded.contents[name])) changed[name] = bytes;
+      } catch (cause) {
+        unreadable.push(name);
+        error ??= cause as SynodError;
+      }
+    }
+    if (this.#loaded.failure !== undefined) this.#loaded.failure = await findHandshakeError(this.options);
+    const refusal = await this.#useWorking(changed);
+    error ??= refusal;
+    const isUnused = (name: Name): boolean => name in changed && changed[name] !== this.#loaded.contents[name];
+    this.#refused = error && { error, names: [...unreadable, ...NAMES.filter(isUnused)] };
+  }
+
+  /** Uses as many of the changed files as work. Returns the error with all of them, if there is one. */
+  async #useWorking(changed: Partial<Contents>): Promise<SynodError | undefined> {
+    const tried = new Set(['']);
+    let firstError: SynodError | undefined;
+    for (const selection of SELECTIONS) {
+      const names = selection.filter((name) => name in changed);
+      if (tried.has(names.join())) continue;
+      tried.add(names.join());
+      try {
+        const contents = {
+          ...this.#loaded.contents,
+          ...Object.fromEntries(names.map((name) => [name, changed[name]])),
+        };
+        const next = await examine(this.#files, contents);
+        await this.#checkNoWorse(next, names);
+        this.#use(next);
+        break;
+      } catch (error) {
+        firstError ??= error as SynodError;
+      }
+    }
+    return firstError;
+  }
+
+  async #checkNoWorse({ failure }: Loaded, names: readonly Name[]): Promise<void> {
+    if (failure === undefined) return;
+    // A list counts even if it revokes this node, which would otherwise keep serving the clients that it also revokes.
+    if (failure === 'CERT_REVOKED' && !names.includes('certificate')) return;
+    if (failure !== (await findHandshakeError(this.options))) throw explainHandshakeError(this.#files, failure).error;
+  }
+
+  #use(loaded: Loaded): void {
+    this.#expiry = new Trust(loaded.options).earliestExpiry(loaded.options.cert);
+    this.#loaded = loaded;
   }
 }
 
-/** Returns a string that changes when the file is written or replaced, or when a symlink to it is retargeted. */
+/** Throws ERR_SYNOD_TLS if the contents are malformed or do not match. Otherwise it tries them in a handshake. */
+async function examine(files: TlsFiles, contents: Contents): Promise<Loaded> {
+  checkForms(files, contents);
+  const options: SecureContextOptions = {
+    ca: contents.ca,
+    cert: contents.certificate,
+    key: contents.key,
+    ...(files.revoked === '' ? {} : { crl: splitLists(contents.revoked.toString('latin1')) }),
+    minVersion: 'TLSv1.3',
+    maxVersion: 'TLSv1.3',
+  };
+  try {
+    createSecureContext(options);
+  } catch (cause) {
+    throw new SynodError(
+      'ERR_SYNOD_TLS',
+      `The certificate ${files.certificate}, its key ${files.key} and the authority ${files.ca} do not match: ` +
+        `${String(cause)}. Check them, or create new ones with npx synod cert.`,
+      { cause },
+    );
+  }
+  if (files.nodeId !== undefined) checkNode(files, contents, files.nodeId);
+  return { contents, options, failure: await findHandshakeError(options) };
+}
+
+async function versionOfAll(files: TlsFiles): Promise<string> {
+  return (await Promise.all(NAMES.map((name) => versionOf(files[name])))).join('|');
+}
+
+/** Returns a string that changes with the file's contents, owner or mode, and when a symlink to it is retargeted. */
 export async function versionOf(path: string): Promise<string> {
   if (path === '') return '';
   try {
-    const { ino, size, mtimeMs } = await stat(path);
-    return `${ino} ${size} ${mtimeMs}`;
+    const { ino, size, mtimeMs, ctimeMs } = await stat(path);
+    return `${ino} ${size} ${mtimeMs} ${ctimeMs}`;
   } catch {
     return 'absent';
   }
@@ -98,10 +242,9 @@ export async function versionOf(path: string): Promise<string> {
 
 async function read(path: string): Promise<Buffer> {
   try {
-    return await readFile(path);
+    return path === '' ? Buffer.alloc(0) : await readFile(path);
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_TLS', `The file ${path} cannot be read: ${String(cause)}. Check the tls options.`, {
-      cause,
-    });
+    const message = `The file ${path} cannot be read: ${String(cause)}. Check the path and its permissions.`;
+    throw new SynodError('ERR_SYNOD_TLS', message, { cause });
   }
 }

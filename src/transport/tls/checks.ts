@@ -4,13 +4,16 @@
  * by a wrong system clock rather than by the certificate.
  */
 import { X509Certificate } from 'node:crypto';
+import { createSecureContext } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { hasDnsName, nodeName } from './identity.ts';
+import { parseList, splitLists } from './revocation-list.ts';
 
 export interface TlsContents {
   ca: Uint8Array;
   certificate: Uint8Array;
   key: Uint8Array;
+  revoked?: Uint8Array;
 }
 
 const CERTIFICATE = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----.*?-----END (?:TRUSTED |X509 )?CERTIFICATE-----/gs;
@@ -21,7 +24,7 @@ const SERVER_USE = '1.3.6.1.5.5.7.3.1';
 const CLIENT_USE = '1.3.6.1.5.5.7.3.2';
 /** A DER file starts with the ASN.1 tag of a sequence. */
 const DER_BYTE = 0x30;
-const CHAIN_LENGTH_MAX = 16;
+export const CHAIN_LENGTH_MAX = 16;
 
 /** Throws ERR_SYNOD_TLS if a file has the wrong format or lacks the expected contents. */
 export function checkForms(files: TlsFiles, contents: TlsContents): void {
@@ -36,6 +39,44 @@ export function checkForms(files: TlsFiles, contents: TlsContents): void {
   if (certificatesOf(files.ca, contents.ca).length === 0) {
     fail(files.ca, 'holds no certificate', 'give the authority that signs the nodes (PEM) as tls.ca');
   }
+  if (files.revoked !== '' && contents.revoked !== undefined) checkLists(files.revoked, contents.revoked);
+}
+
+function checkLists(path: string, bytes: Uint8Array): void {
+  const text = textOf(path, bytes, 'crl');
+  const lists = splitLists(text);
+  if (lists.length === 0) fail(path, 'holds no revocation list', "give the authorities' lists (PEM) as tls.revoked");
+  if (text.split('-----BEGIN X509 CRL').length - 1 > lists.length)
+    fail(path, 'holds an incomplete list', 'copy the file again');
+  try {
+    createSecureContext({ crl: lists });
+    for (const list of lists) parseList(list);
+  } catch (cause) {
+    fail(path, `holds a list that cannot be read (${String(cause)})`, 'copy the file again');
+  }
+}
+
+/** For OpenSSL's errors in a node's handshake with itself: the file to blame, and the remedy. The first match counts. */
+const HANDSHAKE_REMEDIES: readonly [code: RegExp, file: 'ca' | 'certificate' | 'revoked', remedy: string][] = [
+  [/^UNABLE_TO_GET_CRL$/, 'revoked', "add a list from every authority of the certificate's chain, including the root"],
+  [/^CRL_(?:HAS_EXPIRED|NOT_YET_VALID)$/, 'revoked', 'issue a new list, or correct the clock'],
+  [/CRL/, 'revoked', 'use lists that the authorities in tls.ca have signed'],
+  [/^CERT_(?:HAS_EXPIRED|NOT_YET_VALID)$/, 'certificate', 'renew it or its authority, or correct the clock'],
+  [/^CERT_REVOKED$/, 'certificate', 'replace it, because tls.revoked lists it or its authority'],
+  [
+    /^CERT_SIGNATURE_FAILURE$/,
+    'ca',
+    'give each authority a name of its own, because only the first of a name is tried',
+  ],
+  [/ISSUER|SELF_SIGNED|LEAF/, 'ca', 'add every authority up to the root'],
+];
+
+/** Returns the error for files with which a node rejects itself, and the path of the file that is probably at fault. */
+export function explainHandshakeError(files: TlsFiles, code: string): { path: string; error: SynodError } {
+  const [, name = 'certificate', remedy = 'check it with openssl verify'] =
+    HANDSHAKE_REMEDIES.find(([pattern]) => pattern.test(code)) ?? [];
+  const message = `The file ${files[name]} fails in a handshake of the node with itself (${code}): ${remedy}.`;
+  return { path: files[name], error: new SynodError('ERR_SYNOD_TLS', message) };
 }
 
 /** Throws ERR_SYNOD_TLS if other nodes would reject this certificate for `nodeId`. */
@@ -72,15 +113,23 @@ function isSigned(
   let current: X509Certificate | undefined = own;
   for (let length = 0; current !== undefined && length < CHAIN_LENGTH_MAX; length++) {
     const lower: X509Certificate = current;
-    const signs = (upper: X509Certificate): boolean => lower.checkIssued(upper) && lower.verify(upper.publicKey);
+    const signs = (upper: X509Certificate): boolean => isSignedBy(lower, upper);
     if (authorities.some(signs)) return true;
     current = chain.find((upper) => upper !== lower && signs(upper));
   }
   return false;
 }
 
+export function isSignedBy(lower: X509Certificate, upper: X509Certificate): boolean {
+  return lower.checkIssued(upper) && lower.verify(upper.publicKey);
+}
+
+export function splitCertificates(text: string): string[] {
+  return text.match(CERTIFICATE) ?? [];
+}
+
 function certificatesOf(path: string, bytes: Uint8Array): X509Certificate[] {
-  const blocks = textOf(path, bytes, 'x509').match(CERTIFICATE) ?? [];
+  const blocks = splitCertificates(textOf(path, bytes, 'x509'));
   return blocks.map((block) => {
     try {
       return new X509Certificate(block);
@@ -90,7 +139,7 @@ function certificatesOf(path: string, bytes: Uint8Array): X509Certificate[] {
   });
 }
 
-function textOf(path: string, bytes: Uint8Array, tool: 'pkey' | 'x509'): string {
+function textOf(path: string, bytes: Uint8Array, tool: 'pkey' | 'x509' | 'crl'): string {
   if (bytes[0] === DER_BYTE) fail(path, 'is DER, not PEM', `openssl ${tool} -inform der -in ${path} -out …`);
   if (bytes.subarray(0, 2).includes(0) || (bytes[0] === 0xff && bytes[1] === 0xfe)) {
     fail(path, 'is UTF-16', 'save it as UTF-8');
@@ -111,7 +160,7 @@ export interface TlsFiles {
   ca: string;
   certificate: string;
   key: string;
-  /** The certificate revocation list, or '' if there is none. */
+  /** The file with the revocation lists, or '' if there is none. */
   revoked: string;
   /**
    * The id of the node that the certificate must name. If this field is absent, the certificate's name is not checked.

@@ -127,13 +127,13 @@ test("a certificate gets the role of its name, a node's gets all roles, and an u
   const [cert, key] = [readFileSync(forged.certificate), readFileSync(forged.key)];
   assert.is(await ask('/status', { cert, key }), 401);
 
-  // The second connection resumes the TLS session of the first, which had no certificate.
+  // The second connection offers the TLS session of the first, which had no certificate.
   const first = connect({ ...base, port: Number(port) });
   const [session] = await once(first, 'session');
   first.destroy();
   const second = connect({ ...base, port: Number(port), session });
   await once(second, 'secureConnect');
-  assert.ok(second.isSessionReused());
+  assert.not(second.isSessionReused(), 'every connection is judged in a full handshake');
   second.write(`GET /status HTTP/1.1\r\nhost: ${hostname}\r\n\r\n`);
   const [answer] = await once(second, 'data');
   assert.match(String(answer), /^HTTP\/1.1 401 /);

@@ -1,8 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ClusterStatus, NodeStatus } from '../../../../src/api/status.ts';
-import { certificateEndOf, observeCluster, observeNode } from '../../../../src/server/monitor/observe.ts';
-import { TestCertificates } from '../../../support/certificates.ts';
+import { describeCredentials, observeCluster, observeNode } from '../../../../src/server/monitor/observe.ts';
 
 const EXTRAS = { inFlight: 3, p50: 1, p99: 2, lost: null, free: 7 };
 
@@ -81,13 +80,16 @@ test('the rows of peers come from their reports, and a peer that others can reac
   assert.equal([nodes[2]?.state, nodes[2]?.isHeard, nodes[2]?.behind], ['up', false, null]);
 });
 
-test('a certificate that is valid for one day expires tomorrow', async () => {
-  const certificates = await TestCertificates.make();
-  const { certificate, key } = await certificates.node(1);
-  const days = ((certificateEndOf(certificate) ?? 0) - Date.now()) / 86_400_000;
-  assert.ok(days > 0.9 && days < 1.1, String(days));
-  for (const path of [undefined, '/nowhere', key]) assert.is(certificateEndOf(path), null);
-  certificates.remove();
+test('a member names what ends first, unless that is its certificate, and the files that it cannot use', () => {
+  assert.equal(describeCredentials({ expiry: undefined, unusableFiles: [] }), { certificateEnd: null });
+  assert.equal(describeCredentials({ expiry: { part: 'certificate', at: 5 }, unusableFiles: [] }), {
+    certificateEnd: 5,
+  });
+  assert.equal(describeCredentials({ expiry: { part: 'authority', at: 5 }, unusableFiles: ['a.pem'] }), {
+    certificateEnd: 5,
+    endingPart: 'authority',
+    unusableFiles: ['a.pem'],
+  });
 });
 
 test('a node reports that it was removed, and why a peer was refused', () => {

@@ -35,7 +35,7 @@ function trio(applied: readonly number[]) {
           members: 3,
           self,
           free: () => 9,
-          certificateEnd: () => 5,
+          credentials: () => ({ certificateEnd: 5 }),
           monitorPort: () => (self === 1 ? 7301 : 0),
           now: () => clock.ms,
         },
@@ -117,7 +117,14 @@ test('a report tells of a stopped shard, of a missing vote and of another epoch'
     const pair: PeerStatusExchange[] = [own, theirs].map(
       (status, self) =>
         new PeerStatusExchange({
-          ...{ members: 2, self, free: () => 0, certificateEnd: () => null, monitorPort: () => 0, now: () => 0 },
+          ...{
+            members: 2,
+            self,
+            free: () => 0,
+            credentials: () => ({ certificateEnd: null }),
+            monitorPort: () => 0,
+            now: () => 0,
+          },
           ...{ status: () => status, urlOf: () => '', send: (member, message) => pair[member].take(self, message) },
         }),
     );
@@ -140,7 +147,14 @@ test('a node reports its first vote at once, although it has just sent a report'
   const status = { ...statusOf(2, 0, []), withoutVote: [0] };
   const votes: unknown[] = [];
   const exchange = new PeerStatusExchange({
-    ...{ members: 2, self: 1, free: () => 0, certificateEnd: () => null, monitorPort: () => 0, now: () => 0 },
+    ...{
+      members: 2,
+      self: 1,
+      free: () => 0,
+      credentials: () => ({ certificateEnd: null }),
+      monitorPort: () => 0,
+      now: () => 0,
+    },
     ...{ status: () => status, urlOf: () => '' },
     send: (_member, { votes: isVoting }) => votes.push(isVoting),
   });
