@@ -7,6 +7,7 @@ import { request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../../api/cluster-identity.ts';
 import { socketLookup } from '../../api/name-lookup.ts';
+import { type WireDetails, withWireDetails } from '../../api/refusals.ts';
 import { REFUSED_CERTIFICATE_HEADER } from '../../api/refused-certificate.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
 import { ClusterGuard } from './cluster-guard.ts';
@@ -315,10 +316,10 @@ function failureOf(
 function readFailure(bytes: Uint8Array): SynodError | undefined {
   try {
     const { error } = JSON.parse(Buffer.from(bytes).toString()) as {
-      error?: { code?: string; message?: string; retryable?: boolean };
+      error?: { code?: string; message?: string; retryable?: boolean } & WireDetails;
     };
     if (error?.code === undefined || !Object.hasOwn(ERROR_CODES, error.code)) return undefined;
-    return reportedError(error.code as ErrorCode, String(error.message), error.retryable);
+    return withWireDetails(reportedError(error.code as ErrorCode, String(error.message), error.retryable), error);
   } catch {
     return undefined;
   }

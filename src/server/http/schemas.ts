@@ -167,7 +167,16 @@ const OVERVIEW_SCHEMAS = {
 };
 
 export const SCHEMAS = {
-  Error: object({ error: object({ code: STRING, message: STRING, retryable: BOOLEAN }) }),
+  Error: object({
+    error: object(
+      { code: STRING, message: STRING, retryable: BOOLEAN },
+      {
+        machineCode: { type: ['string', 'number'] },
+        encodedData: STRING,
+        issues: arrayOf(object({ message: STRING }, { path: arrayOf({ type: ['string', 'number'] }) })),
+      },
+    ),
+  }),
   Readiness: object({ ready: BOOLEAN, withoutLeader: INTEGERS, withoutSpace: INTEGERS }, { withoutVote: INTEGERS }),
   ...STATUS_SCHEMAS,
   ...OVERVIEW_SCHEMAS,
