@@ -17,6 +17,8 @@ const LEADER_BATCH_MS = 100;
 
 /** A node logs an error if it is still not connected to a majority of the voters this long after its start. */
 const FIRST_MAJORITY_MS = 10_000;
+/** A change of members can restore the majority although no link changes, so a node without one checks this often. */
+const RECHECK_MS = 1000;
 
 /** What a node knows about the other members. */
 export interface MemberView {
@@ -65,15 +67,19 @@ export function listOf(noun: string, numbers: readonly number[]): string {
 export class AvailabilityLog {
   readonly #logger: Logger | undefined;
   readonly #view: () => MemberView;
+  readonly #setCutOff: ((isCutOff: boolean) => void) | undefined;
   readonly #linked = new Set<number>();
   /** The new leader of each shard whose change has not been logged yet. */
   readonly #leaders = new Map<number, number>();
   readonly #startTimer: NodeJS.Timeout;
   #timer: NodeJS.Timeout | undefined;
+  #recheckTimer: NodeJS.Timeout | undefined;
   #majority: 'not yet' | 'reached' | 'lost' = 'not yet';
   #isClosed = false;
 
-  constructor(logger: Logger | undefined, view: () => MemberView) {
+  /** `setCutOff` is told whether the node lacks links to a majority. */
+  constructor(logger: Logger | undefined, view: () => MemberView, setCutOff?: (isCutOff: boolean) => void) {
+    this.#setCutOff = setCutOff;
     this.#logger = logger;
     this.#view = view;
     this.#startTimer = setTimeout(() => this.#checkMajority(true), FIRST_MAJORITY_MS).unref();
@@ -101,6 +107,7 @@ export class AvailabilityLog {
     this.#isClosed = true;
     clearTimeout(this.#timer);
     clearTimeout(this.#startTimer);
+    clearTimeout(this.#recheckTimer);
   }
 
   #logLeaders(): void {
@@ -119,6 +126,10 @@ export class AvailabilityLog {
     // A removed node drops its links on purpose.
     if (view.members.every(({ id }) => id !== view.id)) return;
     const loss = describeLostMajority(view);
+    this.#setCutOff?.(loss !== undefined);
+    clearTimeout(this.#recheckTimer);
+    if (loss !== undefined && !this.#isClosed)
+      this.#recheckTimer = setTimeout(() => this.#checkMajority(), RECHECK_MS).unref();
     if (loss === undefined) {
       if (this.#majority === 'lost')
         this.#log('info', { event: 'majority', isReached: true }, `Node ${view.id} reaches a majority again.`);
