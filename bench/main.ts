@@ -15,6 +15,7 @@ import { medianLines, repeat } from './harness/repeat.ts';
 import { type Row, toJson, toText } from './harness/row.ts';
 import { durationText, type Step, secondsOf } from './harness/step.ts';
 import { listLines, planOf } from './plan.ts';
+import { distanceTable } from './report/distance-table.ts';
 import { headlineTable } from './report/headline-table.ts';
 import { pageOf } from './report/page.ts';
 import { plotOf } from './report/plots.ts';
@@ -52,7 +53,7 @@ async function main(args: readonly string[]): Promise<number> {
   const onRow = (row: Row): void => {
     rows.push(row);
     if (settings.json) console.log(toJson(row));
-    else if (row.suite !== HEADLINE && !(['service', 'workloads'].includes(row.suite) && row.ok))
+    else if (row.suite !== HEADLINE && !(['service', 'workloads', 'distance'].includes(row.suite) && row.ok))
       console.log(toText(row));
     // Saving after each case keeps the results of a long run that is interrupted.
     if (settings.save !== undefined) saveRun(settings.save, rows);
@@ -71,7 +72,11 @@ async function main(args: readonly string[]): Promise<number> {
 
   const results = onePerCase(rows);
   if (settings.repeat > 1) print(medianLines(rows));
-  print([sweepTable, peersTable, serviceTable, workloadsTable, headlineTable].flatMap((format) => format(results)));
+  print(
+    [sweepTable, peersTable, serviceTable, workloadsTable, distanceTable, headlineTable].flatMap((format) =>
+      format(results),
+    ),
+  );
   if (saved !== undefined) print(comparisonTable(saved, rows, String(settings.compare)));
   if (settings.save !== undefined) progress(`Saved the results in ${resolve(settings.save)}.`);
   if (settings.html !== undefined) {

@@ -11,6 +11,7 @@ import { SUITE_LIST } from './suites/list.ts';
 const VARIANTS = [
   ...['put-many-64', 'put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'],
   ...['catch-up-slow-reads', 'catch-up-one-process', 'written-10m', 'client-4096', 'lane-rdma-shm'],
+  'pipeline-60ms',
 ];
 /** With its start, warm-up and peers, an average case takes this many times as long as it measures. */
 const CASE_TIMES = 5;

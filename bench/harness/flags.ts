@@ -23,6 +23,7 @@ export const SUITES = [
   HEADLINE,
   'service',
   'workloads',
+  'distance',
   ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'nodes'] as const),
   ...([
     'shards',
@@ -166,10 +167,15 @@ export const FLAGS: readonly Flag[] = [
     parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
   }),
   flag('directory', '.synod-bench', 'directory for the logs', anyText('a path')),
-  flag('base', '', 'a built checkout that the default run, workloads, calls and machines alternate with', {
-    allowed: 'a path',
-    parse: (text) => text,
-  }),
+  flag(
+    'base',
+    '',
+    'a built checkout that the default run, service, workloads, distance, calls and machines alternate with',
+    {
+      allowed: 'a path',
+      parse: (text) => text,
+    },
+  ),
   flag('svg', undefined, 'calls suite: the file for the latency curves', anyText('a path')),
   flag('seed', 1, 'seed of keys and commands', integerIn(0, Number.MAX_SAFE_INTEGER)),
   flag('repeat', 1, 'number of runs, each in its own process; the medians are reported', integerIn(1, 99)),

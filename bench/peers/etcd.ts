@@ -18,9 +18,17 @@ interface EtcdClient {
 
 const require = createRequire(import.meta.url);
 
-/** Returns why etcd cannot run on this host, or undefined if it can. */
+const urlOf = (port: number): string => `http://127.0.0.1:${port}`;
+
+/** Returns why the etcd server cannot run on this host, or undefined if it can. */
+export function missingEtcdServer(): string | undefined {
+  return spawnSync('etcd', ['--version']).error === undefined ? undefined : 'etcd is not on the PATH';
+}
+
+/** The same for the server together with its npm client. */
 export function missingEtcd(): string | undefined {
-  if (spawnSync('etcd', ['--version']).error !== undefined) return 'etcd is not on the PATH';
+  const missing = missingEtcdServer();
+  if (missing !== undefined) return missing;
   try {
     require.resolve('etcd3');
     return undefined;
@@ -29,34 +37,51 @@ export function missingEtcd(): string | undefined {
   }
 }
 
-/** Starts three etcd members, and resolves with a client that is connected to their leader. */
-export async function startEtcd(directory: string): Promise<{ client: EtcdClient } & AsyncDisposable> {
-  const { Etcd3 } = require('etcd3') as { Etcd3: new (options: { hosts: string }) => EtcdClient };
-  const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);
-  const cluster = [0, 1, 2].map((i) => `m${i}=${urls[i]}`).join();
-  const servers = [0, 1, 2].map((i) => {
-    const peer = ['--listen-peer-urls', urls[i], '--initial-advertise-peer-urls', urls[i]];
-    const own = ['--listen-client-urls', urls[3 + i], '--advertise-client-urls', urls[3 + i]];
+/** Starts a member on each of the ports `listening`. The others reach it at its port in `advertised`. */
+export async function startEtcdMembers(
+  directory: string,
+  listening: readonly number[],
+  advertised = listening,
+): Promise<{ clientPorts: number[]; stop(): Promise<void> }> {
+  const clientPorts = await freePorts(listening.length);
+  const cluster = advertised.map((port, i) => `m${i}=${urlOf(port)}`).join();
+  const servers = clientPorts.map((port, i) => {
+    const peer = ['--listen-peer-urls', urlOf(listening[i]), '--initial-advertise-peer-urls', urlOf(advertised[i])];
+    const own = ['--listen-client-urls', urlOf(port), '--advertise-client-urls', urlOf(port)];
     const place = ['--name', `m${i}`, '--data-dir', join(directory, `m${i}`), '--initial-cluster', cluster];
     return spawn('etcd', [...place, ...peer, ...own], { stdio: 'ignore' });
   });
   const exits = servers.map((server) => once(server, 'exit'));
-  const clients: EtcdClient[] = [];
   const stop = async (): Promise<void> => {
-    for (const client of clients) client.close();
     for (const server of servers) server.kill('SIGKILL');
     await Promise.all(exits);
   };
   try {
-    for (const hosts of urls.slice(3)) {
+    for (const port of clientPorts)
       await until(() =>
-        fetch(`${hosts}/health`).then(
+        fetch(`${urlOf(port)}/health`).then(
           ({ ok }) => ok,
           () => false,
         ),
       );
-      clients.push(new Etcd3({ hosts }));
-    }
+    return { clientPorts, stop };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
+
+/** Starts three etcd members, and resolves with a client that is connected to their leader. */
+export async function startEtcd(directory: string): Promise<{ client: EtcdClient } & AsyncDisposable> {
+  const { Etcd3 } = require('etcd3') as { Etcd3: new (options: { hosts: string }) => EtcdClient };
+  const members = await startEtcdMembers(directory, await freePorts(3));
+  const clients: EtcdClient[] = [];
+  const stop = (): Promise<void> => {
+    for (const client of clients) client.close();
+    return members.stop();
+  };
+  try {
+    for (const port of members.clientPorts) clients.push(new Etcd3({ hosts: urlOf(port) }));
     const statuses = await Promise.all(clients.map((client) => client.maintenance.status()));
     const leader = statuses.findIndex(({ leader, header }) => leader === header.member_id);
     return { client: clients[Math.max(0, leader)], [Symbol.asyncDispose]: stop };

@@ -28,6 +28,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: "an application's loads on three nodes and in one process, beside Redis and BullMQ doing the same work",
     steps: async (...args) => (await import('./workloads/workloads.bench.ts')).workloadsSteps(...args),
   },
+  distance: {
+    about: 'round trips per call and the rate of a full pipeline, with 2 and 60 ms between three nodes, beside etcd',
+    steps: async (...args) => (await import('./distance/distance.bench.ts')).distanceSteps(...args),
+  },
   calls: {
     about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
     cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),

@@ -1,10 +1,9 @@
 /** Starts the three processes of a service, and combines their results of a round. */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { freePorts } from '../../../test/support/node-process.ts';
 import type { Context } from '../../harness/harness.ts';
 import type { Reading, Round } from '../../harness/rounds.ts';
+import { startInstance } from '../../loads/instance-process.ts';
 import { startRedis } from '../../peers/redis.ts';
 import type { Closers } from '../calls/setup.ts';
 import type { InstancePlan } from './backends.ts';
@@ -21,40 +20,12 @@ export async function openService(
   if (server !== undefined) stack.push(server.stop);
   const ports = server === undefined ? await freePorts(INSTANCES) : [Number(server.port)];
   const instances = await Promise.all(
-    Array.from({ length: INSTANCES }, (_, index) =>
-      startInstance({ ...plan, index, ports, directory: scratch() }, stack),
-    ),
+    Array.from({ length: INSTANCES }, (_, index) => {
+      const own: InstancePlan = { ...plan, index, ports, directory: scratch() };
+      return startInstance<RoundRequest, RoundResult>(new URL('./instance.js', import.meta.url), own, stack);
+    }),
   );
   return (load) => async (ms) => combine(await Promise.all(instances.map((run) => run({ load, ms }))));
-}
-
-async function startInstance(
-  plan: InstancePlan,
-  stack: Closers,
-): Promise<(request: RoundRequest) => Promise<RoundResult>> {
-  const child = fork(new URL('./instance.js', import.meta.url), [JSON.stringify(plan)], {
-    serialization: 'advanced',
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-  });
-  let output = '';
-  child.stderr?.on('data', (chunk) => {
-    output += chunk;
-  });
-  const closed = once(child, 'close');
-  stack.push(() => {
-    child.kill('SIGKILL');
-    return closed;
-  });
-  const failed = closed.then(([code, signal]) => {
-    throw new Error(`Instance ${plan.index + 1} ended: ${/^\w*Error.*/m.exec(output)?.[0] ?? signal ?? code}`);
-  });
-  const reply = async (): Promise<RoundResult> => (await Promise.race([failed, once(child, 'message')]))[0];
-  await reply();
-  return (request) => {
-    // If the process has ended, the reply says why.
-    child.send(request, () => {});
-    return reply();
-  };
 }
 
 export function combine(results: readonly RoundResult[]): Reading {

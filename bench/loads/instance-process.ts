@@ -1,0 +1,34 @@
+/** Starts a process that takes its plan as an argument, reports that it is ready, and then answers one request at a time. */
+import { fork, type Serializable } from 'node:child_process';
+import { once } from 'node:events';
+
+/** `stack` receives the function that ends the process. */
+export async function startInstance<Request extends Serializable, Result>(
+  module: URL,
+  plan: { index: number },
+  stack: (() => unknown)[],
+): Promise<(request: Request) => Promise<Result>> {
+  const child = fork(module, [JSON.stringify(plan)], {
+    serialization: 'advanced',
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+  let output = '';
+  child.stderr?.on('data', (chunk) => {
+    output += chunk;
+  });
+  const closed = once(child, 'close');
+  stack.push(() => {
+    child.kill('SIGKILL');
+    return closed;
+  });
+  const failed = closed.then(([code, signal]) => {
+    throw new Error(`Instance ${plan.index + 1} ended: ${/^\w*Error.*/m.exec(output)?.[0] ?? signal ?? code}`);
+  });
+  const reply = async (): Promise<Result> => (await Promise.race([failed, once(child, 'message')]))[0];
+  await reply();
+  return (request) => {
+    // If the process has ended, the reply says why.
+    child.send(request, () => {});
+    return reply();
+  };
+}

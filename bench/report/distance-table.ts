@@ -1,0 +1,44 @@
+/** Formats the results of the suite `distance`: a table of the calls, and one of the pipelines. */
+import type { Row } from '../harness/row.ts';
+import { warnings } from './headline-table.ts';
+import { cell, rounded, table, timesText, timeText } from './text.ts';
+
+/** The prefix of each column's figures, and its title. */
+const COLUMNS = [
+  ['leader', 'leader'],
+  ['follower', 'follower'],
+  ['baseLeader', 'base leader'],
+  ['baseFollower', 'base follower'],
+  ['etcdLeader', 'etcd leader'],
+  ['etcdFollower', 'etcd follower'],
+] as const;
+
+export function distanceTable(rows: readonly Row[]): string[] {
+  const own = rows.filter(({ suite, ok }) => suite === 'distance' && ok);
+  if (own.length === 0) return [];
+  const trips = (row: Row, prefix: string): string =>
+    cell(row[`${prefix}Trips`], (count) => `${count.toFixed(2)} (${cell(row[`${prefix}P50Us`], timeText)})`);
+  const rate = (row: Row, prefix: string): string => {
+    const share = row[`${prefix}OfLoopback`];
+    return cell(row[`${prefix}PerSecond`], rounded) + (share === undefined ? '' : ` (${cell(share, timesText)})`);
+  };
+  const notes = own.flatMap((row) =>
+    ['etcdMissing', 'etcdFailed', 'baseFailed'].flatMap((name) =>
+      row[name] === undefined ? [] : `No figures for ${name.slice(0, 4)}: ${row[name]}`,
+    ),
+  );
+  return [
+    ...section('round trips (median)', own, 'Trips', trips),
+    ...section('puts per second (of loopback)', own, 'PerSecond', rate),
+    ...new Set(notes),
+    ...warnings(own),
+  ];
+}
+
+function section(title: string, all: Row[], figure: string, format: (row: Row, prefix: string) => string): string[] {
+  const rows = all.filter((row) => row[`leader${figure}`] !== undefined);
+  if (rows.length === 0) return [];
+  const columns = COLUMNS.filter(([prefix]) => rows.some((row) => row[prefix + figure] !== undefined));
+  const body = rows.map((row) => [row.case, ...columns.map(([prefix]) => format(row, prefix)), '']);
+  return ['', ...table([[title, ...columns.map(([, heading]) => heading), ''], ...body])];
+}
