@@ -18,6 +18,7 @@ import { LocalWaker } from '../rings/local-waker.ts';
 import { awaitRelease } from '../storage/datadir/lock.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { fileSnapshotReader, memorySnapshotReader, type SnapshotReader } from '../storage/snapshot/reader.ts';
+import { leastRoundTripUs } from '../transport/link-status.ts';
 import type { Coordinator, CoordinatorParts } from './coordinator.ts';
 import type { PlacementPorts } from './workers/leader-placement.ts';
 import { SnapshotPublisher } from './workers/snapshot-publisher.ts';
@@ -111,16 +112,17 @@ export function openWorkers(
           onWarning: coordinator.reporter.warn,
         },
       );
-      factory.begin(placementPorts(coordinator));
+      factory.begin(placementPorts(coordinator, memory.linkStatus));
       return workers;
     },
   };
 }
 
-function placementPorts(coordinator: Coordinator): PlacementPorts {
+function placementPorts(coordinator: Coordinator, linkStatus: SharedArrayBuffer): PlacementPorts {
   return {
     post: (replica, group, message) => coordinator.slot(replica, group).post(message),
     send: (node, message) => coordinator.peers?.send(node, message),
+    roundTripUs: (member) => leastRoundTripUs(linkStatus, member),
     info: (text) => coordinator.reporter.info({}, text),
     warn: coordinator.reporter.warn,
   };

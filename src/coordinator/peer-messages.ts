@@ -5,6 +5,7 @@
  */
 import type { LimitsMessage } from './memory-limit.ts';
 import type { StateHashMessage } from './rollout/machine-state-comparison.ts';
+import type { RoundTripsMessage } from './workers/distant-voters.ts';
 import type { SpreadMessage } from './workers/leader-placement.ts';
 
 export interface PeerMessages {
@@ -13,6 +14,7 @@ export interface PeerMessages {
   stateLimits: LimitsMessage;
   stateHash: StateHashMessage;
   spreadLeaders: SpreadMessage;
+  roundTrips: RoundTripsMessage;
   /** A request for a node's health, or the response (server/monitor/peer-status.ts). */
   status: Record<string, unknown>;
 }

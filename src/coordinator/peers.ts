@@ -31,7 +31,7 @@ export const HERE = 0;
 
 /** The parts of the coordinator that `Peers` uses. */
 export interface PeersHost {
-  readonly parts: { leading: Pick<LeaderPlacement, 'onHandshake' | 'onPeerMessage'> };
+  readonly parts: { leading: Pick<LeaderPlacement, 'onHandshake' | 'onPeerMessage' | 'onRoundTrips'> };
   readonly calls: Dispatcher;
   readonly workers: Supervisor;
   readonly rollout: MachineRollout | undefined;
@@ -73,6 +73,7 @@ export class Peers implements StampedNode {
     stateLimits: ({ id }, message) => this.#host.memoryLimit.onPeerMessage(id, message),
     stateHash: ({ id }, message) => this.#host.rollout?.states.onPeerMessage(id, message),
     spreadLeaders: ({ memberIndex }, message) => this.#host.parts.leading.onPeerMessage(memberIndex, message),
+    roundTrips: ({ memberIndex }, message) => this.#host.parts.leading.onRoundTrips(memberIndex, message),
     status: () => {},
   };
   onLinkUp: () => void = () => {};

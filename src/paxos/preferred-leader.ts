@@ -6,16 +6,21 @@
  * With FIRST_FIT, that member is the fit voter with the lowest index. All groups thus find the same leader without knowing
  * of each other, also while the first voter is down. Leadership moves only to lower indices, so it cannot circulate.
  *
+ * A voter that is far from a quorum (`distant`) comes after all others. As a leader it steps aside if followers learn from
+ * vote notices, because its own writes then take one round trip whoever leads.
+ *
  * If a transfer does not last, the wait doubles. After three failed transfers, an idle group quiesces with its current
  * leader. A leader that an operator has chosen stays. A leader that the application forbids to lead transfers to any
  * suitable member. This file affects only liveness, never safety.
  * @hot
  */
+import { CONTRACTS, ensures } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
 import type { MemberIndex, Tick } from '../base/types.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { LeaderHeartbeat } from './leader-heartbeat.ts';
 import type { ReplicaState } from './replica-state.ts';
+import type { VoteNotices } from './vote-notices.ts';
 
 /** In place of a preferred member: the first voter that is fit to lead. */
 export const FIRST_FIT = -2;
@@ -40,6 +45,7 @@ export class PreferredLeader {
   readonly #state: ReplicaState;
   readonly #heartbeats: LeaderHeartbeat;
   readonly #catchUp: CatchUp;
+  readonly #notices: Pick<VoteNotices, 'areAvailable'>;
   /**
    * The base wait in ticks before leadership returns to the preferred member. It is randomized, so that a restarted
    * member does not get all its groups back at once.
@@ -63,7 +69,14 @@ export class PreferredLeader {
   /** The member to which `#fitTick` refers. */
   #awaited: MemberIndex = -1;
 
-  constructor(state: ReplicaState, contact: LeaderHeartbeat, catchUp: CatchUp, prng: Prng) {
+  constructor(
+    state: ReplicaState,
+    contact: LeaderHeartbeat,
+    catchUp: CatchUp,
+    prng: Prng,
+    notices = { areAvailable: false },
+  ) {
+    this.#notices = notices;
     this.#state = state;
     this.#heartbeats = contact;
     this.#catchUp = catchUp;
@@ -102,13 +115,32 @@ export class PreferredLeader {
     return isIdle ? Math.ceil(ticks / IDLE_WAIT_DIVISOR) : ticks;
   }
 
-  /** The fit member that should lead in place of this leader, or -1. */
+  /**
+   * The fit member that should lead in place of this leader, or -1.
+   *
+   * ensures C5: a distant member is the target only if it is the preferred one
+   * ensures C6: a distant leader that is neither preferred nor appointed has a target, if vote notices are available and a
+   *              fit member is not distant
+   */
   get target(): MemberIndex {
     const { preferred, configuration, isAppointed } = this.#state;
-    if (isAppointed) return -1;
-    if (preferred !== FIRST_FIT) return preferred >= 0 && this.isFit(preferred) ? preferred : -1;
-    for (let member = 0; member < configuration.self; member++) if (this.isFit(member)) return member;
+    const { self, nodeIds } = configuration;
+    if (isAppointed || preferred === self) return -1;
+    if (preferred >= 0 && this.isFit(preferred)) return preferred;
+    const stepsAside = this.#isDistant(self) && this.#notices.areAvailable;
+    const target = this.#firstNear(stepsAside ? nodeIds.length : preferred === FIRST_FIT ? self : 0);
+    if (CONTRACTS) ensures(target < 0 || !this.#isDistant(target), 'C5: a distant member must be no automatic target');
+    return target;
+  }
+
+  /** Returns the first fit member below the index `end` that is not distant, or -1. */
+  #firstNear(end: number): MemberIndex {
+    for (let member = 0; member < end; member++) if (!this.#isDistant(member) && this.isFit(member)) return member;
     return -1;
+  }
+
+  #isDistant(member: MemberIndex): boolean {
+    return (this.#state.distant & (1 << member)) !== 0;
   }
 
   /** True if this leader is going to transfer leadership soon. */
@@ -128,9 +160,15 @@ export class PreferredLeader {
     return this.successor;
   }
 
-  /** The best member to transfer leadership to, or -1 if none is suitable. */
+  /**
+   * The best member to transfer leadership to, or -1 if none is suitable.
+   *
+   * ensures C7: a distant member is the successor only if no other member is fit
+   */
   get successor(): MemberIndex {
-    return this.#heartbeats.successor(this.#catchUp);
+    const best = this.#heartbeats.successor(this.#catchUp);
+    const near = best >= 0 && this.#isDistant(best) ? this.#firstNear(this.#state.configuration.nodeIds.length) : -1;
+    return near >= 0 ? near : best;
   }
 
   /** Returns true if `member` is caught up, responsive and willing to lead. */

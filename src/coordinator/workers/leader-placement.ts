@@ -8,13 +8,15 @@
  *   a quiet shard among many (busy-shards.ts)      the same, so that a failure causes fewer elections
  *   otherwise                                      the first voter that is fit to lead (paxos/preferred-leader.ts)
  *
+ * Without `preferredNodes`, these choices leave out the voters that are far from a quorum (distant-voters.ts).
+ *
  * Only the first voter measures (spread-trial.ts), so the members cannot disagree for long. It repeats its decision to
  * spread every second, and the others drop that decision when it falls silent.
  */
 
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import { isPromise } from '../../base/promises.ts';
-import { RULES_07 } from '../../base/rules.ts';
+import { RULES_07, RULES_08 } from '../../base/rules.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import type { CommonConfig } from '../../config/index.ts';
 import { FIRST_FIT } from '../../paxos/preferred-leader.ts';
@@ -22,6 +24,7 @@ import { usableCores } from '../../platform/cores.ts';
 import type { ControlMessage } from '../../replica/worker/protocol.ts';
 import { StatusReader } from '../../rings/status-block.ts';
 import { BusyShards } from './busy-shards.ts';
+import { DistantVoters, type RoundTripsMessage } from './distant-voters.ts';
 import { SpreadTrial } from './spread-trial.ts';
 import { firstVoter, hasOneLeader, spreadMember, type Topology } from './topology.ts';
 
@@ -43,7 +46,9 @@ export interface SpreadMessage {
 
 export interface PlacementPorts {
   post(replica: number, group: GroupId, message: ControlMessage): void;
-  send(node: number, message: SpreadMessage): void;
+  send(node: number, message: SpreadMessage | RoundTripsMessage): void;
+  /** Returns the least recent round trip to a member in microseconds, or 0 if the link is down. */
+  roundTripUs(member: MemberIndex): number;
   info(text: string): void;
   warn(text: string): void;
 }
@@ -59,14 +64,16 @@ export class LeaderPlacement {
   /** The figures of WAL n are in the status of group n. */
   readonly #logs: readonly StatusReader[];
   /** The settings that were last sent to the workers, by replica and then by shard. */
-  readonly #sent: Place[][];
+  readonly #sent: (Place & { distant: number })[][];
   /** Undefined if spreading cannot help. */
   readonly #trial: SpreadTrial | undefined;
   /** Undefined unless the shards are too many for one leader. */
   readonly #busy: BusyShards | undefined;
   #logBytes = -1;
-  /** By node id: whether the node places leaders as this one does. */
-  readonly #isAlike = new Map<number, boolean>();
+  /** Undefined in a single process, or if the user chooses the leaders. */
+  readonly #distances: DistantVoters | undefined;
+  /** By node id: the level of rules that the node has announced. */
+  readonly #rules = new Map<number, number>();
   #sampled: { atMs: number; bytes: number } | undefined;
   #spreadTurns = 0;
   #defers = false;
@@ -92,12 +99,20 @@ export class LeaderPlacement {
     const followsLoad = config.shards > 1 && topology.preferredNodes === undefined;
     this.#busy = followsLoad && !hasOneLeader(config.shards, topology) ? new BusyShards() : undefined;
     this.#trial = followsLoad && cores >= topology.hosted.length ? new SpreadTrial() : undefined;
+    if (topology.isNode !== true || topology.preferredNodes !== undefined) return;
+    this.#distances = new DistantVoters(topology, {
+      roundTripUs: (member) => this.#ports?.roundTripUs(member) ?? 0,
+      send: (member, message) => this.#send(topology.nodeIds[member], RULES_08, message),
+      info: (text) => this.#ports?.info(text),
+    });
   }
 
   /** Returns a shard's settings for a worker that is starting. Later changes are sent to the worker as messages. */
   placeOf(replica: number, shard: GroupId): Place {
     const place = this.#currentPlace(replica, shard);
-    this.#sent[replica][shard] = place;
+    // A worker starts without distant voters, and the next turn reports them.
+    this.#sent[replica][shard] = { ...place, distant: 0 };
+    if (this.#topology.distant) this.#sentBasis = '';
     return place;
   }
 
@@ -115,13 +130,15 @@ export class LeaderPlacement {
     const wasSpread = this.#spreadTurns > 0;
     if (wasSpread) this.#spreadTurns -= 1;
     this.#measure(nowMs, wasSpread);
+    this.#distances?.turn();
     this.#busy?.sample(this.#hasLogGrown() ? this.#statuses.map(({ commands }) => commands) : undefined);
     this.#update(wasSpread);
   }
 
   /** Records the level of rules that a node has announced, which shows its release. */
   onHandshake(node: number, rules = 0): void {
-    this.#isAlike.set(node, rules >= RULES_07);
+    this.#rules.set(node, rules);
+    if (rules < RULES_08) this.#distances?.forget(this.#topology.nodeIds.indexOf(node));
     if (this.#defers !== this.#hasOlderVoter) this.#update(this.#spreadTurns > 0);
   }
 
@@ -139,13 +156,22 @@ export class LeaderPlacement {
     if (wasSpread !== spreadLeaders) this.#update(wasSpread);
   }
 
+  onRoundTrips(from: MemberIndex, message: RoundTripsMessage): void {
+    this.#distances?.onReport(from, message);
+  }
+
+  /** Sends a message if the node's release has at least these rules, and so knows the message. */
+  #send(node: number, rules: number, message: SpreadMessage | RoundTripsMessage): void {
+    if ((this.#rules.get(node) ?? 0) >= rules) this.#ports?.send(node, message);
+  }
+
   get #voterIds(): readonly number[] {
     const { nodeIds, voters } = this.#topology;
     return voters?.map((member) => nodeIds[member]) ?? nodeIds;
   }
 
   get #hasOlderVoter(): boolean {
-    return this.#voterIds.some((node) => this.#isAlike.get(node) === false);
+    return this.#voterIds.some((node) => (this.#rules.get(node) ?? RULES_07) < RULES_07);
   }
 
   /** Spares an idle node the reading of thousands of counters. */
@@ -167,8 +193,7 @@ export class LeaderPlacement {
     const { isSpread } = trial;
     this.#spreadTurns = isSpread ? SPREAD_TURNS : 0;
     if (!isSpread && !wasSpread) return;
-    for (const node of this.#voterIds)
-      if (this.#isAlike.get(node) === true) this.#ports?.send(node, { spreadLeaders: isSpread });
+    for (const node of this.#voterIds) this.#send(node, RULES_07, { spreadLeaders: isSpread });
     if (!wasSpread) this.#ports?.info('The load is heavy, so the leaders are spread for as long as that is faster.');
     if (!isSpread) this.#ports?.info('Spread leaders are not faster at this load, so they gather again.');
   }
@@ -177,19 +202,24 @@ export class LeaderPlacement {
   #update(wasSpread: boolean): void {
     const isSpread = this.#spreadTurns > 0;
     this.#defers = this.#hasOlderVoter;
-    const basis = `${this.#topology.voters} ${this.#defers} ${isSpread} ${this.#isBarred} ${this.#busy?.changes}`;
+    const distant = this.#distances?.mask ?? 0;
+    this.#topology.distant = distant;
+    const basis = `${this.#topology.voters} ${distant} ${this.#defers} ${isSpread} ${this.#isBarred} ${this.#busy?.changes}`;
     if (basis === this.#sentBasis && this.#config.canLead === undefined) return;
     this.#sentBasis = basis;
     for (const [replica, sent] of this.#sent.entries()) {
       for (let shard = 0, changes = 0; shard < this.#config.shards; shard++) {
         const place = this.#currentPlace(replica, shard);
         const mayWait = sent[shard]?.mayLead === place.mayLead;
-        if (mayWait && sent[shard].preferredMember === place.preferredMember) continue;
+        const isSamePlace = mayWait && sent[shard].preferredMember === place.preferredMember;
+        if (isSamePlace && sent[shard].distant === distant) continue;
         if (mayWait && ++changes > CHANGES_PER_TURN) this.#sentBasis = '';
         else {
-          sent[shard] = place;
-          const urgency = (isSpread !== wasSpread || this.#busy?.loadOf(shard) === 'busy') && { isUrgent: true };
-          this.#ports?.post(replica, shard, { kind: 'leading', groupId: shard, ...place, ...urgency });
+          const distance = distant !== (sent[shard]?.distant ?? 0) && { distant };
+          sent[shard] = { ...place, distant };
+          const isByLoad = isSpread !== wasSpread || this.#busy?.loadOf(shard) === 'busy';
+          const urgency = isByLoad && !isSamePlace && { isUrgent: true };
+          this.#ports?.post(replica, shard, { kind: 'leading', groupId: shard, ...place, ...distance, ...urgency });
         }
       }
     }

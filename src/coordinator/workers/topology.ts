@@ -36,6 +36,8 @@ export interface Topology extends Hosting {
   voters?: readonly MemberIndex[];
   /** The ids of the nodes that the settings prefer as leaders. */
   preferredNodes?: readonly number[] | undefined;
+  /** The bit mask of the voters that are far from a quorum. `LeaderPlacement` keeps it up to date. */
+  distant?: number;
   /**
    * True if this process is one node of a networked cluster, even if it is currently the only member. It is not set for
    * an in-process cluster.
@@ -82,7 +84,7 @@ export function groupsOfLog(log: number, logs: number, shards: number): GroupId[
 /** With more shards, the failure of a node that led them all would take noticeably longer to overcome. */
 const ONE_LEADER_SHARDS_MAX = 16;
 
-type Members = Pick<Topology, 'nodeIds' | 'voters' | 'preferredNodes'>;
+type Members = Pick<Topology, 'nodeIds' | 'voters' | 'preferredNodes' | 'distant'>;
 
 /** True if one member leads all shards, except under a load at which spreading them is faster. */
 export function hasOneLeader(shards: number, { preferredNodes }: Members): boolean {
@@ -91,26 +93,40 @@ export function hasOneLeader(shards: number, { preferredNodes }: Members): boole
 
 /** Returns the voter with the lowest member index. */
 export function firstVoter({ voters }: Members): MemberIndex {
+  return lowest(voters);
+}
+
+function lowest(voters: Members['voters']): MemberIndex {
   return voters === undefined ? 0 : Math.min.apply(undefined, voters as MemberIndex[]);
+}
+
+/** Returns the voters that are not distant, or all voters if each one is. */
+function nearVoters({ voters, distant = 0 }: Members): Members['voters'] {
+  if (voters === undefined || distant === 0) return voters;
+  // reason: this runs only when leaders are placed or the status is read.
+  const near = voters.filter((member) => (distant & (1 << member)) === 0);
+  return near.length > 0 ? near : voters;
 }
 
 /** Returns the member that should lead a group when all members are healthy. */
 export function preferredMember(groupId: GroupId, shards: number, members: Members): MemberIndex {
-  return hasOneLeader(shards, members) ? firstVoter(members) : spreadMember(groupId, members);
+  return hasOneLeader(shards, members) ? lowest(nearVoters(members)) : spreadMember(groupId, members);
 }
 
 /**
  * Returns the member that should lead a group if the leaders are spread. The groups are assigned round-robin to
  * `preferredNodes`, skipping nodes that do not vote. If no preferred node votes, the groups are assigned round-robin to
- * all voting members.
+ * the voters that are not distant.
  */
-export function spreadMember(groupId: GroupId, { nodeIds, voters, preferredNodes = [] }: Members): MemberIndex {
+export function spreadMember(groupId: GroupId, members: Members): MemberIndex {
+  const { nodeIds, voters, preferredNodes = [] } = members;
   const count = preferredNodes.length;
   for (let i = 0; i < count; i++) {
     const member = nodeIds.indexOf(preferredNodes[(groupId + i) % count]);
     if (member >= 0 && voters?.includes(member) !== false) return member;
   }
-  return voters === undefined ? groupId % nodeIds.length : (voters[groupId % voters.length] as MemberIndex);
+  const near = nearVoters(members);
+  return near === undefined ? groupId % nodeIds.length : (near[groupId % near.length] as MemberIndex);
 }
 
 /** Returns the number of workers that the settings request, but at most one per group. */

@@ -118,12 +118,14 @@ export class ControlHandler {
     groupId,
     preferredMember,
     mayLead,
+    distant,
     isUrgent,
   }: Extract<ControlMessage, { kind: 'leading' }>): void {
     const driver = this.#worker.host.group(groupId)?.driver;
     if (driver === undefined) return;
     const { inputs, isLeader, preferredLeader } = driver.replica;
     inputs.setLeaderPolicy(preferredMember, mayLead);
+    if (distant !== undefined) inputs.setDistant(distant);
     if (isUrgent === true && isLeader && mayLead && preferredLeader.target >= 0)
       driver.transfer(preferredLeader.target);
   }

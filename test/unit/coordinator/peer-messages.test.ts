@@ -10,6 +10,7 @@ function deliver(bytes: Uint8Array): unknown[] {
   const handlers = {
     ...{ kvVersion: note('kvVersion'), stateLimits: note('stateLimits') },
     ...{ stateHash: note('stateHash'), spreadLeaders: note('spreadLeaders'), status: note('status') },
+    roundTrips: note('roundTrips'),
   };
   deliverPeerMessage(handlers, { id: 7, memberIndex: 1 }, bytes);
   return calls;

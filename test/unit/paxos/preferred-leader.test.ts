@@ -20,7 +20,8 @@ function make(preferred = 2) {
   const contact = new LeaderHeartbeat(state, new Lease(state, NO_LEASE));
   contact.reset();
   const catchUp = new CatchUp(state);
-  const place = new PreferredLeader(state, contact, catchUp, new Prng(3));
+  const notices = { areAvailable: true };
+  const place = new PreferredLeader(state, contact, catchUp, new Prng(3), notices);
   /** Ticks until the leader hands over, while member 2 answers; -1 where it never does. */
   const wait = (isBurdened = false): number => {
     for (let ticks = 1; ticks <= 2 * LONGEST; ticks++) {
@@ -30,7 +31,7 @@ function make(preferred = 2) {
     }
     return -1;
   };
-  return { state, wait };
+  return { state, wait, place, contact, notices };
 }
 
 const test = suite('paxos/preferred-leader');
@@ -76,11 +77,16 @@ test('an ineligible leader transfers at once, retries a lost transfer, and stays
 });
 
 /** Returns the first transfer of the new leader `self` under FIRST_FIT, if member m answers from tick `from[m]` on. */
-function firstTransfer(self: number, from: number[], burdened = -1): [member: number, timeouts: number] | undefined {
-  const state = Object.assign(makeState(self, 3), { role: LEADER, preferred: FIRST_FIT });
+function firstTransfer(
+  self: number,
+  from: number[],
+  burdened = -1,
+  distant = 0,
+): [member: number, timeouts: number] | undefined {
+  const state = Object.assign(makeState(self, 3), { role: LEADER, preferred: FIRST_FIT, distant });
   const contact = new LeaderHeartbeat(state, new Lease(state, NO_LEASE));
   contact.reset();
-  const place = new PreferredLeader(state, contact, new CatchUp(state), new Prng(self));
+  const place = new PreferredLeader(state, contact, new CatchUp(state), new Prng(self), { areAvailable: true });
   for (; state.tick < 2 * LONGEST; state.tick++) {
     for (const [member, tick] of from.entries())
       if (member !== self && state.tick >= tick) contact.onReply(member, 0, member === burdened);
@@ -100,6 +106,43 @@ test('the winner of an election soon yields to the first voter that is up and wi
 
 test('a first voter that returns gets all groups back after the same long wait', () => {
   for (const self of [1, 2]) assert.equal(firstTransfer(self, [10 * TIMING.electionTimeoutTicks]), [0, 35]);
+});
+
+test('leadership never returns to a distant voter by itself (C5)', () => {
+  assert.equal(firstTransfer(2, [0, 0], -1, 0b001), [1, 2]);
+  assert.is(firstTransfer(1, [0, 0, 0], -1, 0b001), undefined);
+  const { state, wait } = make();
+  state.distant = 0b100;
+  assert.ok(wait() > 0, 'unless it is preferred');
+});
+
+test('a distant leader steps aside for the first near voter that is fit, with the usual wait and backoff (C6)', () => {
+  assert.equal(firstTransfer(0, [0, 0, 0], -1, 0b001), [1, 2]);
+  assert.equal(firstTransfer(0, [0, 0, 0], 1, 0b001), [2, 2]);
+  assert.is(firstTransfer(0, [0, 0, 0], 1, 0b101), undefined);
+  const { state, wait } = make(-1);
+  state.distant = 0b011;
+  const first = wait();
+  assert.equal([first, wait()], [make().wait(), 2 * (first - 1)]);
+});
+
+test('a distant leader stays without vote notices, or if it is preferred or appointed (C6)', () => {
+  const [unavailable, preferred, appointed] = [make(FIRST_FIT), make(0), make(FIRST_FIT)];
+  unavailable.notices.areAvailable = false;
+  appointed.state.isAppointed = true;
+  for (const { state, wait, place } of [unavailable, preferred, appointed]) {
+    state.distant = 0b001;
+    assert.equal([wait(), place.isMoving], [-1, false]);
+  }
+});
+
+test('a leader that must leave picks a distant successor only if no other is fit (C7)', () => {
+  const { state, place, contact } = make(0);
+  assert.is(place.successor, 1);
+  state.distant = 0b010;
+  assert.is(place.successor, 2);
+  contact.onReply(2, 0, true);
+  assert.is(place.successor, 1);
 });
 
 test.run();

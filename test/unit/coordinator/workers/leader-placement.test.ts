@@ -1,8 +1,9 @@
 /** Tests what workers are told about preferred and eligible leaders, and when. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
+import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
 import { LeaderPlacement } from '../../../../src/coordinator/workers/leader-placement.ts';
+import { preferredMember } from '../../../../src/coordinator/workers/topology.ts';
 import { FIRST_FIT } from '../../../../src/paxos/preferred-leader.ts';
 import type { ControlMessage } from '../../../../src/replica/worker/protocol.ts';
 import { createStatusBlock, StatusWriter } from '../../../../src/rings/status-block.ts';
@@ -13,20 +14,31 @@ interface Options {
   shards?: number;
   hosted?: number[];
   cores?: number;
+  /** The round trip to the other nodes. */
+  roundTripUs?: number;
 }
 
 const TOGETHER = [FIRST_FIT, FIRST_FIT, FIRST_FIT];
 const HEAVY = 1e8;
 
 /** By default this is the first of the nodes 10, 20 and 30. */
-function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8 }: Options = {}) {
+function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8, roundTripUs = 0 }: Options = {}) {
   const voters = [0, 1, 2];
   const block = createStatusBlock();
   const writer = new StatusWriter(block);
-  const topology = { logs: 1, workers: 1, nodeIds: [10, 20, 30], hosted, voters, preferredNodes };
+  const topology = {
+    logs: 1,
+    workers: 1,
+    nodeIds: [10, 20, 30],
+    hosted,
+    voters,
+    preferredNodes,
+    isNode: hosted.length === 1,
+  };
   const placement = new LeaderPlacement({ shards, canLead }, topology, [[block]], cores);
   const posted: ControlMessage[] = [];
   const sent: [node: number, isSpread: boolean][] = [];
+  const reported: number[] = [];
   const warnings: string[] = [];
   const places = Array.from({ length: shards }, (_, shard) => placement.placeOf(0, shard));
   placement.begin({
@@ -34,7 +46,9 @@ function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8 }: 
       posted.push(message);
       if (message.kind === 'leading') places[shard] = message;
     },
-    send: (node, { spreadLeaders }) => sent.push([node, spreadLeaders]),
+    send: (node, message) =>
+      'spreadLeaders' in message ? sent.push([node, message.spreadLeaders]) : reported.push(node),
+    roundTripUs: () => roundTripUs,
     info: () => {},
     warn: (text) => warnings.push(text),
   });
@@ -49,7 +63,7 @@ function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8 }: 
     }
     return places.map(({ preferredMember }) => preferredMember);
   };
-  return { placement, voters, warnings, places, posted, sent, run, writer };
+  return { placement, voters, warnings, places, posted, sent, reported, run, writer, topology };
 }
 
 const test = suite('coordinator/workers/leader-placement');
@@ -172,6 +186,44 @@ test('among many shards, a busy one joins the first voter, a used one stays, and
   assert.ok('isUrgent' in posted[1]);
   assert.equal(after(...Array(60).fill(10), ...Array(29).fill(0)), [FIRST_FIT, 1]);
   assert.equal(after(0), [0, 1]);
+});
+
+/** Returns the second node, which has heard that the first one is distant. */
+function besideDistant(options: Options = {}) {
+  const node = make({ hosted: [1], roundTripUs: 150_000, ...options });
+  node.placement.onRoundTrips(0, { roundTrips: [0, 150_000, 150_000], isDistant: true });
+  node.run(1);
+  return node;
+}
+
+test('the workers learn of a distant voter, also after a restart, and again when it returns with release 0.7', () => {
+  const { placement, posted, run, topology } = besideDistant({ shards: 1 });
+  const told = (distant: number) => [
+    { kind: 'leading', groupId: 0, preferredMember: FIRST_FIT, mayLead: true, distant },
+  ];
+  assert.equal([posted.splice(0), preferredMember(0, 1, topology)], [told(1), 1]);
+  placement.placeOf(0, 0);
+  run(2);
+  assert.equal(posted.splice(0), told(1));
+  placement.onHandshake(10, RULES_07);
+  run(1);
+  assert.equal([posted, preferredMember(0, 1, topology)], [told(0), 0]);
+});
+
+test('spread leaders leave out a distant voter', () => {
+  const { placement, run } = besideDistant();
+  placement.onPeerMessage(0, { spreadLeaders: true });
+  assert.equal(run(0), [1, 2, 1]);
+});
+
+test('round trips go only to voters of release 0.8, and play no part with preferredNodes', () => {
+  for (const preferredNodes of [undefined, [10]]) {
+    const { placement, posted, reported, run } = besideDistant(preferredNodes && { preferredNodes });
+    placement.onHandshake(10, RULES_08);
+    placement.onHandshake(30, RULES_07);
+    run(1);
+    assert.equal([reported, posted.length], preferredNodes === undefined ? [[10], 3] : [[], 0]);
+  }
 });
 
 test.run();

@@ -44,6 +44,7 @@ function make() {
         quiescence: { recordActivity: () => calls.push(['wake', groupId]) },
         inputs: {
           setBurdened: (isBurdened: boolean) => calls.push(['burdened', groupId, isBurdened]),
+          setDistant: (members: number) => calls.push(['distant', groupId, members]),
           setLeaderPolicy: (preferred: number, mayLead: boolean) => calls.push(['policy', groupId, preferred, mayLead]),
         },
       },
@@ -134,6 +135,12 @@ test('a group is told its preferred leader and whether it may lead', () => {
     ['policy', 3, 2, false],
     ['wake', 8],
   ]);
+});
+
+test('a group is told the distant voters when they change', () => {
+  const { calls, handle } = make();
+  handle({ kind: 'leading', groupId: 3, preferredMember: 2, mayLead: true, distant: 0 });
+  assert.equal(calls.at(-1), ['distant', 3, 0]);
 });
 
 test('a stopping worker transfers its leaderships and no longer campaigns', () => {
