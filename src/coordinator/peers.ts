@@ -89,7 +89,11 @@ export class Peers implements StampedNode {
     this.#host = host;
     this.config = parts.config;
     this.negotiation = parts.negotiation;
-    this.availability = new AvailabilityLog(parts.config.logger, () => this.view);
+    this.availability = new AvailabilityLog(
+      parts.config.logger,
+      () => this.view,
+      (isCutOff) => calls.router.setCutOff(isCutOff),
+    );
     this.stamps = parts.makeStamps(this);
     this.#transport = parts.makeTransport(this.stamps, (message) => this.#onTransportMessage(message), reporter.warn);
     this.members = parts.makeMembers(this.stamps, {
