@@ -217,6 +217,11 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.#send(kind, key, query, receiver, context, options);
   }
 
+  /** @internal True if an update or transaction should read `key` from the local replica. */
+  prefersLocalRead(key: string): boolean {
+    return this.#held === undefined && this.#calls.prefersLocalRead(key);
+  }
+
   #send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
     const held = this.#held;
     if (held === undefined) this.#dispatch(kind, key, bytes, to, context, options);
