@@ -16,24 +16,19 @@ import {
   readError,
 } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { Cancellation } from './node-pool.ts';
-
-/**
- * While any watch is waiting, the node is pinged at this interval. The watches fail if the node has sent nothing by the
- * time of the next ping.
- */
-const PING_MS = 500;
-/**
- * How long a node may send nothing, while a response is outstanding, before its connection counts as dead. The
- * connection is checked against this limit, and closed, whenever a request is aborted or fails.
- */
-const SILENCE_MS_MAX = 5000;
+import { type Backlog, LinkMonitor } from './link-monitor.ts';
+import type { Cancellation, PoolRequest } from './node-pool.ts';
 
 interface Pending {
-  kind: 'read' | 'write' | 'watch';
+  kind: PoolRequest<unknown>['kind'] | 'watch';
+  /** The size of the request, and the number of its commands or queries. */
+  bytes: number;
+  records: number;
   resolve(body: Buffer): void;
   reject(error: SynodError): void;
 }
+
+const isWrite = (kind: Pending['kind']): boolean => kind === 'write' || kind === 'idempotent';
 
 export class RespLink {
   /** False once the node has announced its shutdown or the connection has closed. */
@@ -43,22 +38,26 @@ export class RespLink {
   readonly #pending = new Map<number, Pending>();
   #tag = 0;
   #watches = 0;
-  #pinger: NodeJS.Timeout | undefined;
-  /**
-   * The time since which the node has owed a response without sending any data. It is set when a request is sent, and
-   * reset to undefined whenever data arrives.
-   */
-  #silentSince: number | undefined;
+  readonly #monitor: LinkMonitor;
 
-  constructor(socket: Socket, origin: string) {
+  /** `tryNewConnection` tells a dead connection from a silent node; see link-monitor.ts. */
+  constructor(socket: Socket, origin: string, tryNewConnection: () => Promise<boolean>) {
     this.#socket = socket;
     this.#origin = origin;
+    this.#monitor = new LinkMonitor({
+      hasPending: () => this.#pending.size > 0,
+      backlog: () => this.#backlog(),
+      ping: () => this.hello(),
+      tryNewConnection,
+      onSuspect: () => this.#endWatches(),
+      onDead: () => this.close(),
+    });
     const reader = new PushReader((kind, tag, body) => this.#onPush(kind, tag, body));
     // Unref the socket so that an idle client does not keep the process alive. While calls are pending, their timeout
     // timers keep the process alive.
     socket.unref().setNoDelay(true).setTimeout(0);
     socket.on('data', (chunk: Buffer) => {
-      this.#silentSince = undefined;
+      this.#monitor.onData();
       try {
         reader.read(chunk);
       } catch {
@@ -69,7 +68,12 @@ export class RespLink {
     socket.on('end', () => this.close()).on('close', () => this.close());
   }
 
-  async hello(signal?: AbortSignal): Promise<NodeHello> {
+  /** True after a long idle time, a suspension of this host, or an unanswered ping. */
+  get isInDoubt(): boolean {
+    return this.#monitor.isInDoubt;
+  }
+
+  async hello(signal?: Cancellation): Promise<NodeHello> {
     return JSON.parse((await this.#request('read', encodeHello, signal)).toString()) as NodeHello;
   }
 
@@ -77,55 +81,65 @@ export class RespLink {
   run(
     shard: number,
     mode: RunMode,
+    kind: PoolRequest<unknown>['kind'],
     timeoutMs: number,
     payloads: readonly Uint8Array[],
     signal: Cancellation,
   ): Promise<Buffer> {
     const encode = (tag: number): Buffer => encodeRunRequest(tag, shard, mode, timeoutMs, payloads);
-    return this.#request(mode === 'write' ? 'write' : 'read', encode, signal);
+    return this.#request(kind, encode, signal, payloads.length);
   }
 
   /** Resolves when the shard's revision passes `after`. Rejects if the node falls silent or has no leader. */
   async watch(shard: number, after: number, signal: AbortSignal): Promise<void> {
     this.#watches += 1;
-    this.#pinger ??= setInterval(() => this.#ping(), PING_MS);
-    this.#pinger.ref();
     try {
-      await this.#request('watch', (tag) => encodeWatch(tag, shard, after), signal);
+      const moved = this.#request('watch', (tag) => encodeWatch(tag, shard, after), signal);
+      this.#monitor.setRef(true);
+      await moved;
     } finally {
       this.#watches -= 1;
-      if (this.#watches === 0) this.#pinger?.unref();
+      if (this.#watches === 0) this.#monitor.setRef(false);
     }
   }
 
   close(): void {
     this.isUsable = false;
     this.#socket.destroy();
-    this.#stopPinging();
-    for (const { kind, reject } of [...this.#pending.values()]) reject(this.#lost(kind === 'write'));
+    this.#monitor.stop();
+    for (const { kind, reject } of [...this.#pending.values()]) reject(this.#lost(isWrite(kind)));
   }
 
-  #ping(): void {
-    if (this.#watches === 0) this.#stopPinging();
-    else if (this.#silentSince === undefined) this.hello().catch(() => {});
-    else if (performance.now() - this.#silentSince >= PING_MS / 2) {
-      for (const { kind, reject } of [...this.#pending.values()]) if (kind === 'watch') reject(this.#lost(false));
+  #backlog(): Backlog {
+    const backlog = { bytes: 0, records: 0, hasUnrepeatable: false };
+    for (const { kind, bytes, records } of this.#pending.values()) {
+      backlog.bytes += bytes;
+      backlog.records += records;
+      backlog.hasUnrepeatable ||= kind === 'write';
     }
+    return backlog;
   }
 
-  #stopPinging(): void {
-    clearInterval(this.#pinger);
-    this.#pinger = undefined;
+  #endWatches(): void {
+    for (const { kind, reject } of [...this.#pending.values()]) if (kind === 'watch') reject(this.#lost(false));
   }
 
-  #request(kind: Pending['kind'], encode: (tag: number) => Buffer | string, signal?: Cancellation): Promise<Buffer> {
+  #request(
+    kind: Pending['kind'],
+    encode: (tag: number) => Buffer | string,
+    signal?: Cancellation,
+    records = 0,
+  ): Promise<Buffer> {
     if (!this.isUsable || signal?.aborted) return Promise.reject(this.#lost(false));
     this.#tag += 1;
     const tag = this.#tag;
     return new Promise((resolve, reject) => {
-      const onAbort = (): void => pending.reject(this.#lost(kind === 'write'));
+      const onAbort = (): void => pending.reject(this.#lost(isWrite(kind)));
+      const request = encode(tag);
       const pending: Pending = {
         kind,
+        bytes: kind === 'watch' ? 0 : request.length,
+        records,
         resolve: (body) => {
           this.#pending.delete(tag);
           signal?.removeEventListener('abort', onAbort);
@@ -135,15 +149,13 @@ export class RespLink {
           this.#pending.delete(tag);
           signal?.removeEventListener('abort', onAbort);
           reject(error);
-          if (!this.isUsable) return;
-          if (kind === 'watch') this.#socket.write(encodeUnwatch(tag));
-          if (performance.now() - (this.#silentSince ?? Number.POSITIVE_INFINITY) > SILENCE_MS_MAX) this.close();
+          if (this.isUsable && kind === 'watch') this.#socket.write(encodeUnwatch(tag));
         },
       };
       this.#pending.set(tag, pending);
       signal?.addEventListener('abort', onAbort);
-      if (kind !== 'watch') this.#silentSince ??= performance.now();
-      this.#socket.write(encode(tag));
+      this.#monitor.onRequest();
+      this.#socket.write(request);
     });
   }
 
@@ -161,9 +173,9 @@ export class RespLink {
     if (isAllAnswered) for (const { reject } of [...this.#pending.values()]) reject(this.#lost(false));
   }
 
-  #lost(isWrite: boolean): SynodError {
+  #lost(mayApply: boolean): SynodError {
     const what = `The connection to ${this.#origin} was closed or is silent.`;
-    if (isWrite) return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', `${what} The command may or may not take effect.`);
+    if (mayApply) return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', `${what} The command may or may not take effect.`);
     return new SynodError('ERR_SYNOD_UNREACHABLE', `${what} Try again.`);
   }
 }

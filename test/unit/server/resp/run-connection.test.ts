@@ -69,12 +69,12 @@ test('runs are answered record by record, and a watch fires after a write', asyn
 test('a write that crosses the announcement of a shutdown fails with a definite error', async () => {
   const { endpoint, url } = await serve();
   const { socket } = await upgrade(url);
-  const link = new RespLink(socket, url);
+  const link = new RespLink(socket, url, async () => false);
   await link.hello();
   socket.pause();
   const closed = endpoint.close();
   await until(() => socket.readableLength > 0);
-  const write = link.run(0, 'write', 0, [kv.put('a', '1')], new AbortController().signal);
+  const write = link.run(0, 'write', 'write', 0, [kv.put('a', '1')], new AbortController().signal);
   socket.resume();
   assert.is(await write.then(String, ({ code }: SynodError) => code), 'ERR_SYNOD_UNREACHABLE');
   await closed;
