@@ -5,8 +5,6 @@
  *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events; a client can resume at any id (event-ids.ts)
  */
 import { isUtf8 } from 'node:buffer';
-import { once } from 'node:events';
-import type { ServerResponse } from 'node:http';
 import { keysOfShards } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { BEGIN, nextRevision } from '../../client/store/change-feed.ts';
@@ -17,8 +15,10 @@ import { HttpError } from '../http-error.ts';
 import { type ClientTarget, unreadyShards } from '../target.ts';
 import type { RouteContext } from './context.ts';
 import { CursorRecords, EventIds } from './event-ids.ts';
+import { EventStream } from './event-stream.ts';
 import type { HttpExchange } from './exchange.ts';
 import { knownRouting, storeOf } from './kv-routes.ts';
+import { LoopBudget } from './loop-budget.ts';
 
 /** A keep-alive message is sent at this interval, so that proxies do not close a quiet event stream. */
 const KEEP_ALIVE_MS = 15_000;
@@ -30,6 +30,13 @@ const CHECK_MS = 1000;
 const LEADERLESS_CHECKS_MAX = 3;
 /** An event with a value of at least this size is encoded once for all streams. */
 const SHARED_BYTES_MIN = 4096;
+const SLICE_MS = 3;
+/**
+ * The time that all streams of this thread share in each iteration of the event loop. Streams that start or list their
+ * keys have a budget of their own, so that a change does not wait behind them.
+ */
+const STARTING = new LoopBudget(SLICE_MS);
+const FOLLOWING = new LoopBudget(SLICE_MS);
 
 export async function respondWithRevisions(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));
@@ -78,63 +85,9 @@ export async function watchKeys(exchange: HttpExchange, context: RouteContext): 
     // The failure is sent twice, as an `error` event and as a `failure` event. Existing clients listen for `error`, but
     // that name is ambiguous because EventSource also fires it for connection problems.
     const data = JSON.stringify({ code, message });
-    stream.open().write(`event: error\ndata: ${data}\n\nevent: failure\ndata: ${data}\n\n`);
+    stream.write(`event: error\ndata: ${data}\n\nevent: failure\ndata: ${data}\n\n`);
   } finally {
     stream.end();
-  }
-}
-
-/**
- * A stream of server-sent events. Its HTTP headers are sent only when the stream is first used, so that an earlier
- * error can still set the status.
- */
-class EventStream {
-  readonly #exchange: HttpExchange;
-  #response: ServerResponse | undefined;
-  #last: Promise<void> = Promise.resolve();
-
-  constructor(exchange: HttpExchange) {
-    this.#exchange = exchange;
-  }
-
-  get isOpen(): boolean {
-    return this.#response !== undefined;
-  }
-
-  open(): ServerResponse {
-    this.#response ??= this.#exchange.stream('text/event-stream');
-    return this.#response;
-  }
-
-  /**
-   * Sends one event once its `id` has resolved. Events are written in call order. Resolves when the socket can take
-   * more data or the stream has ended.
-   */
-  send(id: Promise<string>, fields: string | Buffer): Promise<void> {
-    const { streamSignal: signal } = this.#exchange;
-    this.#last = Promise.all([id, this.#last]).then(
-      async ([text]) => {
-        if (signal.aborted || this.#write(text, fields)) return;
-        await once(this.open(), 'drain', { signal }).catch(() => {});
-      },
-      (error) => this.#exchange.endStream(error),
-    );
-    return this.#last;
-  }
-
-  /** Returns false if the socket's buffer is full. Bytes are written separately, so that they are not copied. */
-  #write(id: string, fields: string | Buffer): boolean {
-    const response = this.open();
-    if (typeof fields === 'string') return response.write(`id: ${id}\n${fields}\n`);
-    response.write(`id: ${id}\n`);
-    response.write(fields);
-    return response.write('\n');
-  }
-
-  end(): void {
-    this.#exchange.endStream(new SynodError('ERR_SYNOD_ABORTED', 'The stream has ended.'));
-    if (this.#response?.writableNeedDrain) this.#response.destroy();
-    else this.#response?.end();
   }
 }
 
@@ -143,6 +96,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   const { streamSignal: signal, parameters } = exchange;
   const initial = exchange.word('initial', ['false', 'true']) === 'true';
   const id = String(exchange.request.headers['last-event-id'] || parameters.get('cursor') || '');
+  await STARTING.turn();
   const after = id === '' ? undefined : await resolveId(target, id, initial);
   const options = { signal, after, ...(initial ? { initial } : {}) };
   const changes = storeOf(target).watch(parameters.get('prefix') ?? '', options) as unknown as Watcher;
@@ -155,7 +109,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   // messages begin before the watch does. Until the watch has started there is no event id to send, and the message is
   // an empty SSE comment.
   const keepAlive = setInterval(
-    () => (hasStarted ? stream.send(ids.next(), '') : stream.open().write(':\n\n')),
+    () => (hasStarted ? stream.send(ids.next(), () => '', FOLLOWING) : stream.write(':\n\n')),
     KEEP_ALIVE_MS,
   );
   try {
@@ -163,16 +117,21 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
       // Send an event id right away. Without one, a client that reconnects before the first change would start from
       // "now" again and miss changes.
       await changes.started.catch((error) => Promise.reject(signal.reason ?? error));
-      await stream.send(ids.next(), 'event: cursor\ndata: {}\n');
+      await stream.send(ids.next(), () => 'event: cursor\ndata: {}\n', STARTING);
     }
     let next = iterator.next();
     if (after !== undefined && after !== BEGIN) await checkCursor(target, after, next);
     stream.open();
     hasStarted = true;
+    let budget = FOLLOWING;
     for (let result = await next; result.done !== true; result = await next) {
       const event = result.value as WatchEvent;
-      if (event.type === 'reset') ids.reset();
-      await stream.send(ids.next(), fieldsOf(event));
+      if (event.type === 'reset') {
+        ids.reset();
+        budget = STARTING;
+      }
+      await stream.send(ids.next(), () => fieldsOf(event), budget);
+      if (event.type === 'ready') budget = FOLLOWING;
       next = iterator.next();
     }
     signal.throwIfAborted();

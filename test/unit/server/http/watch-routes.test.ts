@@ -1,7 +1,9 @@
 /** Event streams: resuming, their budget, revoked access and nodes without a leader. */
 import { ServerResponse } from 'node:http';
+import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { kv } from '../../../../src/client/store/open.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
@@ -33,6 +35,47 @@ test('a reader that reconnects before its first change misses nothing', async ()
     /"value":"(.*)"/,
   );
   assert.is(value, 'while away');
+});
+
+test('streams that start together get all keys, in large writes, and leave time to the event loop', async () => {
+  const [streams, keys] = [30, 400];
+  await Promise.all(Array.from({ length: keys }, (_, i) => kv(served.target).put(`item/${i}`, 'x')));
+  // On this clock, the encoding of an event takes 10 µs, and nothing else takes any time.
+  const { stringify } = JSON;
+  const { write } = ServerResponse.prototype;
+  const startMs = performance.now();
+  let [events, writes, mostPerIteration] = [0, 0, 0];
+  performance.now = () => startMs + events / 100;
+  JSON.stringify = (...args: [{ key?: string }]) => {
+    if (args[0]?.key !== undefined) events += 1;
+    return stringify(...args);
+  };
+  ServerResponse.prototype.write = function (this: ServerResponse, ...args: [string]) {
+    writes += 1;
+    return Reflect.apply(write, this, args);
+  };
+  try {
+    const read = async () => (await readUntil(await fetch(`${served.url}/watch?initial=true`), /event: ready/)).input;
+    const texts = Promise.all(Array.from({ length: streams }, read));
+    let isOver = false;
+    const end = (): void => {
+      isOver = true;
+    };
+    texts.then(end, end);
+    while (!isOver) {
+      const before = events;
+      await turn();
+      mostPerIteration = Math.max(mostPerIteration, events - before);
+    }
+    for (const text of await texts) assert.is(new Set(text.match(/"item\/\d+"/g)).size, keys);
+  } finally {
+    Reflect.deleteProperty(performance, 'now');
+    JSON.stringify = stringify;
+    ServerResponse.prototype.write = write;
+  }
+  // One slice may end and the next may begin between two readings.
+  assert.ok(mostPerIteration <= 2 * 301, `${mostPerIteration} events in one iteration`);
+  assert.ok(writes < events / 10, `${writes} writes for ${events} events`);
 });
 
 test('surplus streams get 503 while calls and probes are served', async () => {
