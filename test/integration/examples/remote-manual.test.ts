@@ -1,6 +1,8 @@
 /** The examples of client.md and http.md, run as written: the client's program, through the manual's nginx. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -41,6 +43,41 @@ withNginx("the client's program and an event stream work through the manual's ng
       assert.is(await (await fetch(endpoint.url + path)).text(), key);
     }
   } finally {
+    await endpoint.close(10);
+  }
+});
+
+withNginx("the manual's nginx applies a write once if its node dies before the response", async () => {
+  const { endpoint } = await serve();
+  const { port } = endpoint.address;
+  let deaths = 0;
+  const dying = createServer((near) => {
+    const far = near.on('error', () => {}).pipe(connect(port, '127.0.0.1'));
+    far.once('data', () => {
+      deaths += 1;
+      near.resetAndDestroy();
+      far.destroy();
+    });
+  });
+  await once(dying.listen(0, '127.0.0.1'), 'listening');
+  const servers = `:${(dying.address() as AddressInfo).port} max_fails=0; server 127.0.0.1:${port} backup`;
+  const site = blockOf('http.md', 'nginx').replace(':7200', servers);
+  await using nginx = await startNginx((own) => site.replace(':8080', `:${own}`));
+  const send = async (method: string, headers: Record<string, string>): Promise<Response> => {
+    const response = await fetch(`${nginx.url}/synod/kv/owner`, { method, headers });
+    await response.text();
+    assert.is(response.status, 200, `${method} with ${Object.keys(headers)}`);
+    return response;
+  };
+  try {
+    const created = await send('PUT', { 'if-none-match': '*' });
+    const swap = { 'if-match': String(created.headers.get('etag')), 'idempotency-key': 'own' };
+    const [swapped, repeated] = [await send('PUT', swap), await send('PUT', swap)];
+    assert.is(repeated.headers.get('etag'), swapped.headers.get('etag'), "the caller's key is kept");
+    await send('DELETE', {});
+    assert.is(deaths, 4);
+  } finally {
+    dying.close();
     await endpoint.close(10);
   }
 });
