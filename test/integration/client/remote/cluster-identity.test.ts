@@ -139,8 +139,27 @@ test('a client follows resharding and descendants, but neither a renamed copy no
   );
   await using joiner = await joining;
   assert.equal(joiner.peers.members.lineage, recovered.peers.members.lineage);
+  assert.type(recovered.peers.members.restoredAt, 'number');
+  assert.is(joiner.peers.members.restoredAt, recovered.peers.members.restoredAt);
   await joiner.close();
   await assertRefused(clients, await site.serve('first', { shards }), /'orders'.*'orders'/);
+});
+
+test('a client that has known only a restored cluster follows further restores, also of the same backup', async () => {
+  await using site = await openSite();
+  const { clients, path } = site;
+  const original = await site.serve('original', { bootstrap: true });
+  for (const day of ['monday', 'tuesday']) {
+    await kv(original).put('day', day);
+    await original.backup(path(day));
+  }
+  for (const [attempt, day] of ['tuesday', 'monday', 'tuesday'].entries()) {
+    await restore(path(day), path(`restored-${attempt}`));
+    const node = await site.serve(`restored-${attempt}`);
+    assert.is((await write(clients)).length, attempt === 0 ? 0 : 2);
+    assert.equal([(await kv(node).get('day'))?.value, await kv(node).increment('n')], [day, 3]);
+  }
+  await assertRefused(clients, await site.serve('restored-1'), /follows only later restores/);
 });
 
 test.run();

@@ -1,6 +1,7 @@
 /** The links of a node: who dials, when again, who is let in, what is remembered. Two managers over in-memory lines, on a clock of the test. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { Resolution, Resolve } from '../../../../src/api/name-lookup.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { HANDSHAKE_MS_MAX, PING_MS, RECONNECT_MS_MAX, SILENT_MS_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
@@ -24,6 +25,7 @@ class Net {
   readonly streams: PairEnd[] = [];
   dials = 0;
   life = 1;
+  resolve: Resolve | undefined;
   /** The network swallows connections, or refuses them. */
   mode: 'open' | 'refuse' | 'hang' = 'open';
 
@@ -46,6 +48,7 @@ class Net {
       linkStatus: status,
       bulk: makePortableBulk(crc32c),
       dial: ({ port }, events) => this.#dial(port, events),
+      resolve: this.resolve,
       upgraders: [],
       seed: own,
       workerRun: this.life,
@@ -130,6 +133,43 @@ test('the node with the lower id dials both streams once, and both ends see each
   assert.equal(net.log[0]?.sort(), ['seen 1 51 3', 'up 1']);
   assert.equal(net.log[1]?.sort(), ['seen 0 50 3', 'up 0']);
   assert.is(net.link(0, 1).linkNumber, net.link(1, 0).linkNumber);
+});
+
+test('the deadline of a handshake starts after the lookup, and the stand-in gets resolved addresses', async () => {
+  const net = new Net();
+  const lookups: ((found: Resolution) => void)[] = [];
+  net.resolve = () => new Promise((resolve) => lookups.push(resolve));
+  net.add();
+  net.add();
+  net.pass(2 * HANDSHAKE_MS_MAX);
+  assert.equal([lookups.length, net.dials], [1, 0]);
+  lookups.shift()?.({ addresses: [], error: 'EAI_AGAIN' });
+  await until(() => net.link(0, 1).state === 'down');
+  assert.is(net.link(0, 1).reason, 'unreachable');
+  net.pass(2 * HANDSHAKE_MS_MAX);
+  const addresses = [{ address: '127.0.0.1', family: 4 }];
+  lookups.shift()?.({ addresses });
+  await until(() => net.dials === 2);
+  net.pass(50);
+  await until(() => net.isUp());
+  assert.not.match(net.log[0].join(), 'refused');
+
+  const acceptor = net.managers[1];
+  assert.equal(acceptor.linked.targets, []);
+  net.pass(50);
+  for (const answer of lookups) answer({ addresses });
+  await until(() => acceptor.linked.targets.length > 0);
+  assert.equal(acceptor.linked.targets, [{ nodeId: 1, host: 'there', port: 0, addresses }]);
+});
+
+test('a manager that closes during a lookup does not dial', async () => {
+  const net = new Net();
+  net.resolve = async () => ({ addresses: [{ address: '127.0.0.1', family: 4 }] });
+  const manager = net.add();
+  net.pass(50);
+  manager.close();
+  await until(() => net.link(0, 1).state === 'down');
+  assert.is(net.dials, 0);
 });
 
 test('a lost connection is re-established under a new number', async () => {
