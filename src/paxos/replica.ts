@@ -117,7 +117,13 @@ export class Replica {
     this.grant = new GrantHolder(this.#state, terms);
     this.#issuer = new GrantIssuer(this.#state, terms, this.#leaderHeartbeat.lease);
     this.reads = new ReadIndex(this.#state, prng.fork('reads'), this.grant, this.#issuer);
-    this.preferredLeader = new PreferredLeader(this.#state, this.#leaderHeartbeat, this.catchUp, prng.fork('place'));
+    this.preferredLeader = new PreferredLeader(
+      this.#state,
+      this.#leaderHeartbeat,
+      this.catchUp,
+      prng.fork('place'),
+      this.notices,
+    );
     this.quiescence = new Quiescence(this.#state, {
       catchUp: this.catchUp,
       preferredLeader: this.preferredLeader,
