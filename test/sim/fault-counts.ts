@@ -21,6 +21,7 @@ const OUTCOMES: ReadonlySet<string> = new Set([
   'leaseRead',
   'grantedRead',
   'severalHolders',
+  'earlyCommit',
   'sessionRead',
   'staleRead',
   'reconfiguration',
@@ -92,6 +93,8 @@ export class FaultCounts {
   leaseRead = 0;
   grantedRead = 0;
   severalHolders = 0;
+  /** The number of times that a follower was the first member to commit a slot. */
+  earlyCommit = 0;
   sessionRead = 0;
   staleRead = 0;
   snapshot = 0;

@@ -76,11 +76,16 @@ export class NodeInputs {
   #leaderPolicy({ index }: SimMember): Input {
     const wanted = this.#prng.range(-1, this.#struck.members.length);
     const mayLead = this.#prng.chance(0.3);
+    const distant = this.#prng.range(0, 1 << this.#struck.members.length);
     this.#struck.counts.leaderPolicy += 1;
     this.#struck.say(`member ${index} prefers member ${wanted}, and may ${mayLead ? '' : 'not '}lead`);
     return ({ inputs, state: { preferred } }) => {
       inputs.setLeaderPolicy(wanted, mayLead);
-      return () => inputs.setLeaderPolicy(preferred, true);
+      inputs.setDistant(distant);
+      return () => {
+        inputs.setLeaderPolicy(preferred, true);
+        inputs.setDistant(0);
+      };
     };
   }
 

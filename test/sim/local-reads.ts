@@ -1,10 +1,10 @@
 /**
  * Stands for the application threads of the simulated nodes, which read under the lease or read grant that their worker
  * has published, even while that worker is paused. It checks every moment at which such a read could begin: the read
- * must wait for every slot that any member has committed (rules W5, W6).
+ * must wait for every slot that any member has committed (rules W5, W6, S29).
  */
 import type { Prng } from '../../src/base/prng.ts';
-import type { GroupId, Slot } from '../../src/base/types.ts';
+import type { GroupId, MemberIndex, Slot } from '../../src/base/types.ts';
 import { MARK_ANY } from '../../src/rings/key-marks.ts';
 import { LEASE_END, LEASE_INDEX, loadLease } from '../../src/rings/lane-lease.ts';
 import { LANE_READS_LEASE } from '../../src/rings/layout.ts';
@@ -36,7 +36,10 @@ export class LocalReadChecker {
     }
   }
 
-  onCommit(group: GroupId, watermark: Slot): void {
+  onCommit(member: MemberIndex, group: GroupId, watermark: Slot): void {
+    const { life } = this.#members[member];
+    const isFollower = life?.groups[group].driver.replica.isLeader === false;
+    if (isFollower && watermark > (this.#committed[group] ?? 0)) this.#counts.earlyCommit += 1;
     this.#committed[group] = Math.max(this.#committed[group] ?? 0, watermark);
   }
 

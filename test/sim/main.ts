@@ -39,6 +39,7 @@ const FLAGS: readonly FlagSetting[] = [
   },
   { name: 'changes', default: false, allowed: 'no value', doc: 'members come and go' },
   { name: 'grants', default: false, allowed: 'no value', doc: 'with --nodes, followers read under grants' },
+  { name: 'notices', default: false, allowed: 'no value', doc: 'with --nodes, vote notices are forced' },
   { name: 'swarm', default: false, allowed: 'no value', doc: 'the seed draws which faults are on, and how hard' },
   {
     name: 'mix',
@@ -81,11 +82,12 @@ await runCommand('npm run sim --', FLAGS, async (values) => {
 });
 
 function optionsOf(values: FlagValues): SimOptions {
-  const { seed, ticks, replicas, clients, groups, nodes, changes, grants, swarm, mix } = values;
+  const { seed, ticks, replicas, clients, groups, nodes, changes, grants, notices, swarm, mix } = values;
   return {
     ...{ seed: Number(seed), ticks: Number(ticks), replicas: Number(replicas), clients: Number(clients) },
     ...{ groups: Number(groups), nodes: nodes === true, changes: changes === true, swarm: swarm === true },
     grants: grants === true,
+    notices: notices === true,
     ...(mix === undefined ? {} : { faults: readMix(String(mix)) }),
   };
 }

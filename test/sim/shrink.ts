@@ -62,6 +62,7 @@ export function runArguments(options: SimOptions): string[] {
   if (nodes) words.push('--nodes');
   if (changes) words.push('--changes');
   if (options.grants === true) words.push('--grants');
+  if (options.notices === true) words.push('--notices');
   if (swarm) words.push('--swarm');
   return words;
 }

@@ -47,6 +47,9 @@ const IDLE_TICKS = 4;
  */
 const QUEUE_BYTES = 4 * FORWARD_RUN_BYTES;
 
+/** With forced vote notices, every link reports a round trip of two ticks. */
+const FORCED_ROUND_TRIP_US = 20_000;
+
 export type { Life, LifeGroup, MemberEvents } from './member-events.ts';
 
 export class SimMember {
@@ -131,6 +134,11 @@ export class SimMember {
     this.#counts = counts;
     this.#now = now;
     this.#events = events;
+  }
+
+  /** Makes this member use vote notices, and overlap the confirmations of reads. */
+  forceNotices(): void {
+    this.#transport.reportedRoundTripUs = FORCED_ROUND_TRIP_US;
   }
 
   get isUp(): boolean {
@@ -241,7 +249,7 @@ export class SimMember {
       transport: this.#transport,
       clock,
       createMachine: (group) => machines[group],
-      timing: clock.timing,
+      timing: { ...clock.timing, noticePauseMs: 0 },
       forwardQueueBytes: QUEUE_BYTES,
       prngOf: (group) => this.#prng.fork(group === 0 ? `life ${lives}` : `life ${lives} of group ${group}`),
       outboxOf: (group) => outboxOf(index, group),

@@ -240,6 +240,8 @@ const NO_FRAMES: Frame[] = [];
 export class SimTransport implements Transport {
   readonly outBytes = new Uint8Array(FRAME_BYTES_MAX);
   readonly outWords = new Int32Array(this.outBytes.buffer);
+  /** The round trip that this transport reports for every link, whatever its latency. */
+  reportedRoundTripUs = 0;
   readonly #network: SimNetwork;
   readonly #self: MemberIndex;
   readonly #idsByPlace: () => readonly number[];
@@ -270,6 +272,10 @@ export class SimTransport implements Transport {
   }
 
   abandon(): void {}
+
+  roundTripUs(): number {
+    return this.reportedRoundTripUs;
+  }
 
   hasRoom(place: MemberIndex, size: number): boolean {
     const to = this.#at(place);

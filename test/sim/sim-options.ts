@@ -20,6 +20,8 @@ export interface SimOptions {
   changes?: boolean;
   /** If true, the nodes use read grants. It needs `nodes`. */
   grants?: boolean;
+  /** If true, every link counts as far and vote notices never pause, so reads overlap and meet them. It needs `nodes`. */
+  notices?: boolean;
   /** Draw the fault mix from the seed. */
   swarm: boolean;
   /** An explicit fault mix, which overrides `swarm`. Shrinking uses it. */

@@ -59,6 +59,7 @@ export class Simulator {
   readonly #changes: MemberChanges | undefined;
   readonly #links: LinkWatch;
   readonly #localReads: LocalReadChecker | undefined;
+  readonly #hasGrants: boolean;
   #events = 0;
   #violation = '';
   #acknowledgedUnderFaults = 0;
@@ -70,11 +71,14 @@ export class Simulator {
     this.#prng = new Prng(options.seed);
     this.#lullPrng = this.#prng.fork('lulls');
     this.#faults = options.faults ?? (options.swarm ? drawFaults(this.#prng.fork('faults')) : MODERATE_FAULTS);
-    if (options.grants === true && options.nodes === true) {
+    this.#hasGrants = options.grants === true && options.nodes === true;
+    const hasNotices = options.notices === true && options.nodes === true;
+    if (this.#hasGrants) {
       if (options.faults === undefined) this.#faults = favorGrants(this.#faults, this.#prng.fork('grants'));
       this.#faults = { ...this.#faults, leaseTicks: this.#faults.leaseTicks || NO_FAULTS.leaseTicks };
-      this.#localReads = new LocalReadChecker(this.#members, this.#clients, this.#counts);
     }
+    if (this.#hasGrants || hasNotices)
+      this.#localReads = new LocalReadChecker(this.#members, this.#clients, this.#counts);
     const places = options.replicas + (options.changes === true ? SPARES : 0);
     this.#current = this.#faults;
     const groups = options.groups ?? 1;
@@ -105,9 +109,10 @@ export class Simulator {
           this.#counts,
           now,
           this.#memberEvents(),
-          this.#localReads !== undefined,
+          this.#hasGrants,
         ),
       );
+      if (hasNotices) this.#members[m].forceNotices();
     }
     for (let c = 0; c < options.clients; c++) {
       const group = c % groups;
@@ -119,7 +124,7 @@ export class Simulator {
       if (options.nodes === true) client.home = c % options.replicas;
       this.#clients.push(client);
     }
-    this.#localReads?.prepare(this.#faults, this.#prng.fork('readers'));
+    if (this.#hasGrants) this.#localReads?.prepare(this.#faults, this.#prng.fork('readers'));
     this.#links = new LinkWatch(this.#members, this.#network.cuts);
     this.#settling = new Settling(this.#members, this.#clients, groups);
     const struck = this.#struck(now);
@@ -148,7 +153,7 @@ export class Simulator {
       onRecord: (member, record) => this.#judges.onRecord(member, record),
       onCommit: (member, group, watermark) => {
         this.#judges.of(group).votes.onCommit(member, watermark);
-        this.#localReads?.onCommit(group, watermark);
+        this.#localReads?.onCommit(member, group, watermark);
       },
       onApplied: (member, group, watermark, digest) =>
         this.#judges.of(group).agreement.onApplied(member, watermark, digest),
@@ -225,7 +230,7 @@ export class Simulator {
 
   /** True during the random periods in which clients send nothing, so that groups can quiesce. */
   #isLull(): boolean {
-    const least = this.#localReads === undefined ? 1 : GRANT_LULL_TICKS_MIN;
+    const least = this.#hasGrants ? GRANT_LULL_TICKS_MIN : 1;
     if (this.#lullPrng.chance(LULL)) this.#lullUntil = this.#tick + this.#lullPrng.range(least, LULL_TICKS_MAX);
     return this.#tick < this.#lullUntil;
   }

@@ -52,6 +52,7 @@ const task: JobTask = {
   groups: Number(given.groups),
   changes: Number(given.changes),
   grants: Number(given.grants),
+  notices: Number(given.notices),
   coverage: Number(given.coverage),
 };
 

@@ -53,6 +53,7 @@ const FLAGS: readonly FlagSetting[] = [
     doc: 'members come and go in every run',
   },
   { name: 'grants', default: false, allowed: 'no value', doc: 'nodes with read grants in every run' },
+  { name: 'notices', default: false, allowed: 'no value', doc: 'three nodes with forced vote notices in every run' },
   whole('coverageSeeds', 8, 0, SEEDS_MAX, 'seeds that run once more to see which lines they execute'),
   JSON_FLAG,
 ];
@@ -61,7 +62,7 @@ await runCommand('npm run verify -- swarm --', FLAGS, async (values) => {
   const given = argumentsFrom(values);
   const { jobs } = given;
   const sum = new SwarmSum();
-  if (given.grants === 1) sum.impossibleFaults = ['misroute'];
+  if (given.grants === 1 || given.notices === 1) sum.impossibleFaults = ['misroute'];
   const failed: number[] = [];
   const started = performance.now();
   const count = Number.isFinite(given.milliseconds) ? SEEDS_MAX : Math.ceil(given.seeds / jobs);
@@ -87,6 +88,7 @@ function argumentsFrom({ minutes, from, json, ...values }: FlagValues): Argument
     ...{ replicas: numberOf('replicas'), clients: numberOf('clients'), groups: numberOf('groups') },
     changes: values['changes'] === true ? 1 : 0,
     grants: values['grants'] === true ? 1 : 0,
+    notices: values['notices'] === true ? 1 : 0,
     milliseconds: minutes === undefined ? Number.POSITIVE_INFINITY : 60_000 * Number(minutes),
     coverageSeeds: numberOf('coverageSeeds'),
     isJson: json === true,
@@ -94,8 +96,8 @@ function argumentsFrom({ minutes, from, json, ...values }: FlagValues): Argument
 }
 
 function taskOf(given: Arguments): Omit<JobTask, 'first' | 'step' | 'count'> {
-  const { milliseconds, ticks, replicas, clients, groups, changes, grants } = given;
-  return { milliseconds, ticks, replicas, clients, groups, changes, grants, coverage: 0 };
+  const { milliseconds, ticks, replicas, clients, groups, changes, grants, notices } = given;
+  return { milliseconds, ticks, replicas, clients, groups, changes, grants, notices, coverage: 0 };
 }
 
 function runJob(task: JobTask, onRun: (run: JobReport) => void, sum: SwarmSum): Promise<void> {

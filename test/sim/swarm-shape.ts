@@ -7,7 +7,10 @@ import type { SimOptions } from './simulator.ts';
 /** The maximum number of groups in a run. */
 export const GROUPS_MAX = 16;
 
-export type SwarmShape = Pick<SimOptions, 'replicas' | 'clients' | 'groups' | 'nodes' | 'changes' | 'grants'>;
+export type SwarmShape = Pick<
+  SimOptions,
+  'replicas' | 'clients' | 'groups' | 'nodes' | 'changes' | 'grants' | 'notices'
+>;
 
 /** Settings that are fixed for all runs. A value of 0 lets the seed decide. */
 export interface FixedShape {
@@ -18,15 +21,19 @@ export interface FixedShape {
   changes: number;
   /** 1 to run nodes with read grants in every run. */
   grants: number;
+  /** 1 to run three nodes with forced vote notices in every run. */
+  notices: number;
 }
 
 export function swarmShape(seed: number, fixed?: FixedShape): Required<SwarmShape> {
+  const hasNotices = fixed?.notices === 1;
   return {
-    replicas: fixed?.replicas || (seed % 5 < 2 ? 5 : 3),
+    replicas: fixed?.replicas || (seed % 5 < 2 && !hasNotices ? 5 : 3),
     clients: fixed?.clients || 3 + (seed % 4),
     groups: fixed?.groups || (seed % 4 === 0 ? 3 : 1),
-    nodes: fixed?.grants === 1 || seed % 3 === 0,
+    nodes: fixed?.grants === 1 || hasNotices || seed % 3 === 0,
     grants: fixed?.grants === 1 || seed % 9 === 3,
-    changes: fixed?.changes === 1 || seed % 7 === 3 || (fixed?.grants === 1 && seed % 7 === 5),
+    notices: hasNotices || ((fixed?.grants === 1 || seed % 3 === 0) && seed % 11 < 7),
+    changes: fixed?.changes === 1 || seed % 7 === 3 || ((fixed?.grants === 1 || hasNotices) && seed % 7 === 5),
   };
 }

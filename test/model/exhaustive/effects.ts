@@ -29,7 +29,7 @@ export function forgetUnread(words: Float64Array): void {
   const kind = words[M.M_KIND];
   if (kind === M.PREPARE || kind === M.ACCEPTED || kind === M.REJECT || kind === M.VOTE_VALUE) words[M.M_COMMIT] = 0;
   if (kind === M.FETCH_VOTE) words[M.M_COMMIT] = 0;
-  if (kind === M.HEARTBEAT) words[M.M_AUX] = 0;
+  if (kind === M.HEARTBEAT && !M.isCommitNotice(words)) words[M.M_AUX] = 0;
 }
 
 /** Returns the value in the last record of a slot, which is the value that the state machine would apply. */

@@ -48,6 +48,8 @@ export interface Report {
   chosenStates: number[];
   twoLeaders: number;
   applied: number;
+  /** The number of states in which a follower has committed more than a leader that can still confirm reads. */
+  followerAhead: number;
   violation: string;
   trace: string[];
 }
@@ -79,7 +81,15 @@ export class Explorer {
     this.#arena = new Int32Array(this.#arenaLength());
     const counts = { states: 0, depth: 0, memberStates: 0, transitions: 0, messages: 0, twoLeaders: 0, applied: 0 };
     const chosenStates = new Array<number>(scope.slots + 1).fill(0);
-    this.#report = { scope: scope.name, ...counts, chosenStates, isComplete: false, violation: '', trace: [] };
+    this.#report = {
+      scope: scope.name,
+      ...counts,
+      followerAhead: 0,
+      chosenStates,
+      isComplete: false,
+      violation: '',
+      trace: [],
+    };
   }
 
   run(): Report {
@@ -197,8 +207,23 @@ export class Explorer {
       );
       this.#verdicts.set(key, verdict);
     }
-    if (verdict.violation !== '') this.#fail(verdict.violation, parent, event, member);
+    const violation = verdict.violation || (this.#scope.notices === true && leaders > 0 ? this.#judgeReads(ids) : '');
+    if (violation !== '') this.#fail(violation, parent, event, member);
     else report.chosenStates[verdict.chosen] = report.chosenStates[verdict.chosen] + 1;
+  }
+
+  /** If an accept quorum could still confirm a leader's read, that read must wait for every committed slot (S20, S29). */
+  #judgeReads(ids: readonly number[]): string {
+    const states = ids.map((id, index) => this.#machines[index].states.get(id));
+    const promises = states.map(({ profile }) => this.#tables.profiles.get(profile).promised);
+    const highest = Math.max(...states.map(({ commit }) => commit));
+    for (const [leader, { commit, readIndex }] of states.entries()) {
+      const loyal = promises.reduce((mask, promised, m) => (promised <= promises[leader] ? mask | (1 << m) : mask), 0);
+      if (readIndex < 0 || !this.#quorums.isAcceptQuorum(loyal)) continue;
+      if (readIndex < highest) return `S29: leader ${leader} reads at ${readIndex}, but ${highest} slots are committed`;
+      if (commit < highest) this.#report.followerAhead += 1;
+    }
+    return '';
   }
 
   #placeOf(ids: readonly number[]): number {

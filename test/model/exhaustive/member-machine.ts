@@ -15,6 +15,7 @@ import { Configuration } from '../../../src/paxos/configuration.ts';
 import * as M from '../../../src/paxos/message.ts';
 import * as O from '../../../src/paxos/outbox.ts';
 import { Quorums } from '../../../src/paxos/quorum.ts';
+import { ENTRIES } from '../../../src/paxos/read-index.ts';
 import {
   recoverCommit,
   recoverEpoch,
@@ -23,8 +24,8 @@ import {
   recoverValue,
 } from '../../../src/paxos/recovery.ts';
 import type { Replica } from '../../../src/paxos/replica.ts';
-import { CANDIDATE, FOLLOWER, LEADER, type Timing } from '../../../src/paxos/replica-state.ts';
-import { stateOf, toMessage } from '../../support/core.ts';
+import { CANDIDATE, FAR_US, FOLLOWER, LEADER, type Timing } from '../../../src/paxos/replica-state.ts';
+import { message, stateOf, toMessage } from '../../support/core.ts';
 import { checkBasic, checkDelta, snapshotOf } from '../../support/invariants.ts';
 import {
   asSet,
@@ -75,7 +76,7 @@ const UNREAD_WITHOUT_TIME = ['CatchUp', 'LeaderHeartbeat', 'Election', 'Rejoin',
 const UNREAD_BY_FOLLOWER = [
   ...['ballot', 'promisedMembers', 'recoveryEnd', 'awaitedValues', '_ownVoteCursor', '_prepareTick', '_movedTick'],
   ...['PromiseTracker', 'proposal', 'acceptedMembers', 'sentTick', 'reportedBallot', 'reportedLength', 'reportedCrc'],
-  ...['reportedHolders', 'reportedMembers'],
+  ...['reportedHolders', 'reportedMembers', 'VoteNotices', 'noticeMembers'],
 ];
 /** Fields that only a later campaign reads. They are ignored once a member has no campaigns left. */
 const UNREAD_WITHOUT_CAMPAIGN = ['seenBallot', '_attempt'];
@@ -107,6 +108,8 @@ export interface MemberState {
   canPropose: boolean;
   nextSlot: number;
   commit: number;
+  /** The read index of a leader of the first epoch that confirms reads, or else -1. */
+  readIndex: number;
   /** The id of this state's `Facts`: the durable votes and applied values that the oracle checks. */
   facts: number;
   /** Caches the id of the next state for each event, or -1 if the event is impossible. */
@@ -135,7 +138,7 @@ export interface Tables {
 
 type Draft = Omit<
   MemberState,
-  'border' | 'isLeader' | 'canPropose' | 'nextSlot' | 'commit' | 'facts' | 'profile' | 'next' | 'without'
+  'border' | 'isLeader' | 'canPropose' | 'nextSlot' | 'commit' | 'readIndex' | 'facts' | 'profile' | 'next' | 'without'
 >;
 
 export class MemberMachine {
@@ -166,9 +169,11 @@ export class MemberMachine {
       sameValue: () => true,
     });
     if ((((scope.unverified ?? 0) >>> index) & 1) === 1) this.#replica.recovery.unverified();
+    if (scope.notices === true) stateOf(this.#replica).roundTripsUs.fill(FAR_US);
     const limits = new Map([
       [ACCEPTOR_WINDOW_SLOTS, scope.slots],
       [MEMBERS_MAX, scope.members],
+      [ENTRIES, 0],
     ]);
     this.#cells = new Cells(this.#replica, limits);
     this.#newborn = this.#cells.save();
@@ -279,6 +284,9 @@ export class MemberMachine {
   /** Proposes a unique value, which encodes the proposer and its proposal count. */
   #propose(draft: Draft): void {
     draft.proposals += 1;
+    const { commitWatermark: commit, promisedBallot: ballot } = this.#replica.state;
+    const from = (this.#index + 1) % this.#scope.members;
+    if (this.#scope.notices === true) this.#replica.notices.onForward(message(M.FORWARD, { from, ballot, commit }));
     this.#replica.propose(VALUE_LENGTH, 10 * (this.#index + 1) + draft.proposals);
   }
 
@@ -393,6 +401,7 @@ export class MemberMachine {
         canPropose: this.#replica.canPropose,
         nextSlot: state.window.nextSlot,
         commit: state.commitWatermark,
+        readIndex: state.role === LEADER && stop === 0 && state.stopSlot < 0 ? this.#replica.readIndex : -1,
         facts: this.#factsOf(records, durable, state.commitWatermark),
         profile: this.#profileOf(state.role, campaigns),
         next: new Map(),
@@ -431,8 +440,8 @@ export class MemberMachine {
     const known = state.without.get(all);
     if (known !== undefined) return known;
     const mine = this.#tables.profiles.get(state.profile);
-    const isAlive = (message: number): boolean => {
-      const { words, to } = this.#tables.messages.get(message);
+    const isAlive = (sentId: number): boolean => {
+      const { words, to } = this.#tables.messages.get(sentId);
       return !isDead(words, mine, this.#tables.profiles.get(profiles[to]));
     };
     const sent = state.sent.filter(isAlive);

@@ -21,6 +21,8 @@ export interface Scope {
   inputs?: readonly (readonly InputName[])[];
   /** The mask of the members that start with an unverified directory. */
   unverified?: number;
+  /** If true, a follower has forwarded every proposal and has asked for vote notices. */
+  notices?: boolean;
   /** The limits on crashes and time jumps, summed over all members. */
   crashesMax: number;
   jumpsMax: number;
@@ -34,7 +36,7 @@ export function scopeOf(name: string): Scope {
   return scope;
 }
 
-export const SCOPES: readonly Scope[] = [
+const PLAIN_SCOPES: readonly Scope[] = [
   {
     name: 'duel',
     members: 3,
@@ -185,4 +187,11 @@ export const SCOPES: readonly Scope[] = [
     crashesMax: 0,
     jumpsMax: 2,
   },
+];
+
+export const SCOPES: readonly Scope[] = [
+  ...PLAIN_SCOPES,
+  ...PLAIN_SCOPES.filter(({ name }) => ['duel', 'duel-crash', 'two-slots', 'change', 'retry'].includes(name)).map(
+    (scope) => ({ ...scope, name: `${scope.name}-notices`, notices: true }),
+  ),
 ];

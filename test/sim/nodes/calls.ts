@@ -32,7 +32,7 @@ export interface Call {
     ttlMs?: number;
     expiresAt?: number;
     id?: string;
-    consistency?: 'linearizable' | 'lease' | 'stale';
+    consistency?: 'linearizable' | 'lease' | 'session' | 'stale';
     reverse?: boolean;
     timeout?: number;
   };

@@ -41,6 +41,7 @@ const FLAGS = [
   whole('episodes', undefined, 1, 1000, 'episodes per seed; each seed draws the number by default'),
   list('without', 'features, and episodes by name or number, to leave out', isPart),
   list('only', 'the episodes to draw from', (name) => Object.hasOwn(STORY_EPISODES, name)),
+  flag('notices', 'three voters with forced vote notices in every story'),
   flag('processes', 'run on real processes'),
   flag('first', 'stop at the first violation'),
   flag('trace', "print the operator's steps and the nodes' logs"),
@@ -67,11 +68,12 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   ];
   const omitted = (values['without'] as string | undefined)?.split(',') ?? [];
   const only = (values['only'] as string | undefined)?.split(',');
-  const options = { episodes, only, without: omitted };
+  const notices = values['notices'] === true;
+  const options = { episodes, only, notices, without: omitted };
   const totals = new Totals();
   const failures: NodesResult[] = [];
   const printReplay = (seed: number, without: readonly string[]): void => {
-    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${isReal ? ' --processes' : ''}`;
+    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${isReal ? ' --processes' : ''}`;
     console.log(
       `  replay: npm run verify -- nodes --from ${seed} --seeds 1${episodes ? ` --episodes ${episodes}` : ''}${flags} --trace`,
     );
@@ -109,7 +111,8 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
     printReplay(failure.seed, without);
   }
   const { ran, missingPairs, mislistedPairs } = totals;
-  const lacksPairs = ran >= LONG_RUN_SEEDS && omitted.length === 0 && only === undefined && missingPairs.length > 0;
+  const lacksPairs =
+    ran >= LONG_RUN_SEEDS && omitted.length === 0 && only === undefined && !notices && missingPairs.length > 0;
   if (lacksPairs) console.log(`These pairs never overlapped: ${missingPairs.join('; ')}`);
   if (mislistedPairs.length > 0) console.log(`These pairs are not impossible: ${mislistedPairs.join('; ')}`);
   console.log(`From seed ${from} at commit ${gitCommit()}, in ${Math.round(process.uptime())} s: ${totals.progress}`);

@@ -49,6 +49,9 @@ const SHARES: Readonly<Record<string, number>> = {
 /** The share of the stories with several voters that turn `readGrants` on. Only those have leases. */
 const GRANTS_SHARE = 0.5;
 
+/** The share of the stories with two or three voters that force vote notices. Others get them only on slow links. */
+const NOTICES_SHARE = 0.5;
+
 /** The settings for `workers`. A node has at most one worker per shard. */
 const WORKERS = [1, 2, 'per-group'] as const;
 
@@ -146,15 +149,17 @@ export function canOverlap(one: string, other: string): boolean {
 export interface StoryOptions {
   /** By default, the seed draws the number. */
   episodes?: number | undefined;
-  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers` and `grants`. */
+  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants` and `notices`. */
   without?: readonly string[];
   /** The episodes to draw from, whenever one of them is possible. */
   only?: readonly string[] | undefined;
+  /** If true, the story begins with three voters, and forces vote notices. */
+  notices?: boolean;
 }
 
 /** True if `StoryOptions.without` can name `part`. */
 export const isPart = (part: string): boolean =>
-  /^(\d+|overlaps|machine|messages|standbys|workers|grants)$/.test(part) ||
+  /^(\d+|overlaps|machine|messages|standbys|workers|grants|notices)$/.test(part) ||
   Object.hasOwn(SHARES, part) ||
   Object.hasOwn(STORY_EPISODES, part);
 
@@ -176,8 +181,11 @@ export class Story {
   readonly #episodes: number;
   readonly #without: readonly string[];
   readonly #only: readonly string[];
+  readonly #forcesNotices: boolean;
 
-  constructor(prng: Prng, { episodes = prng.fork('length').pick(LENGTHS), without = [], only = [] }: StoryOptions) {
+  constructor(prng: Prng, options: StoryOptions) {
+    const { episodes = prng.fork('length').pick(LENGTHS), without = [], only = [], notices = false } = options;
+    this.#forcesNotices = notices;
     this.#only = only;
     this.#prng = prng;
     this.#episodes = episodes;
@@ -208,7 +216,7 @@ export class Story {
     const prng = this.#prng.fork('cluster');
     const drawn = Object.keys(SHARES).filter((name) => prng.chance(SHARES[name]) && this.#uses(name));
     const features = new Set(['store', 'machine calls', ...drawn, ...(this.#uses('messages') ? ['messages'] : [])]);
-    const [voters, standbys] = prng.pick(SHAPES);
+    const [voters, standbys] = prng.pick(SHAPES.filter(([count]) => count === 3 || !this.#forcesNotices));
     const kind = prng.pick<Release['kind'] | undefined>([undefined, undefined, 'store', ...MACHINE_KINDS]);
     const isStoreLate = prng.chance(0.4);
     if (kind !== undefined && this.#uses('machine')) {
@@ -220,6 +228,9 @@ export class Story {
     if (voters > 1 && this.#prng.fork('grants').chance(GRANTS_SHARE) && this.#uses('grants'))
       around.settings.readGrants = true;
     if (around.settings.readGrants === true) features.add('grants');
+    const mayHaveNotices = (voters === 2 || voters === 3) && this.#prng.fork('notices').chance(NOTICES_SHARE);
+    around.world.forcesNotices = (mayHaveNotices || this.#forcesNotices) && this.#uses('notices');
+    if (around.world.forcesNotices) features.add('notices');
     const stage = createStage(operator, this.coverage, features, this.#prng.fork('workloads'));
     const { workloads } = stage;
     this.closeClients = () => stage.clients.closeRemote();

@@ -22,6 +22,7 @@ import { RING_DATA_BYTES } from '../../../src/rings/layout.ts';
 import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
 import { Network, SimServer, simulateListener } from './network.ts';
+import { noticeHooks } from './notice-workload.ts';
 import { ReplicaOracle } from './replicas.ts';
 import { SimPool, SimPort, Waits } from './threads.ts';
 import { type Process, SHORT_INTERVAL_MS, Timer, type World } from './world.ts';
@@ -103,6 +104,7 @@ export class System {
       },
     });
     for (const [prototype, methods] of ReplicaOracle.hooks()) this.#replace(prototype, methods);
+    for (const [prototype, methods] of noticeHooks(() => this.#run.world)) this.#replace(prototype, methods);
     const onError = (error: unknown): void => this.#run.world.onError(error);
     for (const event of ['uncaughtException', 'unhandledRejection']) {
       process.on(event, onError);

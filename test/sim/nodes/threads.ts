@@ -22,10 +22,11 @@ const WAKE_MS = 0.1;
 const TURNS_MAX = 16;
 export const THREAD_FAILURE = 'the thread cannot load its module';
 
-/** Gives a group worker with read grants the leases that otherwise need the addon's clock. */
-function withLeases(data: WorkerData): WorkerData {
+/** Gives a group worker with read grants or forced vote notices the leases that otherwise need the addon's clock. */
+function withLeases(data: WorkerData, world: World): WorkerData {
   const status = data.logs?.[0]?.groups[0]?.status;
-  if (status !== undefined && KeyMarks.of(status) !== undefined) data.tuning.countsSuspend = true;
+  if (status !== undefined && (world.forcesNotices || KeyMarks.of(status) !== undefined))
+    data.tuning.countsSuspend = true;
   return data;
 }
 
@@ -151,7 +152,7 @@ export class SimPool extends EventEmitter {
   #runShared(task: unknown, entry: string): Promise<void> {
     const world = this.#world;
     const parent = world.current;
-    const data = withLeases(clone(task) as WorkerData);
+    const data = withLeases(clone(task) as WorkerData, world);
     if (this.threads.length === 0) {
       const onExit = (error: unknown): void => {
         this.threads.length = 0;
@@ -279,7 +280,7 @@ async function runGroupWorker(data: WorkerData, world: World, waits: Waits): Pro
   const control = data.control as MessagePort & SimPort;
   const post = (message: WorkerMessage): void => control.postMessage(message);
   beginTask(words, data.ownerEpoch);
-  const worker = await buildWorker(withLeases(data), post, () => noteLoaded(words, data.ownerEpoch)).catch(
+  const worker = await buildWorker(withLeases(data, world), post, () => noteLoaded(words, data.ownerEpoch)).catch(
     (error: Error) => {
       const code = error instanceof SynodError ? error.code : 'ERR_SYNOD_WORKER_START';
       post({ kind: 'error', code, message: error.message, groupId: undefined, slot: undefined });

@@ -12,6 +12,7 @@ import { ContentionWorkload } from './contention-workload.ts';
 import { GrantWorkload } from './grant-workload.ts';
 import { type Host, Killed } from './host.ts';
 import { LedgerWorkload } from './ledger-workload.ts';
+import { NoticeWorkload } from './notice-workload.ts';
 import { LargeValues, LeaseWorkload, LockWorkload, MassExpiry, QueueWorkload, StaleReads } from './recipe-workloads.ts';
 import { StoreWorkload } from './store-workload.ts';
 import type { Loss } from './timeline.ts';
@@ -80,6 +81,7 @@ export class Workloads {
       'mass expiry': new MassExpiry(clients, prng.fork('expiry'), this.ledger),
       'large values': new LargeValues(clients),
       grants: new GrantWorkload(clients),
+      notices: new NoticeWorkload(clients),
       'stale reads': new StaleReads(clients),
     };
     this.#all = Object.keys(byFeature).flatMap((name) => (clients.features.has(name) ? [byFeature[name]] : []));

@@ -89,6 +89,8 @@ export class World {
   violation = '';
   /** Short intervals fire at most this often, as on a busy machine. They would cause a fifth of all events. */
   shortIntervalMs = 1;
+  /** If true, every link counts as far, and no lease read or transfer pauses vote notices (notice-workload.ts). */
+  forcesNotices = false;
   /** The operator's latest wait, and the time by which the next one must begin. It ends a run in which a call hangs. */
   deadline = { wait: '', time: Infinity };
   readonly #heap: SimEvent[] = [];
