@@ -6,8 +6,10 @@
  *   the directory's counts ─┼▶ planLayout ─┼▶ the change that resharding would make, and whether it fits
  *   cores, memory, volume ──┘              └▶ warnings
  */
+
 import { SynodError } from '../base/errors.ts';
 import { bytesForLogs, headroomOf, LOG_BYTES_MIN } from '../base/log-space.ts';
+import { reshardAdvice } from '../base/reshard-advice.ts';
 import { addressSpaceLimit } from '../platform/address-space.ts';
 import { usableCores } from '../platform/cores.ts';
 import { measureFutureVolume, type VolumeSpace } from '../platform/free-space.ts';
@@ -196,11 +198,11 @@ function warningsFor(
 ): LayoutPlan['warnings'] {
   const warnings: LayoutPlan['warnings'] = [];
   if (typeof workers === 'number' && workers > shards) {
-    const text = `Only ${shards} of ${workers} workers can run, because each needs a shard. Lower workers, or raise shards; an existing directory also needs reshard: true.`;
+    const text = `Only ${shards} of ${workers} workers can run, because each needs a shard. Lower workers, or raise shards. For an existing directory, ${reshardAdvice('the new count')}.`;
     warnings.push({ fields: { shards, workers }, text });
   }
   if (tooFew !== undefined) {
-    const text = `The directory has logs for only ${tooFew.logs} of ${asked} workers, so the others do not run. To add logs, start the cluster, or all of its nodes, with reshard: true.`;
+    const text = `The directory has logs for only ${tooFew.logs} of ${asked} workers, so the others do not run. To add logs, ${reshardAdvice('these settings')}.`;
     warnings.push({ fields: { logs: tooFew.logs, workers: asked }, text });
   }
   return warnings;

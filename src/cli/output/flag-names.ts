@@ -5,7 +5,8 @@ const SWITCH = /(?<![\w.])(bootstrap|reshard|join|(?:client\.)?insecure): true\b
 
 export function withFlagNames(text: string): string {
   return text
-    .replace(/\bshards: (\d+)(?= and reshard: true)/g, '--shards $1')
+    .replace(/\bshards: (\d+)(?= and reshard: )/g, '--shards $1')
     .replace(SWITCH, (_, name: string) => flagOf(name))
+    .replaceAll("reshard: 'rolling'", '--reshard=rolling')
     .replaceAll("lostReplicas: 'rejoin'", '--lost-replicas rejoin');
 }

@@ -2,8 +2,10 @@
  * Builds the instructions that `synod tune --directory` prints for changing an existing cluster to the recommended
  * numbers of shards and workers.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { ADVISED_RESHARD, reshardAdvice } from '../../base/reshard-advice.ts';
 import { readJson } from '../../storage/datadir/files.ts';
 import { FlagError } from '../args/flags.ts';
 import { counted, type Layout } from './search.ts';
@@ -36,7 +38,7 @@ export function readExistingCluster(directory: string): ExistingCluster {
   return { directory, kind: found[0] as ExistingCluster['kind'], shards, logs, hasUserMachine };
 }
 
-/** True if a start with these values needs `reshard: true`. */
+/** True if a start with these values needs `reshard`. */
 export function needsReshard({ kind, shards, logs }: ExistingCluster, layout: Layout): boolean {
   return kind !== 'restored' && (layout.shards !== shards || layout.workers > logs);
 }
@@ -49,18 +51,15 @@ export function applyAdvice(existing: ExistingCluster, { shards, workers }: Layo
     return [`${has} No data has to move: use the recommended settings at the next start.`];
   const needsMethods = hasUserMachine && shards !== existing.shards;
   const restore = `synod restore FILE DIRECTORY --shards ${shards}${needsMethods ? ' --machine MODULE' : ''}`;
-  const steps = {
-    cluster: [
-      `${has} Take a backup, close the cluster, and open it with the recommended settings:`,
-      `  await openCluster({ ...options, shards: ${shards}, workers: ${workers}, reshard: true });`,
-    ],
-    node: [
-      `${has} The nodes move their data themselves, and are unavailable meanwhile:`,
-      '  1. Take a backup, and stop all nodes.',
-      `  2. Give every node the recommended settings, or the flags --shards ${shards} --workers ${workers} --reshard`,
-      '  3. Start all nodes. Each waits for the others before it moves any data.',
-    ],
-    restored: [`${has} It has not started yet, so restore the backup again:`, `  ${restore}`],
-  };
-  return [...steps[kind], ...(needsMethods ? ['The machine needs exportByKey and importByKey for this.'] : [])];
+  const steps =
+    kind === 'restored'
+      ? [`${has} It has not started yet, so restore the backup again:`, `  ${restore}`]
+      : [has, `To change that, ${reshardAdvice(`shards: ${shards}, workers: ${workers}`)}.`];
+  if (kind === 'node') steps.push('The nodes keep serving, and pause briefly after the last one has restarted.');
+  return [...steps, ...(needsMethods ? ['The machine needs exportByKey and importByKey for this.'] : [])];
+}
+
+/** Returns the lines of YAML to paste into a configuration file. */
+export function settingsLines({ shards, workers }: Layout, mayNeedReshard: boolean): string[] {
+  return [`shards: ${shards}`, `workers: ${workers}`, ...(mayNeedReshard ? [`reshard: ${ADVISED_RESHARD}`] : [])];
 }

@@ -1,5 +1,7 @@
 /** The text that `synod tune` prints: what it will measure, one line per trial, and its advice. */
+import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { budgetBytes } from '../../config/memory-budget.ts';
+import { settingsLines } from './apply-advice.ts';
 import { counted, type Found, type Layout, layoutText } from './search.ts';
 import type { Size } from './sizing.ts';
 import type { Subject } from './subject.ts';
@@ -65,7 +67,6 @@ export function trialText(number: number, { trials }: Plan, row: Layout & Measur
 /** The text ends with lines of YAML, so that they can be pasted. `last` is the last trial. */
 export function adviceText(advice: Advice, subject: Subject, { baseline }: Plan, keys: number, last: Measured): string {
   const { found, size, apply, needsReshard } = advice;
-  const { shards, workers } = found.best;
   const device = `${last.device}${last.durable ? '' : ', not durable'}`;
   const rejected = Math.round(100 * last.rejectedShare);
   const fits = size.memoryBytes <= (budgetBytes(subject.config.memoryBytesMax) || Number.POSITIVE_INFINITY);
@@ -79,11 +80,9 @@ export function adviceText(advice: Advice, subject: Subject, { baseline }: Plan,
     `  memory   ${gigabytes(size.memoryBytes)}${fits ? '' : ', which is more than this process may use'}`,
     `  disk     ${gigabytes(size.diskBytes)}`,
     ...(subject.load.commands === undefined ? [] : ['A plain state of objects may need several times that memory.']),
-    `\n${apply?.join('\n') ?? 'For a cluster that has data, add --directory to see how to apply these settings.'}`,
+    `\n${apply?.join('\n') ?? `If the cluster has data, ${reshardAdvice('these settings')}.`}`,
     '\n# Recommended settings',
-    `shards: ${shards}`,
-    `workers: ${workers}`,
-    ...(needsReshard ? ['reshard: true'] : []),
+    ...settingsLines(found.best, needsReshard || apply === undefined),
   ].join('\n');
 }
 

@@ -2,7 +2,9 @@
  * Says once in the log that a worker is saturated although the host has a core for another one. It samples whether each
  * worker is asleep, so the workers measure nothing themselves.
  */
+
 import { cpus, loadavg } from 'node:os';
+import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { usableCores } from '../../platform/cores.ts';
 import { DOORBELL_ASLEEP, WORKER_DOORBELL_WORD, WORKER_READY_WORD } from '../../rings/layout.ts';
 import type { Topology } from './topology.ts';
@@ -72,8 +74,8 @@ export class SaturationMonitor {
     const setting = workers < this.#shards ? `workers above ${workers}` : `shards and workers above ${workers}`;
     return (
       `A worker has been saturated for ${(SAMPLES * SAMPLE_MS) / 1000} s, while ${Math.floor(free)} of the cores were free. ` +
-      `If the load has many routing keys, raise ${setting}${workers < logs ? '' : ', which needs the setting reshard'}. ` +
-      '`synod tune` measures the gain.'
+      `If the load has many routing keys, raise ${setting}. \`synod tune\` measures the gain.` +
+      (workers < logs ? '' : ` To change that, ${reshardAdvice('the new settings')}.`)
     );
   }
 }

@@ -14,6 +14,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
+import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { type ClusterShape, checkIsReplica } from './convert-replica.ts';
 import {
   hasSegments,
@@ -266,7 +267,7 @@ function readOrMakeCluster(config: StoredConfig): ClusterFile {
   if (cluster === undefined) return makeCluster(config, join(config.directory, 'cluster.json'));
   if (cluster.shards !== config.shards) {
     throw mismatch(
-      `${config.directory} was made with ${cluster.shards} shards, not ${config.shards}: open it with shards ${cluster.shards}, or add reshard: true to move its data to ${config.shards} shards.`,
+      `${config.directory} was made with ${cluster.shards} shards, not ${config.shards}: open it with shards ${cluster.shards}. To change the count, ${reshardAdvice(`shards: ${config.shards}`)}.`,
     );
   }
   if (cluster.replicas !== config.replicas) {

@@ -90,7 +90,7 @@ test('keys, revisions, tags, leases, locks, queues, rate limits and ids follow, 
   for (const session of sessions) session.detach();
   await before.close();
 
-  await rejects(open({ shards: 3, replicas }), 'ERR_SYNOD_DIRECTORY_MISMATCH', /add reshard: true/);
+  await rejects(open({ shards: 3, replicas }), 'ERR_SYNOD_DIRECTORY_MISMATCH', /shards: 3 and reshard: 'rolling'/);
   const steps = new Set<string>();
   const logger = { debug() {}, info: ({ step }: { step?: string }) => step && steps.add(step), warn() {}, error() {} };
   await using cluster = await open({ shards: 3, replicas, workers: 2, reshard: true, logger });

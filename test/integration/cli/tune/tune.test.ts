@@ -24,7 +24,7 @@ effort(test.skip, test)(
       assert.is(code, 0, stderr);
       const { best, baseline, size, trials, reasons, apply } = JSON.parse(stdout);
       assert.equal(baseline, { shards: 3, workers: 1 });
-      const steps = `shards: ${best.shards}, workers: ${best.workers}, reshard: true`;
+      const steps = `shards: ${best.shards}, workers: ${best.workers} and reshard: 'rolling'`;
       assert.match(apply.join('\n'), best.shards === 3 ? 'No data has to move' : steps);
       validateOptions({ ...best, durability: 'memory' });
       assert.ok(size.memoryBytes > 0 && trials.length >= 5 && reasons.length >= 2, stdout);

@@ -20,14 +20,14 @@ function adviceFor(files: Record<string, object>, shards: number, workers: numbe
 
 const STORED = { shards: 4, logs: 2 };
 
-test('a cluster needs reshard: true for another count or more workers than logs, and otherwise only a restart', () => {
-  assert.match(adviceFor({ 'cluster.json': STORED }, 8, 1), 'shards: 8, workers: 1, reshard: true');
-  assert.match(adviceFor({ 'cluster.json': STORED }, 4, 3), 'shards: 4, workers: 3, reshard: true');
+test('a cluster needs reshard for another count or more workers than logs, and otherwise only a restart', () => {
+  assert.match(adviceFor({ 'cluster.json': STORED }, 8, 1), "shards: 8, workers: 1 and reshard: 'rolling'");
+  assert.match(adviceFor({ 'cluster.json': STORED }, 4, 3), "shards: 4, workers: 3 and reshard: 'rolling'");
   assert.match(adviceFor({ 'cluster.json': STORED }, 4, 2), /has 4 shards and 2 logs\. No data has to move/);
 });
 
-test('nodes need a restart of all with --reshard, and a user machine needs its two methods only for another count', () => {
-  assert.match(adviceFor({ 'node.json': STORED }, 8, 2), /stop all nodes[\s\S]*--shards 8 --workers 2 --reshard\n/);
+test('nodes need a rolling restart, and a user machine needs its two methods only for another count', () => {
+  assert.match(adviceFor({ 'node.json': STORED }, 8, 2), /one node at a time.*'rolling'\.\nThe nodes keep serving/);
   const user = { 'node.json': STORED, 'machine.json': { kind: 'user' } };
   assert.match(adviceFor(user, 8, 2), 'exportByKey');
   assert.not.match(adviceFor(user, 4, 4), 'exportByKey');

@@ -25,7 +25,7 @@ function advice({ sleepsEvery = 20, used = 1.5, free = 2.5, shards = 4, logs = 1
 }
 
 test('a saturated worker beside a free core is reported with the settings to change', () => {
-  assert.match(advice({}), /2 of the cores were free.*raise workers above 1, which needs the setting reshard/);
+  assert.match(advice({}), /2 of the cores were free.*raise workers above 1\. .* reshard: 'rolling'/);
   assert.match(advice({ logs: 2 }), 'raise workers above 1. ');
   assert.match(advice({ shards: 1 }), 'raise shards and workers above 1');
 });
