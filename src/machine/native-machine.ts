@@ -106,6 +106,10 @@ export class NativeMachine implements HostedMachine, HostedStore {
     return this.#numbers[EXTRA_PUTS];
   }
 
+  takeEarliestDate(): number {
+    return this.#numbers[DUE] === Number.POSITIVE_INFINITY ? 0 : this.#addon.machineTakeDate();
+  }
+
   storeKeys(): number {
     return this.#numbers[KEYS];
   }

@@ -7,7 +7,8 @@
  *   follower   has all chosen values and waits for nothing ─▶ quiesces, and says so in its response
  *
  * An election does not count as activity, so a new leader with nothing to do quiesces at once. That keeps the startup
- * of thousands of groups cheap. Nor does the record of a level of rules, which every group logs once.
+ * of thousands of groups cheap. Nor does the record of a level of rules, which every group logs once, or a
+ * checkpoint of log time.
  *
  * A quiesced group would be slow to notice a dead member, so the worker calls `suspect` when a link's own pings fail.
  * This file affects only liveness: ballots and votes ignore it, and leases use the clock.
@@ -111,14 +112,17 @@ export class Quiescence {
 
   /** True if there has been no activity for `quiesceTicks`. */
   get isUnused(): boolean {
-    const { tick, timing } = this.#state;
-    return tick - this.#activityTick >= timing.quiesceTicks;
+    return this.idleTicks >= this.#state.timing.quiesceTicks;
   }
 
-  /** Lets a leader that was unused before its last proposal quiesce as soon as that slot is chosen. */
-  discountProposal(): void {
-    const { tick, timing } = this.#state;
-    this.#activityTick = tick - timing.quiesceTicks;
+  /** The number of ticks since the last activity. */
+  get idleTicks(): number {
+    return this.#state.tick - this.#activityTick;
+  }
+
+  /** Makes the last proposal and its votes count as no activity. `idleTicks` is the value from before it. */
+  discountProposal(idleTicks: number): void {
+    this.#activityTick = this.#state.tick - idleTicks;
     this.#discountsVotes = true;
   }
 

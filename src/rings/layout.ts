@@ -67,11 +67,12 @@ export const SESSION_INDEX_BITS = 12;
  * A batch is the value of one slot: a header, followed by command and padding records. A padding record may precede a
  * run, so that the source and destination of its copy are congruent modulo 64. A value of length 0 is a no-op.
  *
- *   0   MAGIC
- *   4   reserved, 0
+ *   0   TERM_MAGIC | term, or | TERMS for an opening (replica/apply/batch-header); MAGIC before RULES_08
+ *   4   the seconds of the calendar stamp, or 0 (replica/apply/calendar-stamp)
  *   8   LOG_TIME_LOW, LOG_TIME_HIGH   milliseconds of log time (S19)
  */
 export const BATCH_MAGIC = 0x5a7c0001;
+export const BATCH_TERM_MAGIC = 0x5a7d0000;
 export const BATCH_MAGIC_WORD = 0;
 export const BATCH_LOG_TIME_WORD = 2;
 export const BATCH_HEADER_BYTES = 16;
@@ -207,6 +208,8 @@ export const REPLY_QUERY_FAILED = 5;
 export const REPLY_TOO_LARGE = 6;
 /** The query did not run: the replica lacks slots that the answer must reflect, and its disk is full. */
 export const REPLY_NO_SPACE = 7;
+/** The query found a key whose date has passed, and the group has not logged the calendar that would remove it. */
+export const REPLY_NO_CALENDAR = 8;
 
 /*
  * A doorbell is one word on its own line: 0 = awake, 1 = asleep. The sleeper stores 1, checks its sources again, and

@@ -146,7 +146,7 @@ function testIsolates(): void {
     logCloseDirectory: 'addon.logCloseDirectory(directory)',
     machineIdentity: "addon.machineIdentity('kv')",
     machineOpen: "addon.machineOpen('', 0, 0)",
-    readerOpen: 'addon.readerOpen(view, 0, view, ids)',
+    readerOpen: 'addon.readerOpen(view, 0, view, ids, view)',
     loading: 'process.dlopen({ exports: {} }, file)',
   };
   for (const [name, call] of Object.entries(calls)) {

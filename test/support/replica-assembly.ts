@@ -20,6 +20,8 @@ import type { Transport } from '../../src/transport/transport.ts';
 import { hosted } from './hosted.ts';
 import { makeHostedLog, makeWorkerData } from './worker-data.ts';
 
+/** The wall clock at monotonic time 0, unless a test has its own. */
+export const EPOCH_MS = 1.8e12;
 const replyMemory = makeReplyMemory();
 /** The test opens the WAL itself, so all replicas can share this description and its unused memory. */
 const { log: LOG } = makeHostedLog(0, []);
@@ -62,7 +64,13 @@ export class ReplicaAssembly {
         ...{ ...WORKER, ...worker, shards: groups.length, logs: [{ log: this.#log, groups: [...groups] }] },
         tuning: { ...WORKER.tuning, timeStages: false, ...tuning },
       },
-      ...{ transport, clock, post, replyMemory, bulk: makePortableBulk(crc32c), checksum: crc32c, addon: undefined },
+      clock: {
+        ms: clock.ms,
+        countsSuspend: clock.countsSuspend,
+        read: () => clock.read(),
+        wallMs: () => clock.wallMs?.() ?? EPOCH_MS + Math.floor(clock.ms[0]),
+      },
+      ...{ transport, post, replyMemory, bulk: makePortableBulk(crc32c), checksum: crc32c, addon: undefined },
       createMachine: ({ groupId }) => hosted(createMachine(groupId)),
       notifyClient: () => {},
       progress: new StartProgress(post),

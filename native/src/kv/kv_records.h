@@ -69,7 +69,22 @@ class KvRecords {
     return lease == 0 ? 0 : deadline(lease);
   }
 
-  bool isExpired(int32_t block, double logTimeMs) const { return deadline(block) <= logTimeMs; }
+  // If the key is live and has a date, this also notes the date in `earliestDate`.
+  bool isExpired(int32_t block, double logTimeMs) const {
+    const double expiry = store.expiry(block);
+    if (expiry >= 0) return expiry != 0 && expiry <= logTimeMs;
+    if (expiry >= -kLeaseIdMax) {
+      const int32_t lease = findLease(-expiry);
+      return lease == 0 || isExpired(lease, logTimeMs);
+    }
+    if (deadline(block) <= logTimeMs) return true;
+    const double date = expiry - kCalendarBase;
+    if (earliestDate == 0 || date < earliestDate) earliestDate = date;
+    return false;
+  }
+
+  // The earliest date of the live keys that this thread has found, or 0. Several threads may query a machine at once.
+  static inline thread_local double earliestDate = 0;
 
   // Returns the address of the entry that represents the lease with this id, or 0 if there is none.
   int32_t findLease(double id) const {

@@ -3,6 +3,7 @@ import { readRefusal } from '../../api/refusals.ts';
 import { SynodError } from '../../base/errors.ts';
 import {
   REPLY_EVICTED,
+  REPLY_NO_CALENDAR,
   REPLY_NO_SPACE,
   REPLY_QUERY_FAILED,
   REPLY_SESSION_EXPIRED,
@@ -122,8 +123,14 @@ export function replyError(
     case REPLY_NO_SPACE:
       return new SynodError(
         'ERR_SYNOD_DISK_FULL',
-        'This replica cannot catch up for the read, because its disk is full. Free disk space, use another ' +
+        'This replica cannot catch up or expire a key for the read, because its disk is full. Free disk space, use another ' +
           "node, or read with consistency 'stale'.",
+      );
+    case REPLY_NO_CALENDAR:
+      return new SynodError(
+        'ERR_SYNOD_TIMEOUT',
+        "The read found a key whose date has passed by this node's clock, but the shard cannot log its expiry. " +
+          'Check the disks and clocks of the members, and try again.',
       );
     case REPLY_QUERY_FAILED:
       return queryFailure(bytes, offset, length);

@@ -17,6 +17,8 @@
  * At a node, a `lease` read is local while this node leads the shard, holds the lease and has applied the read index
  * (rule W5 in rings/lane-lease). At a follower it is local under a read grant, unless a received slot may change its
  * answer (machine/kv/unapplied-slots).
+ *
+ * A read that finds a key whose date has long passed is left to the worker (replica/requests/date-guard).
  */
 import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
@@ -32,6 +34,7 @@ import {
   KV_RANGE,
   RANGE_COUNT,
 } from '../../machine/kv/protocol/layout.ts';
+import { isOverdue } from '../../machine/kv/protocol/overdue.ts';
 import { KV_GET, KV_HEADER_BYTES } from '../../machine/kv/protocol/single-key.ts';
 import { UnappliedSlots } from '../../machine/kv/unapplied-slots.ts';
 import type { NativeBinding, NativeReader } from '../../platform/addon/binding.ts';
@@ -75,6 +78,8 @@ export class LocalReads {
   readonly #lease = new Float64Array(2);
   /** Receives the current time from the addon, which reads the same clock that the workers use for leader leases. */
   readonly #clock = new Float64Array(new SharedArrayBuffer(8));
+  /** Receives the earliest date of the keys that a query has found, or 0. */
+  readonly #date = new Float64Array(new SharedArrayBuffer(8));
   #clockId: number | undefined;
   /** The local reads in this iteration of the event loop, and the count at which the clock is read next. */
   #reads = 0;
@@ -105,7 +110,7 @@ export class LocalReads {
     const ids = this.#status.map((replica) => windowIdOf(replica[shard]));
     // Open the native reader now, before the first read is sent to a worker. While it is open, the reader keeps alive
     // the structures through which each replica exposes its kv state to other threads.
-    const reader = this.#addon.readerOpen(this.#bytes, QUERY_BYTES, lane.lane.seen, ids);
+    const reader = this.#addon.readerOpen(this.#bytes, QUERY_BYTES, lane.lane.seen, ids, this.#date);
     const needsLease = !this.#hasAllReplicas && lane.lane.kind === LANE_READS_LEASE;
     const status = new StatusReader(this.#status[0][shard]);
     const marks = needsLease ? KeyMarks.of(this.#status[0][shard]) : undefined;
@@ -165,7 +170,7 @@ export class LocalReads {
     if (this.#reads >= this.#nextClockRead && !this.#continuesTurn()) return false;
     this.#bytes.set(query);
     const length = this.#addon.readerQuery(reader, query.length);
-    if (length < 0) return false;
+    if (length < 0 || (this.#date[0] !== 0 && isOverdue(this.#date[0], Date.now()))) return false;
     this.#reads += 1 + Math.floor(length / BYTES_PER_READ);
     to.reply(context, this.#bytes, QUERY_BYTES, length);
     return true;

@@ -13,15 +13,10 @@ import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { CLASSES } from '../../machine/kv/block.ts';
 import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
 import { KV_UPGRADE } from '../../machine/kv/protocol/layout.ts';
+import { isTag } from '../../replica/apply/batch-header.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
-import {
-  BATCH_HEADER_BYTES,
-  BATCH_MAGIC,
-  COMMAND_HEADER_BYTES,
-  RECORD_TYPE_SHIFT,
-  TYPE_COMMAND,
-} from '../../rings/layout.ts';
+import { BATCH_HEADER_BYTES, COMMAND_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_COMMAND } from '../../rings/layout.ts';
 import { STATE_FOLDERS } from '../../storage/datadir/spare-state.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { readSnapshot, readSnapshotName } from '../../storage/snapshot/format.ts';
@@ -106,7 +101,7 @@ function* classifyCommands(segment: string): Generator<Detected> {
     closeSync(file);
   }
   for (let value = ENTRY_HEADER_BYTES; value < LOG_BYTES_READ; value += ENTRY_HEADER_BYTES) {
-    if (words[value >> 2] !== BATCH_MAGIC) continue;
+    if (!isTag(words[value >> 2])) continue;
     const end = Math.min(LOG_BYTES_READ, value + words[((value - ENTRY_HEADER_BYTES) >> 2) + ENTRY_VALUE_LENGTH_WORD]);
     for (let at = value + BATCH_HEADER_BYTES; at < end && words[at >> 2] > 0; at += align(words[at >> 2], 8)) {
       if (words[(at >> 2) + 1] >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND) continue;

@@ -449,6 +449,10 @@ export class KvMachine implements HostedMachine, HostedStore {
     return this.#extraPuts;
   }
 
+  takeEarliestDate(): number {
+    return this.#records.takeEarliestDate();
+  }
+
   storeKeys(): number {
     return this.#store.count;
   }

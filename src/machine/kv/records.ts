@@ -36,6 +36,7 @@ export class KvRecords {
    * log time.
    */
   calendarOffset = 0;
+  readonly #earliestDate = new Float64Array(1);
   readonly #leaseKey = new Int32Array(reservedKey(RESERVED_LEASE, 8).buffer);
 
   /**
@@ -60,8 +61,24 @@ export class KvRecords {
     return lease === 0 ? 0 : this.deadline(lease);
   }
 
+  /** If the key is live and has a date, this also notes the date for `takeEarliestDate`. */
   isExpired(block: number, logTimeMs: number): boolean {
-    return this.deadline(block) <= logTimeMs;
+    const expiry = this.store.expiry(block);
+    if (expiry >= 0) return expiry !== 0 && expiry <= logTimeMs;
+    if (expiry >= -LEASE_ID_MAX) {
+      const lease = this.findLease(-expiry);
+      return lease === 0 || this.isExpired(lease, logTimeMs);
+    }
+    if (this.deadline(block) <= logTimeMs) return true;
+    const date = expiry - CALENDAR_BASE;
+    if (this.#earliestDate[0] === 0 || date < this.#earliestDate[0]) this.#earliestDate[0] = date;
+    return false;
+  }
+
+  takeEarliestDate(): number {
+    const date = this.#earliestDate[0];
+    this.#earliestDate[0] = 0;
+    return date;
   }
 
   /** Returns the address of the reserved entry that represents lease `id`, or 0 if there is no such lease. */

@@ -29,7 +29,6 @@ import { NativeMachine } from '../../machine/native-machine.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_LOG_TIME_WORD,
-  BATCH_MAGIC,
   COMMAND_HEADER_BYTES,
   COMMAND_NUMBER_HIGH_MASK,
   COMMAND_NUMBER_LOW_WORD,
@@ -51,11 +50,12 @@ import {
   TYPE_RESUME_SESSION,
   TYPE_SWITCH,
 } from '../../rings/layout.ts';
+import { isTag, OPENING_TAG, TERMS, termOf } from './batch-header.ts';
 import { ALLOWS_REQUESTS, CURRENT_RULES, readStamp, stampFlags } from './calendar-stamp.ts';
 import { DigestHistory } from './digest-history.ts';
 import { chainParts } from './image-chain.ts';
 import { longCall } from './long-call.ts';
-import { IMAGE_HEAD_BYTES, MachineVersion } from './machine-version.ts';
+import { IMAGE_HEAD_BYTES, MachineVersion, termOfImage } from './machine-version.ts';
 import { NativeBatch } from './native-batch.ts';
 import { encodeMessage, messageOf } from './query-error.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
@@ -115,6 +115,12 @@ export class Applier {
   digest = 0;
   /** The number of commands that the state machine has applied, including those covered by a restored snapshot. */
   commands = 0;
+  /** The number of openings that have been applied, modulo TERMS. It is replicated state (batch-header.ts). */
+  term = 0;
+  /** One past the last slot that set the calendar, since this replica started. */
+  calendarEnd: Slot = 0;
+  /** Counts the empty batches that removed a key or ran a timer. It is not part of the state. */
+  fruitfulBatches = 0;
   /** True while a snapshot is being restored, during which the machine accepts neither commands nor queries. */
   isRestoring = false;
   /** True once the snapshot at close has been requested. A timer that fired after it would have to be replayed. */
@@ -208,13 +214,18 @@ export class Applier {
     return this.#machine.setCalendar !== undefined;
   }
 
+  /** Returns the earliest date of the keys that were found since the last call, or 0 if none had a date. */
+  takeEarliestDate(): number {
+    return this.#machine.store?.takeEarliestDate() ?? 0;
+  }
+
   /** The buffer that holds the reply to the last query in its first `queryLength` bytes. */
   get queryBytes(): Uint8Array {
     return this.#queryReply.bytes;
   }
 
   /**
-   * Applies the value of `slot`, which must be the next in order. A length of 0 is a no-op. With `mayPause`, a long
+   * Applies the value of `slot`, which must be the next in order. A length of 0 is a no-op, as is a void batch. With `mayPause`, a long
    * migration returns early with `isMigrating` set, and the caller passes the same slot again until that is false.
    *
    * requires V6: no restore is in progress
@@ -232,26 +243,42 @@ export class Applier {
     this.scanner?.finish();
     heartbeat.beat();
     this.#logTime[1] = this.#logTime[0];
-    if (length > 0) {
-      assert(
-        length >= BATCH_HEADER_BYTES && words[offset >> 2] === BATCH_MAGIC,
-        'a value must begin with a batch header',
-      );
-      const time = (offset >> 2) + BATCH_LOG_TIME_WORD;
-      const logTime = fromWords(words[time], words[time + 1]);
-      if (logTime > this.#logTime[0]) this.#logTime[0] = logTime;
-      this.#prepare(bytes, words, slot);
-      if (this.usesCalendar) this.#command.calendarMs = readStamp(words, offset, length);
-      try {
+    if (length === 0) return;
+    const tag = words[offset >> 2];
+    assert(length >= BATCH_HEADER_BYTES && isTag(tag), 'a value must begin with a batch header');
+    if (tag === OPENING_TAG) this.term = (this.term + 1) % TERMS;
+    else if (termOf(tag) !== this.term) return;
+    const time = (offset >> 2) + BATCH_LOG_TIME_WORD;
+    const logTime = fromWords(words[time], words[time + 1]);
+    if (logTime > this.#logTime[0]) this.#logTime[0] = logTime;
+    this.#prepare(bytes, words, slot);
+    if (this.usesCalendar) this.#command.calendarMs = readStamp(words, offset, length);
+    try {
+      if (length <= BATCH_HEADER_BYTES + RECORD_HEADER_BYTES) this.#applyEmpty(words, offset, length, slot);
+      else {
         this.#elapse();
-        const unixMs = length === BATCH_HEADER_BYTES + RECORD_HEADER_BYTES ? readStamp(words, offset, length) : 0;
-        if (unixMs !== 0) this.#machine.setCalendar?.(unixMs, this.#logTime[0]);
         if (this.isStamped) this.#beginBatch(stampFlags(words, offset, length));
-        this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
-      } catch (cause) {
-        throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);
       }
+      this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
+    } catch (cause) {
+      throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);
     }
+  }
+
+  /** Lets time pass in a batch without commands, whose stamp sets the calendar. */
+  #applyEmpty(words: Int32Array, offset: number, length: number, slot: Slot): void {
+    const machine = this.#machine;
+    const { digest } = this;
+    const storeBytes = machine.store?.storeBytes() ?? 0;
+    this.#elapse();
+    const unixMs = length > BATCH_HEADER_BYTES ? readStamp(words, offset, length) : 0;
+    if (unixMs !== 0) {
+      machine.setCalendar?.(unixMs, this.#logTime[0]);
+      this.calendarEnd = slot + 1;
+    }
+    // An opening runs no timer, because a switch of the machine's version may have to come first.
+    if (this.isStamped && words[offset >> 2] !== OPENING_TAG) this.#beginBatch(stampFlags(words, offset, length));
+    if (this.digest !== digest || (machine.store?.storeBytes() ?? 0) !== storeBytes) this.fruitfulBatches += 1;
   }
 
   #beginBatch(flags: number): void {
@@ -518,6 +545,7 @@ export class Applier {
   #head(): Uint8Array {
     return this.version.extendHead(
       new Uint8Array(Float64Array.of(this.#logTime[0], this.digest, this.commands).buffer),
+      this.term,
     ); // reason: snapshots are not on the hot path
   }
 
@@ -567,6 +595,7 @@ export class Applier {
     this.#logTime[0] = head[0];
     this.digest = head[1];
     this.commands = head[2];
+    this.term = termOfImage(value as Uint8Array);
     this.isRestoring = false;
   }
 

@@ -12,6 +12,8 @@ import { HEARTBEAT, HEARTBEAT_REPLY, READ_INDEX, READ_INDEX_REPLY } from '../../
 export interface DriverClock {
   readonly ms: Float64Array;
   read(): void;
+  /** Replaces `Date.now` in a simulation. */
+  wallMs?(): number;
 }
 
 /** A clock that never advances, for groups without leases. */

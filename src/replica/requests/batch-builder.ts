@@ -1,20 +1,17 @@
 /**
  * Gathers runs of command records from a group's lanes into one staged value; see "Batch" in rings/layout.
  * Each run is copied once. A padding record before it makes source and destination congruent modulo 64, because
- * `memcpy` can be much slower otherwise.
+ * `memcpy` can be much slower otherwise. The header is left for the caller to write (worker/time-keeper).
  *
  *   staged value:  | batch header | pad | run of lane 0 | pad | run of lane 1 | …
  * @hot
  */
 import { assert } from '../../base/assert.ts';
-import { align, highWord } from '../../base/bits.ts';
+import { align } from '../../base/bits.ts';
 import { VALUE_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import {
   BATCH_HEADER_BYTES,
-  BATCH_LOG_TIME_WORD,
-  BATCH_MAGIC,
-  BATCH_MAGIC_WORD,
   COMMAND_HEADER_BYTES,
   COMMAND_NUMBER_LOW_WORD,
   COMMAND_SESSION_WORD,
@@ -88,9 +85,9 @@ export class BatchBuilder {
   readonly #bytesTarget: number;
   /** The byte offset, in the WAL's staging area, of the batch that was built last. */
   offset = 0;
-  /** The index of the source that the next batch reads first. It rotates, so that no source starves the others. */
   /** True if a run in the batch that was built last may include a kv upgrade. */
   mayHoldUpgrade = false;
+  /** The index of the source that the next batch reads first. It rotates, so that no source starves the others. */
   #turn = 0;
   #capacity = 0;
   #length = 0;
@@ -125,7 +122,7 @@ export class BatchBuilder {
    * Builds a batch from the commands waiting in `lanes`. Returns the batch's length, or 0 if no command is waiting or
    * the WAL's in-memory buffer is full.
    */
-  build(lanes: readonly RunSource[], logTimeMs: Float64Array): number {
+  build(lanes: readonly RunSource[]): number {
     this.#length = 0;
     this.#capacity = 0;
     this.mayHoldUpgrade = false;
@@ -141,7 +138,6 @@ export class BatchBuilder {
     }
     this.#turn = count === 0 ? 0 : (this.#turn + 1) % count;
     if (this.#length <= BATCH_HEADER_BYTES) return 0;
-    this.#writeHeader(logTimeMs);
     return this.#length;
   }
 
@@ -163,9 +159,8 @@ export class BatchBuilder {
    * Builds a batch without commands, which only advances the group's replicated clock (log time). Returns the batch's
    * length, or 0 if the WAL's in-memory buffer is full.
    */
-  buildEmpty(logTimeMs: Float64Array): number {
+  buildEmpty(): number {
     if (!this.#stage(0)) return 0;
-    this.#writeHeader(logTimeMs);
     return this.#length;
   }
 
@@ -173,7 +168,7 @@ export class BatchBuilder {
    * Builds a batch that opens a session, runs one command in it and closes it. `session` must be the id that the
    * session table will assign next. Returns the batch's length, or 0 if the WAL's in-memory buffer is full.
    */
-  buildAlone(command: Uint8Array, session: number, logTimeMs: Float64Array): number {
+  buildAlone(command: Uint8Array, session: number): number {
     const size = COMMAND_HEADER_BYTES + command.length;
     if (!this.#stage(size + 4 * COMMAND_HEADER_BYTES)) return 0;
     // Opening a session requires a unique nonce, which a client would choose at random. The leader opens this session
@@ -184,7 +179,6 @@ export class BatchBuilder {
     const payload = this.#writeRecord(TYPE_COMMAND, size, 1, session);
     this.#log.stagedBytes.set(command, 4 * payload);
     this.#writeRecord(TYPE_CLOSE_SESSION, COMMAND_HEADER_BYTES, 0, session);
-    this.#writeHeader(logTimeMs);
     return this.#length;
   }
 
@@ -242,14 +236,5 @@ export class BatchBuilder {
       for (let i = 2; i < pad >> 2; i++) log.stagedWords[word + i] = 0;
     }
     this.#length += pad + size;
-  }
-
-  #writeHeader(logTimeMs: Float64Array): void {
-    const words = this.#log.stagedWords;
-    const word = this.offset >> 2;
-    words[word + BATCH_MAGIC_WORD] = BATCH_MAGIC;
-    words[word + BATCH_MAGIC_WORD + 1] = 0;
-    words[word + BATCH_LOG_TIME_WORD] = logTimeMs[0];
-    words[word + BATCH_LOG_TIME_WORD + 1] = highWord(logTimeMs[0]);
   }
 }

@@ -5,7 +5,7 @@
  *
  *   active ── idle at a tick ──▶ inactive
  *      ▲                            │
- *      └─ frame, lane, control message, tick
+ *      └─ frame, lane, control message, tick, checkpoint of log time
  *
  * If thousands of groups held elections at once, they would exceed their timeouts. They therefore start quiesced and
  * wake a few at a time, in the same order on all members. They wake in the same way for a switch of the machine's
@@ -44,7 +44,7 @@ export class ActiveGroups {
   readonly active: GroupRunner[] = [];
   readonly #groups: readonly GroupRunner[];
   /** By group id: whether the group is active. */
-  readonly #isAttended: boolean[] = [];
+  readonly #isActive: boolean[] = [];
   /**
    * By group id: true if the group has been idle since the last tick, so that its reported status is current. Only
    * active groups report their status, so a group is not deactivated until this flag is true.
@@ -56,7 +56,7 @@ export class ActiveGroups {
    * active, so that their request queues are polled.
    */
   readonly #quiet: WakeupBitmap | undefined;
-  readonly #onStirred = (id: GroupId): void => this.activate(this.#byId[id] as GroupRunner);
+  readonly #onWoken = (id: GroupId): void => this.activate(this.#byId[id] as GroupRunner);
   /**
    * The number of subsets, called phases, into which quiesced (idle) groups are divided so that they do not all tick at
    * once. A group is in the same subset on all members.
@@ -72,6 +72,8 @@ export class ActiveGroups {
    */
   #unswept = 0;
   readonly #sweptAt = new Float64Array(1);
+  /** No inactive group must run before this monotonic time. */
+  readonly #wakeAtMs = Float64Array.of(Number.POSITIVE_INFINITY);
 
   /** `shards` is the number of shards in the cluster. */
   constructor(groups: readonly GroupRunner[], quiet?: WakeupBitmap, shards = 0) {
@@ -81,7 +83,7 @@ export class ActiveGroups {
     for (let i = 0; i < groups.length; i++) {
       const group = groups[i] as GroupRunner;
       this.#byId[group.groupId] = group;
-      this.#isAttended[group.groupId] = true;
+      this.#isActive[group.groupId] = true;
       this.active.push(group);
       group.driver.replica.quiescence.onUnquiesced = () => this.activate(group);
       if (i >= AWAKE_AT_START) group.driver.replica.quiescence.startQuiesced();
@@ -94,6 +96,27 @@ export class ActiveGroups {
    */
   resetWakeScan(): void {
     this.#woken = 0;
+  }
+
+  get wakeAtMs(): number {
+    return this.#wakeAtMs[0];
+  }
+
+  /** Called once per tick. Activates the groups whose checkpoint of log time is due. */
+  wakeDue(): void {
+    const groups = this.#groups;
+    if (this.#wakeAtMs[0] === Number.POSITIVE_INFINITY || groups[0].clockMs[0] < this.#wakeAtMs[0]) return;
+    this.#wakeAtMs[0] = Number.POSITIVE_INFINITY;
+    for (let i = 0; i < groups.length; i++) {
+      const group = groups[i] as GroupRunner;
+      if (this.#isActive[group.groupId] || !group.isRunning) continue;
+      if (group.wakeAtMs <= group.clockMs[0]) this.activate(group);
+      else this.#noteWakeTime(group);
+    }
+  }
+
+  #noteWakeTime({ wakeAtMs }: GroupRunner): void {
+    if (wakeAtMs < this.#wakeAtMs[0]) this.#wakeAtMs[0] = wakeAtMs;
   }
 
   /** Called once per tick. Wakes a few of the quiesced (idle) groups that have no leader or must switch. */
@@ -143,15 +166,15 @@ export class ActiveGroups {
    */
   activate(group: GroupRunner, isKnown = false): void {
     if (!isKnown) this.#isKnown[group.groupId] = false;
-    if (this.#isAttended[group.groupId] === true || !group.isRunning) return;
-    this.#isAttended[group.groupId] = true;
+    if (this.#isActive[group.groupId] === true || !group.isRunning) return;
+    this.#isActive[group.groupId] = true;
     this.#quiet?.delete(group.groupId);
     this.active.push(group);
   }
 
   /** Called once per iteration. Activates the groups that clients have woken. */
   poll(): void {
-    this.#quiet?.poll(this.#onStirred);
+    this.#quiet?.poll(this.#onWoken);
   }
 
   /**
@@ -188,8 +211,9 @@ export class ActiveGroups {
       }
       this.active[i] = this.active[this.active.length - 1] as GroupRunner;
       this.active.pop();
-      this.#isAttended[group.groupId] = false;
+      this.#isActive[group.groupId] = false;
       this.#quiet?.add(group.groupId);
+      if (group.isRunning) this.#noteWakeTime(group);
       // Check the group for work once more. A client that wrote a request just before the group was marked idle in the
       // wake-up bitmap did not wake the group.
       if (group.isRunning && !group.isQuiet(true)) this.activate(group);

@@ -117,6 +117,9 @@ export class DeferredWork {
       get isQuiet() {
         return loop.isQuiet;
       },
+      get quietMs() {
+        return loop.quietMs;
+      },
       start: () => loop.start(),
       runMissedTicks: () => this.admit(runMissedTicks),
       turn: () => {

@@ -93,6 +93,13 @@ export class WorkerLoop {
     return !this.#isHeld && this.#host.isQuiet;
   }
 
+  /** How long a quiet worker may sleep. */
+  get quietMs(): number {
+    const { clockMs, tickMs } = this.#ports;
+    const leftMs = Math.ceil(this.#host.wakeAtMs - clockMs[0]);
+    return leftMs < IDLE_MS ? Math.max(leftMs, tickMs) : IDLE_MS;
+  }
+
   /** Runs one iteration, and returns the amount of work done. */
   turn(): number {
     const ports = this.#ports;
@@ -149,7 +156,7 @@ export class WorkerLoop {
     const { isQuiet } = this;
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
-    ports.sleeper.park(isBrief ? BRIEF_PARK_US : isQuiet ? IDLE_MS * 1000 : Math.floor(timeoutUs));
+    ports.sleeper.park(isBrief ? BRIEF_PARK_US : isQuiet ? this.quietMs * 1000 : Math.floor(timeoutUs));
     if (isQuiet) this.runMissedTicks();
   }
 

@@ -39,6 +39,10 @@ export class MultiWalScheduler implements Scheduler {
     return this.#hosts.every((host) => host.isQuiet);
   }
 
+  get wakeAtMs(): number {
+    return this.#hosts.reduce((first, host) => Math.min(first, host.wakeAtMs), Number.POSITIVE_INFINITY);
+  }
+
   takeCompleted(): number {
     let completed = 0;
     for (let i = 0; i < this.#hosts.length; i++) completed += (this.#hosts[i] as GroupScheduler).takeCompleted();

@@ -9,14 +9,13 @@
  * @hot
  */
 import { SynodError } from '../../base/errors.ts';
-import { IDLE_MS } from '../../base/limits.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_STOP_WORD } from '../../rings/layout.ts';
 import { listenLocally } from '../../rings/local-waker.ts';
 import type { LoopPorts, WorkerLoop } from './event-loop.ts';
 
 export type SharedLoopPorts = Pick<LoopPorts, 'block' | 'sleeper' | 'tickMs'>;
-export type Iterations = Pick<WorkerLoop, 'start' | 'turn' | 'isQuiet' | 'runMissedTicks'>;
+export type Iterations = Pick<WorkerLoop, 'start' | 'turn' | 'isQuiet' | 'quietMs' | 'runMissedTicks'>;
 
 export class SharedLoop {
   readonly #loop: Iterations;
@@ -27,6 +26,7 @@ export class SharedLoop {
   #timer: NodeJS.Timeout | undefined;
   /** True while the timer runs at the slow pace of a worker whose groups are all quiesced. */
   #isQuiet = false;
+  #paceMs = 0;
   #isScheduled = false;
   #isWaiting = false;
   #end: (error?: unknown) => void = () => {};
@@ -88,7 +88,8 @@ export class SharedLoop {
     sleeper.prepare();
     const isIdle = this.#loop.turn() === 0 && sleeper.isAsleep && this.#mayContinue();
     if (!isIdle) sleeper.cancel();
-    if (this.#loop.isQuiet !== this.#isQuiet) this.#pace(!this.#isQuiet);
+    const { isQuiet } = this.#loop;
+    if (isQuiet !== this.#isQuiet || (isQuiet && this.#loop.quietMs !== this.#paceMs)) this.#pace(isQuiet);
     return isIdle;
   }
 
@@ -116,6 +117,7 @@ export class SharedLoop {
   #pace(isQuiet: boolean): void {
     this.#isQuiet = isQuiet;
     clearInterval(this.#timer);
-    this.#timer = setInterval(this.#wake, isQuiet ? IDLE_MS : this.#ports.tickMs);
+    this.#paceMs = isQuiet ? this.#loop.quietMs : this.#ports.tickMs;
+    this.#timer = setInterval(this.#wake, this.#paceMs);
   }
 }

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { align, fromWords } from '../../../../src/base/bits.ts';
+import { align } from '../../../../src/base/bits.ts';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import type { BulkCopy } from '../../../../src/platform/memory/bulk-copy.ts';
 import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
@@ -11,8 +11,6 @@ import { LaneReader } from '../../../../src/rings/lane-reader.ts';
 import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
   BATCH_HEADER_BYTES,
-  BATCH_LOG_TIME_WORD,
-  BATCH_MAGIC,
   COMMAND_HEADER_BYTES,
   LANE_WRITES,
   RECORD_TYPE_SHIFT,
@@ -27,7 +25,6 @@ import { put } from '../../../support/lane-kit.ts';
 
 const SERIAL = 1;
 const TARGET = 1024;
-const NOW = Float64Array.of(2 ** 40 + 5);
 
 interface Ends {
   writer: LaneWriter;
@@ -85,7 +82,7 @@ function make(laneCount: number, bulk: BulkCopy = portableBulk) {
   const lanes = Array.from({ length: laneCount }, (_, n) => lane(n + 1));
   const builder = new BatchBuilder(log, bulk, TARGET);
   const readers = lanes.map(({ reader }) => reader);
-  const build = (): number[] => commands(log, builder, builder.build(readers, NOW));
+  const build = (): number[] => commands(log, builder, builder.build(readers));
   return { log, lanes, builder, readers, build };
 }
 
@@ -95,29 +92,14 @@ const test = suite('replica/requests/batch-builder');
 
 test('no batch is built if no command is waiting', () => {
   const { builder, readers } = make(2);
-  assert.is(builder.build(readers, NOW), 0);
-  assert.is(builder.build([], NOW), 0);
+  assert.is(builder.build(readers), 0);
+  assert.is(builder.build([]), 0);
 });
 
-test('a batch header has its type and a log time beyond 2^32', () => {
-  const { log, lanes, builder, readers } = make(1);
-  put(lanes[0].writer, 42);
-  const length = builder.build(readers, NOW);
-  const word = builder.offset >> 2;
-  assert.is(log.stagedWords[word], BATCH_MAGIC);
-  const time = word + BATCH_LOG_TIME_WORD;
-  assert.is(fromWords(log.stagedWords[time], log.stagedWords[time + 1]), NOW[0]);
-  assert.equal(commands(log, builder, length), [42]);
-});
-
-test('a batch without commands carries only the time, and waits for space like any other', () => {
-  const { log, builder } = make(0);
-  const length = builder.buildEmpty(NOW);
-  assert.is(length, BATCH_HEADER_BYTES);
-  const time = (builder.offset >> 2) + BATCH_LOG_TIME_WORD;
-  assert.is(fromWords(log.stagedWords[time], log.stagedWords[time + 1]), NOW[0]);
+test('a batch without commands has only room for its header, and waits for space like any other', () => {
+  assert.is(make(0).builder.buildEmpty(), BATCH_HEADER_BYTES);
   const full = new BatchBuilder(new FullLog() as unknown as Wal, portableBulk, TARGET);
-  assert.is(full.buildEmpty(NOW), 0);
+  assert.is(full.buildEmpty(), 0);
 });
 
 test('a batch includes runs of all lanes, each in the order of its lane', () => {
@@ -151,7 +133,7 @@ test('a batch closes at its target size, and the next one continues from there',
   const found: number[] = [];
   const lengths: number[] = [];
   for (;;) {
-    const length = builder.build(readers, NOW);
+    const length = builder.build(readers);
     if (length === 0) break;
     lengths.push(length);
     found.push(...commands(log, builder, length));
@@ -177,7 +159,7 @@ test('the next batch has the size that was predicted', () => {
   assert.ok(builder.next(readers) <= TARGET + 256);
   put(lanes[0].writer, 2, TYPE_COMMAND, 3 * TARGET);
   const next = builder.next(readers);
-  assert.ok(next > 3 * TARGET && builder.build(readers, NOW) <= next);
+  assert.ok(next > 3 * TARGET && builder.build(readers) <= next);
 });
 
 test('a busy lane does not starve the next one', () => {
@@ -193,9 +175,9 @@ test('while the tail of the log is full the commands stay in their lane', () => 
   const { writer, reader } = lane(1);
   const builder = new BatchBuilder(log as unknown as Wal, portableBulk, TARGET);
   put(writer, 7);
-  assert.is(builder.build([reader], NOW), 0);
+  assert.is(builder.build([reader]), 0);
   log.isFull = false;
-  const length = builder.build([reader], NOW);
+  const length = builder.build([reader]);
   assert.equal(commands(log as unknown as Wal, builder, length), [7]);
 });
 
@@ -217,14 +199,14 @@ test('a copy is dropped if the route changed during it', () => {
   };
   assert.equal(build(), [2]);
   put(lanes[0].writer, 3);
-  assert.is(builder.build(readers, NOW), 0, 'the lane is another one to read');
+  assert.is(builder.build(readers), 0, 'the lane is another one to read');
 });
 
 test('a batch takes its commands with their whole headers', () => {
   const { log, lanes, builder, readers } = make(1);
   lanes[0].writer.setSession(77);
   put(lanes[0].writer, 5);
-  builder.build(readers, NOW);
+  builder.build(readers);
   const { runOffset } = readers[0];
   const record = log.stagedBytes.slice(builder.offset, builder.offset + 256);
   const source = readers[0].bytes.slice(runOffset, runOffset + COMMAND_HEADER_BYTES + 8);
@@ -239,8 +221,8 @@ test('the same commands give the same value, regardless of earlier memory conten
       for (let i = 0; i <= n; i++) put(writer, 10 * n + i);
       writer.publish();
     }
-    const length = builder.build(readers, NOW);
-    return [...log.stagedBytes.slice(builder.offset, builder.offset + length)];
+    const length = builder.build(readers);
+    return [...log.stagedBytes.slice(builder.offset + BATCH_HEADER_BYTES, builder.offset + length)];
   });
   assert.equal(values[0], values[1]);
 });

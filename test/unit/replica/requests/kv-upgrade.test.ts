@@ -52,7 +52,7 @@ for (const member of [0, 1]) {
     client.put(4);
     cluster.ticks(10);
     for (const { machine } of cluster.members)
-      assert.equal((machine as CalendarMachine).events, [1, 'upgrade', 'calendar', 2, 3, 'calendar', 4]);
+      assert.equal((machine as CalendarMachine).events, ['calendar', 1, 'upgrade', 'calendar', 2, 3, 'calendar', 4]);
   });
 }
 
@@ -66,7 +66,7 @@ test('the leader does not search the commands of a lane that reports no upgrade'
   writer.bytes.set(UPGRADE, writer.claim(UPGRADE.length, TYPE_COMMAND));
   client.put(1);
   cluster.ticks(10);
-  assert.equal((cluster.members[0].machine as CalendarMachine).events, ['upgrade', 1]);
+  assert.equal((cluster.members[0].machine as CalendarMachine).events, ['calendar', 'upgrade', 1]);
 });
 
 test('a lane reports an upgrade until it is answered, and a queue only for the run that holds it', () => {

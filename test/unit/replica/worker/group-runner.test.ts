@@ -202,7 +202,7 @@ test('log time goes on from the last batch when another replica leads, whatever 
   assert.is(fourth - third, 70);
 });
 
-test('no batch follows a leap of log time until that is chosen, so that no later leader recovers one (S19)', () => {
+test('before the rules of 0.8, no batch follows a leap of log time until that is chosen, so that no later leader recovers one (S19)', () => {
   const cluster = led();
   const lane = openLane(cluster);
   const { state } = cluster.members[0].driver.replica;
@@ -255,23 +255,10 @@ test('a machine whose deadline stays in the past gets the time once per second',
   });
   maintain(cluster);
   while (told.length < 68) cluster.ticks(100);
-  const pauses = told.slice(64).map((time, i) => time - (told[63 + i] as number));
+  const pauses = told.slice(65).map((time, i) => time - (told[64 + i] as number));
+  assert.ok(told[64] - told[63] > 10, 'the next batch is a checkpoint');
   assert.ok((told[63] as number) < 10_000, 'at first as fast as it can');
   for (const pause of pauses) assert.ok(pause >= 1000 && pause < 1100, `${pauses}`);
-});
-
-test('log time continues from a later time that the leader applies after it has taken over', () => {
-  const cluster = led();
-  const lane = openLane(cluster);
-  const { applier } = groupOf(cluster, 0).driver;
-  Object.defineProperty(applier, 'logTimeMs', { value: 3_600_000, configurable: true });
-  put(lane.writer, 1);
-  cluster.settle();
-  Reflect.deleteProperty(applier, 'logTimeMs');
-  cluster.clockMs[0] += 70;
-  put(lane.writer, 2);
-  cluster.settle();
-  assert.equal(machineOf(cluster, 0).logTimes, [3_600_000, 3_600_070]);
 });
 
 test('log time is recorded every second while something is due later, and never if nothing is', () => {
@@ -309,13 +296,13 @@ function recovering() {
     groupId: 0,
     replica: {
       isLeader: true,
-      state: { leadershipSerial: 3, hasState: true },
+      state: { leadershipSerial: 3, hasState: true, window: { nextSlot: 5 } },
       recoveryEnd: 5,
       quiescence: { recordActivity: () => {} },
     },
     appliedWatermark: 4,
     applyChosen: () => 0,
-    applier: { dueMs: Number.POSITIVE_INFINITY },
+    applier: { dueMs: Number.POSITIVE_INFINITY, version: { level: 0 } },
     canPropose: () => false,
     divergence: { isInDoubt: false },
   };

@@ -28,7 +28,7 @@ for (const addon of new Set([undefined, loadNative('auto').binding])) {
       return job === undefined ? 0 : 1;
     };
     words[WORKER_OWNER_WORD] = 1;
-    const iterations = { start: () => {}, turn, isQuiet: false, runMissedTicks: () => {} };
+    const iterations = { start: () => {}, turn, isQuiet: false, quietMs: NEVER_MS, runMissedTicks: () => {} };
     const ended = new SharedLoop(iterations, { block, sleeper, tickMs: NEVER_MS }, 1, addon).run();
     const [remote, local] = [waker, new LocalWaker(block, waker)].map((one) => new Doorbell(block, 0, one));
     const stop = (): Promise<void> => {

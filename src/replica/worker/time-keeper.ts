@@ -1,0 +1,322 @@
+/**
+ * Gives each batch of a leader its term and its times, and proposes the batches that carry nothing else.
+ *
+ *   elected ─▶ opening ─▶ applied here ─▶ open: log time = the applied log time + what this clock has measured since
+ *
+ * Log time is the group's replicated clock. Between a command and any later slot it advances by no more than the real
+ * time since the command was sent, so no time to live ends early (S19). The calendar is the leader's wall clock, by
+ * which dates expire. It is logged as a stamp on an empty batch, and advances with log time until the next one.
+ *
+ * Before RULES_08 there are no openings. A leader is then open once it has applied the slots that it recovered.
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import { RULES_08 } from '../../base/rules.ts';
+import type { Slot } from '../../base/types.ts';
+import { BATCH_MAGIC } from '../../rings/layout.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
+import { OPENING_TAG, tagOf, writeBatchHeader } from '../apply/batch-header.ts';
+import { stampBatch } from '../apply/calendar-stamp.ts';
+import type { GroupDriver } from '../group/driver.ts';
+import type { BatchBuilder } from '../requests/batch-builder.ts';
+
+/**
+ * Something that is due may need several empty batches, as a mass expiry does. After this many in a row without any
+ * effect, the leader slows to one batch per CHECKPOINT_MS.
+ */
+const FUTILE_BATCHES_MAX = 64;
+/**
+ * While anything waits for its time, the leader logs an empty batch whenever its clock passes a multiple of this. A
+ * leader change or restart therefore loses at most this much log time, and all groups of a worker share one write.
+ */
+const CHECKPOINT_MS = 1000;
+/** A group does not quiesce if something is due this soon, so that neither its next checkpoint nor a failover is late. */
+const NEAR_MS = 2 * CHECKPOINT_MS;
+/** A quiesced follower that has applied no checkpoint for this long wakes up, which starts its election timeout. */
+const MISSED_CHECKPOINT_MS = 1.2 * CHECKPOINT_MS;
+/** The calendar is logged again if it differs from the wall clock by more than this. Users are promised 100 ms. */
+const CALENDAR_ERROR_MS = 50;
+/** A batch that follows a longer pause than this is a leap of log time (`#awaitsLeap`). */
+const LEAP_MS = 1.5 * CHECKPOINT_MS;
+const NEVER = Number.POSITIVE_INFINITY;
+
+// Indexes into `#ms`.
+/** The log time at the last reading of the clock. */
+const NOW = 0;
+/** Log time minus the monotonic clock. Until the leader is open, it holds only what a test has advanced. */
+const BASE = 1;
+/** The highest log time that this leader has proposed or found applied. */
+const PROPOSED = 2;
+/** The logged calendar minus log time. Until the leader is open, it holds the stamp that was proposed, if any. */
+const OFFSET = 3;
+/** The log time of the last empty batch, and the due time that it was for. */
+const EMPTY = 4;
+const EMPTY_DUE = 5;
+/** How far a test has moved the machine's calendar ahead of the wall clock. */
+const ADVANCED = 6;
+/** The monotonic times of the next checkpoint, of the last proposal or wait for a leap, and of the last applied slot. */
+const CHECKPOINT_AT = 7;
+const BUSY_AT = 8;
+const APPLIED_AT = 9;
+const FIELDS = 10;
+
+export interface TimeKeeperOptions {
+  driver: GroupDriver;
+  log: Wal;
+  batch: BatchBuilder;
+  /** The size of a normal batch. No batch is proposed unless one of this size could be. */
+  batchBytes: number;
+  /** Monotonic milliseconds, which the event loop and `driver.readClock` update. */
+  clockMs: Float64Array;
+}
+
+export class TimeKeeper {
+  readonly #driver: GroupDriver;
+  readonly #log: Wal;
+  readonly #batch: BatchBuilder;
+  readonly #batchBytes: number;
+  readonly #clockMs: Float64Array;
+  readonly #ms = new Float64Array(FIELDS);
+  /** The leadership that the fields below describe, and whether it had applied RULES_08 when they were reset. */
+  #serial = -1;
+  #hasTerms = false;
+  /** The leader is open once it has applied this many slots. It is -1 until the opening is proposed. */
+  #openingEnd: Slot = -1;
+  #isOpen = false;
+  /** True once the calendar has been proposed ahead of this leader's reads, or was not needed. */
+  #hasCoveredReads = false;
+  /** One past the slot of the last leap of log time. */
+  #leapEnd: Slot = 0;
+  /** The number of empty batches since the last one that had an effect, and the applier's count of those. */
+  #futileBatches = 0;
+  #fruitfulBatches = 0;
+  /** The first word of this leader's batches. It is that of earlier releases until the leader has opened a term. */
+  tag = BATCH_MAGIC;
+
+  constructor(options: TimeKeeperOptions) {
+    this.#driver = options.driver;
+    this.#log = options.log;
+    this.#batch = options.batch;
+    this.#batchBytes = options.batchBytes;
+    this.#clockMs = options.clockMs;
+  }
+
+  /** Starts over at a new leadership, and when the shard reaches RULES_08. A leader calls this before anything else. */
+  review(): void {
+    const { applier, replica } = this.#driver;
+    const hasTerms = applier.version.level >= RULES_08;
+    if (replica.state.leadershipSerial === this.#serial && hasTerms === this.#hasTerms) return;
+    this.#serial = replica.state.leadershipSerial;
+    this.#hasTerms = hasTerms;
+    // The recovered slots may hold that level and an opening, after which a batch without a term would be void.
+    this.#openingEnd = hasTerms ? -1 : replica.recoveryEnd;
+    this.#isOpen = false;
+    this.#hasCoveredReads = false;
+    this.#leapEnd = 0;
+    this.#futileBatches = 0;
+    this.tag = BATCH_MAGIC;
+    const ms = this.#ms;
+    ms[BASE] = 0;
+    ms[OFFSET] = -NEVER;
+    ms[EMPTY] = -NEVER;
+    this.#scheduleCheckpoint();
+  }
+
+  /**
+   * Returns true if this leader may propose batches. Otherwise it proposes its opening, if it has not yet. Pass false to
+   * keep the calendar out of the opening, if no date may pass before the caller's batch.
+   */
+  open(setsCalendar = true): boolean {
+    if (this.#isOpen) return true;
+    const driver = this.#driver;
+    if (this.#openingEnd < 0 && this.#proposeEarly(OPENING_TAG, setsCalendar))
+      this.#openingEnd = driver.replica.state.window.nextSlot;
+    if (this.#openingEnd < 0 || driver.appliedWatermark < this.#openingEnd) return false;
+    const { logTimeMs, term } = driver.applier;
+    const ms = this.#ms;
+    driver.readClock();
+    ms[BASE] = ms[BASE] + logTimeMs - this.#clockMs[0];
+    ms[PROPOSED] = logTimeMs;
+    ms[OFFSET] = ms[OFFSET] - logTimeMs;
+    ms[BUSY_AT] = this.#clockMs[0];
+    if (this.#hasTerms) this.tag = tagOf(term);
+    this.#isOpen = true;
+    return true;
+  }
+
+  /** Proposes an empty batch with log time 0, which a leader may do before it is open. */
+  #proposeEarly(tag: number, setsCalendar: boolean): boolean {
+    const length = this.#driver.canPropose(this.#batchBytes) ? this.#batch.buildEmpty() : 0;
+    if (length === 0) return false;
+    const { stagedWords } = this.#log;
+    const { offset } = this.#batch;
+    writeBatchHeader(stagedWords, offset, tag, 0);
+    if (setsCalendar) this.#ms[OFFSET] = this.#calendarMs();
+    this.#driver.propose(offset, setsCalendar ? stampBatch(stagedWords, offset, length, this.#ms[OFFSET]) : length);
+    return true;
+  }
+
+  /**
+   * At the start of a leadership, proposes the calendar ahead of all reads, which could otherwise find a key whose date
+   * passed while the group was down. That is needed if anything waits for its time, or if unapplied slots may hold
+   * such a key.
+   */
+  coverReads(): void {
+    if (this.#hasCoveredReads) return;
+    const { applier, replica, appliedWatermark } = this.#driver;
+    const hasUnapplied = replica.recoveryEnd > 1 && appliedWatermark < replica.recoveryEnd;
+    if (applier.takesCalendar && (hasUnapplied || applier.dueMs !== NEVER)) {
+      const isOpen = this.open();
+      if (this.#ms[OFFSET] === -NEVER) {
+        const isProposed = isOpen ? this.#proposeTime() : !this.#hasTerms && this.#proposeEarly(BATCH_MAGIC, true);
+        if (!isProposed) return;
+      }
+      replica.holdReads();
+    }
+    this.#hasCoveredReads = true;
+  }
+
+  /**
+   * Returns true if a batch of commands may be proposed now. It first proposes what must precede them: the opening, or
+   * the calendar if the wall clock has moved away from it. A command could otherwise set a date that has passed by an
+   * outdated calendar, or find a key whose date has passed by the wall clock.
+   */
+  admitsCommands(): boolean {
+    if (!this.open() || this.#awaitsLeap()) return false;
+    if (!this.#driver.applier.takesCalendar) return true;
+    const ms = this.#ms;
+    const calendarMs = this.#calendarMs();
+    this.#readClock();
+    if (Math.abs(calendarMs - ms[NOW] - ms[OFFSET]) <= CALENDAR_ERROR_MS) return true;
+    return this.#proposeTime() && !this.#awaitsLeap();
+  }
+
+  /** Makes the next commands wait for a calendar. The kv machine has ignored those before its upgrade. */
+  forgetCalendar(): void {
+    this.#ms[OFFSET] = -NEVER;
+  }
+
+  /**
+   * Before RULES_08, true while the first batch after a pause is undecided. If this leader is cut off, a later one could
+   * recover the batches after that one, whose log time would make locks and keys expire early by the length of the pause.
+   */
+  #awaitsLeap(): boolean {
+    const { commitWatermark, window } = this.#driver.replica.state;
+    if (commitWatermark >= this.#leapEnd || commitWatermark === window.nextSlot) return false;
+    this.#ms[BUSY_AT] = this.#clockMs[0];
+    return true;
+  }
+
+  /**
+   * Proposes the commands that were built last. The clock is read only now, because a reading from before they were
+   * gathered could be older than one of them.
+   */
+  propose(length: number): void {
+    const stampMs = this.#driver.applier.isStamped ? this.#driver.wallMs() + this.#ms[ADVANCED] : 0;
+    this.#readClock();
+    this.#ms[PROPOSED] = this.#ms[NOW];
+    this.#propose(length, stampMs);
+  }
+
+  #propose(length: number, stampMs: number): void {
+    assert(this.#isOpen, 'S19: a leader must be open before it gives a batch a log time');
+    const ms = this.#ms;
+    const { stagedWords } = this.#log;
+    const { offset } = this.#batch;
+    writeBatchHeader(stagedWords, offset, this.tag, ms[PROPOSED]);
+    const slot = this.#driver.propose(
+      offset,
+      stampMs === 0 ? length : stampBatch(stagedWords, offset, length, stampMs),
+    );
+    if (!this.#hasTerms && this.#clockMs[0] - ms[BUSY_AT] > LEAP_MS) this.#leapEnd = slot + 1;
+    ms[BUSY_AT] = this.#clockMs[0];
+  }
+
+  /** Proposes an empty batch with the current log time and calendar. */
+  #proposeTime(): boolean {
+    const length = this.#driver.canPropose(this.#batchBytes) ? this.#batch.buildEmpty() : 0;
+    if (length === 0) return false;
+    const ms = this.#ms;
+    // The wall clock is read first, so that a pause between the readings cannot put the calendar ahead.
+    const calendarMs = this.#calendarMs();
+    this.#readClock();
+    const offset = calendarMs - ms[NOW];
+    // Keys expire before a batch's calendar takes effect. Log time therefore stands still in a batch that sets it back.
+    if (offset >= ms[OFFSET] - CALENDAR_ERROR_MS) ms[PROPOSED] = ms[NOW];
+    ms[OFFSET] = offset;
+    ms[EMPTY] = ms[PROPOSED];
+    if (ms[PROPOSED] === ms[NOW]) this.#scheduleCheckpoint();
+    this.#propose(length, offset + ms[PROPOSED]);
+    return true;
+  }
+
+  #scheduleCheckpoint(): void {
+    this.#ms[CHECKPOINT_AT] = (Math.floor(this.#clockMs[0] / CHECKPOINT_MS) + 1) * CHECKPOINT_MS;
+  }
+
+  /** Proposes an empty batch if a checkpoint or anything else is due, so that time passes without commands. */
+  proposeIfDue(): void {
+    const { applier, replica } = this.#driver;
+    const due = applier.dueMs;
+    if (due === NEVER || applier.isClosing || !this.open() || this.#awaitsLeap()) return;
+    const ms = this.#ms;
+    ms[NOW] = Math.floor(ms[BASE] + this.#clockMs[0]);
+    if (due - ms[NOW] < NEAR_MS) replica.quiescence.recordActivity();
+    if (applier.logTimeMs < ms[EMPTY]) return;
+    if (due !== ms[EMPTY_DUE] || applier.fruitfulBatches !== this.#fruitfulBatches) this.#futileBatches = 0;
+    const isDue = ms[NOW] >= due && ms[NOW] > ms[EMPTY] && this.#futileBatches < FUTILE_BATCHES_MAX;
+    if (!isDue && this.#clockMs[0] < ms[CHECKPOINT_AT]) return;
+    const { idleTicks } = replica.quiescence;
+    if (!this.#proposeTime()) {
+      replica.quiescence.wake();
+      return;
+    }
+    replica.quiescence.discountProposal(idleTicks);
+    ms[EMPTY_DUE] = due;
+    this.#fruitfulBatches = applier.fruitfulBatches;
+    if (isDue) this.#futileBatches += 1;
+  }
+
+  /** The monotonic time at which a quiesced group must run again, for its next checkpoint. It may be Infinity. */
+  get wakeAtMs(): number {
+    const { applier, replica } = this.#driver;
+    if (applier.dueMs === NEVER || applier.isClosing) return NEVER;
+    if (replica.isLeader) return this.#ms[CHECKPOINT_AT];
+    return replica.state.leaderHint < 0 ? NEVER : this.#ms[APPLIED_AT] + MISSED_CHECKPOINT_MS;
+  }
+
+  onApplied(): void {
+    this.#ms[APPLIED_AT] = this.#clockMs[0];
+  }
+
+  /** Wakes a quiesced follower that has missed a checkpoint, which shows a silent leader sooner than the link's pings. */
+  watchLeader(): void {
+    if (this.#clockMs[0] < this.wakeAtMs) return;
+    this.onApplied();
+    this.#driver.replica.quiescence.wake();
+  }
+
+  /** Moves log time and the machine's calendar forward. Application tests call this instead of sleeping. */
+  advance(byMs: number): void {
+    const ms = this.#ms;
+    const { applier, replica } = this.#driver;
+    ms[ADVANCED] = ms[ADVANCED] + byMs;
+    if (!replica.isLeader) return;
+    this.review();
+    replica.quiescence.recordActivity();
+    ms[BASE] = ms[BASE] + byMs;
+    // This is no error of the calendar: dates are meant to pass with the next batch.
+    if (!applier.hasTimers) ms[OFFSET] = ms[OFFSET] - byMs;
+  }
+
+  #readClock(): void {
+    const ms = this.#ms;
+    this.#driver.readClock();
+    ms[NOW] = Math.max(ms[PROPOSED], Math.floor(ms[BASE] + this.#clockMs[0]));
+  }
+
+  /** The calendar by which keys expire. It moves with a test's clock only if timers depend on it. */
+  #calendarMs(): number {
+    return this.#driver.wallMs() + (this.#driver.applier.hasTimers ? this.#ms[ADVANCED] : 0);
+  }
+}
