@@ -14,7 +14,7 @@
  *   S11, S12       fault-damage.ts, which requires a damaged log to report its loss, and `isForgetful`
  *   S13            wiped and rejected directories
  *   S14, S16       the agreement check, with snapshots and truncation under corruption and crashes
- *   S19            the agreement check, which includes log time
+ *   S19            the agreement check, which includes log time, and support/log-time-checker.ts
  *   S20            the history of reads
  *   S22–S24        links and volatile state are recreated at each start
  *

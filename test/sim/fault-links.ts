@@ -68,6 +68,13 @@ export class LinkCuts {
     });
   }
 
+  /** Cuts all links of one member until `untilTick`. */
+  isolate(member: MemberIndex, untilTick: number): void {
+    this.#begin(untilTick);
+    this.#counts.partition += 1;
+    this.#cutWhere((from, to) => from !== to && (from === member || to === member));
+  }
+
   /** Keeps only the links of a randomly chosen graph up until `untilTick`. */
   mesh(untilTick: number): void {
     this.#begin(untilTick);

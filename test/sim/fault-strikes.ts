@@ -11,6 +11,7 @@ import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import { NodeInputs } from './fault-inputs.ts';
+import { LeaderCuts } from './fault-leaders.ts';
 import type { FaultMix } from './faults.ts';
 import type { SimClient } from './sim-client.ts';
 import { Copies } from './sim-copies.ts';
@@ -77,6 +78,7 @@ export class FaultStrikes {
   readonly #poisonPrng: Prng;
   readonly #withdrawalPrng: Prng;
   readonly #farewellPrng: Prng;
+  readonly leaders: LeaderCuts;
   #hasPoisoned = false;
   readonly #loops = new Map<MemberIndex, Loop>();
 
@@ -96,6 +98,7 @@ export class FaultStrikes {
     this.#deathPrng = prng.fork('client deaths');
     this.#copies = new Copies(struck, faults, prng.fork('copies'));
     this.#inputs = new NodeInputs(struck, faults, prng.fork('inputs'));
+    this.leaders = new LeaderCuts(struck, faults, prng.fork('leader cuts'));
     this.#poisonPrng = prng.fork('poison');
     this.#withdrawalPrng = prng.fork('withdrawals');
     this.#farewellPrng = prng.fork('farewells');
@@ -103,7 +106,8 @@ export class FaultStrikes {
 
   /** Injects the faults of one tick. */
   strike(): void {
-    this.#strikeNetwork();
+    if (!this.leaders.isActive) this.#strikeNetwork();
+    this.leaders.strike();
     if (this.#prng.chance(this.#faults.powerCut)) {
       this.#struck.counts.powerCut += 1;
       for (const { index } of this.#struck.members) this.#struck.crash(index, 'the power is cut');

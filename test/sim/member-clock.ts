@@ -36,7 +36,7 @@ const REAL: Timing = {
 };
 
 const timingOf = ({ realTiming }: FaultMix): Timing => (realTiming === 0 ? SHORT : REAL);
-const TICK_MS = 10;
+export const TICK_MS = 10;
 /** The offset between the clocks of different members, so that their readings are not comparable. */
 const APART_MS = 1e7;
 

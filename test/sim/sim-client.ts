@@ -70,6 +70,8 @@ export class SimClient implements ReadingClient {
   /** The client's earlier sessions that it did not resume. */
   readonly ended: SimSession[] = [];
   session: SimSession;
+  /** Is called with the value of each new command. */
+  onWrite: (value: number) => void = () => {};
   readonly #id: number;
   readonly #members: number;
   readonly #doorbells: readonly Doorbell[];
@@ -259,7 +261,7 @@ export class SimClient implements ReadingClient {
 
   /** Polls for responses and, if `isAsking`, sometimes sends requests. Returns the number of responses. */
   turn(isAsking: boolean): number {
-    if (isAsking && this.#prng.chance(this.writeChance)) this.#write();
+    if (isAsking && this.#prng.chance(this.writeChance)) this.write();
     if (isAsking && this.#prng.chance(this.readChance)) this.#read();
     if (this.#held > 0 && this.#holdsUntil <= this.now()) this.#release();
     const answers = this.writes.poll(this.#onWritten, 64) + this.reads.poll();
@@ -306,7 +308,7 @@ export class SimClient implements ReadingClient {
     return this.writes.inFlight + this.reads.inFlight;
   }
 
-  #write(): void {
+  write(): void {
     for (let n = this.#prng.range(1, 4); n > 0 && this.writes.inFlight < IN_FLIGHT_MAX; n--) {
       const at = this.writes.claim(this.#drawBytes());
       if (at < 0) return;
@@ -316,6 +318,7 @@ export class SimClient implements ReadingClient {
       this.writes.words[(at >> 2) + 2] = this.session.name;
       const deadline = this.now() + this.#patiencePrng.range(0, PATIENCE_TICKS_MAX);
       this.#askedWrites.push({ key, value: this.#nextValue, at: this.now(), deadline });
+      this.onWrite(this.#nextValue);
       this.#nextValue += 1;
       this.#send(this.writes);
     }

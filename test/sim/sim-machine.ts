@@ -45,6 +45,8 @@ export class SimMachine implements StateMachine {
   /** Describes a violation that the machine has detected, or is empty. The simulator polls it. */
   violation = '';
   isPoisoned = false;
+  /** Is told the log time of each batch, and the value of each command that is applied at that time. */
+  onTime: (logTimeMs: number, value?: number) => void = () => {};
   readonly #isMended: boolean;
 
   constructor(isMended = false) {
@@ -65,10 +67,15 @@ export class SimMachine implements StateMachine {
     const key = command.words[word];
     if (key === FAREWELL) return;
     if (key !== POISON) this.#checkOrder(session, command.words[word + 1]);
+    this.onTime(command.logTimeMs, command.words[word + 1]);
     const before = this.registers.get(key) ?? 0;
     this.registers.set(key, command.words[word + 1]);
     this.applied += 1;
     this.#answer(reply, before, command.length);
+  }
+
+  elapse(logTimeMs: number): void {
+    this.onTime(logTimeMs);
   }
 
   #checkOrder(session: number, value: number): void {

@@ -15,6 +15,7 @@ import { drawFaults, type FaultMix, favorGrants, MODERATE_FAULTS, NO_FAULTS } fr
 import { Judges } from './judges.ts';
 import { LinkWatch } from './link-watch.ts';
 import { LocalReadChecker } from './local-reads.ts';
+import { LogTimeWatch } from './log-time.ts';
 import { MemberChanges, SPARES } from './member-changes.ts';
 import { addLanes, removeLanes } from './member-lanes.ts';
 import { Settling } from './settling.ts';
@@ -58,6 +59,7 @@ export class Simulator {
   readonly #settling: Settling;
   readonly #changes: MemberChanges | undefined;
   readonly #links: LinkWatch;
+  readonly #logTime: LogTimeWatch;
   readonly #localReads: LocalReadChecker | undefined;
   readonly #hasGrants: boolean;
   #events = 0;
@@ -126,6 +128,7 @@ export class Simulator {
     }
     if (this.#hasGrants) this.#localReads?.prepare(this.#faults, this.#prng.fork('readers'));
     this.#links = new LinkWatch(this.#members, this.#network.cuts);
+    this.#logTime = new LogTimeWatch(groups, this.#clients, this.#faults.drift, now);
     this.#settling = new Settling(this.#members, this.#clients, groups);
     const struck = this.#struck(now);
     this.#strikes = new FaultStrikes(struck, this.#faults, this.#prng.fork('strikes'));
@@ -180,6 +183,7 @@ export class Simulator {
   }
 
   #onRecovered(member: MemberIndex, life: Life): void {
+    this.#logTime.onRecovered(life);
     for (const { driver } of life.groups) {
       this.#judges.of(driver.groupId).persistence.onRecovered(member, driver.replica.state);
       const way = driver.replica.state.isRejoining ? ', and has forgotten' : '';
@@ -278,7 +282,7 @@ export class Simulator {
       if (done > 0) this.#checkLocalReads();
       work += done;
     }
-    for (const client of this.#clients) work += client.turn(isAsking);
+    for (const client of this.#clients) work += client.turn(isAsking && !this.#strikes.leaders.isActive);
     this.#events += work;
     return work;
   }
@@ -382,6 +386,7 @@ export class Simulator {
   }
 
   #check(): void {
+    if (this.#logTime.violation !== '') this.#fail(this.#logTime.violation);
     if (this.#judges.violation !== '') this.#fail(this.#judges.violation);
     for (const client of this.#clients) if (client.violation !== '') this.#fail(client.violation);
   }

@@ -77,8 +77,21 @@ async function takeAway(operator: Operator, hosts: readonly Host[]): Promise<() 
   };
 }
 
+/** A leader is cut off while its callers write, and perhaps paused. It returns about when its successor is elected. */
+async function deposeLeader(operator: Operator): Promise<void> {
+  const { prng, around } = operator;
+  const leader = operator.voters.find(({ node }) => node?.status().shards.some(({ role }) => role === 'leader'));
+  if (leader === undefined || around.createHost !== undefined) return;
+  const ends = [interrupt(operator, leader, 'isolate')];
+  await around.world.sleep(prng.range(50, 400));
+  if (prng.chance(0.5)) ends.push(interrupt(operator, leader, 'pause'));
+  await around.world.sleep(prng.range(300, 1200));
+  for (const end of ends) end();
+}
+
 /** All standbys and a minority of the voters are away. The rest serves, even after a restart. */
 async function outage(operator: Operator): Promise<void> {
+  if (operator.voters.length > 2 && operator.prng.chance(0.5)) await deposeLeader(operator);
   const voters = operator.shuffled(operator.voters);
   const away = voters.splice(0, (voters.length - 1) >> 1);
   const bringBack = await takeAway(operator, [...away, ...operator.standbys]);

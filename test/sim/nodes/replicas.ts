@@ -1,22 +1,26 @@
 /**
- * Watches every replica of a simulated cluster as it applies its log, and checks three things:
+ * Watches every replica of a simulated cluster as it applies its log, and checks four things:
  *
  *   log       all members apply the same value in a slot
  *   state     all members have the same snapshot image after a slot
  *   restore   a copy that is restored from that image, and applies the following slots, keeps the same image
+ *   time      log time has not advanced further than real time since any earlier command was proposed
  *
  * Images are taken at some slots only, and less often as they grow.
  */
 
 import { createHash } from 'node:crypto';
 import { align } from '../../../src/base/bits.ts';
+import { crc32c } from '../../../src/base/crc32c.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import { makeReplyMemory } from '../../../src/machine/command-batch.ts';
 import type { HostedFactory } from '../../../src/machine/hosted-machine.ts';
+import { Replica as Core } from '../../../src/paxos/replica.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';
 import { RECORD_ALIGNMENT } from '../../../src/rings/layout.ts';
+import { LogTimeChecker } from '../../support/log-time-checker.ts';
 import { suspects } from './bad-deployment.ts';
 import type { Operator } from './operator.ts';
 
@@ -44,6 +48,7 @@ interface Witness {
 
 const { applyValue, image, restore } = Applier.prototype;
 const { applyChosen } = GroupDriver.prototype;
+const { propose } = Core.prototype;
 const replyMemory = makeReplyMemory();
 
 /** Clears the padding in `chunks`, which must therefore be copies. */
@@ -80,6 +85,9 @@ export class ReplicaOracle {
   readonly #replicas = new WeakMap<Applier, Replica>();
   /** The first member that reached each slot of each shard, by `log` or `state`, shard and slot. */
   readonly #witnesses = new Map<string, Witness>();
+  /** The time at which a value was first proposed, by its checksum. */
+  readonly #proposedMs = new Map<number, number>();
+  readonly #logTimes = new Map<number, LogTimeChecker>();
   /** False from a loss until its repair, because members may then hold abandoned slots. */
   #isAgreed = true;
   #isAfterEpisode = false;
@@ -91,6 +99,7 @@ export class ReplicaOracle {
     operator.onResharding = () => {
       this.#isAgreed = false;
       this.#witnesses.clear();
+      this.#logTimes.clear();
     };
     operator.timeline.listeners.push(operator.onResharding);
     operator.onRepaired = () => {
@@ -110,9 +119,12 @@ export class ReplicaOracle {
     };
     const applierHooks = {
       applyValue(this: Applier, ...value: Value) {
+        const { commands } = this;
         const result = applyValue.apply(this, value);
         const oracle = ReplicaOracle.current;
-        if (oracle !== undefined && driver?.applier === this) oracle.#onApplied(this, driver.groupId, value);
+        if (oracle === undefined || driver?.applier !== this) return result;
+        oracle.#checkTime(this, driver.groupId, value, this.commands > commands);
+        oracle.#onApplied(this, driver.groupId, value);
         return result;
       },
       image(this: Applier) {
@@ -125,7 +137,16 @@ export class ReplicaOracle {
         return restore.apply(this, args);
       },
     };
+    const coreHooks = {
+      propose(this: Core, length: number, crc: number) {
+        const oracle = ReplicaOracle.current;
+        if (oracle !== undefined && !oracle.#proposedMs.has(crc | 0))
+          oracle.#proposedMs.set(crc | 0, oracle.#operator.around.world.now);
+        return propose.call(this, length, crc);
+      },
+    };
     return [
+      [Core.prototype, coreHooks],
       [GroupDriver.prototype, driverHooks],
       [Applier.prototype, applierHooks],
     ];
@@ -135,6 +156,21 @@ export class ReplicaOracle {
     const replica = this.#replicas.get(applier) ?? { slotsPerImage: SLOTS_MIN, openImages: 0, copy: undefined };
     this.#replicas.set(applier, replica);
     return replica;
+  }
+
+  /** A command was sent before it was proposed, so this asks for more than S19. It begins with a shard's first term. */
+  #checkTime(applier: Applier, shard: number, [bytes, , offset, length]: Value, hasCommands: boolean): void {
+    const { world } = this.#operator.around;
+    if (!this.#isAgreed || world.current.isDead || applier.term === 0) return;
+    const checker = this.#logTimes.get(shard) ?? new LogTimeChecker(1, 2);
+    this.#logTimes.set(shard, checker);
+    checker.onSlot(applier.logTimeMs, world.now);
+    const proposedMs = hasCommands ? this.#proposedMs.get(crc32c(bytes, offset, length, 0) | 0) : undefined;
+    if (proposedMs !== undefined) {
+      checker.onCommand(applier.logTimeMs, proposedMs);
+      this.#operator.tally('checked log times');
+    }
+    if (checker.violation !== '') world.fail(`in shard ${shard}, ${checker.violation}`);
   }
 
   #onApplied(applier: Applier, shard: number, value: Value): void {
