@@ -74,7 +74,7 @@ export class PreferredLeader {
     contact: LeaderHeartbeat,
     catchUp: CatchUp,
     prng: Prng,
-    notices = { areAvailable: false },
+    notices: Pick<VoteNotices, 'areAvailable'>,
   ) {
     this.#notices = notices;
     this.#state = state;

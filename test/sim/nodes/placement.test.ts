@@ -1,6 +1,7 @@
 /** Where whole nodes place the leaders of their shards by default. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import { SpreadTrial } from '../../../src/coordinator/workers/spread-trial.ts';
 import type { Node } from '../../../src/engine/node.ts';
@@ -22,8 +23,12 @@ function scripted(
   title: string,
   script: (operator: Operator, hosts: Host[], expect: Expect) => Promise<void>,
   settings?: NodeOptions,
+  /** Is added to the round trips of node 1. */
+  distanceMs = 0,
 ): void {
   const play = async (operator: Operator): Promise<void> => {
+    const { network, around } = operator;
+    if (distanceMs > 0) network.latency = () => 1 + (around.world.current.process.host === 1 ? distanceMs : 0);
     const hosts = await startVoters(operator, 3);
     await script(operator, hosts, async (leaders) => {
       const areThere = (): boolean => shardsAt(hosts[2]).every(({ shard, leader }) => `${leader}` === leaders[shard]);
@@ -82,5 +87,31 @@ scripted("all nodes follow the first voter's trial", async (operator, [first], e
   }
   await expect('1111');
 });
+
+scripted(
+  'a leader that is far from both others steps aside for good, and says why',
+  async (operator, hosts, expect) => {
+    const { world } = operator.around;
+    await expect('1111');
+    const lines: string[] = [];
+    hosts[0].onLog = (text) => void lines.push(text);
+    await expect('2222');
+    await operator.until('node 1 is distant', () => shardsAt(hosts[2])[0].preferred === 2);
+    assert.match(lines.join('\n'), /Node 1 is distant: it reaches a majority in 15\d\.\d ms, and node 2 in 2\.\d ms/);
+    const before = shardsAt(hosts[2]).map(({ ballot }) => ballot);
+    await world.sleep(30_000);
+    assert.equal(
+      shardsAt(hosts[2]).map(({ ballot }) => ballot),
+      before,
+    );
+    const start = world.now;
+    await hosts[2].execute(() => kv(hosts[2].node as Node).put('key', 'value'));
+    assert.ok(world.now - start < 75, `a put took ${world.now - start} ms of virtual time`);
+    await operator.stop([hosts[1]]);
+    await operator.expectService(hosts[2]);
+  },
+  {},
+  150,
+);
 
 test.run();
