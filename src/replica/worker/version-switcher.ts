@@ -29,8 +29,9 @@ export class VersionSwitcher {
    * machine version, or -1 if it has not proposed the switch.
    */
   #proposedIn = -1;
-  /** The same for the level of rules. */
+  /** The same for the level of rules, and the level that was proposed. */
   #raisedIn = -1;
+  #raisedTo = 0;
 
   constructor(driver: GroupDriver, log: Wal, setup: MachineSetup) {
     this.#driver = driver;
@@ -77,12 +78,14 @@ export class VersionSwitcher {
   #raiseLevel(time: TimeKeeper): boolean {
     const { state, quiescence } = this.#driver.replica;
     const { leadershipSerial } = state;
-    if (this.#raisedIn === leadershipSerial) return true;
+    const { rules = 0 } = this.agreement;
+    if (this.#raisedIn === leadershipSerial && this.#raisedTo >= rules) return true;
     if (this.#driver.applier.version.level >= RULES_08 && !time.open(false)) return false;
     const { idleTicks } = quiescence;
-    if (!this.#propose(Buffer.from(JSON.stringify(rulesRecord(this.agreement.rules ?? 0))), time)) return false;
+    if (!this.#propose(Buffer.from(JSON.stringify(rulesRecord(rules))), time)) return false;
     quiescence.discountProposal(idleTicks);
     this.#raisedIn = leadershipSerial;
+    this.#raisedTo = rules;
     return true;
   }
 
