@@ -5,7 +5,6 @@ import { Election } from '../../src/paxos/election.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import { FRESH, SessionTable } from '../../src/replica/apply/session-table.ts';
 import { PersistTracker } from '../../src/replica/group/persist-tracker.ts';
-import { GroupScheduler } from '../../src/replica/worker/scheduler.ts';
 import { effort } from '../support/effort.ts';
 import { withMistake } from '../support/mistake.ts';
 import { type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
@@ -61,16 +60,6 @@ more('linearizability: a leader that confirms its own reads', () => {
       /stale read|is not linearizable|the order says/,
       // A node's clients stay with a leader that is cut off, and a slow clock keeps it from stepping down in time.
       { nodes: true, clients: 6 },
-    ),
-  );
-});
-
-test('log time: the rule of release 0.7, which has no terms, lets it run ahead', () => {
-  withMistake(GroupScheduler.prototype, 'agreeOnMachine', { value: () => {} }, () =>
-    expectFound(
-      { partition: 0.02, partitionTicks: 3, transfer: 1e-4, pause: 1e-4, pauseTicks: 30 },
-      /log time advanced/,
-      { nodes: true },
     ),
   );
 });

@@ -2,7 +2,6 @@
  * The promises of guarantees.md and machines.md on separate nodes, as far as the random stories, `forks.test.ts` and
  * `divergence.test.ts` do not check them.
  */
-import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../src/api/codecs.ts';
@@ -14,7 +13,7 @@ import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';
 import type { Operator } from './operator.ts';
-import { code, KEY, launch, leaderFirst, propose, read, shardAt, startVoters } from './scene.ts';
+import { code, damageLog, KEY, launch, leaderFirst, propose, read, shardAt, startVoters } from './scene.ts';
 import { type Script, seedsFrom } from './simulate.ts';
 import type { Process } from './world.ts';
 
@@ -154,24 +153,6 @@ scripted(
   },
   PLAIN,
 );
-
-/** Overwrites the first logged command of the type `marker` at a host that is down. */
-function damageLog(host: Host, marker: string): Promise<void> {
-  const segmentsIn = (folder: string): string[] =>
-    readdirSync(folder)
-      .filter((name) => name.startsWith('log'))
-      .flatMap((log) =>
-        readdirSync(`${folder}/${log}`)
-          .filter((name) => name.endsWith('.seg'))
-          .map((name) => `${folder}/${log}/${name}`),
-      );
-  return host.tool(() => {
-    const path = segmentsIn(host.paths.directory).find((one) => readFileSync(one).includes(marker)) as string;
-    const file = openSync(path, 'r+');
-    writeSync(file, Buffer.from('????'), 0, 4, readFileSync(path).indexOf(marker));
-    closeSync(file);
-  });
-}
 
 for (const voters of [1, 3])
   scripted(

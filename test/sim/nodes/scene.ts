@@ -1,4 +1,5 @@
 /** Steps for scripts that call a user's machine at particular nodes, without the checked clients. */
+import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import type { SynodError } from '../../../src/base/errors.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import type { Host } from './host.ts';
@@ -48,4 +49,22 @@ export async function launch(operator: Operator, host: Host, machine = host.mach
   host.machine = machine;
   host.start();
   await operator.until(`node ${host.id} opens or fails`, () => host.node !== undefined || host.failure !== undefined);
+}
+
+/** Overwrites the first logged command of the type `marker` at a host that is down. */
+export function damageLog(host: Host, marker: string): Promise<void> {
+  const segmentsIn = (folder: string): string[] =>
+    readdirSync(folder)
+      .filter((name) => name.startsWith('log'))
+      .flatMap((log) =>
+        readdirSync(`${folder}/${log}`)
+          .filter((name) => name.endsWith('.seg'))
+          .map((name) => `${folder}/${log}/${name}`),
+      );
+  return host.tool(() => {
+    const path = segmentsIn(host.paths.directory).find((one) => readFileSync(one).includes(marker)) as string;
+    const file = openSync(path, 'r+');
+    writeSync(file, Buffer.from('????'), 0, 4, readFileSync(path).indexOf(marker));
+    closeSync(file);
+  });
 }

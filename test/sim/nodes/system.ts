@@ -193,7 +193,7 @@ export class System {
     });
     this.#replace(process, { cpuUsage: () => ({ user: 0, system: 0 }) });
     this.#replace(performance, { now: () => this.#run.world.now });
-    this.#replace(Date, { now: () => Math.floor(START_MS + this.#run.world.now) });
+    this.#replace(Date, { now: () => Math.floor(START_MS + this.#run.world.now + this.#run.world.wallStepMs) });
   }
 
   #replaceRandomness(): void {

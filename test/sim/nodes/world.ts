@@ -80,6 +80,8 @@ export class Process {
 export class World {
   /** Virtual milliseconds since the start. */
   now = 0;
+  /** How far the wall clock of all hosts has been set ahead. */
+  wallStepMs = 0;
   events = 0;
   /** The thread that is running. */
   current: Thread;

@@ -26,10 +26,13 @@ function holder(applied = FLOOR) {
   const marks = KeyMarks.of(status) as KeyMarks;
   const words = new Int32Array(createLane(1 << 12, LANE_READS_LEASE, 1));
   const seen = new Float64Array(1);
-  const clock = { nowMs: END_MS - 1, shared: new Float64Array(1) as Float64Array };
+  const clock = { nowMs: END_MS - 1, dateMs: 0, shared: new Float64Array(1) as Float64Array };
   const addon: Partial<NativeBinding> = {
-    readerOpen: () => ({}) as never,
-    readerQuery: () => 0,
+    readerOpen: (...[, , , , date]) => date as never,
+    readerQuery: (date) => {
+      (date as unknown as Float64Array).fill(clock.dateMs);
+      return 0;
+    },
     attach: ({ buffer }) => {
       clock.shared = new Float64Array(buffer);
       return 0;
@@ -56,6 +59,14 @@ test('W5: a get goes to the worker once the grant has expired, even if the worke
   assert.ok(isLocal(GET_A));
   clock.nowMs = END_MS;
   assert.equal([isLocal(GET_A), marks.figures.localReads], [false, 1]);
+});
+
+test('a get goes to the worker if it finds a key whose date has long passed', () => {
+  const { clock, isLocal } = holder();
+  clock.dateMs = Date.now() + 3_600_000;
+  assert.ok(isLocal(GET_A));
+  clock.dateMs = Date.now() - 1001;
+  assert.not.ok(isLocal(GET_A));
 });
 
 test('W5: a get goes to the worker once the grant is withdrawn', () => {

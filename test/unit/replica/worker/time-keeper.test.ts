@@ -1,0 +1,241 @@
+/** The terms, log times and calendars that a leader gives its batches (S19). */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
+import { fakeStore } from '../../../support/fake-store.ts';
+import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
+import { ListMachine } from '../../../support/lane-kit.ts';
+import { NodeClient } from '../../../support/node-clients.ts';
+
+const NEVER = Number.POSITIVE_INFINITY;
+const HOUR_MS = 3_600_000;
+
+/** Keeps a calendar as the kv machine does, and notes the date by which each batch would expire keys. */
+class DatedMachine extends ListMachine {
+  due = NEVER;
+  offset = Number.NaN;
+  calendars = 0;
+  readonly dates: number[] = [];
+  keys = 0;
+  readonly store = fakeStore({ storeBytes: () => this.keys });
+
+  dueMs(): number {
+    return this.due;
+  }
+
+  elapse(logTimeMs: number): void {
+    this.dates.push(logTimeMs + this.offset);
+    if (logTimeMs >= this.due && this.keys > 0 && --this.keys === 0) this.due = NEVER;
+  }
+
+  setCalendar(unixMs: number, logTimeMs: number): void {
+    this.offset = unixMs - logTimeMs;
+    this.calendars += 1;
+  }
+}
+
+/** Three nodes, of which member 0 leads. */
+class Scene {
+  readonly cluster = new InThreadCluster(3, () => new DatedMachine(), 1, true);
+  readonly machines = this.cluster.members.map(({ machine }) => machine as DatedMachine);
+  readonly drivers = this.cluster.members.map(({ driver }) => driver);
+  stepMs = 0;
+
+  constructor(rules = RULES_08) {
+    for (const driver of this.drivers) driver.wallMs = () => this.wallMs;
+    this.agree(rules);
+    this.cluster.ticks(20);
+    assert.is(this.cluster.leader(), 0);
+  }
+
+  get wallMs(): number {
+    return 1.8e12 + this.cluster.clockMs[0] + this.stepMs;
+  }
+
+  agree(rules: number): void {
+    for (const { host } of this.cluster.members) host.agreeOnMachine({ isAgreed: false, rules });
+  }
+
+  client(member: number): NodeClient {
+    const client = new NodeClient(this.cluster, member, 7 + member);
+    this.cluster.ticks(10);
+    assert.ok(client.poll());
+    return client;
+  }
+
+  setDue(due: number, keys = 0): void {
+    for (const machine of this.machines) Object.assign(machine, { due, keys });
+    for (const { host } of this.cluster.members) host.group(0);
+  }
+
+  slots(member = 0): number {
+    return this.drivers[member].replica.state.window.nextSlot;
+  }
+
+  terms(): number[] {
+    return this.drivers.map(({ applier }) => applier.term);
+  }
+}
+
+const test = suite('replica/worker/time-keeper');
+
+test('a leader opens a term only once it has something to propose', () => {
+  const scene = new Scene();
+  scene.cluster.ticks(300);
+  assert.equal([scene.slots(), scene.terms()], [1, [0, 0, 0]], 'the log has only the record of the rules');
+  scene.client(0);
+  assert.equal(scene.terms(), [1, 1, 1]);
+});
+
+test('a new leader proposes no command until it has applied its opening', () => {
+  const scene = new Scene();
+  const client = scene.client(1);
+  scene.drivers[0].transfer(1);
+  scene.cluster.ticks(20);
+  assert.is(scene.cluster.leader(), 1);
+  const before = scene.slots(1);
+  client.put(5);
+  scene.cluster.settle(new Set([0, 2]));
+  assert.is(scene.slots(1), before + 1);
+  scene.cluster.ticks(10);
+  assert.equal([scene.terms(), scene.machines[2].list], [[2, 2, 2], [5]]);
+});
+
+test('commands wait for an agreed record of the rules, so that the first of them has a term', () => {
+  const scene = new Scene(RULES_07);
+  const client = scene.client(0);
+  client.put(1);
+  scene.cluster.ticks(10);
+  assert.equal([scene.terms(), scene.machines[1].list], [[0, 0, 0], [1]]);
+  const before = scene.slots();
+  scene.agree(RULES_08);
+  client.put(2);
+  scene.cluster.settle(new Set([1, 2]));
+  assert.is(scene.slots(), before + 1);
+  scene.cluster.ticks(10);
+  assert.equal(scene.terms(), [1, 1, 1]);
+  assert.equal(scene.machines[1].list, [1, 2]);
+});
+
+test('a new leader that has not applied the rules of its log proposes no command, which would be void', () => {
+  const scene = new Scene(RULES_07);
+  const client = scene.client(1);
+  const lagging = scene.drivers[1];
+  const { applyChosen } = lagging;
+  lagging.applyChosen = () => 0;
+  scene.cluster.members[0].host.agreeOnMachine({ isAgreed: false, rules: RULES_08 });
+  scene.client(0);
+  scene.drivers[0].transfer(1);
+  scene.cluster.ticks(20);
+  assert.equal([scene.cluster.leader(), scene.terms()], [1, [1, 0, 1]]);
+  client.put(5);
+  scene.cluster.ticks(5);
+  lagging.applyChosen = applyChosen;
+  scene.cluster.ticks(10);
+  assert.equal([scene.terms(), scene.machines[0].list], [[2, 2, 2], [5]]);
+});
+
+test('a pause while a batch is gathered counts towards its log time', () => {
+  const scene = new Scene();
+  const client = scene.client(0);
+  const { host, driver } = scene.cluster.members[0];
+  client.put(1);
+  scene.cluster.settle();
+  let pausedMs = 0;
+  const stage = host.log.stage.bind(host.log);
+  host.log.stage = (bytes) => {
+    pausedMs = 5000;
+    return stage(bytes);
+  };
+  driver.readClock = () => {
+    scene.cluster.clockMs[0] += pausedMs;
+    pausedMs = 0;
+  };
+  client.put(2);
+  scene.cluster.settle();
+  const [first, second] = scene.machines[0].logTimes;
+  assert.is(second - first, 5000);
+});
+
+for (const stepMs of [HOUR_MS, -HOUR_MS, 101, -101])
+  test(`a step of the wall clock by ${stepMs} ms is logged before the next command`, () => {
+    const scene = new Scene();
+    const client = scene.client(0);
+    const [machine] = scene.machines;
+    const { calendars } = machine;
+    client.put(1);
+    scene.cluster.ticks(500);
+    assert.is(machine.calendars, calendars, 'a calendar that is right is not repeated');
+    scene.stepMs = stepMs;
+    client.put(2);
+    scene.cluster.settle();
+    assert.is(machine.logTimes[1] + machine.offset, scene.wallMs);
+  });
+
+test('no date passes by the old calendar after the wall clock was set back', () => {
+  const scene = new Scene();
+  scene.setDue(HOUR_MS);
+  scene.cluster.ticks(250);
+  const { dates } = scene.machines[0];
+  const [reached, count] = [dates.at(-1) as number, dates.length];
+  scene.stepMs = -HOUR_MS;
+  scene.cluster.ticks(250);
+  assert.is(Math.max(...dates.slice(count)), reached);
+  assert.ok(scene.wallMs - (dates.at(-1) as number) <= 1000);
+});
+
+test('a new leader logs the calendar ahead of its reads if anything waits for its time', () => {
+  for (const rules of [RULES_07, RULES_08]) {
+    const scene = new Scene(rules);
+    scene.setDue(HOUR_MS);
+    scene.cluster.ticks(10);
+    scene.drivers[0].transfer(1);
+    const { replica } = scene.drivers[1];
+    for (let turn = 0; !replica.isLeader; turn++) scene.cluster.turn(new Set(turn % 2 === 0 ? [1] : [0, 2]));
+    scene.cluster.settle(new Set([0, 2]));
+    assert.equal([replica.readIndex, replica.commitWatermark], [scene.slots(1), scene.slots(1) - 1]);
+  }
+});
+
+test('batches that remove keys follow each other at once, however many have the same due time', () => {
+  const scene = new Scene();
+  scene.setDue(100, 300);
+  scene.cluster.ticks(330);
+  assert.is(scene.machines[0].keys, 0);
+});
+
+test('a shard quiesces between its checkpoints, and still logs one at each full second', () => {
+  const scene = new Scene();
+  scene.setDue(HOUR_MS);
+  scene.cluster.ticks(280);
+  const { calendars } = scene.machines[0];
+  let quietTicks = 0;
+  for (let tick = 0; tick < 1000; tick++) {
+    scene.cluster.ticks(1);
+    for (const { host } of scene.cluster.members) host.groups[0].reporter?.report(scene.cluster.clockMs);
+    if (scene.cluster.members.every(({ host }) => host.isQuiet)) quietTicks += 1;
+    if (tick === 950) assert.is(scene.cluster.members[0].host.wakeAtMs, 13_000);
+  }
+  assert.is(scene.machines[0].calendars - calendars, 10);
+  assert.ok(quietTicks > 750, `${quietTicks} of 1000 ticks`);
+});
+
+test('a quiescing shard is punctual', () => {
+  const scene = new Scene();
+  scene.setDue(7530, 1);
+  const { applier } = scene.drivers[0];
+  while (scene.machines[0].keys > 0) scene.cluster.ticks(1);
+  assert.is(applier.logTimeMs, 7530);
+});
+
+test('quiesced followers replace a silent leader after one missed checkpoint', () => {
+  const scene = new Scene();
+  scene.setDue(HOUR_MS);
+  scene.cluster.ticks(330);
+  assert.ok(scene.drivers.every(({ replica }) => replica.state.isQuiesced));
+  const down = new Set([0]);
+  scene.cluster.ticks(160, down);
+  assert.ok(scene.cluster.leader(down) > 0);
+});
+
+test.run();
