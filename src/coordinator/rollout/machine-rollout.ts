@@ -15,6 +15,7 @@ import {
 import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { AWAKE_AT_START } from '../../base/limits.ts';
 import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
 import { CommandGate } from '../../machine/hosting/command-gate.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
@@ -227,11 +228,12 @@ export class MachineRollout {
 
   /**
    * True if all members support a new machine version or level of rules, but the local replica of the shard has not yet
-   * applied the switch.
+   * applied the switch. A level counts only in the shards that wake at once. The others may take their time, because a
+   * leader logs it ahead of its first command.
    */
   isSwitching(shard: number): boolean {
     const { isAgreed, rules = 0 } = this.#deployment.setup.agreement;
-    if (this.rules.appliedIn(shard) < rules) return true;
+    if (shard < AWAKE_AT_START && this.rules.appliedIn(shard) < rules) return true;
     return isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
   }
 

@@ -4,6 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
 import { typedProtocol } from '../../../../src/api/typed-protocol.ts';
+import { AWAKE_AT_START } from '../../../../src/base/limits.ts';
 import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { prepareMachine } from '../../../../src/coordinator/rollout/machine-deployment.ts';
@@ -14,7 +15,7 @@ import { MachineModules } from '../../../support/machine-modules.ts';
 
 const test = suite('coordinator/rollout/machine-rollout');
 
-async function rolloutOf(settings = {}) {
+async function rolloutOf(settings = {}, shards = 1) {
   const deployment = await prepareMachine({ ...validateOptions({ durability: 'memory' }), ...settings }, true);
   deployment.record();
   const others = [1, 3];
@@ -22,7 +23,7 @@ async function rolloutOf(settings = {}) {
   const ignore = (): void => {};
   const rollout = new MachineRollout(deployment, {
     ...{
-      shards: 1,
+      shards,
       localIds: [2],
       others: () => others,
       departing: () => [],
@@ -93,6 +94,12 @@ test('a level is agreed only while all members are connected and support it', as
     after(() => rollout.onLink(1, true)),
   ];
   assert.equal(levels, [RULES_06, RULES_06, RULES_06, RULES_06, RULES_08]);
+});
+
+test('a start waits for the record of a level only in the shards that wake at once', async () => {
+  const { rollout, announced } = await rolloutOf({}, AWAKE_AT_START + 1);
+  for (const id of [1, 3]) rollout.onHandshake(id, announced);
+  assert.equal([rollout.isSwitching(AWAKE_AT_START - 1), rollout.isSwitching(AWAKE_AT_START)], [true, false]);
 });
 
 test('a member that is refused for its machine does not count as upgraded', async () => {
