@@ -18,6 +18,7 @@ import { createHash, randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { SynodError } from '../../base/errors.ts';
+import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { RULES_06 } from '../../base/rules.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { movedCluster, readReplica } from './convert-replica.ts';
@@ -332,7 +333,7 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
     );
   if (file.shards !== shards)
     throw mismatch(
-      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}. To change the count, start every member with shards: ${shards} and reshard: true.`,
+      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}. To change the count, ${reshardAdvice(`shards: ${shards}`)}.`,
     );
   const empty = emptyLog(directory, file);
   if (empty === undefined) return file;
