@@ -62,15 +62,6 @@ test('the wallets of the manual pay each other, and their routing keys can be li
   for (const program of programs) assert.is(run(program), printed(program).join(''));
 });
 
-test("the README's programs print what their comments say, and its configuration reshards their data", () => {
-  const page = readFileSync(join(ROOT, 'README.md'), 'utf8');
-  const files = [...page.matchAll(/```(?:js|yaml)\n((?:\/\/|#) (\S+)\n.*?)```/gs)];
-  for (const [, text, name] of files) writeFileSync(join(home, name), text);
-  const programs = files.map(([, text]) => text).filter((text) => text.includes('console.log'));
-  assert.is(programs.length, 3);
-  for (const program of programs) assert.is(run(program), `${/console\.log\(.*\/\/ (.*)/.exec(program)?.[1]}\n`);
-});
-
 more('a migration is tried on a backup, and a step that throws fails only the trial', () => {
   const [first, second] = compiledWallets();
   const trial = blocksOf('src/docs/changing-a-machine.md')[0].replace('wallet.ts', 'wallet.mjs');

@@ -2,19 +2,22 @@
  * Follows the tutorial from top to bottom: it saves each file and pastes each command. A comment after a command is the
  * line that the command must print. Only the long run starts the three nodes.
  */
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { transformSync } from 'esbuild';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
 import { paste } from '../../support/pasted-shell.ts';
+import { installTarball } from '../../support/tarball.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
 /** The first block installs packages. These commands give the same result without a network. */
-const INSTALL = `
-ln -s '${ROOT}' node_modules/synod
+const install = (unpacked: string): string => `
+mv '${unpacked}'/node_modules/* node_modules
 ln -s '${ROOT}node_modules/@types' node_modules/@types
 ln -s '${process.execPath}' node_modules/.bin/node
 echo '{ "type": "module" }' > package.json
@@ -46,20 +49,27 @@ function commandsFor({ language, text }: { language: string; text: string }): st
 
 const test = suite('examples/tutorial');
 
-test('the tutorial prints what its comments show, and its files pass strict type checking', async () => {
+let unpacked = '';
+test.before(() => {
+  unpacked = mkdtempSync(join(tmpdir(), 'synod-tutorial-'));
+  installTarball(unpacked);
+});
+test.after(() => rmSync(unpacked, { recursive: true, force: true }));
+
+test('with the tarball, the tutorial prints what its comments show, and its files pass strict type checking', async () => {
   const followed = blocks.slice(0, effort(firstOfNodes, blocks.length));
   const steps = followed.map((block) => {
     const isLastWithVersion1 = block.text.startsWith('cp ');
     return (isLastWithVersion1 ? `${CHECK_TYPES}\n` : '') + commandsFor(block);
   });
   const stopAll = `trap 'kill -9 $(jobs -p) 2> /dev/null || true' EXIT`;
-  const output = await paste([INSTALL, stopAll, ...steps, CHECK_TYPES].join('\n'));
+  const output = await paste([install(unpacked), stopAll, ...steps, CHECK_TYPES].join('\n'));
   const expected = followed
     .filter(({ language }) => language === 'sh')
     .flatMap(({ text }) => [...text.matchAll(/ # (.*)/g)].map(([, line]) => line));
   assert.ok(expected.length >= 8);
   assert.equal(
-    output.split('\n').filter((line) => /^(?:[-\d ]+|[A-Z]+|\d+ Receipt.*)$/.test(line)),
+    output.split('\n').filter((line) => /^(?:[-\d ]+|\{"error".*|\d+ Receipt.*)$/.test(line)),
     expected,
     output,
   );

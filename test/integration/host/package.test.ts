@@ -1,20 +1,12 @@
-/** Unpacks the tarball with only its dependencies, and runs the README's example exactly as written. */
+/** Unpacks the tarball with only its dependencies, and runs the README's programs exactly as written. */
 import { execFileSync } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { installTarball } from '../../support/tarball.ts';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..');
 const EXAMPLE_MS = 60_000;
@@ -33,25 +25,20 @@ await node.close();`;
 
 const test = suite('integration/host/package');
 
-test("the README's example and a Redis script run from the packed tarball", () => {
+test("the README's programs and a Redis script run from the packed tarball", () => {
   const home = mkdtempSync(join(tmpdir(), 'synod-package-'));
   try {
-    const packed = execFileSync('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', home], {
-      cwd: root,
-      encoding: 'utf8',
-      stdio: ['ignore', 'pipe', 'ignore'],
-    });
-    const [{ filename }] = JSON.parse(packed) as [{ filename: string }];
-    execFileSync('tar', ['-xzf', join(home, filename), '-C', home]);
-    assert.ok(existsSync(join(home, 'package/native/include/example/tally.c')), 'the manual compiles it');
-    mkdirSync(join(home, 'node_modules'));
-    renameSync(join(home, 'package'), join(home, 'node_modules', 'synod'));
-    for (const dependency of ['piscina', 'yaml'])
-      symlinkSync(join(root, 'node_modules', dependency), join(home, 'node_modules', dependency));
-    writeFileSync(join(home, 'example.mjs'), example());
+    const installed = installTarball(home);
+    assert.ok(existsSync(join(installed, 'native/include/example/tally.c')), 'the manual compiles it');
+    const page = readFileSync(join(installed, 'README.md'), 'utf8');
+    const files = [...page.matchAll(/```(?:js|yaml)\n((?:\/\/|#) (\S+)\n.*?)```/gs)];
+    for (const [, text, name] of files) writeFileSync(join(home, name), text);
+    const programs = files.filter(([, text]) => text.includes('console.log'));
+    assert.is(programs.length, 3);
     const options = { cwd: home, encoding: 'utf8', timeout: EXAMPLE_MS } as const;
-    assert.is(execFileSync(process.execPath, ['example.mjs'], options), 'hello\n');
-    assert.is(execFileSync(process.execPath, ['example.mjs'], options), 'hello\n', 'and again, over its own directory');
+    // The first program also runs over its own directory, and the last one reshards that directory.
+    for (const [, text, name] of [programs[0], ...programs])
+      assert.is(execFileSync(process.execPath, [name], options), `${/console\.log\(.*\/\/ (.*)/.exec(text)?.[1]}\n`);
     writeFileSync(join(home, 'script.mjs'), SCRIPT_EXAMPLE);
     assert.is(execFileSync(process.execPath, ['script.mjs'], options), ':42\r\n');
   } finally {
@@ -65,12 +52,5 @@ test('typesVersions has the types of every subpath, for compilers that ignore ex
   const expected = Object.fromEntries(subpaths.map(([path, { types }]) => [path.slice('./'.length), [types]]));
   assert.equal(typesVersions, { '*': expected });
 });
-
-/** The first JavaScript block of the README. */
-function example(): string {
-  const block = /```js\n([\s\S]*?)```/.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1];
-  assert.type(block, 'string');
-  return block as string;
-}
 
 test.run();

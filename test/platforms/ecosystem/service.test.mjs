@@ -1,21 +1,20 @@
-// Runs the service of src/docs/service.md as it stands, in one process and in three.
+// Runs the service of src/docs/service.md as it stands, from the tarball, in one process and in three.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { EventSource } from 'eventsource';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 
-const page = readFileSync('node_modules/synod/src/docs/service.md', 'utf8');
+const page = readFileSync('packed/node_modules/synod/src/docs/service.md', 'utf8');
 const running = new Set();
 let home;
-let reports;
 
 beforeEach(() => {
-  home = mkdtempSync(resolve('service-'));
-  writeFileSync(join(home, 'service.mjs'), /```js\n(.*?)```/s.exec(page)[1]);
-  reports = 0;
+  home = mkdtempSync(resolve('packed/service-'));
+  for (const [, text, name] of page.matchAll(/```js\n(\/\/ (\S+)\n.*?)```/gs)) writeFileSync(join(home, name), text);
 });
 afterEach(async () => {
   await Promise.all([...running].map((child) => child.kill('SIGKILL') && once(child, 'exit')));
@@ -31,7 +30,6 @@ function start(settings = {}) {
   return new Promise((listening, failed) => {
     exited.then(([code]) => failed(new Error(`the service exited with ${code}`)));
     createInterface(child.stdout).on('line', (line) => {
-      if (line.includes('report written')) reports += 1;
       const url = /listening at (http:[^"]+)/.exec(line)?.[1];
       if (url !== undefined) listening({ url, stop });
     });
@@ -47,6 +45,22 @@ function browser() {
     cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie;
     return (await response.json()).visits;
   };
+}
+
+/** Resolves with the status of a bid and the body of its response. */
+async function bid({ url }, lot, amount) {
+  const headers = { 'content-type': 'application/json', connection: 'close' };
+  const response = await fetch(`${url}/lots/${lot}`, { method: 'POST', headers, body: JSON.stringify({ amount }) });
+  return `${response.status} ${await response.text()}`.trim();
+}
+
+/** Follows a lot as a page does. Returns the array to which the prices are added. */
+function follow({ url }, lot) {
+  const prices = [];
+  const source = new EventSource(`${url}/lots/${lot}`);
+  source.onmessage = ({ data }) => prices.push(Number(data));
+  onTestFinished(() => source.close());
+  return prices;
 }
 
 async function freePorts(count) {
@@ -67,17 +81,32 @@ test('in development, the session and the rate limit survive a restart', async (
   expect([await visit(second), await visit(second), await second.stop()]).toEqual([3, 429, 0]);
 });
 
-test('three instances share sessions and the job, and answer 503 without a majority', async () => {
+test('a low bid learns the minimum, a page follows the price, and an open stream does not delay the shutdown', async () => {
+  const service = await start();
+  const prices = follow(service, 7);
+  await eventually(() => prices).toEqual([0]);
+  expect([await bid(service, 7, 5), await bid(service, 7, 5)]).toEqual(['200', '409 {"minimum":6}']);
+  expect(await bid(service, encodeURIComponent('x{lot/7}'), 100)).toBe('200');
+  await eventually(() => prices).toEqual([0, 5]);
+  expect(await bid(service, 7, 6)).toBe('200');
+  await eventually(() => prices).toEqual([0, 5, 6]);
+  expect(await service.stop()).toBe(0);
+}, 60_000);
+
+test('three instances share sessions and prices, and answer 503 without a majority', async () => {
   const SYNOD_MEMBERS = (await freePorts(3)).map((port, at) => `${at + 1}@127.0.0.1:${port}`).join(',');
   const node = (id, isFirst) =>
     start({ SYNOD_MEMBERS, SYNOD_ID: `${id}`, SYNOD_DIRECTORY: `node-${id}`, SYNOD_BOOTSTRAP: `${isFirst}` });
   const [one, two, three] = await Promise.all([1, 2, 3].map((id) => node(id, true)));
   const visit = browser();
-  await eventually(() => reports).toBe(1);
+  await eventually(() => bid(two, 7, 0)).toBe('409 {"minimum":1}');
+  const prices = follow(one, 7);
+  await eventually(() => prices).toEqual([0]);
   expect([await visit(one), await visit(two), await visit(three)]).toEqual([1, 2, 3]);
   expect([await three.stop(), await visit(one)]).toEqual([0, 4]);
   expect([await two.stop(), await visit(one)]).toEqual([0, 503]);
-  await node(2, false);
-  await eventually(async () => (await fetch(`${one.url}/report`)).status).toBe(200);
-  expect([await visit(one), reports]).toEqual([5, 1]);
+  const again = await node(2, false);
+  await eventually(() => bid(again, 7, 0)).toBe('409 {"minimum":1}');
+  expect([await bid(again, 7, 9), await visit(one)]).toEqual(['200', 5]);
+  await eventually(() => prices).toEqual([0, 9]);
 }, 120_000);

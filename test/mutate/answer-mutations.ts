@@ -1,0 +1,43 @@
+/** Mutations of refusals, subscriptions and the context of shared reads. */
+import { type Mutation, m } from './mutation.ts';
+
+const REFUSALS = ['unit/api/refusals.test'];
+const ANSWERS = ['integration/machines/answers.test'];
+
+export const ANSWER_MUTATIONS: readonly Mutation[] = [
+  m(
+    'machine/store-backed/store-machine',
+    '>= RULES_08 ? this.codec',
+    '>= RULES_07 ? this.codec',
+    'an old log replays to refusals with data',
+    REFUSALS,
+  ),
+  m(
+    'api/refusals',
+    '0x20, 0x09, 0x0a, 0x0d',
+    '0x20, 0x09, 0x0a, 0x0c',
+    "a refusal's data breaks the callers of 0.7",
+    REFUSALS,
+  ),
+  m(
+    'machine/definition/typed-replies',
+    'bytes.length <= REFUSAL_DATA_BYTES_MAX',
+    'true',
+    "a refusal's data has no limit",
+    REFUSALS,
+  ),
+  m(
+    'client/subscription',
+    'Buffer.compare(reply, last) !== 0',
+    'true',
+    'a subscription repeats equal answers',
+    ANSWERS,
+  ),
+  m(
+    'client/store/change-feed',
+    'inHandleContext(this.#calls.host, () => this.#run())',
+    'this.#run()',
+    "a feed keeps its first watch's context",
+    ANSWERS,
+  ),
+];
