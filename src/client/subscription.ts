@@ -13,15 +13,14 @@ import { type Routing, tagOf } from '../api/routing.ts';
 import type { SubscribeOptions, Subscription } from '../api/typed-calls.ts';
 import type { TypedProtocol } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
-import { KEY_BYTES_MAX } from '../base/limits.ts';
-import { encodeUtf8 } from '../base/utf8.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { type ChangePage, type ChangePoll, feedOf } from './store/change-feed.ts';
 import { invalid, show } from './store/check-options.ts';
 import { type ByteHost, KvCalls } from './store/kv-calls.ts';
-import { type IndexedRange, indexedRange } from './store/range-index.ts';
+import type { IndexedRange } from './store/range-index.ts';
 import { isRerouted } from './store/rerouting.ts';
 import { abortedIf, retry } from './store/retrying.ts';
+import { rangeOfTag } from './store/tag-changes.ts';
 
 export interface EncodedQuery {
   protocol: TypedProtocol;
@@ -34,7 +33,6 @@ interface Position {
   routing: Routing;
 }
 
-const CLOSING_BRACE = 0x7d;
 const NEVER = Number.POSITIVE_INFINITY;
 const OVER = { value: undefined, done: true } as const;
 /** Without a reason, `abort()` would create an error and capture a stack trace, which is slow. */
@@ -83,7 +81,7 @@ export class QuerySubscription implements Subscription<unknown> {
       const { protocol, payload } = await this.#persist(encode, false);
       if (!protocol.isStoreBacked) throw notStoreBacked();
       const read = () => callQuery(senderOf(this.#calls.host), this.#key, payload, BYTES_RECEIVER);
-      const ranges = [rangeOfData(this.#key)];
+      const ranges = [rangeOfTag(tagOf(this.#key))];
       let last: Uint8Array | undefined;
       for (let position: Position | undefined; !isOver(); ) {
         position ??= await this.#persist(() => this.#locate(), last !== undefined);
@@ -115,7 +113,7 @@ export class QuerySubscription implements Subscription<unknown> {
     const { host } = this.#calls;
     for (;;) {
       const routing = await this.#calls.routing();
-      const revision = await feedOf(host, this.#key).currentRevision(() => this.#ending.signal.aborted);
+      const revision = await feedOf(host, this.#key, 'tags').currentRevision(() => this.#ending.signal.aborted);
       // After a resharding, the feed's query may have reached a shard that does not hold the key.
       if (!isRerouted(host, routing)) return { revision, routing };
     }
@@ -128,20 +126,13 @@ export class QuerySubscription implements Subscription<unknown> {
     let poll: ChangePoll | undefined;
     const changed = new Promise<ChangePage>((resolve, reject) => {
       const onPage = (page: ChangePage | undefined, error: unknown): void => (page ? resolve(page) : reject(error));
-      poll = feedOf(host, this.#key).poll({ after: revision, skip: 0 }, { ranges, isPatient: true, onPage });
+      poll = feedOf(host, this.#key, 'tags').poll({ after: revision, skip: 0 }, { ranges, isPatient: true, onPage });
     });
     const limits = { deadline: NEVER, signal: this.#ending.signal };
     const page = await waitWithin(changed, limits, { onGiveUp: () => poll?.leave() });
     // The next read reflects all changes up to the shard's revision, also those that the page had no room for.
     return page.status === KV_OK ? { revision: page.revision, routing } : undefined;
   }
-}
-
-/** The stored keys that begin with `{tag}`. */
-function rangeOfData(key: string): IndexedRange {
-  // A longer tag can have no data, and its bounds would invalidate the query that the feed shares with other watches.
-  const start = encodeUtf8(`{${tagOf(key)}`).subarray(0, KEY_BYTES_MAX - 1);
-  return indexedRange({ from: Uint8Array.of(...start, CLOSING_BRACE), to: Uint8Array.of(...start, CLOSING_BRACE + 1) });
 }
 
 function checkedSignal(options: SubscribeOptions | undefined): AbortSignal | undefined {

@@ -27,8 +27,8 @@ export class WatchPoller {
   /** The newest revision reported for each shard. */
   readonly #revisions = new Map<number, number>();
   readonly #waiting = new Set<Waiting>();
-  /** The shards that the current poll covers. */
-  #asked = new Set<number>();
+  /** The shards that the current poll covers, each with the revision after which it waits. */
+  #asked = new Map<number, number>();
   #request: AbortController | undefined;
 
   constructor(poll: PollRevisions) {
@@ -50,7 +50,7 @@ export class WatchPoller {
       signal.addEventListener('abort', leave, { once: true });
       this.#waiting.add(waiting);
       if (this.#request === undefined) void this.#listen();
-      else if (!this.#asked.has(shard)) this.#request.abort();
+      else if (after < (this.#asked.get(shard) ?? Number.POSITIVE_INFINITY)) this.#request.abort();
     });
   }
 
@@ -72,7 +72,7 @@ export class WatchPoller {
       const request = new AbortController();
       this.#request = request;
       const positions = this.#positions(moved);
-      this.#asked = new Set(positions.keys());
+      this.#asked = positions;
       try {
         const after = [...positions].map(([shard, revision]) => `${shard}:${revision}`).join();
         const revisions = await this.#poll(after, request.signal);

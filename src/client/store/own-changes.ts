@@ -18,7 +18,7 @@ import type { RangeIndex } from './range-index.ts';
 const RANGES_MAX = { embedded: 16, remote: 64 };
 const BOUND_BYTES_MAX = 2048;
 /** A stale read is safe, because a replica applies only chosen commands. A lagging one returns no new changes. */
-const READ_OPTIONS = { consistency: 'stale', timeout: 2000 } as const;
+export const READ_OPTIONS = { consistency: 'stale', timeout: 2000 } as const;
 
 export class OwnChanges {
   readonly #calls: KvCalls;
@@ -34,8 +34,7 @@ export class OwnChanges {
   /** The page may also hold changes of keys that are not in `index`, and those may lack their values. */
   async read(place: FeedCursor, index: RangeIndex<unknown>): Promise<ChangesAnswer> {
     const { isRemote } = this.#calls;
-    let ranges = index.cover(isRemote ? RANGES_MAX.remote : RANGES_MAX.embedded);
-    if (!fitsQuery(ranges)) ranges = index.cover(1);
+    const ranges = coverOf(index, isRemote);
     if (!isRemote || ranges.length === index.size) return this.#query(place, ranges);
 
     const keys = await this.#query(place, this.#withoutBusyGaps(ranges[0], index), true);
@@ -88,6 +87,12 @@ export class OwnChanges {
       .map((change) => ({ ...change, value: values.get(idOf(change)) ?? change.value }));
     return { ...keys, changes, next, hasMore: keys.hasMore || next !== keys.next };
   }
+}
+
+/** Returns ranges that fit in one query, and cover all those of `index`. */
+export function coverOf(index: RangeIndex<unknown>, isRemote: boolean): KeyRange[] {
+  const ranges = index.cover(isRemote ? RANGES_MAX.remote : RANGES_MAX.embedded);
+  return fitsQuery(ranges) ? ranges : index.cover(1);
 }
 
 const idOf = ({ revision, index }: FilteredChange): string => `${revision}.${index}`;

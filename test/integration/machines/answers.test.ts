@@ -112,6 +112,19 @@ test('a subscription catches up after the history of its shard has been overwrit
   assert.is(value, 2);
 });
 
+test('among more subscriptions than a query has ranges, each gets its own changes', async () => {
+  for (const [round, caller] of [all.cluster, all.callers.byValue].entries()) {
+    const each = Array.from({ length: 200 }, (_, n) => caller.subscribe(`crowd ${round} ${n}`, null));
+    await Promise.all(each.map((one) => one.next()));
+    const answers = Promise.all(each.map(async (one) => (await one.next()).value));
+    const amounts = each.map((_, n) => n + 1);
+    await Promise.all(
+      amounts.flatMap((amount, n) => [bid(`crowd ${round} ${n}x`, 999), bid(`crowd ${round} ${n}`, amount)]),
+    );
+    assert.equal(await answers, amounts);
+  }
+});
+
 test('a signal, return and close each end a subscription that waits', async () => {
   const stop = new AbortController();
   await using client = openClient<typeof auction>({ url: all.url, timeout });

@@ -1,0 +1,72 @@
+/**
+ * Reads a page of the changes below a set of hash tags, for the subscriptions of a handle. They need no values, and there
+ * may be thousands, whose query then covers nearly all keys. Changes of other tags are therefore dropped by a hash before
+ * they are decoded, so that they cost a small part of their commands.
+ */
+import type { Decode } from '../../api/calls.ts';
+import { wordAt } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import { type ChangesAnswer, readChanges } from '../../machine/kv/protocol/decode.ts';
+import { encodeChanges } from '../../machine/kv/protocol/encode.ts';
+import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
+import type { FeedCursor } from './cursor.ts';
+import type { KvCalls } from './kv-calls.ts';
+import { coverOf, READ_OPTIONS } from './own-changes.ts';
+import { type IndexedRange, indexedRange, type RangeIndex } from './range-index.ts';
+
+const CLOSING_BRACE = 0x7d;
+/** A change has its index within its command between its header and its key. */
+const KEY_AT = ENTRY_HEADER_BYTES + 4;
+
+/** Returns the range of the stored keys that begin with `{tag}`. */
+export function rangeOfTag(tag: string): IndexedRange {
+  // A longer tag can have no data, and its bounds would invalidate the query that all subscriptions share.
+  const start = encodeUtf8(`{${tag}`).subarray(0, KEY_BYTES_MAX - 1);
+  return indexedRange({ from: Uint8Array.of(...start, CLOSING_BRACE), to: Uint8Array.of(...start, CLOSING_BRACE + 1) });
+}
+
+/** Hashes a key up to its first closing brace. The result has 30 bits, so that V8 need not allocate it. */
+function hashOfTag(bytes: Uint8Array, from: number, to: number): number {
+  let hash = 0;
+  for (let at = from; at < to && bytes[at] !== CLOSING_BRACE; at++) hash = Math.imul(hash ^ bytes[at], 0x01000193);
+  return hash >> 2;
+}
+
+/** Counts the results of `rangeOfTag` by their hashes. */
+export class TagFilter {
+  readonly #counts = new Map<number, number>();
+
+  /** `change` is 1 to add a range, and -1 to remove it. */
+  count({ from }: IndexedRange, change: number): void {
+    const hash = hashOfTag(from, 0, from.length);
+    const count = (this.#counts.get(hash) ?? 0) + change;
+    if (count === 0) this.#counts.delete(hash);
+    else this.#counts.set(hash, count);
+  }
+
+  /** Decodes a page without values. It keeps all changes of the counted tags, and few others. */
+  readonly decode: Decode<ChangesAnswer> = (bytes, offset, length) => {
+    const end = offset + length;
+    const kept = [bytes.subarray(offset, Math.min(end, offset + PAGE_HEADER_BYTES))];
+    for (let at = offset + PAGE_HEADER_BYTES, next = at; at < end; at = next) {
+      const keyLength = wordAt(bytes, at) >>> 8;
+      next = at + KEY_AT + ((keyLength + 3) & ~3);
+      // The last change tells where the next page begins.
+      if (next >= end || this.#counts.has(hashOfTag(bytes, at + KEY_AT, at + KEY_AT + keyLength)))
+        kept.push(bytes.subarray(at, next));
+    }
+    return readChanges(Buffer.concat(kept));
+  };
+}
+
+export function readTagChanges(
+  calls: KvCalls,
+  route: string,
+  { after, skip }: FeedCursor,
+  index: RangeIndex<unknown>,
+  tags: TagFilter,
+): Promise<ChangesAnswer> {
+  const ranges = coverOf(index, calls.isRemote);
+  return calls.query(route, () => encodeChanges(after, skip, ranges, true), tags.decode, READ_OPTIONS);
+}

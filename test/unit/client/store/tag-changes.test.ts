@@ -1,0 +1,41 @@
+/** The filter that drops other tags' changes from a page before it is decoded. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { KEY_BYTES_MAX } from '../../../../src/base/limits.ts';
+import { rangeOfTag, TagFilter } from '../../../../src/client/store/tag-changes.ts';
+import { readChanges } from '../../../../src/machine/kv/protocol/decode.ts';
+import { CHANGE_PUT, PAGE_HEADER_BYTES } from '../../../../src/machine/kv/protocol/layout.ts';
+
+const test = suite('client/store/tag-changes');
+
+/** A page without values that has more to come. Each key is one command's only change. */
+function pageOf(keys: readonly string[]): Buffer {
+  const header = Buffer.alloc(PAGE_HEADER_BYTES);
+  header.writeUInt32LE(99, 8);
+  header.writeUInt32LE(1, 16);
+  const changes = keys.map((key, at) => {
+    const name = Buffer.from(key);
+    const words = Int32Array.of(CHANGE_PUT | (name.length << 8), 0, at + 1, 0, 1);
+    return Buffer.concat([new Uint8Array(words.buffer), name, Buffer.alloc(-name.length & 3)]);
+  });
+  return Buffer.concat([header, ...changes]);
+}
+
+test('a page keeps the changes of the counted tags, and its position', () => {
+  const page = pageOf(['{ann}', '{anna}x', 'ann', '{zoë}a}b', '{bob}x', '{ann}long name', '{last}x']);
+  const shifted = Buffer.concat([Buffer.alloc(3), page, Buffer.alloc(9, 1)]);
+  const tags = new TagFilter();
+  const kept = () => tags.decode(shifted, 3, page.length).changes.map(({ key }) => Buffer.from(key).toString());
+  for (const tag of ['ann', 'ann', 'zoë']) tags.count(rangeOfTag(tag), 1);
+  assert.equal(kept(), ['{ann}', '{zoë}a}b', '{ann}long name', '{last}x']);
+  for (const tag of ['ann', 'zoë']) tags.count(rangeOfTag(tag), -1);
+  assert.equal(kept(), ['{ann}', '{ann}long name', '{last}x']);
+  assert.equal({ ...tags.decode(shifted, 3, page.length), changes: [] }, { ...readChanges(page), changes: [] });
+});
+
+test('the range of the longest routing key has valid bounds', () => {
+  const { from, to } = rangeOfTag('x'.repeat(KEY_BYTES_MAX));
+  assert.equal([from.length, to.length], [KEY_BYTES_MAX, KEY_BYTES_MAX]);
+});
+
+test.run();
