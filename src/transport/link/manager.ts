@@ -11,8 +11,9 @@
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
-import type { Resolve } from '../../api/name-lookup.ts';
+import type { Resolution, Resolve } from '../../api/name-lookup.ts';
 import { assert } from '../../base/assert.ts';
+import { engineCallback } from '../../base/engine-failure.ts';
 import { HANDSHAKE_MS_MAX, HOUSEKEEPING_MS_MAX, PING_MS, SILENT_MS_MAX } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
@@ -362,7 +363,7 @@ export class LinkManager {
       return;
     }
     peer.isResolving = true;
-    void lookup.then(({ addresses, error }) => {
+    const onResolved = ({ addresses, error }: Resolution): void => {
       peer.isResolving = false;
       // A member that has taken this one's index has also taken its status.
       if (!this.#peers.includes(peer)) return;
@@ -371,7 +372,8 @@ export class LinkManager {
         if (!peer.link.isUp) peer.status.setDown();
       } else if (error !== undefined) this.#onDialFailed(peer, 'unreachable', error, undefined);
       else this.#dial(peer, resolvedMs, addresses);
-    });
+    };
+    void lookup.then(engineCallback(onResolved));
   }
 
   #dial(peer: Peer, nowMs: number, addresses?: Target['addresses']): void {
