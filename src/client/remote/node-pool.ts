@@ -349,7 +349,7 @@ class PoolCall<T> {
     }
     const isUnknown = error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
     if (isUnknown) this.#unknown = error;
-    const isNodeFailure = isUnknown || error.retryable === true;
+    const isNodeFailure = isUnknown || error.retryable === true || 'isHandshake' in error;
     if (isNodeFailure) this.#pool.demote(node);
     // Do not retry errors that another node would repeat, or a non-idempotent write with an unknown outcome.
     // ERR_SYNOD_UPGRADING is not retried either: a rolling upgrade outlasts any call.
