@@ -79,7 +79,8 @@ test('every cited rule number is defined', () => none(ruleNumberViolations(docum
 test('no rule number is defined in two files', () =>
   none(ambiguousRuleViolations(documented.filter(({ path }) => !path.startsWith('test/')))));
 test('every cited source path exists', () => none(pathViolations(documented, paths)));
-test('every Markdown link leads to a file and a heading', () => none(linkViolations(ROOT, documented)));
+test('every Markdown link leads to a file and a heading', () =>
+  none(linkViolations(ROOT, [...documented, parse('CHANGELOG.md', readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'))])));
 
 test('every file opens with its header', () => {
   holds(

@@ -1,6 +1,6 @@
 /**
- * `npm run verify -- upgrade --from PATH`: a rolling upgrade under load, from an earlier release that is built in PATH.
- * It runs with the store alone, and with each kind of user's machine.
+ * `npm run verify -- upgrade --from PATH [--rtt MS]`: a rolling upgrade under load, from an earlier release that is built
+ * in PATH. It runs with the store alone, and with each kind of user's machine. `--rtt` is the round trip between the nodes.
  * Exits with 1 if an acknowledged write is missing, or if a lock, queue, lease or cursor misbehaved.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -10,7 +10,9 @@ import { parseArgs } from 'node:util';
 import { loadRelease } from './release-api.ts';
 import { upgradeUnderLoad } from './rolling-upgrade.ts';
 
-const { values } = parseArgs({ options: { from: { type: 'string', default: '../synod-before' } } });
+const { values } = parseArgs({
+  options: { from: { type: 'string', default: '../synod-before' }, rtt: { type: 'string', default: '0' } },
+});
 for (const machine of [undefined, 'plain', 'store'] as const) {
   console.log(machine === undefined ? 'with the store alone' : `with a user's machine of the kind '${machine}'`);
   const directory = mkdtempSync(join(tmpdir(), 'synod-upgrade-'));
@@ -19,6 +21,7 @@ for (const machine of [undefined, 'plain', 'store'] as const) {
     earlierApi: await loadRelease(resolve(values.from)),
     directory,
     machine,
+    roundTripMs: Number(values.rtt),
     onStep: (text) => console.log(text),
   });
   console.log(`${acknowledged} commands acknowledged, ${lost.length} lost; the longest pause was ${silentMs} ms`);

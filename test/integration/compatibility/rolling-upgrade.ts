@@ -16,6 +16,7 @@ import { fileURLToPath } from 'node:url';
 import { type Client, kv, openClient } from '../../../src/client/index.ts';
 import { HttpClient } from '../../../src/client/remote/http-client.ts';
 import { sidecarPrefix } from '../../../src/machine/kv/protocol/layout.ts';
+import { FaultProxy } from '../../support/fault-proxy.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
 import { type ReleaseApi, THIS_RELEASE } from './release-api.ts';
@@ -41,6 +42,8 @@ export interface UpgradeOptions {
   directory: string;
   /** The kind of user's machine that the nodes run beside the store, if any. */
   machine?: Kind | undefined;
+  /** The round trip between the nodes. If it is 0, they are connected directly. */
+  roundTripMs?: number;
   onStep(text: string): void;
 }
 
@@ -55,14 +58,20 @@ export interface UpgradeReport {
 }
 
 export async function upgradeUnderLoad(options: UpgradeOptions): Promise<UpgradeReport> {
-  const { earlier, earlierApi, directory, machine, onStep } = options;
+  const { earlier, earlierApi, directory, machine, roundTripMs = 0, onStep } = options;
   const said: string[] = [];
   const ports = await freePorts(2 * IDS.length);
-  const members = IDS.map((id) => `${id}@127.0.0.1:${ports[id - 1]}`).join();
+  const proxies = roundTripMs === 0 ? [] : await Promise.all(IDS.map((id) => FaultProxy.open(ports[id - 1])));
+  await using _proxies = {
+    [Symbol.asyncDispose]: async () => void (await Promise.all(proxies.map((one) => one.close()))),
+  };
+  for (const { forward, back } of proxies) forward.delayMs = back.delayMs = roundTripMs / 2;
+  const members = IDS.map((id) => `${id}@127.0.0.1:${proxies[id - 1]?.port ?? ports[id - 1]}`).join();
   const urls = IDS.map((id) => new URL(`http://127.0.0.1:${ports[IDS.length + id - 1]}`));
   const nodes: ChildProcess[] = [];
   const start = (id: number, program: string, firstStart = '--bootstrap'): void => {
     const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), firstStart];
+    if (roundTripMs > 0) place.push('--listen', `127.0.0.1:${ports[id - 1]}`, '--transport', 'tcp');
     if (machine !== undefined) place.push('--machine', ordersFor(program, directory, machine));
     const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
       stdio: ['ignore', 'ignore', 'pipe'],
