@@ -30,8 +30,11 @@ const FUTILE_BATCHES_MAX = 64;
  * leader change or restart therefore loses at most this much log time, and all groups of a worker share one write.
  */
 const CHECKPOINT_MS = 1000;
-/** A group does not quiesce if something is due this soon, so that neither its next checkpoint nor a failover is late. */
-const NEAR_MS = 2 * CHECKPOINT_MS;
+/**
+ * A group does not quiesce if something is due this soon, such as the end of a lock. A quiesced group takes up to a
+ * second longer to replace a silent leader, and its log time stands still meanwhile.
+ */
+const NEAR_MS = 60_000;
 /** A quiesced follower that has applied no checkpoint for this long wakes up, which starts its election timeout. */
 const MISSED_CHECKPOINT_MS = 1.2 * CHECKPOINT_MS;
 /** The calendar is logged again if it differs from the wall clock by more than this. Users are promised 100 ms. */
@@ -187,7 +190,9 @@ export class TimeKeeper {
     const ms = this.#ms;
     const calendarMs = this.#calendarMs();
     this.#readClock();
-    if (Math.abs(calendarMs - ms[NOW] - ms[OFFSET]) <= CALENDAR_ERROR_MS) return true;
+    // Commands that keep the window full would otherwise leave no room for a checkpoint.
+    const owesCheckpoint = this.#clockMs[0] >= ms[CHECKPOINT_AT] && this.#driver.applier.dueMs !== NEVER;
+    if (!owesCheckpoint && Math.abs(calendarMs - ms[NOW] - ms[OFFSET]) <= CALENDAR_ERROR_MS) return true;
     return this.#proposeTime() && !this.#awaitsLeap();
   }
 
@@ -241,11 +246,16 @@ export class TimeKeeper {
     const calendarMs = this.#calendarMs();
     this.#readClock();
     const offset = calendarMs - ms[NOW];
-    // Keys expire before a batch's calendar takes effect. Log time therefore stands still in a batch that sets it back.
-    if (offset >= ms[OFFSET] - CALENDAR_ERROR_MS) ms[PROPOSED] = ms[NOW];
+    // Keys expire before a batch's calendar takes effect. If this one may set it back, log time therefore stands still,
+    // and a checkpoint follows at once.
+    const mayGoBack = ms[OFFSET] === -NEVER || offset < ms[OFFSET] - CALENDAR_ERROR_MS;
+    if (mayGoBack && this.#driver.applier.takesCalendar && ms[NOW] > ms[PROPOSED]) ms[CHECKPOINT_AT] = 0;
+    else {
+      ms[PROPOSED] = ms[NOW];
+      this.#scheduleCheckpoint();
+    }
     ms[OFFSET] = offset;
     ms[EMPTY] = ms[PROPOSED];
-    if (ms[PROPOSED] === ms[NOW]) this.#scheduleCheckpoint();
     this.#propose(length, offset + ms[PROPOSED]);
     return true;
   }

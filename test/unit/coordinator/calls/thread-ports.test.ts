@@ -1,4 +1,4 @@
-/** Threads announce their lanes at the desk; what a thread leaves behind is cleared away there. */
+/** Threads announce their lanes at their ports; what a thread leaves behind is cleared away there. */
 import { once } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -9,7 +9,7 @@ import { until } from '../../../support/until.ts';
 
 function make() {
   const told: string[] = [];
-  const desk = new ThreadPorts(
+  const ports = new ThreadPorts(
     {
       announce: ([lane]) => told.push(`lane ${lane?.laneId}`),
       withdraw: (laneId, group) => told.push(`without ${laneId} of ${group}`),
@@ -17,8 +17,8 @@ function make() {
     },
     new SharedArrayBuffer(128),
   );
-  const open = () => desk.open(Promise.resolve({} as ThreadInit));
-  return { told, desk, open };
+  const open = () => ports.open(Promise.resolve({} as ThreadInit));
+  return { told, ports, open };
 }
 
 function lane(laneId: number, kind: number, isKept = false): FromThread {
@@ -34,24 +34,24 @@ function lane(laneId: number, kind: number, isKept = false): FromThread {
 const test = suite('coordinator/calls/thread-ports');
 
 test('a lane is passed to workers that start later, until it is closed', async () => {
-  const { told, desk, open } = make();
+  const { told, ports, open } = make();
   const port = open();
   assert.is((await once(port, 'message'))[0].kind, 'birth');
   port.postMessage(lane(1, LANE_WRITES));
   await until(() => told.length === 1);
   assert.equal(
-    [0, 1].map((replica) => desk.lanesOf(replica, 2)[0]?.completions.byteLength),
+    [0, 1].map((replica) => ports.lanesOf(replica, 2)[0]?.completions.byteLength),
     [8, 16],
   );
-  assert.equal(desk.lanesOf(0, 1), []);
+  assert.equal(ports.lanesOf(0, 1), []);
   port.postMessage({ kind: 'closeLane', laneId: 1 });
   await until(() => told.length === 2);
-  assert.equal([told, desk.lanesOf(0, 2)], [['lane 1', 'without 1 of 2'], []]);
-  await desk.close(1000);
+  assert.equal([told, ports.lanesOf(0, 2)], [['lane 1', 'without 1 of 2'], []]);
+  await ports.close(1000);
 });
 
 test('a thread that exits without closing leaves only its explicit sessions', async () => {
-  const { told, desk, open } = make();
+  const { told, ports, open } = make();
   const port = open();
   port.postMessage(lane(1, LANE_WRITES));
   port.postMessage(lane(2, LANE_READS));
@@ -60,23 +60,23 @@ test('a thread that exits without closing leaves only its explicit sessions', as
   port.close();
   await until(() => told.length === 7);
   assert.equal(told.slice(3), ['without 1 of 2', 'end 101 of 2', 'without 2 of 2', 'without 3 of 2']);
-  await desk.close(1000);
+  await ports.close(1000);
 });
 
 test('closing waits a limited time for threads that have lanes', async () => {
-  const { told, desk, open } = make();
+  const { told, ports, open } = make();
   const port = open();
   port.postMessage(lane(1, LANE_WRITES));
   await until(() => told.length === 1);
   const messages: unknown[] = [];
   port.on('message', ({ kind }) => messages.push(kind));
-  await desk.close(1);
+  await ports.close(1);
   await once(port, 'close');
   assert.equal([messages, told.length], [['birth', 'close'], 1]);
 });
 
 test('closing does not wait for an idle thread that never reads its port, but waits for calls in flight', async () => {
-  const { told, desk, open } = make();
+  const { told, ports, open } = make();
   const message = lane(1, LANE_WRITES) as Extract<FromThread, { kind: 'lane' }>;
   const writer = new LaneWriter(message.lanes[0].lane);
   writer.claim(8, TYPE_COMMAND);
@@ -84,11 +84,11 @@ test('closing does not wait for an idle thread that never reads its port, but wa
   open().postMessage(message);
   await until(() => told.length === 1);
   let isClosed = false;
-  const closing = desk.close(3_600_000).then(() => (isClosed = true));
+  const closing = ports.close(3_600_000).then(() => (isClosed = true));
   const idle = make();
   idle.open().postMessage(lane(2, LANE_READS));
   await until(() => idle.told.length === 1);
-  await idle.desk.close(3_600_000);
+  await idle.ports.close(3_600_000);
   assert.not(isClosed);
   writer.free(1);
   await closing;

@@ -11,7 +11,7 @@ function make() {
   const state = { leaderHint: -1, relay: -1, nextHopToLeader: -1, promisedBallot: 5, window: { nextSlot: 0 } };
   const replica = { isLeader: false, state, commitWatermark: 0 };
   const driver = { replica, onForward: () => {}, rounds: 0, announceCommit: () => ++driver.rounds };
-  const desk = new Forwarding({
+  const forwarding = new Forwarding({
     groupId: 0,
     self: 0,
     epoch: 1,
@@ -24,7 +24,7 @@ function make() {
     serial: 1,
   });
   const forward = driver.onForward as unknown as GroupDriver['onForward'];
-  return { desk, driver, replica, state, forward };
+  return { forwarding, driver, replica, state, forward };
 }
 
 const fromMember = (member: number): Float64Array => {
@@ -36,24 +36,24 @@ const fromMember = (member: number): Float64Array => {
 const test = suite('replica/requests/forwarding');
 
 test('a non-leader drops forwarded commands, and counts them', () => {
-  const { desk, forward } = make();
+  const { forwarding, forward } = make();
   forward(fromMember(1), new Uint8Array(8), 0);
-  assert.is(desk.refused, 1);
+  assert.is(forwarding.refused, 1);
 });
 
 test('a leader drops an invalid run, or one from an unknown sender', () => {
-  const { desk, replica, forward } = make();
+  const { forwarding, replica, forward } = make();
   replica.isLeader = true;
-  desk.maintain([]);
+  forwarding.maintain([]);
   forward(fromMember(1), new Uint8Array(8), 0);
   forward(fromMember(9), new Uint8Array(8), 0);
-  assert.is(desk.refused, 2);
+  assert.is(forwarding.refused, 2);
 });
 
 test('a run from a member that cannot reach the leader is relayed once', () => {
-  const { desk, state, forward } = make();
+  const { forwarding, state, forward } = make();
   const passed: number[] = [];
-  desk.forwarder.passOn = (_run, _bytes, _start, leader) => passed.push(leader) > 0;
+  forwarding.forwarder.passOn = (_run, _bytes, _start, leader) => passed.push(leader) > 0;
   state.leaderHint = 2;
   forward(fromMember(1), new Uint8Array(8), 0);
   assert.equal(passed, [2]);
@@ -63,48 +63,48 @@ test('a run from a member that cannot reach the leader is relayed once', () => {
   forward(again, new Uint8Array(8), 0);
   state.relay = 1;
   forward(fromMember(1), new Uint8Array(8), 0);
-  assert.equal([passed, desk.refused], [[2], 3]);
+  assert.equal([passed, forwarding.refused], [[2], 3]);
 });
 
 test('without a leader nothing is forwarded', () => {
-  const { desk } = make();
-  desk.maintain([]);
-  assert.is(desk.follow([]), 0);
+  const { forwarding } = make();
+  forwarding.maintain([]);
+  assert.is(forwarding.follow([]), 0);
 });
 
 test('followers are notified of a watermark once, and only if their clients may be waiting', () => {
-  const { desk, driver, replica, state } = make();
+  const { forwarding, driver, replica, state } = make();
   replica.isLeader = true;
-  desk.maintain([]);
+  forwarding.maintain([]);
   replica.commitWatermark = 3;
-  desk.announce(0);
+  forwarding.announce(0);
   assert.is(driver.rounds, 0, 'nobody forwarded anything');
-  desk.sources[1].push = () => true;
+  forwarding.sources[1].push = () => true;
   state.window.nextSlot = 5;
   (driver.onForward as unknown as GroupDriver['onForward'])(fromMember(1), new Uint8Array(8), 0);
   replica.commitWatermark = 4;
-  desk.announce(1);
+  forwarding.announce(1);
   assert.is(driver.rounds, 0, 'an ACCEPT carries it');
   replica.commitWatermark = 5;
-  desk.announce(0);
-  desk.announce(0);
+  forwarding.announce(0);
+  forwarding.announce(0);
   assert.is(driver.rounds, 1);
 });
 
 test('a command that waited in the queue during one notice gets a notice of its own', () => {
-  const { desk, driver, replica, state, forward } = make();
+  const { forwarding, driver, replica, state, forward } = make();
   replica.isLeader = true;
-  desk.maintain([]);
+  forwarding.maintain([]);
   const queue = { push: () => true, isEmpty: false };
-  desk.sources[1] = queue as never;
+  forwarding.sources[1] = queue as never;
   forward(fromMember(1), new Uint8Array(8), 0);
   replica.commitWatermark = state.window.nextSlot = 1;
-  desk.announce(0);
+  forwarding.announce(0);
   queue.isEmpty = true;
   state.window.nextSlot = 2;
-  desk.announce(1);
+  forwarding.announce(1);
   replica.commitWatermark = 2;
-  desk.announce(0);
+  forwarding.announce(0);
   assert.is(driver.rounds, 2);
 });
 

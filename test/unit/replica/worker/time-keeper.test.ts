@@ -220,12 +220,30 @@ test('a shard quiesces between its checkpoints, and still logs one at each full 
   assert.ok(quietTicks > 750, `${quietTicks} of 1000 ticks`);
 });
 
-test('a quiescing shard is punctual', () => {
+test('a checkpoint precedes the commands of a leader that always has some', () => {
   const scene = new Scene();
-  scene.setDue(7530, 1);
-  const { applier } = scene.drivers[0];
-  while (scene.machines[0].keys > 0) scene.cluster.ticks(1);
-  assert.is(applier.logTimeMs, 7530);
+  const client = scene.client(0);
+  scene.setDue(HOUR_MS);
+  const { calendars } = scene.machines[0];
+  scene.cluster.clockMs[0] += 1000;
+  client.put(1);
+  scene.cluster.members[0].host.groups[0].order();
+  scene.drivers[0].canPropose = () => false;
+  scene.cluster.settle();
+  assert.equal([scene.machines[0].list, scene.machines[0].calendars], [[1], calendars + 1]);
+});
+
+test('a shard stays awake for the last minute before something is due, and is punctual', () => {
+  const scene = new Scene();
+  scene.setDue(64_530, 1);
+  const { applier, replica } = scene.drivers[0];
+  let quiescedAtMs = 0;
+  while (scene.machines[0].keys > 0) {
+    scene.cluster.ticks(1);
+    if (replica.state.isQuiesced) quiescedAtMs = applier.logTimeMs;
+  }
+  assert.ok(quiescedAtMs > 0 && quiescedAtMs <= 4530, `${quiescedAtMs}`);
+  assert.is(applier.logTimeMs, 64_530);
 });
 
 test('quiesced followers replace a silent leader after one missed checkpoint', () => {
