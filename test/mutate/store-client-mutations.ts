@@ -49,7 +49,7 @@ export const STORE_CLIENT_MUTATIONS: readonly Mutation[] = [
     'bytes[offset] === KV_ID_REUSED',
     'false',
     'store: an id that is reused for another write is not reported',
-    ['unit/client/store/store.test'],
+    ['unit/client/store/idempotency.test'],
   ),
   m('client/store/own-changes', '!isRepeated && !others.has(change)', 'true', 'store: a watch reports a change twice', [
     'unit/client/store/own-changes.test',
@@ -59,7 +59,7 @@ export const STORE_CLIENT_MUTATIONS: readonly Mutation[] = [
     'return this[GET_SIGNAL]();',
     'return Object.getOwnPropertyDescriptor(this, GET_SIGNAL).value();',
     'recipes: the signal of a wrapped job cannot be read',
-    ['unit/client/recipes/queue-workers.test', 'unit/client/recipes/queue.test'],
+    ['unit/client/recipes/queue-workers.test'],
   ),
   m(
     'client/recipes/callback-errors',

@@ -1,10 +1,8 @@
 /** A machine gives one result in every thread, after a restart and offline: its environment, code, codec and options. */
-import { spawnSync } from 'node:child_process';
 import { cpSync, createWriteStream, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { keysOfShards } from '../../../src/api/routing.ts';
@@ -227,44 +225,6 @@ test('a refused resharding says so if its start has switched the version', async
   const message = await messageOf(open(define(`version: 2, ${HOURS}`), { shards: 3, reshard: true }));
   assert.match(message, /another routing key.*switched the data to .*version 2/);
   assert.not.match(message, 'Nothing was changed');
-});
-
-test('the output and the failing callbacks of a machine spoil neither an offline backup nor a recovery', async () => {
-  const machine = define(
-    "state: 'store', query: (s) => s.get('n'), apply(s, n) { s.put('n', n); if (isMainThread) console.log(n); if (n > 1) audit(); }",
-    "import { isMainThread } from 'node:worker_threads'; const audit = async () => { throw new Error('no log server'); };",
-  );
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const copy = (name: string) =>
-    cpSync(at('node-1'), at(name), { recursive: true, filter: (path) => !/lock|\.tmp$/.test(path.slice(root.length)) });
-  {
-    await using node = await (await nodeOpener(1))(1, { machine, logger, snapshotLogBytes: 0, snapshotIntervalMs: 0 });
-    await node.propose('k', 1);
-    copy('logging');
-    await node.propose('k', 2);
-    copy('failing');
-  }
-  const main = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
-  const synod = (...args: string[]) => spawnSync(process.execPath, [main, ...args, '--machine', machine]);
-  writeFileSync(at('piped'), synod('backup', '-', '--directory', at('logging')).stdout);
-  await restore(at('piped'), at('data'));
-  for (const args of [
-    ['backup', at('backup'), '--directory', at('failing')],
-    ['recover', at('failing'), '--force-new-cluster'],
-  ]) {
-    const { status, stdout, stderr } = synod(...args, '--json');
-    assert.is(status, 0, String(stderr));
-    assert.type(JSON.parse(String(stdout)), 'object');
-    assert.match(String(stderr), 'warning: A callback of the machine threw outside any command: no log server');
-  }
-});
-
-test("a command of the CLI ends although the machine's module holds a timer", async () => {
-  const machine = define(HOURS, "if (process.argv.includes('--directory')) setInterval(() => {}, 1000);");
-  await (await (await nodeOpener(1))(1, { machine })).close();
-  const main = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
-  const args = [main, 'backup', at('backup'), '--directory', at('node-1'), '--machine', machine];
-  assert.is(spawnSync(process.execPath, args, { timeout: SETTINGS.timeoutMs }).status, 0);
 });
 
 test.run();

@@ -97,4 +97,16 @@ test('a refused token ends the updates with a warning', async () => {
   assert.is(config.value.limit, 0);
 });
 
+test('the change feed does not bring back a value that an own update has replaced', async () => {
+  const cluster = new KvCluster();
+  await using config = await liveConfig(cluster.process(), 'app', { defaults: { limit: 0 } });
+  await using writer = await liveConfig(cluster.process(), 'app', { defaults: { limit: 0 } });
+  const seen: number[] = [];
+  config.on('change', ({ limit }) => seen.push(limit));
+  for (const limit of [1, 2, 3]) await config.update(() => ({ limit }));
+  await writer.update(() => ({ limit: 4 }));
+  await until(() => config.value.limit === 4);
+  assert.equal(seen, [1, 2, 3, 4]);
+});
+
 test.run();

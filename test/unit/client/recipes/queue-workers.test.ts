@@ -81,4 +81,18 @@ test('workers survive a period without a leader, and lost replies', async () => 
   await working;
 });
 
+test('the signal of a job can be read through a proxy, an heir and a copy of the job', async () => {
+  const jobs = queue<number>(new KvCluster().process(), 'jobs');
+  await jobs.add(1);
+  const controller = new AbortController();
+  const taken: TakenJob<number>[] = [];
+  const working = jobs.process(async (job) => void taken.push(job), { signal: controller.signal });
+  await until(() => taken.length === 1);
+  controller.abort();
+  await working;
+  const [job] = taken;
+  assert.instance(job.signal, AbortSignal);
+  for (const wrapped of [new Proxy(job, {}), Object.create(job), { ...job }]) assert.is(wrapped.signal, job.signal);
+});
+
 test.run();
