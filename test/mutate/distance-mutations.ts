@@ -63,7 +63,7 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/worker/group-runner',
-    'driver.canPropose(this.#batch.next(this.#sources))',
+    'driver.canPropose(bytes)',
     'true',
     'a large command is proposed although a peer has capacity only for a normal batch',
     ['unit/replica/worker/group-runner'],

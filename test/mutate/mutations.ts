@@ -308,14 +308,14 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/requests/read-queue',
-    'if (replica.confirmedRound < this.#serial[0])\n            return false;',
+    'if (replica.confirmedRound < batch.serial)\n            return false;',
     '',
     'reads are answered without a confirmed heartbeat round',
     ['unit/replica/requests/read-queue.test'],
   ),
   m(
     'replica/requests/read-queue',
-    'if (!isSettled || this.#driver.appliedWatermark < this.#index[0])',
+    'if (!isSettled || this.#driver.appliedWatermark < this.#batch.index)',
     'if (!isSettled)',
     'reads are answered before the read index is applied',
     ['unit/replica/requests/read-queue.test'],

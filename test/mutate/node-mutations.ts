@@ -14,7 +14,7 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/worker/group-runner',
-    'this.#owesTime = true;',
+    'this.#time.forgetCalendar();',
     '',
     'a new shard reads an expiry date before it knows the calendar',
     ['integration/server/redis', 'unit/replica/requests/kv-upgrade'],

@@ -100,6 +100,6 @@ export const SERVER_MUTATIONS: readonly Mutation[] = [
     'bytes[end] !== CR || bytes[end + 1] !== LF',
     'false',
     'server: a Redis argument with a wrong length is accepted',
-    ['integration/server/redis.test', 'integration/server/resp/redis-connection.test'],
+    ['integration/server/redis.test'],
   ),
 ];

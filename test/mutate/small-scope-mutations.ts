@@ -78,8 +78,8 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/learner',
-    '&& state.window.voteBallot[i] === state.heardBallot)',
-    ')',
+    'state.window.voteBallot[i] === state.heardBallot)',
+    'true)',
     "small scope: a vote of any ballot below the leader's watermark is learned as chosen (S5)",
     ['unit/paxos/learner.test'],
     ['exhaustive/exhaustive.release'],
