@@ -61,7 +61,63 @@ export const LONG_STORIES = paths({
 });
 
 /** Long files that do not fit into the CPU budget of `.ci/run`. Only `.ci/release` runs them. */
-export const NOT_IN_CI = paths({});
+export const NOT_IN_CI = paths({
+  'faults/resharding': ['crashes'],
+  'integration/backup': ['moving'],
+  'integration/bench': ['main'],
+  'integration/calls': [
+    'command-size',
+    'large-values',
+    'local-reads',
+    'read-grants.long',
+    'sessions.long',
+    'shared-thread',
+  ],
+  'integration/cli': ['demo'],
+  'integration/client': ['contention', 'remote-client.long', 'remote-events', 'remote-faults.long'],
+  'integration/client/remote': ['machine-session'],
+  'integration/durability': [
+    'disk-use.long',
+    'drills.long',
+    'full-disk.long',
+    'stalled-disk.long',
+    'volatile-log.long',
+  ],
+  'integration/examples': ['tutorial'],
+  'integration/host': ['host-limits', 'memory-budget'],
+  'integration/machines': [
+    'blocking-machine.long',
+    'changing-a-machine.long',
+    'machine-environment',
+    'machine-import-cycle',
+    'machine-lifecycle',
+    'machine-nodes',
+    'machine-requests',
+    'machine-timers',
+    'refused-start',
+  ],
+  'integration/nodes': [
+    'catch-up.long',
+    'copies.long',
+    'links.long',
+    'members',
+    'members-history.long',
+    'node-partitions.long',
+    'outage',
+    'rejoin.long',
+  ],
+  'integration/resharding': ['builder-thread', 'reshard', 'reshard-nodes'],
+  'integration/server/resp': ['redis-connection', 'reply-budget', 'scripts'],
+  'integration/testing': ['simulate'],
+  'integration/tools': ['run'],
+  'integration/transport': ['transport-faults'],
+  property: ['store-model.property'],
+  sim: ['grown-clusters.long', 'lease.long', 'partial-meshes.long', 'stopped-groups.long', 'vetoes.long'],
+  'sim/nodes': ['directory-states', 'nodes.long'],
+});
 
-/** Files that `.ci/run` runs with long effort, because their variants are cheap or detect mutations. */
-export const LONG_IN_CI = paths({});
+/** Files that `.ci/run` runs with long effort, because mutations depend on their further cases. */
+export const LONG_IN_CI = paths({
+  native: ['faults'],
+  property: ['reply-store.property', 'reshard-changes.property', 'unapplied-slots.property'],
+});

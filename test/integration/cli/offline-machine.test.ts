@@ -64,7 +64,10 @@ test('the output and the failing callbacks of a machine spoil neither an offline
 });
 
 test("a command of the CLI ends although the machine's module holds a timer", async () => {
-  const machine = define("state: 'store', query() {}, apply() {}", "if (process.argv.includes('--directory')) setInterval(() => {}, 1000);");
+  const machine = define(
+    "state: 'store', query() {}, apply() {}",
+    "if (process.argv.includes('--directory')) setInterval(() => {}, 1000);",
+  );
   await (await start({ machine })).close();
   const args = [MAIN, 'backup', at('backup'), '--directory', at('node-1'), '--machine', machine];
   assert.is(spawnSync(process.execPath, args, { timeout: SETTINGS.timeoutMs }).status, 0);

@@ -1,12 +1,12 @@
 /** The runner itself, in child processes on fixture suites: every way to fail must be counted and named. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LONG_STORIES } from '../../long-stories.ts';
+import { LONG_IN_CI, LONG_STORIES, NOT_IN_CI } from '../../long-stories.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../run.js', import.meta.url));
 const HEAD = `import { suite } from ${JSON.stringify(import.meta.resolve('uvu'))};\nconst s = suite('fixture');\n`;
@@ -107,11 +107,23 @@ test('arguments filter by part of the path; long files run only when named', ({ 
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
 });
 
-test('the listed long stories exist, and run like long files', ({ root }) => {
-  for (const path of LONG_STORIES) assert.ok(existsSync(new URL(`../../${path}`, import.meta.url)), path);
+test('the listed long stories run like long files', ({ root }) => {
   assert.is(run(root, { 'one.test.js': PASSING, [LONG_STORIES[0]]: PASSING }).last, '1 passed, 0 failed');
   assert.match(run(root, {}, '--long').output, LONG_STORIES[0]);
   assert.is(run(root, {}, '--all').last, '2 passed, 0 failed');
+});
+
+test('--ci leaves out the listed long files, and gives long effort only to the listed files', ({ root }) => {
+  const expects = (effort: string): string =>
+    `${HEAD}s('t', () => { if (process.env.TEST_EFFORT !== '${effort}') throw new Error('effort'); });\ns.run();\n`;
+  const fixtures = {
+    'property/short.test.js': expects(''),
+    'new.long.test.js': expects(''),
+    'own.release.test.js': 'throw 1',
+    [NOT_IN_CI[0]]: 'throw 1',
+    ...Object.fromEntries(LONG_IN_CI.map((path) => [path, expects('long')])),
+  };
+  assert.is(run(root, fixtures, '--ci').last, `${2 + LONG_IN_CI.length} passed, 0 failed`);
 });
 
 test('a folder selects only its files of the scope', ({ root }) => {
