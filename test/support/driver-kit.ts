@@ -157,7 +157,7 @@ export class DriverKit {
     const words = new Int32Array(bytes.buffer, 0, bytes.length >> 2);
     words[RECORD_SIZE_WORD] = bytes.length;
     words[1] = TYPE_FRAME << RECORD_TYPE_SHIFT;
-    encodeFrame(words, 0, GROUP, message(kind, { ...fields, length: value.length, crc }));
+    encodeFrame(words, 0, GROUP, message(kind, { length: value.length, ...fields, crc }));
     bytes.set(value, FRAME_HEADER_BYTES);
     this.driver.onFrame(words, bytes, 0);
   }
