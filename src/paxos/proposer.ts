@@ -540,14 +540,17 @@ export function sendAccept(state: ReplicaState, ballot: Ballot, slot: Slot, to: 
 
 /**
  * Resends a leader's overdue requests: FETCH_VOTE for values that it is still fetching, and ACCEPT to members whose
- * vote is missing.
+ * vote is missing. Nothing is overdue within two round trips to a quorum, or a far link would carry every value twice.
  */
 export function sendAgain(state: ReplicaState, ballot: Ballot): void {
   const window = state.window;
+  const { retryTicks, tickMs } = state.timing;
+  const farTicks = tickMs === undefined ? 0 : Math.ceil((2 * state.quorumRoundTripUs) / (1000 * tickMs));
+  const overdueTicks = Math.max(retryTicks, farTicks);
   let sent = 0;
   for (let slot = window.base; slot < window.nextSlot && sent < RETRY_SLOTS; slot++) {
     const i = window.index(slot);
-    if (state.tick - window.sentTick[i] < state.timing.retryTicks) continue;
+    if (state.tick - window.sentTick[i] < overdueTicks) continue;
     if (window.proposal[i] === PROPOSAL_AWAITED) {
       sendFetchVote(state, ballot, slot);
       sent += 1;

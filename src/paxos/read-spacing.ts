@@ -15,22 +15,6 @@ export const CONFIRMATIONS_PER_ROUND_TRIP = 8;
  */
 export function readSpacingUs(state: ReplicaState): number {
   const { nextHopToLeader, roundTripsUs } = state;
-  const roundTripUs = Math.max(quorumRoundTripUs(state), nextHopToLeader < 0 ? 0 : roundTripsUs[nextHopToLeader]);
+  const roundTripUs = Math.max(state.quorumRoundTripUs, nextHopToLeader < 0 ? 0 : roundTripsUs[nextHopToLeader]);
   return roundTripUs < FAR_US ? 0 : Math.floor(roundTripUs / CONFIRMATIONS_PER_ROUND_TRIP);
-}
-
-/** Returns the shortest time in which this replica hears from an accept quorum, or 0 if that is unknown. */
-function quorumRoundTripUs({ configuration, roundTripsUs, selfBit }: ReplicaState): number {
-  let members = selfBit;
-  let roundTripUs = 0;
-  while (!configuration.quorums.isAcceptQuorum(members)) {
-    let nearest = -1;
-    for (let m = 0, left = configuration.peers & ~members; left !== 0; m++, left >>>= 1)
-      if ((left & 1) === 1 && roundTripsUs[m] > 0 && (nearest < 0 || roundTripsUs[m] < roundTripsUs[nearest]))
-        nearest = m;
-    if (nearest < 0) return 0;
-    members |= 1 << nearest;
-    roundTripUs = roundTripsUs[nearest];
-  }
-  return roundTripUs;
 }

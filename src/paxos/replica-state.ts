@@ -43,6 +43,8 @@ export interface Timing {
   windowSlotsMax: number;
   /** A group quiesces after this many idle ticks. With 0 it never does. */
   quiesceTicks: number;
+  /** The length of a tick. Without it, retries do not allow for measured round trips. */
+  tickMs?: number;
   /** Replaces NOTICE_PAUSE_MS. Simulations set it to 0, so that reads of every level meet vote notices. */
   noticePauseMs?: number;
 }
@@ -307,6 +309,23 @@ export class ReplicaState {
   /** True if this replica is the only voter. Standbys and learners do not count. */
   get isQuorumAlone(): boolean {
     return this.configuration.isMember && this.configuration.quorums.isLeaderQuorum(this.selfBit);
+  }
+
+  /** The shortest time in which this replica hears from an accept quorum, or 0 if that is unknown. */
+  get quorumRoundTripUs(): number {
+    const { configuration, roundTripsUs } = this;
+    let members = this.selfBit;
+    let roundTripUs = 0;
+    while (!configuration.quorums.isAcceptQuorum(members)) {
+      let nearest = -1;
+      for (let m = 0, left = configuration.peers & ~members; left !== 0; m++, left >>>= 1)
+        if ((left & 1) === 1 && roundTripsUs[m] > 0 && (nearest < 0 || roundTripsUs[m] < roundTripsUs[nearest]))
+          nearest = m;
+      if (nearest < 0) return 0;
+      members |= 1 << nearest;
+      roundTripUs = roundTripsUs[nearest];
+    }
+    return roundTripUs;
   }
 
   /** Returns true if this replica and `member` are an accept quorum by themselves. */

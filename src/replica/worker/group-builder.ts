@@ -255,6 +255,7 @@ export class GroupBuilder {
         retryTicks: RETRY_TICKS,
         windowSlotsMax,
         quiesceTicks: QUIESCE_TICKS,
+        tickMs: data.tuning.tickMs,
       },
       lease: { leaseMs, driftPpm, countsSuspend, readGrants: marks !== undefined },
       clock: this.#clock,

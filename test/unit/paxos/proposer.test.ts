@@ -308,6 +308,20 @@ test('P16: an unanswered ACCEPT is resent to the members that have not voted, in
   assert.is(sent(drain(state.outbox)).length, 16);
 });
 
+test('P16: an ACCEPT is not resent within two round trips to a quorum', () => {
+  const { state, proposer } = lead();
+  Object.assign(state, { timing: { ...state.timing, tickMs: 10 } });
+  state.roundTripsUs.set([0, 900_000, 400_000]);
+  proposer.propose(8, 1);
+  drain(state.outbox);
+  const sentAfter = (ticks: number): string[] => {
+    state.tick += ticks;
+    proposer.onTick();
+    return sent(drain(state.outbox));
+  };
+  assert.equal([sentAfter(79), sentAfter(1)], [[], ['ACCEPT']]);
+});
+
 test('P19, M2: a stop-sign that phase 1 finds ends the suffix, and nothing follows it', () => {
   const { state, proposer } = lead([
     [0, 5, 8],
