@@ -37,8 +37,6 @@ export class Version {
   written: Promise<unknown> | undefined;
   /** True if the value was read from the local replica, which may lag. */
   isLocal = false;
-  /** For a local read, the write whose condition names it. */
-  successor: Version | undefined;
 
   constructor(value: Field | undefined, revision: number | undefined) {
     this.value = value;
@@ -71,10 +69,8 @@ export class Chain {
   conditionLengthMax = CONDITION_LENGTH_MAX;
   /** The calls that wait for the turn, a revision or room in the window. */
   queue: TurnQueue | undefined;
-  /** True until the first read is answered. Only that read may be local. */
-  isNew = true;
-  /** The `origin` of a local read, until a write that descends from it has succeeded. */
-  #localOrigin = -1;
+  /** The call that began the chain with a local read, until it is safe for others to follow it. */
+  starter: object | undefined;
   #window = WINDOW_MAX;
   #inFlight = 0;
   /** Without an outcome by this tick, the chain stops sending, so that an outage leaves few outcomes unknown. */
@@ -136,7 +132,6 @@ export class Chain {
   /** Makes a write the tip. Either `confirm`, `lose` or `breakAt` must follow. */
   extend(write: Version, isExpired: boolean): void {
     write.sentAt = ++this.clock;
-    if (this.tip?.isLocal) this.tip.successor = write;
     // An expired write leaves no key. That guess has no `sentAt`, so a function that throws for it runs again.
     this.tip = isExpired ? Object.assign(new Version(undefined, 0), { origin: write.origin }) : write;
     if (this.#inFlight++ === 0) this.#dueAt = this.#all.ticks.nextDue();
@@ -157,16 +152,10 @@ export class Chain {
 
   confirm(write: Version, revision: number): void {
     write.revision = revision;
-    if (this.restsOnLocalRead(write)) this.#localOrigin = -1;
     this.losses = 0;
     this.#progress?.noteServed();
     this.#window = Math.min(this.#window + WINDOW_STEP, WINDOW_MAX);
     this.#endWrite();
-  }
-
-  /** True if a version descends from a local read that no write has confirmed. */
-  restsOnLocalRead(version: Version): boolean {
-    return version.origin === this.#localOrigin;
   }
 
   /** Records that a write has met another writer's value or turn. */
@@ -179,21 +168,23 @@ export class Chain {
 
   /** Starts again from a read that was sent at `sentAt`, unless the tip was sent at `freshAfter` or later. */
   offer(read: Version, sentAt: number, freshAfter: number): void {
-    this.isNew = false;
     if (this.tip !== undefined && this.tip.sentAt >= freshAfter) return;
     read.sentAt = sentAt;
     read.origin = sentAt;
     this.tip = read;
   }
 
-  /** Starts from a local read, unless another read was answered first. */
+  /** Starts from a local read, which only the starter may use. */
   offerLocal(read: Version): void {
-    if (!this.isNew) return;
-    this.isNew = false;
-    this.#localOrigin = ++this.clock;
     read.isLocal = true;
-    read.origin = this.#localOrigin;
+    read.origin = ++this.clock;
     this.tip = read;
+  }
+
+  /** Lets the other calls follow the starter. If it has failed before its write, they read the key themselves. */
+  endStart(): void {
+    this.starter = undefined;
+    if (this.tip?.isLocal) this.tip = undefined;
   }
 
   /** Abandons the versions that were built on a failed write. Returns false if an earlier failure has done so. */

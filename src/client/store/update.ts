@@ -9,8 +9,10 @@
  * that keeps losing claims the key's turn (key-turn.ts). A window bounds the writes in flight, and with them the work
  * that a break wastes. A write with an unknown outcome is never repeated.
  *
- * At a node, the first read of a chain is local, which saves a round trip. The replica may lag, so that value confirms no
- * error, and a conflict with it is no lost race. All later reads are linearizable.
+ * At a node, the call that starts a chain reads the local replica, which saves a round trip. The replica may lag, so that
+ * value confirms no error, and a conflict with it is no lost race. All later reads are linearizable. Further calls queue
+ * behind the starter until its value is confirmed or replaced. They could otherwise overtake it, because another node may
+ * have stored the very value that their conditions name.
  *
  * An attempt is a sequence of steps instead of an async function, whose frame would double the memory that the garbage
  * collector copies for each pending call. The application's function runs in a promise callback, never in a receiver,
@@ -44,6 +46,7 @@ import { decodeField, encodeChanged } from './value-fields.ts';
 
 const TURN_CHECK_INDEX = 1;
 const NO_ITEMS: readonly InlineItem[] = [];
+const NO_LIMITS = { limits: { deadline: Number.POSITIVE_INFINITY } };
 /** These say that nothing was written. With the key's current value, the function might have thrown before the write. */
 const REFUSALS: readonly string[] = ['ERR_SYNOD_LOST', 'ERR_SYNOD_STATE_FULL', 'ERR_SYNOD_DISK_FULL'];
 
@@ -83,6 +86,8 @@ export class Update {
   /** The latest write, and its decoded value. */
   #version: Version | undefined;
   #value: unknown;
+  /** The revision that the write in flight expects, if that comes from a local read which is not confirmed. */
+  #localRevision: number | undefined;
   #failure: { error: unknown } | undefined;
 
   constructor(store: StoreContext, key: AnyKey, change: (value: unknown) => unknown, options: PutOptions | undefined) {
@@ -113,11 +118,14 @@ export class Update {
   }
 
   #begin(): void {
-    const { tip, isContested, hasQueue, isNew } = this.#chain;
+    const chain = this.#chain;
     try {
+      if (chain.starter !== undefined && chain.starter !== this) (chain.starter as Update).#holdQueue();
+      const { tip, isContested, hasQueue } = chain;
       const needsRead = tip === undefined ? !isContested && !hasQueue : tip.sentAt < this.#freshAfter;
+      const isFirst = chain.clock === 1;
       let reading: Promise<void> | undefined;
-      if (isNew && this.#store.calls.prefersLocalRead(this.#route)) reading = this.#readLocally();
+      if (isFirst && this.#store.calls.prefersLocalRead(this.#route)) reading = this.#readLocally();
       else if (needsRead) reading = this.#read(this.#freshAfter);
       if (reading !== undefined) this.#after(reading, this.#apply);
       // The function never runs before `update` has returned, so this also waits if there is nothing to wait for.
@@ -141,10 +149,32 @@ export class Update {
   }
 
   #readLocally(): Promise<void> | undefined {
+    this.#chain.starter = this;
     const read = this.#fetch(true);
     if (isPromise(read)) return read.then(this.#chain.offerLocal.bind(this.#chain));
     this.#chain.offerLocal(read);
     return undefined;
+  }
+
+  /**
+   * Puts the starter at the head of the queue, when a second call arrives. A linearizable read may confirm its value
+   * sooner than its write does, so that the others wait no longer than for a read of their own.
+   */
+  #holdQueue(): void {
+    if (this.#isQueued) return;
+    this.#chain.queue = new TurnQueue();
+    void this.#chain.queue.enter(this, NO_LIMITS);
+    this.#isQueued = true;
+    const onRead = ({ revision }: Version): void => {
+      if (revision === this.#localRevision) this.#confirmStart();
+    };
+    // If the read fails, the write decides.
+    Promise.resolve(this.#sendRead(false, undefined)).then(onRead, () => {});
+  }
+
+  #confirmStart(): void {
+    this.#localRevision = undefined;
+    this.#leaveQueue();
   }
 
   #fetch(isLocal: boolean): Version | Promise<Version> {
@@ -179,7 +209,7 @@ export class Update {
       // The result is decoded before the write, because ERR_SYNOD_VALUE means that nothing was written.
       this.#value = decodeField(this.#codec, field);
     } catch (error) {
-      this.#after(this.#confirmThrow(base, error), this.#begin);
+      this.#after(base.isLocal ? this.#confirmLocalThrow(base, error) : this.#confirmThrow(base, error), this.#begin);
       return;
     }
     if (startMs !== undefined) this.#attempts.recordRun(performance.now() - startMs);
@@ -194,22 +224,17 @@ export class Update {
   async #confirmThrow(base: Version, error: unknown): Promise<void> {
     this.#leaveQueue();
     await this.#endTurn();
-    if (base.isLocal && (await this.#wasCurrent(base))) throw error;
     if (base.revision === undefined) await this.#attempts.waitFor(base.written as Promise<unknown>);
     if (base.revision !== undefined && base.sentAt > this.#startedAt) throw error;
     this.#freshAfter = this.#startedAt;
   }
 
-  /** Finds out whether a local read was current during this call, and gives the chain a linearizable one. */
-  async #wasCurrent(local: Version): Promise<boolean> {
+  /** Throws the function's error if a linearizable read finds the same value, and otherwise makes that the tip. */
+  async #confirmLocalThrow(local: Version, error: unknown): Promise<void> {
     const sentAt = ++this.#chain.clock;
     const stored = await this.#fetch(false);
-    const { successor } = local;
-    const isUnchanged = stored.revision === local.revision;
-    // A later call may have replaced the value. If its write succeeds, the value was current until then.
-    if (!isUnchanged && successor !== undefined) await this.#attempts.waitFor(successor.written as Promise<unknown>);
     this.#chain.offer(stored, sentAt, this.#startedAt);
-    return isUnchanged || successor?.revision !== undefined;
+    if (stored.revision === local.revision) throw error;
   }
 
   /** Takes one step towards a tip on which a write can build. One call at a time does so, and the others wait. */
@@ -236,6 +261,7 @@ export class Update {
   }
 
   #leaveQueue(): void {
+    if (this.#chain.starter === this) this.#chain.endStart();
     if (this.#isQueued) this.#chain.queue?.leave(this);
     this.#isQueued = false;
   }
@@ -261,6 +287,7 @@ export class Update {
     version.origin = base.origin;
     version.written = this.#ended;
     this.#version = version;
+    this.#localRevision = base.isLocal ? base.revision : undefined;
     chain.extend(version, Boolean(options?.expiresAt) && Number(options?.expiresAt) <= Date.now());
     try {
       if (options?.held !== undefined || options?.lease !== undefined) this.#commitGuarded({ checks, operations });
@@ -277,7 +304,7 @@ export class Update {
     } catch (error) {
       this.#onWriteFailure(error);
     }
-    this.#leaveQueue();
+    if (!base.isLocal) this.#leaveQueue();
   }
 
   #commitGuarded(command: Command): void {
@@ -289,13 +316,21 @@ export class Update {
 
   #onWritten(revision: number): void {
     this.#chain.confirm(this.#version as Version, revision);
+    if (this.#localRevision !== undefined) this.#confirmStart();
     this.#end?.(this);
+  }
+
+  /** Returns true if the write that has just failed rested on a local read. The call then keeps its place. */
+  #endsLocalWrite(): boolean {
+    const isLocal = this.#localRevision !== undefined;
+    this.#localRevision = undefined;
+    return isLocal;
   }
 
   #onConflict({ failed }: AtomicAnswer): void {
     const version = this.#version as Version;
     const isTurnTaken = failed.includes(TURN_CHECK_INDEX);
-    if (this.#chain.restsOnLocalRead(version) && !isTurnTaken) this.#chain.breakAt(version);
+    if (this.#endsLocalWrite() && !isTurnTaken) this.#chain.breakAt(version);
     else {
       this.#chain.lose(version, isTurnTaken);
       this.#attempts.conflicts += 1;
@@ -306,10 +341,9 @@ export class Update {
 
   /** Fails the call, unless the error may be due to a local read, or the command may fit with shorter conditions. */
   #onWriteFailure(error: unknown): void {
-    const version = this.#version as Version;
     const code = (error as SynodError)?.code;
-    this.#chain.breakAt(version);
-    if (this.#chain.restsOnLocalRead(version) && REFUSALS.includes(code)) this.#end?.(this);
+    this.#chain.breakAt(this.#version as Version);
+    if (this.#endsLocalWrite() && REFUSALS.includes(code)) this.#end?.(this);
     else if (this.#isBare || code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE') this.#fail(error);
     else {
       this.#isBare = true;

@@ -112,6 +112,16 @@ export const LAGGING_PROGRAMS: Readonly<Record<string, (stage: LaggingStage) => 
     }
   },
 
+  async 'the order of updates at a lagging node'(stage) {
+    for (let round = 0; round < 3; round++) {
+      await replace(stage, 'counter', '5', '6');
+      await expect(stage, 'three updates', '7,8,9', async () => {
+        const entries = await many(3, () => stage.far.update('counter', plusOne));
+        return entries.map(({ value }) => value).join();
+      });
+    }
+  },
+
   async 'reads of a transaction at a lagging node'(stage) {
     const { near, far, seen } = stage;
     const keys = Array.from({ length: 40 }, (_, at) => `{row}${at}`);

@@ -115,22 +115,42 @@ test('the conflict with a local read counts towards no turn, and later conflicts
   }
 });
 
-test('the conflict with a local read shrinks no window', async () => {
-  const { node, store } = await lagging('-1', '5000');
-  await Promise.all(Array.from({ length: 700 }, () => store.update('n', add)));
-  assert.ok(node.steps.endsWith(`L${'W'.repeat(700)}`));
-  assert.is((await store.get('n'))?.value, 5700);
+test('the updates of one handle keep their order, although another node has stored the result of the first', async () => {
+  for (const apartBy of [undefined, turn]) {
+    const { store } = await lagging('5', '6');
+    const calls: Promise<{ value: number }>[] = [];
+    for (let i = 0; i < 4; i++) {
+      calls.push(store.update('n', add));
+      if (apartBy !== undefined) await apartBy();
+    }
+    assert.equal(
+      (await Promise.all(calls)).map(({ value }) => value),
+      [7, 8, 9, 10],
+    );
+  }
 });
 
-test('a conflict counts once a write has confirmed the local read', async () => {
-  const { node, store, other } = await lagging('1');
+test('after an outdated local read, the updates that have waited leave together, and each runs once', async () => {
+  const { node, store } = await lagging('1', '5');
   let runs = 0;
-  const interrupted = (n?: number): number => {
-    if (++runs <= 2) void other.increment('n');
-    return add(n);
-  };
-  await Promise.all([store.update('n', add), store.update('n', interrupted)]);
-  assert.is(node.steps, 'ssWWLWWLWW');
+  const runsAtAnswers = await Promise.all(
+    Array.from({ length: 100 }, () => store.update('n', (n) => ++runs && add(n)).then(() => runs)),
+  );
+  assert.equal([runsAtAnswers[0], runs, node.steps], [101, 101, `sLWL${'W'.repeat(100)}`]);
+});
+
+test('further updates follow as soon as a read has confirmed the local one', async () => {
+  const { store } = await lagging('1');
+  let runs = 0;
+  const calls = [0, 1, 2].map(() => store.update('n', (n) => ++runs && add(n)).then(() => runs));
+  assert.equal(await Promise.all(calls), [3, 3, 3]);
+});
+
+test('an update that fails before its write does not pass its local read on', async () => {
+  const { node, store } = await lagging('1', '5');
+  const seen: unknown[] = [];
+  const calls = [store.update('n', add, { ttlMs: -1 }), store.update('n', (n) => seen.push(n))];
+  assert.equal([await Promise.all(calls.map(codeOf)), seen, node.steps], [['ERR_SYNOD_CONFIG', 'none'], [5], 'sLLW']);
 });
 
 test('an update that meets the turn of another handle waits for its own at once', async () => {
