@@ -4,7 +4,7 @@
  * they are decoded, so that they cost a small part of their commands.
  */
 import type { Decode } from '../../api/calls.ts';
-import { wordAt } from '../../base/bits.ts';
+import { align, wordAt } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { type ChangesAnswer, readChanges } from '../../machine/kv/protocol/decode.ts';
@@ -51,7 +51,7 @@ export class TagFilter {
     const kept = [bytes.subarray(offset, Math.min(end, offset + PAGE_HEADER_BYTES))];
     for (let at = offset + PAGE_HEADER_BYTES, next = at; at < end; at = next) {
       const keyLength = wordAt(bytes, at) >>> 8;
-      next = at + KEY_AT + ((keyLength + 3) & ~3);
+      next = at + KEY_AT + align(keyLength, 4);
       // The last change tells where the next page begins.
       if (next >= end || this.#counts.has(hashOfTag(bytes, at + KEY_AT, at + KEY_AT + keyLength)))
         kept.push(bytes.subarray(at, next));

@@ -22,6 +22,6 @@ export function messageOf(error: unknown): string {
   try {
     return error instanceof Error ? String(error.message) : String(error);
   } catch {
-    return 'the query threw a value that has no message';
+    return 'a value without a message was thrown';
   }
 }

@@ -49,6 +49,15 @@ test('one long poll covers all watched shards', async () => {
   await news.wait(1, 100, forever);
 });
 
+test('a second feed of a shard restarts the poll if its position is earlier', async () => {
+  const { asked, news } = listen();
+  const controller = new AbortController();
+  for (const after of [7, 8, 5]) void news.wait(0, after, controller.signal);
+  await until(() => asked.length === 2);
+  assert.is(asked.map(({ after }) => after).join(), '0:7,0:5');
+  controller.abort();
+});
+
 test('no poll stays open when no watch is waiting', async () => {
   const { asked, news } = listen();
   const controller = new AbortController();
