@@ -375,7 +375,7 @@ export const SETTINGS: readonly Setting[] = [
     'preferredNodes',
     undefined,
     listOf(integer(1, NODE_ID_MAX)),
-    'ids of the nodes that should lead, assigned to shards round-robin; must be equal on all nodes; by default one node leads up to 16 shards',
+    'ids of the nodes that should lead, assigned to shards round-robin; must be equal on all nodes; by default one node leads all busy shards',
   ),
   both(
     'logger',

@@ -27,8 +27,8 @@ class Watched {
   readonly group: FakeGroup;
   readonly alive: boolean[];
   readonly leaders: number[] = [];
-  /** Replicas that were told to stir. */
-  readonly stirred: number[] = [];
+  /** Replicas that were told to wake. */
+  readonly woken: number[] = [];
   readonly errors: { replica: number; error: SynodError }[] = [];
   readonly router: Router;
 
@@ -41,7 +41,7 @@ class Watched {
       slot: (replica: number) => ({
         isUp: this.alive[replica],
         epoch: 1,
-        post: () => void this.stirred.push(replica),
+        post: () => void this.woken.push(replica),
       }),
     };
     const members = this.group.replicas.map((_, member) => member);
@@ -83,7 +83,7 @@ test('the replicas of a shard that lost its leader are kept from quiescing', () 
   watched.status(2).setRole(ROLE_FOLLOWER);
   watched.router.check();
   watched.router.check();
-  assert.equal(watched.stirred, [0, 1, 2]);
+  assert.equal(watched.woken, [0, 1, 2]);
 });
 
 test('commands are refused while the leader is out of space, and only then', () => {
