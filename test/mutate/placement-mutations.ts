@@ -42,11 +42,8 @@ export const PLACEMENT_MUTATIONS: readonly Mutation[] = [
   ),
   voters('this.#turn - turn > REPORT_TURNS', 'false', 'a report of a distant voter never expires'),
   placement('RULES_08, message', 'RULES_07, message', 'a voter of 0.7 gets reports on distant voters'),
-  placement(
-    ' || topology.preferredNodes !== undefined)\n            return;',
-    ')\n            return;',
-    'distant voters override preferredNodes',
-  ),
+  placement('!== true || topology.preferredNodes', '!== true || undefined', 'distant voters override preferredNodes'),
+  placement('this.#isDistantHome(shard) ?', 'false ?', 'a distant voter gives up a spread shard with lease reads'),
   placement('if (this.#topology.distant)', 'if (false)', 'a restarted worker never learns of the distant voters'),
   m(
     'storage/wal/fs-device',

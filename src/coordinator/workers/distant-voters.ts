@@ -126,8 +126,8 @@ export class DistantVoters {
     const time = (member: MemberIndex): string => `${(this.#quorumUs(member, own) / 1000).toFixed(1)} ms`;
     const effect =
       this.#voters.length === 3
-        ? 'It hands over the shards that it leads, unless they serve lease reads or read grants.'
-        : 'No shard moves to it, but it keeps those that it leads.';
+        ? 'It hands its shards to nearer nodes that may lead, unless they serve lease reads or read grants.'
+        : 'No shard moves to it, but it does not step aside.';
     return (
       `${name} is distant: it reaches a majority in ${time(this.#self)}, and node ${nodeIds[nearer]} in ` +
       `${time(nearer)}. ${effect} Set preferredNodes to choose the leaders yourself.`

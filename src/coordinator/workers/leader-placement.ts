@@ -235,7 +235,17 @@ export class LeaderPlacement {
     if (topology.preferredNodes !== undefined) return spreadMember(shard, topology);
     const load = this.#busy?.loadOf(shard);
     if (this.#defers || load === 'used') return -1;
-    return this.#spreadTurns > 0 || load === 'quiet' ? spreadMember(shard, topology) : FIRST_FIT;
+    if (this.#spreadTurns === 0 && load !== 'quiet') return FIRST_FIT;
+    return this.#isDistantHome(shard) ? -1 : spreadMember(shard, topology);
+  }
+
+  /**
+   * True if the shard would be spread to this node, were the node not distant. The node then names no other leader, and so
+   * keeps the shard unless vote notices let it step aside.
+   */
+  #isDistantHome(shard: GroupId): boolean {
+    const { distant = 0, hosted } = this.#topology;
+    return (distant & (1 << hosted[0])) !== 0 && spreadMember(shard, { ...this.#topology, distant: 0 }) === hosted[0];
   }
 
   /** Calls the user's `canLead`. An exception counts as false, so that another node leads the shard. */

@@ -43,7 +43,10 @@ test('a voter that is far from both others becomes distant after a few seconds, 
   const { log, run } = make(FAR_FIRST);
   assert.equal([run(3), run(1), run(60)], [0, 0b001, 0b001]);
   assert.is(log.length, 1);
-  assert.match(log[0], /^Node 10 is distant: it reaches a majority in 150.0 ms, and node 20 in 10.0 ms. It hands over/);
+  assert.match(
+    log[0],
+    /^Node 10 is distant: it reaches a majority in 150.0 ms, and node 20 in 10.0 ms. It hands its shards/,
+  );
   assert.is(make({ '01': 1, '02': 30, '12': 80 }).run(), 0b100);
 });
 
@@ -93,7 +96,7 @@ test('five voters need two links for a quorum, and standbys do not count', () =>
   for (const pair of ['02', '03', '04', '12', '13', '14']) table[pair] = 80;
   const five = make(table, 5);
   assert.is(five.run(), 0b00011);
-  assert.match(five.log[0], 'keeps those that it leads');
+  assert.match(five.log[0], 'does not step aside');
   assert.is(make(table, 5, [0, 2, 3]).run(), 0b00001);
   assert.is(make(table, 5, [0, 2]).run(), 0);
 });

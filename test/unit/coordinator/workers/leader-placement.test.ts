@@ -216,6 +216,14 @@ test('spread leaders leave out a distant voter', () => {
   assert.equal(run(0), [1, 2, 1]);
 });
 
+test('a distant voter names no leader for its own share of many shards, so that it keeps those with lease reads', () => {
+  const { placement, run } = make({ shards: 20, roundTripUs: 150_000 });
+  placement.onRoundTrips(1, { roundTrips: [150_000, 0, 10_000], isDistant: false });
+  placement.onRoundTrips(2, { roundTrips: [150_000, 10_000, 0], isDistant: false });
+  assert.equal(run(2).slice(0, 6), [0, 1, 2, 0, 1, 2]);
+  assert.equal(run(1).slice(0, 6), [-1, 2, 1, -1, 1, 2]);
+});
+
 test('round trips go only to voters of release 0.8, and play no part with preferredNodes', () => {
   for (const preferredNodes of [undefined, [10]]) {
     const { placement, posted, reported, run } = besideDistant(preferredNodes && { preferredNodes });
