@@ -51,7 +51,8 @@ const MODES = 2;
  * round or lease). It keeps the oldest requests, which are answered next, and the newest.
  */
 export const DEPTH = CONFIRMATIONS_PER_ROUND_TRIP + 2;
-export const ENTRIES = MEMBERS_MAX * MODES * DEPTH;
+const ENTRIES = MEMBERS_MAX * MODES * DEPTH;
+const NO_ENTRIES = new Float64Array(0);
 const NONCE_MAX = 2 ** 31 - 1;
 /**
  * The value of `#keptFor` while this replica is a follower that relays read index requests for members that cannot
@@ -97,11 +98,12 @@ export class ReadIndex {
   readonly #tookTicks = new Float64Array(MODES);
   readonly #askedMember = new Int32Array(MODES);
   // The requests of other members that wait for a response, with DEPTH entries for each member and confirmation mode.
-  // `#round` is the heartbeat round that must be confirmed first, or 0 if the entry is free.
-  readonly #round = new Float64Array(ENTRIES);
-  readonly #roundIndex = new Float64Array(ENTRIES);
-  readonly #theirSerial = new Float64Array(ENTRIES);
-  readonly #theirNonce = new Float64Array(ENTRIES);
+  // `#round` is the heartbeat round that must be confirmed first, or 0 if the entry is free. The arrays are allocated
+  // on first use, because groups of three voters rarely store a request.
+  #round = NO_ENTRIES;
+  #roundIndex = NO_ENTRIES;
+  #theirSerial = NO_ENTRIES;
+  #theirNonce = NO_ENTRIES;
   #pending = 0;
   /**
    * The `leadershipSerial` under which this replica stored the pending requests of other members, or PASSED_ON if it
@@ -300,6 +302,12 @@ export class ReadIndex {
     const keptFor = this.#state.role === LEADER ? this.#state.leadershipSerial : PASSED_ON;
     if (keptFor !== this.#keptFor) this.clear();
     this.#keptFor = keptFor;
+    if (this.#round === NO_ENTRIES) {
+      this.#round = new Float64Array(ENTRIES);
+      this.#roundIndex = new Float64Array(ENTRIES);
+      this.#theirSerial = new Float64Array(ENTRIES);
+      this.#theirNonce = new Float64Array(ENTRIES);
+    }
     const from = message[M_FROM] as MemberIndex;
     const place = this.#entryFor((from * MODES + mode) * DEPTH);
     this.#round[place] = round;

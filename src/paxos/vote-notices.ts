@@ -20,6 +20,7 @@ import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Slot } from '../base/types.ts';
 import {
   FORWARD_NOTICE_BALLOT,
+  FORWARD_PASSED,
   HEARTBEAT,
   HEARTBEAT_ROUND,
   HEARTBEAT_VOTED_SLOTS,
@@ -74,13 +75,14 @@ export class VoteNotices {
   }
 
   /**
-   * Takes or withdraws the request in a FORWARD.
+   * Takes or withdraws the request in a FORWARD. One that its sender has relayed says nothing about that sender.
    *
    * ensures P24: a request counts only if its sender is far away, caught up, in this ballot, and a quorum with the leader
    */
   onForward(forward: Float64Array): void {
     const state = this.#state;
     const from = forward[M_FROM] as MemberIndex;
+    if (forward[FORWARD_PASSED] !== 0) return;
     state.noticeMembers &= ~(1 << from);
     if (state.role !== LEADER || state.roundTripsUs[from] < FAR_US) return;
     if (forward[FORWARD_NOTICE_BALLOT] !== state.promisedBallot || !state.isQuorumWith(from)) return;
@@ -117,17 +119,18 @@ export class VoteNotices {
   }
 
   /**
-   * Ends old requests, and watches for overdue votes.
+   * Ends old requests, and watches for overdue votes, also before a follower has asked.
    *
    * ensures P25: no notice follows an old request, an overdue vote, a transfer, a lease read or a request for a grant
    */
   onTick(): void {
     const state = this.#state;
-    if (state.noticeMembers === 0 && this.#watchedEnd === 0) return;
     const now = state.clock[0];
     if (state.role !== LEADER || now - this.#requestedMs >= NOTICE_REQUEST_MS) state.noticeMembers = 0;
     if (state.role !== LEADER || state.commitWatermark >= this.#watchedEnd) {
-      this.#watchedEnd = state.noticeMembers === 0 ? 0 : state.window.nextSlot;
+      const { nextSlot } = state.window;
+      const isOpen = state.role === LEADER && nextSlot > state.commitWatermark;
+      this.#watchedEnd = isOpen && this.#longestRoundTripUs() >= FAR_US ? nextSlot : 0;
       this.#watchedMs = now;
     } else if (now - this.#watchedMs > (2 * this.#longestRoundTripUs()) / 1000 + OVERDUE_MS) this.#troubledMs = now;
   }

@@ -15,7 +15,6 @@ import { Configuration } from '../../../src/paxos/configuration.ts';
 import * as M from '../../../src/paxos/message.ts';
 import * as O from '../../../src/paxos/outbox.ts';
 import { Quorums } from '../../../src/paxos/quorum.ts';
-import { ENTRIES } from '../../../src/paxos/read-index.ts';
 import {
   recoverCommit,
   recoverEpoch,
@@ -173,7 +172,6 @@ export class MemberMachine {
     const limits = new Map([
       [ACCEPTOR_WINDOW_SLOTS, scope.slots],
       [MEMBERS_MAX, scope.members],
-      [ENTRIES, 0],
     ]);
     this.#cells = new Cells(this.#replica, limits);
     this.#newborn = this.#cells.save();

@@ -217,6 +217,21 @@ test('P25: an overdue vote stops notices until a second after the votes have arr
   assert.equal(group.write(), BOTH);
 });
 
+test('P25: a vote that was overdue before the first request stops notices too', () => {
+  const group = new NoticeGroup();
+  group.stall(1);
+  group.propose();
+  group.run(2 * ROUND_TRIP_MS + OVERDUE_MS + 2 * TICK_MS, [], without(2));
+  assert.equal([group.write(), group.replicas[0].readIndex], [[], 0]);
+});
+
+test("a command that a follower relays leaves that follower's request in force", () => {
+  const group = new NoticeGroup().forward(1);
+  group.act(0, ({ notices }) => notices.onForward(message(M.FORWARD, { from: 1, aux: 1 })));
+  group.propose();
+  assert.is(group.take(isVoteNotice).length, 2);
+});
+
 test('P27: no notice leaves a leader that is unverified, in doubt, leaving or ending the epoch, or has a holder', () => {
   const changes: Record<string, (replica: Replica, group: NoticeGroup) => unknown> = {
     unverified: (replica) => stateOf(replica).onVotingEvent('copy'),
