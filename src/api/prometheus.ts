@@ -109,7 +109,10 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'calls.p99Seconds': { type: 'gauge', help: 'p99 of the calls of the last second, in seconds' },
   'node.behindSlots': { type: 'gauge', help: 'slots that others know to be chosen and this node has not applied' },
   'node.diskFreeBytes': { type: 'gauge', help: 'free bytes on the disk of the data directory' },
-  'node.certificateEndSeconds': { type: 'gauge', help: 'expiry of the node certificate, in seconds since 1970' },
+  'node.certificateEndSeconds': {
+    type: 'gauge',
+    help: 'earliest end of the certificates and revocation lists in use, in seconds since 1970',
+  },
   'resp.connections': { type: 'gauge', help: 'open connections of synod/client and of Redis clients' },
   'resp.requests': {
     type: 'counter',

@@ -187,7 +187,7 @@ export interface TlsFiles {
   cert: string;
   /** This node's private key. */
   key: string;
-  /** The authority's certificate revocation list. */
+  /** The revocation lists, one from each authority. */
   revoked?: string;
 }
 

@@ -53,6 +53,6 @@ export function describeRefusedCertificate(socket: Socket): string | undefined {
 export function refuseUncertified(socket: Socket): AccessDenied | undefined {
   const { encrypted, authorized } = socket as Partial<TLSSocket>;
   if (!encrypted || (authorized && !socket.destroyed)) return undefined;
-  const missing = 'The node requires a valid client certificate: check tls.cert (--tls-cert).';
+  const missing = 'The node requires a valid client certificate (CERTIFICATE_REQUIRED). Check tls.cert (--tls-cert).';
   return new AccessDenied(401, 'handshake', describeRefusedCertificate(socket) ?? missing);
 }

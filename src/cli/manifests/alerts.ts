@@ -92,7 +92,12 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'SynodCertificateEnds',
     expression: 'synod_node_certificate_end_seconds - time() < 14 * 86400',
-    ...{ for: '0s', severity: 'ticket', meaning: 'a node certificate expires within 14 days', command: 'synod top' },
+    ...{
+      for: '0s',
+      severity: 'ticket',
+      meaning: 'a certificate or revocation list expires within 14 days',
+      command: 'synod top',
+    },
   },
   {
     name: 'SynodRefusals',

@@ -7,7 +7,7 @@
  * tried again at every check, because time or a change of permissions may cure them.
  */
 import { readFile, stat } from 'node:fs/promises';
-import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import type { CredentialStatus } from '../../api/credential-status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkForms, checkNode, explainHandshakeError, type TlsFiles } from './checks.ts';
@@ -39,6 +39,7 @@ const PASSING_ERRORS = /^(?:CERT|CRL)_(?:HAS_EXPIRED|NOT_YET_VALID|REVOKED)$/;
 interface Loaded {
   contents: Contents;
   options: SecureContextOptions;
+  context: SecureContext;
   /** OpenSSL's error in the handshake with these files. */
   failure: string | undefined;
 }
@@ -156,7 +157,8 @@ export class TlsCertificates {
         error ??= cause as SynodError;
       }
     }
-    if (this.#loaded.failure !== undefined) this.#loaded.failure = await findHandshakeError(this.options);
+    if (this.#loaded.failure !== undefined)
+      this.#loaded.failure = await findHandshakeError(this.options, this.#loaded.context);
     const refusal = await this.#useWorking(changed);
     error ??= refusal;
     const isUnused = (name: Name): boolean => name in changed && changed[name] !== this.#loaded.contents[name];
@@ -191,7 +193,8 @@ export class TlsCertificates {
     if (failure === undefined) return;
     // A list counts even if it revokes this node, which would otherwise keep serving the clients that it also revokes.
     if (failure === 'CERT_REVOKED' && !names.includes('certificate')) return;
-    if (failure !== (await findHandshakeError(this.options))) throw explainHandshakeError(this.#files, failure).error;
+    if (failure !== (await findHandshakeError(this.options, this.#loaded.context)))
+      throw explainHandshakeError(this.#files, failure).error;
   }
 
   #use(loaded: Loaded): void {
@@ -211,8 +214,9 @@ async function examine(files: TlsFiles, contents: Contents): Promise<Loaded> {
     minVersion: 'TLSv1.3',
     maxVersion: 'TLSv1.3',
   };
+  let context: SecureContext;
   try {
-    createSecureContext(options);
+    context = createSecureContext(options);
   } catch (cause) {
     throw new SynodError(
       'ERR_SYNOD_TLS',
@@ -222,7 +226,7 @@ async function examine(files: TlsFiles, contents: Contents): Promise<Loaded> {
     );
   }
   if (files.nodeId !== undefined) checkNode(files, contents, files.nodeId);
-  return { contents, options, failure: await findHandshakeError(options) };
+  return { contents, options, context, failure: await findHandshakeError(options, context) };
 }
 
 async function versionOfAll(files: TlsFiles): Promise<string> {

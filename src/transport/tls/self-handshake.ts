@@ -1,9 +1,15 @@
 /** Proves a set of TLS files by a handshake of the node with itself, in memory, so that OpenSSL is the judge. */
 import { Duplex } from 'node:stream';
-import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
+import { connect, createServer, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 
-/** Resolves with the code of OpenSSL's error, such as CERT_REVOKED, or with undefined if both sides accept each other. */
-export function findHandshakeError(options: SecureContextOptions): Promise<string | undefined> {
+/**
+ * Resolves with the code of OpenSSL's error, such as CERT_REVOKED, or with undefined if both sides accept each other.
+ * `secureContext` must have been made from `options`.
+ */
+export function findHandshakeError(
+  options: SecureContextOptions,
+  secureContext: SecureContext,
+): Promise<string | undefined> {
   const [near, far] = makeStreamPair();
   const verdict = new Promise<string | undefined>((resolve) => {
     const fail = (error: NodeJS.ErrnoException): void => resolve(error.code ?? error.message);
@@ -13,7 +19,7 @@ export function findHandshakeError(options: SecureContextOptions): Promise<strin
       resolve(socket.authorized ? undefined : String(socket.authorizationError));
     });
     server.emit('connection', far);
-    connect({ ...options, socket: near, rejectUnauthorized: true, checkServerIdentity: () => undefined }).on(
+    connect({ secureContext, socket: near, rejectUnauthorized: true, checkServerIdentity: () => undefined }).on(
       'error',
       fail,
     );

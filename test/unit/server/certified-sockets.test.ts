@@ -1,17 +1,22 @@
 /** `synod/client`, event streams and Redis clients over TLS, and what a new revocation list does to them. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
+import { createConnection } from 'node:net';
 import { connect } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
+import { makeAuthority, signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
 import { type ClientOptions, openClient } from '../../../src/client/remote/client.ts';
 import { kv } from '../../../src/client/store/open.ts';
+import { Authorizer } from '../../../src/server/auth.ts';
 import { RedisListener } from '../../../src/server/resp/listener.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { TestCertificates } from '../../support/certificates.ts';
+import { duplexPair } from '../../support/duplex-pair.ts';
 import { serve } from '../../support/kv-endpoint.ts';
+import { until } from '../../support/until.ts';
 
 const test = suite('server/certified-sockets');
 const host = '127.0.0.1';
@@ -85,6 +90,88 @@ test('a revocation list closes the streams and Redis connections of revoked cert
   kept.socket.write('PING\r\n');
   assert.is(String((await once(kept.socket, 'data'))[0]), '+PONG\r\n');
   kept.socket.destroy();
+  await redis.close(10);
+});
+
+async function signClient(validity = validFor(1), authority = certificates.authority): Promise<Pem> {
+  const { certificate: cert, key } = await signNode(authority, ['app'], validity, false);
+  return { ca: own.ca, cert, key };
+}
+
+const past = { ...validFor(1), notAfter: new Date(Date.now() - 60_000) };
+
+test('a refused client learns the reason without waiting for a deadline, on every port', async () => {
+  const tls = { ...own, crl: readFileSync(await certificates.list([bad.cert])) };
+  served.endpoint.renewTls(tls);
+  const resp = new RespServer({ target: served.target, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
+  const redis = await RedisListener.open(resp, { host, port: 0 }, tls);
+  const guarded = await serve(undefined, { tls, access: new Authorizer([], '') });
+  const cases: [Partial<Pem>, RegExp][] = [
+    [await signClient(past), /has expired \(CERT_HAS_EXPIRED\)\. Check tls\.cert/],
+    [bad, /is revoked \(CERT_REVOKED\)/],
+    [await signClient(validFor(1), await makeAuthority('foreign')), /tls\.ca.* Check tls\.cert/],
+    [{ ca: own.ca }, /requires a valid client certificate|Authentication required/],
+  ];
+  for (const [pem, reason] of cases) {
+    const [plain, byRules] = [await failure({ tls: pem }), await failure({ tls: pem, url: guarded.url })];
+    assert.equal([plain.split(' ')[0], byRules.split(' ')[0]], ['ERR_SYNOD_UNREACHABLE', 'ERR_SYNOD_ACCESS']);
+    const options = { ...pem, checkServerIdentity: () => undefined };
+    const [response] = await once(get(`${served.url}/healthz`, { ...options, agent: false }), 'response');
+    assert.is(response.statusCode, 401);
+    const socket = connect({ ...options, host, port: redis.address.port });
+    socket.write('PING\r\n');
+    const reply = String(Buffer.concat(await socket.toArray()));
+    assert.match(reply, /^-NOAUTH [^\n]*\n$/);
+    for (const text of [plain, byRules, reply, String(Buffer.concat(await response.toArray()))])
+      assert.match(text, reason);
+  }
+  assert.is(resp.requests, 0);
+  await Promise.all([redis.close(10), guarded.endpoint.close(10)]);
+});
+
+test('a client that one node refuses tries the next', async () => {
+  const strict = await serve(served.cluster, {
+    tls: { ...own, crl: readFileSync(await certificates.list([bad.cert])) },
+  });
+  assert.is(await failure({ url: [strict.url, served.url], tls: bad }), 'none');
+  await strict.endpoint.close(10);
+});
+
+test('a client reads its renewed files, and keeps the previous ones while they do not match', async () => {
+  const { cert, key } = await signClient(past);
+  const files = certificates.files({ certificate: cert, key });
+  await using client = openClient({
+    url: served.url,
+    timeout: 0,
+    tls: { ca: files.ca, cert: files.certificate, key: files.key },
+  });
+  const put = () =>
+    kv(client)
+      .put('a', 'x')
+      .then(() => 'done', String);
+  assert.match(await put(), 'CERT_HAS_EXPIRED');
+  writeFileSync(files.certificate, good.cert);
+  assert.match(await put(), 'CERT_HAS_EXPIRED');
+  writeFileSync(files.key, good.key);
+  assert.is(await put(), 'done');
+});
+
+test('a handshake that began before a revocation is judged by the new list', async () => {
+  const resp = new RespServer({ target: served.target, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
+  const redis = await RedisListener.open(resp, { host, port: 0 }, own);
+  const crl = readFileSync(await certificates.list([bad.cert]));
+  const [near, far] = duplexPair();
+  const raw = createConnection(redis.address.port, host).on('error', () => {});
+  // The client cannot send its certificate before it has the server's first reply.
+  raw
+    .once('data', () => redis.renewTls({ ...own, crl }))
+    .pipe(far)
+    .pipe(raw);
+  const socket = connect({ ...bad, socket: near, checkServerIdentity: () => undefined }).on('error', () => {});
+  socket.resume().write('PING\r\n');
+  await until(() => raw.destroyed || resp.requests > 0);
+  assert.is(resp.requests, 0);
+  socket.destroy();
   await redis.close(10);
 });
 

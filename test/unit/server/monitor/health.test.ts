@@ -113,6 +113,19 @@ test('a certificate that expires within 14 days is reported', () => {
   assert.is(assessHealth(cluster({}, { certificateEnd: -day })).problems[0]?.level, 'bad');
 });
 
+test('the summary names what ends first, and says if it has ended', () => {
+  const list = { certificateEnd: -1, endingPart: 'revocation list' } as const;
+  const { title } = assessHealth(cluster({}, { certificateEnd: 1000, endingPart: 'authority' }, list));
+  assert.is(title, 'Serving, a revocation list of node 2 has expired');
+});
+
+test('the summary names an unusable file, even beside a worse problem', () => {
+  const unusable = { unusableFiles: ['/etc/synod/access.yaml'] };
+  const { level, title, problems } = assessHealth(cluster({}, {}, unusable));
+  assert.equal([level, title, problems.length], ['warn', 'Serving, node 2 cannot use /etc/synod/access.yaml', 1]);
+  assert.match(assessHealth(cluster({}, { state: 'down' }, unusable)).title, /without node 1, node 2 cannot use/);
+});
+
 test('problems come newest first', () => {
   const { problems } = assessHealth(cluster({}, { log: 'slow', since: 5 }, {}, { state: 'down', since: 9 }));
   assert.equal(

@@ -35,7 +35,7 @@ function trio(applied: readonly number[]) {
           members: 3,
           self,
           free: () => 9,
-          credentials: () => ({ certificateEnd: 5 }),
+          credentials: () => ({ certificateEnd: 5, endingPart: 'authority', unusableFiles: ['ca.pem'] }),
           monitorPort: () => (self === 1 ? 7301 : 0),
           now: () => clock.ms,
         },
@@ -63,6 +63,8 @@ test('a requesting node gets the row and the progress of every peer', () => {
     [log, flushMs, free, behind, url, isHeard, restarts],
     ['slow', 3, 9, 61, 'http://10.0.0.1:7301/', true, 1],
   );
+  const { certificateEnd, endingPart, unusableFiles } = second?.member ?? {};
+  assert.equal([certificateEnd, endingPart, unusableFiles], [5, 'authority', ['ca.pem']]);
   assert.equal([third?.member.behind, third?.member.url, nodes[0]?.behind], [0, null, 31]);
   assert.equal(nodes[1]?.reports(), [undefined, undefined, undefined]);
 });
