@@ -1,5 +1,5 @@
 /**
- * A node without access rules sets this header on a 401 response to a client without a valid certificate. The client
- * treats the response as a failed handshake, and so tries the other nodes, whose files may differ.
+ * A node sets this header on a 401 response to a client whose certificate failed verification, or is missing although
+ * it is required. The client then tries the other nodes, whose files may differ.
  */
 export const REFUSED_CERTIFICATE_HEADER = 'synod-certificate-refused';

@@ -11,7 +11,7 @@ import type { TLSSocket } from 'node:tls';
 import { type AccessEntry, ROLES, type Role } from '../config/index.ts';
 import { dnsNamesOf, nodeName } from '../transport/tls/identity.ts';
 import { describeRefusedCertificate } from './certified-sockets.ts';
-import { AccessDenied } from './rejections.ts';
+import { AccessDenied, CertificateRefused } from './rejections.ts';
 
 /** The role that a client needs in order to use a route. 'anybody' means that the route needs no credentials. */
 export type RequiredRole = Role | 'anybody';
@@ -61,7 +61,7 @@ export class Authorizer {
     if (names.length > 0)
       throw new AccessDenied(401, 'certificate', `The certificate of ${names.join(', ')} is not in client.access.`);
     const refusal = describeRefusedCertificate(socket);
-    if (refusal !== undefined) throw new AccessDenied(401, 'certificate', refusal);
+    if (refusal !== undefined) throw new CertificateRefused('certificate', refusal);
     throw new AccessDenied(
       401,
       'nobody',

@@ -6,7 +6,7 @@
 import type { Socket } from 'node:net';
 import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from 'node:tls';
 import { CertifiedConnections, withoutResumption } from '../transport/tls/certified-connections.ts';
-import { AccessDenied } from './rejections.ts';
+import { CertificateRefused } from './rejections.ts';
 
 const PROBLEMS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'it or its authority has expired',
@@ -50,9 +50,9 @@ export function describeRefusedCertificate(socket: Socket): string | undefined {
 }
 
 /** For a port without access rules: returns the error for a TLS connection that has no valid certificate. */
-export function refuseUncertified(socket: Socket): AccessDenied | undefined {
+export function refuseUncertified(socket: Socket): CertificateRefused | undefined {
   const { encrypted, authorized } = socket as Partial<TLSSocket>;
   if (!encrypted || (authorized && !socket.destroyed)) return undefined;
   const missing = 'The node requires a valid client certificate (CERTIFICATE_REQUIRED). Check tls.cert (--tls-cert).';
-  return new AccessDenied(401, 'handshake', describeRefusedCertificate(socket) ?? missing);
+  return new CertificateRefused('handshake', describeRefusedCertificate(socket) ?? missing);
 }

@@ -3,8 +3,11 @@
  * was logged in the last few seconds.
  */
 
+import type { IncomingMessage } from 'node:http';
+import { CLUSTER_HEADER } from '../api/cluster-identity.ts';
 import type { Sample } from '../api/prometheus.ts';
 import { REFUSED_CERTIFICATE_HEADER } from '../api/refused-certificate.ts';
+import { SynodError } from '../base/errors.ts';
 import { LogThrottle } from '../base/log-throttle.ts';
 import { HttpError } from './http-error.ts';
 
@@ -29,10 +32,31 @@ export class AccessDenied extends HttpError {
     this.reason = reason;
   }
 
-  /** A refused certificate also ends the connection, because only a new handshake can bring another verdict. */
+  /** The additional headers of the HTTP response. */
   get headers(): Record<string, string> {
-    if (this.reason === 'handshake') return { connection: 'close', [REFUSED_CERTIFICATE_HEADER]: 'true' };
     return this.reason === 'certificate' ? { connection: 'close' } : {};
+  }
+
+  /** Returns the error for the body of the HTTP response. */
+  reportTo(_request: IncomingMessage): AccessDenied | SynodError {
+    return this;
+  }
+}
+
+/** A certificate has failed verification. The connection ends, because only a new handshake can bring another verdict. */
+export class CertificateRefused extends AccessDenied {
+  constructor(reason: 'handshake' | 'certificate', message: string) {
+    super(401, reason, message);
+  }
+
+  override get headers(): Record<string, string> {
+    return { connection: 'close', [REFUSED_CERTIFICATE_HEADER]: 'true' };
+  }
+
+  /** Synod's clients know a failed handshake as ERR_SYNOD_UNREACHABLE. Release 0.7 tries another node only for that code. */
+  override reportTo({ headers }: IncomingMessage): AccessDenied | SynodError {
+    const isOwnClient = CLUSTER_HEADER in headers || 'upgrade' in headers;
+    return isOwnClient && this.reason === 'handshake' ? new SynodError('ERR_SYNOD_UNREACHABLE', this.message) : this;
   }
 }
 

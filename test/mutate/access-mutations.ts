@@ -41,7 +41,7 @@ export const ACCESS_MUTATIONS: readonly Mutation[] = [
     'files that fail in a handshake replace working ones',
     FILES,
   ),
-  m('transport/tls/certificates', 'hasProblem || ', '', 'refused files are not tried again', FILES),
+  m('transport/tls/certificates', 'isRetryDue || ', '', 'refused files are not tried again', FILES),
   m(
     'transport/tls/certificates',
     "failure === 'CERT_REVOKED' &&",

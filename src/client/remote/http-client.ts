@@ -296,8 +296,10 @@ function failureOf(
 ): SynodError {
   const { statusCode: status = 0, headers } = response;
   const reported = readFailure(bytes);
-  if (reported !== undefined && REFUSED_CERTIFICATE_HEADER in headers)
+  if (reported !== undefined && REFUSED_CERTIFICATE_HEADER in headers) {
+    if (reported.code === 'ERR_SYNOD_ACCESS') return Object.assign(reported, { isHandshake: true });
     return new HandshakeError(`The TLS handshake with ${url.origin} failed. ${reported.message}`);
+  }
   // Report a node's ERR_SYNOD_CLOSED as unreachable, because the caller would take that code to mean that its own
   // client is closed.
   if (reported?.code === 'ERR_SYNOD_CLOSED') return noNodeAt(url, 'the node is shutting down');

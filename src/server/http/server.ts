@@ -316,8 +316,8 @@ export class HttpServer {
         this.#rejections.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
         if (!response.headersSent)
           for (const [name, value] of Object.entries(error.headers)) response.setHeader(name, value);
-      }
-      exchange.fail(error);
+        exchange.fail(error.reportTo(request), error.status);
+      } else exchange.fail(error);
     } finally {
       exchange.release();
     }

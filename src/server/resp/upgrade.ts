@@ -39,7 +39,7 @@ function acceptUpgrade(server: RespServer, request: IncomingMessage, head: Buffe
   } catch (error) {
     if (error instanceof AccessDenied)
       server.rejections.add(error.reason, socket.remoteAddress, 'GET /routing', error.message);
-    return refuse(socket, error as AccessDenied | SynodError);
+    return refuse(request, error as AccessDenied | SynodError);
   }
   socket.write(`HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${UPGRADE_PROTOCOL}\r\n\r\n`);
   if (head.length > 0) socket.unshift(head);
@@ -54,9 +54,11 @@ function tooManyConnections({ files, limits }: RespServer, socket: Socket): Syno
   return new SynodError('ERR_SYNOD_FULL', message);
 }
 
-function refuse(socket: Socket, error: AccessDenied | SynodError): number {
+function refuse(request: IncomingMessage, error: AccessDenied | SynodError): number {
+  const { socket } = request;
+  const { code, message } = error instanceof AccessDenied ? error.reportTo(request) : error;
   const status = error instanceof AccessDenied ? error.status : 503;
-  const body = `${JSON.stringify({ error: { code: error.code, message: error.message, retryable: status === 503 } })}\n`;
+  const body = `${JSON.stringify({ error: { code, message, retryable: code !== 'ERR_SYNOD_ACCESS' } })}\n`;
   const own = { ...(error instanceof AccessDenied && error.headers), connection: 'close' };
   const headers = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,

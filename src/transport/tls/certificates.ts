@@ -8,6 +8,7 @@
  */
 import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
 import type { CredentialStatus } from '../../api/credential-status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkForms, checkNode, explainHandshakeError, type TlsFiles } from './checks.ts';
@@ -52,6 +53,9 @@ export class TlsCertificates {
   #expiry: CredentialStatus['expiry'];
   /** The files whose present contents are not in use, and the reason. */
   #refused: { names: readonly Name[]; error: SynodError } | undefined;
+  /** New contents that were refused before any handshake. Time cannot cure them, so they are not parsed again. */
+  #malformed: { changed: Partial<Contents>; error: SynodError } | undefined;
+  #readMs = Number.NEGATIVE_INFINITY;
   #lastCheck: Promise<void> = Promise.resolve();
   #refreshing: Promise<void> | undefined;
   readonly #watchers = new Set<() => void>();
@@ -121,7 +125,9 @@ export class TlsCertificates {
   refresh(): Promise<void> {
     this.#refreshing ??= this.#enqueue(async () => {
       const hasProblem = this.#refused !== undefined || this.#loaded.failure !== undefined;
-      if (hasProblem || (await this.hasChanged())) await this.#read();
+      // Probes call this method many times a second.
+      const isRetryDue = hasProblem && performance.now() - this.#readMs >= FILES_CHECK_MS / 2;
+      if (isRetryDue || (await this.hasChanged())) await this.#read();
     }).finally(() => {
       this.#refreshing = undefined;
     });
@@ -144,6 +150,7 @@ export class TlsCertificates {
   }
 
   async #read(): Promise<void> {
+    this.#readMs = performance.now();
     this.#version = await versionOfAll(this.#files);
     const changed: Partial<Contents> = {};
     const unreadable: Name[] = [];
@@ -167,7 +174,9 @@ export class TlsCertificates {
 
   /** Uses as many of the changed files as work. Returns the error with all of them, if there is one. */
   async #useWorking(changed: Partial<Contents>): Promise<SynodError | undefined> {
+    if (isDeepStrictEqual(changed, this.#malformed?.changed)) return this.#malformed?.error;
     const tried = new Set(['']);
+    let isWellFormed = false;
     let firstError: SynodError | undefined;
     for (const selection of SELECTIONS) {
       const names = selection.filter((name) => name in changed);
@@ -179,6 +188,7 @@ export class TlsCertificates {
           ...Object.fromEntries(names.map((name) => [name, changed[name]])),
         };
         const next = await examine(this.#files, contents);
+        isWellFormed = true;
         await this.#checkNoWorse(next, names);
         this.#use(next);
         break;
@@ -186,6 +196,7 @@ export class TlsCertificates {
         firstError ??= error as SynodError;
       }
     }
+    this.#malformed = firstError === undefined || isWellFormed ? undefined : { changed, error: firstError };
     return firstError;
   }
 

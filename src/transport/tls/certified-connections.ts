@@ -6,6 +6,7 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { DetailedPeerCertificate, SecureContextOptions, Server, TLSSocket } from 'node:tls';
+import { engineCallback } from '../../base/engine-failure.ts';
 import { CHAIN_LENGTH_MAX } from './checks.ts';
 import { type Chain, Trust } from './trust.ts';
 
@@ -56,7 +57,8 @@ export class CertifiedConnections {
     const trust = this.#trust;
     return (socket) => {
       if (!socket.authorized || socket.destroyed) return;
-      const chain = chainOf(socket);
+      // Node.js completes the chain from the node's own authorities, which must not count once they are removed.
+      const chain = chainOf(socket).filter((der, index) => index === 0 || !trust.isAuthority(der));
       const end = this.#trust.trustedUntil(chain) ?? (trust === this.#trust ? untracedEnd(socket) : 0);
       this.#open.set(socket, { chain, end });
       socket.once('close', () => this.#open.delete(socket));
@@ -81,13 +83,13 @@ export class CertifiedConnections {
     this.#awaitNextEnd();
   }
 
-  readonly #awaitNextEnd = (): void => {
+  readonly #awaitNextEnd = engineCallback((): void => {
     clearTimeout(this.#timer);
     const leftMs = this.#nextEnd - Date.now();
     if (this.#open.size === 0) this.#nextEnd = Number.POSITIVE_INFINITY;
     else if (leftMs <= 0) this.#closeEnded();
     else this.#timer = setTimeout(this.#awaitNextEnd, Math.min(leftMs, CLOCK_CHECK_MS)).unref();
-  };
+  });
 }
 
 /** The key is the same for a TCP socket and for the TLS socket that wraps it. */

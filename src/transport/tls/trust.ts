@@ -36,6 +36,10 @@ export class Trust {
     ]);
   }
 
+  isAuthority(der: Buffer): boolean {
+    return this.#authorities.some(({ raw }) => raw.equals(der));
+  }
+
   /**
    * Returns the time at which the chain, its authority or one of their lists ends. Returns undefined if the chain leads
    * to no authority, or if one of its certificates is revoked or lacks a list.

@@ -38,10 +38,9 @@ function ask(
   more: RequestOptions,
 ): Promise<IncomingMessage | undefined> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  const options = { secureContext, ...anyName, headers, ...more };
   return new Promise((resolve) => {
-    const request = get(endpoint.url + path, { secureContext, ...anyName, headers, ...more }, (response) =>
-      resolve(response.on('error', () => {}).resume()),
-    );
+    const request = get(endpoint.url + path, options, (response) => resolve(response.on('error', () => {}).resume()));
     request.on('error', () => resolve(undefined));
   });
 }

@@ -6,6 +6,8 @@ import { createConnection } from 'node:net';
 import { connect } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { CLUSTER_HEADER } from '../../../src/api/cluster-identity.ts';
+import { UPGRADE_PROTOCOL } from '../../../src/api/resp-runs.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { makeAuthority, signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
 import { type ClientOptions, openClient } from '../../../src/client/remote/client.ts';
@@ -13,7 +15,7 @@ import { kv } from '../../../src/client/store/open.ts';
 import { Authorizer } from '../../../src/server/auth.ts';
 import { RedisListener } from '../../../src/server/resp/listener.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
-import { TestCertificates } from '../../support/certificates.ts';
+import { makeIssuer, TestCertificates } from '../../support/certificates.ts';
 import { duplexPair } from '../../support/duplex-pair.ts';
 import { serve } from '../../support/kv-endpoint.ts';
 import { until } from '../../support/until.ts';
@@ -129,12 +131,33 @@ test('a refused client learns the reason without waiting for a deadline, on ever
   await Promise.all([redis.close(10), guarded.endpoint.close(10)]);
 });
 
-test('a client that one node refuses tries the next', async () => {
-  const strict = await serve(served.cluster, {
-    tls: { ...own, crl: readFileSync(await certificates.list([bad.cert])) },
-  });
-  assert.is(await failure({ url: [strict.url, served.url], tls: bad }), 'none');
-  await strict.endpoint.close(10);
+test('a client that one node refuses tries the next, with or without access rules', async () => {
+  const tls = { ...own, crl: readFileSync(await certificates.list([bad.cert])) };
+  for (const access of [undefined, new Authorizer([], '')]) {
+    const strict = await serve(served.cluster, { tls, access });
+    assert.is(await failure({ url: [strict.url, served.url], tls: bad }), 'none');
+    await strict.endpoint.close(10);
+  }
+});
+
+test('a client of release 0.7 is told that it may try another node', async () => {
+  for (const upgrade of [{}, { connection: 'upgrade', upgrade: UPGRADE_PROTOCOL }]) {
+    const options = { ca: own.ca, checkServerIdentity: () => undefined, headers: { [CLUSTER_HEADER]: '', ...upgrade } };
+    const [response] = await once(get(`${served.url}/routing`, { ...options, agent: false }), 'response');
+    const { code, retryable } = JSON.parse(String(Buffer.concat(await response.toArray()))).error;
+    assert.equal([response.statusCode, code, retryable], [401, 'ERR_SYNOD_UNREACHABLE', true]);
+  }
+});
+
+test('removing an intermediate authority from tls.ca closes the connections that relied on it', async () => {
+  const issuer = await makeIssuer('issuing', certificates.authority, validFor(1));
+  served.endpoint.renewTls({ ...own, ca: own.ca + issuer.certificate });
+  const options = { ...(await signClient(validFor(1), issuer)), checkServerIdentity: () => undefined, agent: false };
+  const [stream] = await once(get(`${served.url}/watch`, options), 'response');
+  stream.on('error', () => {}).resume();
+  assert.is(stream.statusCode, 200);
+  served.endpoint.renewTls(own);
+  await until(() => stream.closed);
 });
 
 test('a client reads its renewed files, and keeps the previous ones while they do not match', async () => {
