@@ -20,7 +20,7 @@ export class StartProbes {
     // No probe knows a port that has yet to be chosen. Under `ulimit -v`, the workers need the address space more.
     if (listen === 'off' || listen.port === 0 || Number.isFinite(addressSpaceLimit())) return;
     const entry = moduleUrl('workers/probe-worker');
-    const thread = new PoolThread(entry, {});
+    const thread = new PoolThread(entry, { isHelper: true });
     const { port1, port2 } = new MessageChannel();
     const task = { control: port2, host: listen.host, port: listen.port };
     // The start does not depend on this thread, so its failures are ignored.

@@ -2,7 +2,9 @@
  * Syncs, verifies and renames snapshot files, one at a time. This is slow, so it runs on a separate thread, where it
  * delays no command.
  */
+
 import { explainAllocation } from '../../platform/address-space.ts';
+import { helperFlags } from '../../platform/helper-flags.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool, threadFile } from '../../platform/thread-pool.ts';
@@ -25,6 +27,7 @@ export class SnapshotPublisher {
   constructor(native: 'auto' | 'required' | 'off', keepsThread = false) {
     this.#native = native;
     this.#pool = makeThreadPool({
+      ...helperFlags(),
       filename: threadFile(moduleUrl('workers/snapshot-worker')),
       name: 'publish',
       minThreads: keepsThread ? 1 : 0,

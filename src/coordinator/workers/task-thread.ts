@@ -4,7 +4,9 @@
  *   PoolThread      a worker thread that is replaced when it dies; it runs one task, or both tasks of a node
  *   CallingThread   the thread that opened the node; only `synod node` uses it, which is itself supervised
  */
+
 import type { MessagePort, Worker } from 'node:worker_threads';
+import { helperFlags } from '../../platform/helper-flags.ts';
 import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool, threadFile } from '../../platform/thread-pool.ts';
 
@@ -31,6 +33,8 @@ export interface TaskThread {
 export interface ThreadOptions {
   tasks?: number;
   heapBytes?: number | undefined;
+  /** True if the thread needs none of the application's preloads. */
+  isHelper?: boolean;
 }
 
 export class PoolThread implements TaskThread {
@@ -40,8 +44,9 @@ export class PoolThread implements TaskThread {
   #tasks = 0;
 
   /** `entry` is loaded as soon as the thread starts. */
-  constructor(entry: URL, { tasks = 1, heapBytes = HEAP_BYTES_DEFAULT }: ThreadOptions) {
+  constructor(entry: URL, { tasks = 1, heapBytes = HEAP_BYTES_DEFAULT, isHelper = false }: ThreadOptions) {
     this.#pool = makeThreadPool({
+      ...(isHelper && helperFlags()),
       filename: threadFile(entry),
       minThreads: 1,
       maxThreads: 1,

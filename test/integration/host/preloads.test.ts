@@ -29,6 +29,33 @@ test("SYNOD_THREAD_OPTIONS replaces the application's preloads in Synod's thread
   }
 });
 
+test('the threads that run no code of the application skip its preloads', () => {
+  const home = mkdtempSync(join(tmpdir(), 'synod-preloads-'));
+  try {
+    writeFileSync(join(home, 'agent.cjs'), "require('node:fs').appendFileSync('loaded', '.');");
+    const urlOf = (path: string): string => JSON.stringify(new URL(`../../../src/${path}.js`, import.meta.url));
+    const program = `import { SnapshotPublisher } from ${urlOf('coordinator/workers/snapshot-publisher')};
+      import { StandIn } from ${urlOf('transport/worker/stand-in')};
+      const publisher = new SnapshotPublisher('off');
+      console.log(await publisher.publish({ step: 'publish', file: 'none.tmp' }));
+      await publisher.close();
+      const standIn = new StandIn(console.log);
+      standIn.report({ self: {}, targets: [{ nodeId: 2, host: '127.0.0.1', port: 0 }], isInsecure: true });
+      await standIn.close();`;
+    writeFileSync(join(home, 'main.mjs'), program);
+    for (const [flags, NODE_OPTIONS] of [
+      [['--import=./agent.cjs'], ''],
+      [[], '-r ./agent.cjs'],
+    ] as const) {
+      const run = spawnSync(process.execPath, [...flags, 'main.mjs'], { cwd: home, env: { NODE_OPTIONS } });
+      assert.match(String(run.stdout), /^ENOENT[^\n]*\n$/, String(run.stdout) + run.stderr);
+    }
+    assert.is(readFileSync(join(home, 'loaded'), 'utf8'), '..');
+  } finally {
+    rmSync(home, { recursive: true });
+  }
+});
+
 for (const flags of [
   ['--import', 'data:text/javascript,', '--input-type', 'module'],
   ['--max-old-space-size=2048', '--input-type=module'],
