@@ -497,14 +497,11 @@ export class Coordinator implements DispatcherHost, PeersHost {
     if (!this.workers.slots.some(({ isUp }) => isUp)) return false;
     const isRequired = this.parts.machine?.snapshotsAtClose === true;
     // A shard that has shrunk takes a snapshot too, or the next start would load the deleted keys into memory again.
-    const shards = Array.from({ length: this.config.shards }, (_, shard) => this.statusesOf(shard)).map((replicas) =>
-      this.parts.machine?.needsSnapshotAtClose(replicas) === true || replicas.some(({ isShrunk }) => isShrunk)
-        ? replicas
-        : [],
-    );
-    const isComplete = await snapshotBeforeClose(shards, (groupId, replica, kind) =>
-      this.slot(replica, groupId).post(kind === 'wake' ? { kind, groupId } : { kind, groupId, isFinal: true }),
-    );
+    const shards = Array.from({ length: this.config.shards }, (_, shard) => shard).filter((shard) => {
+      const replicas = this.statusesOf(shard);
+      return this.parts.machine?.needsSnapshotAtClose(replicas) === true || replicas.some(({ isShrunk }) => isShrunk);
+    });
+    const isComplete = await snapshotBeforeClose(this, shards);
     if (isComplete || !isRequired) return isComplete;
     this.reporter.warn(
       'The snapshot at close is incomplete, so the next start replays the log. Its machine must give the same replies to the logged commands.',

@@ -65,7 +65,6 @@ export function sourceOf(shards: readonly KvShard[], changes: Partial<BackupSour
       }
       return { slot: SLOT, bytes: bytes.length, parts, close: async () => {} };
     },
-    failure: () => undefined,
     ...changes,
   };
 }

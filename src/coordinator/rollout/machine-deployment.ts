@@ -3,6 +3,7 @@
  *
  *   check (reads only) ─▶ the workers start ─▶ record in <directory>/machine.json ─▶ … ─▶ snapshot at close
  */
+
 import { createHash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -20,11 +21,12 @@ import { processTimeZone } from '../../machine/environment/time-zone.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/hosting/load.ts';
 import { isAccessorProblem, VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import type { Agreement, MachineSetup } from '../../replica/worker/protocol.ts';
-import { DOUBT_NONE, SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
+import { DOUBT_NONE, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
 import type { StatusReader } from '../../rings/status-block.ts';
 import type { OpenedDirectory } from '../../storage/datadir/cluster-directory.ts';
 import { mismatch } from '../../storage/datadir/files.ts';
 import { isRestored, restoredTimeZone } from '../../storage/datadir/restored-directory.ts';
+import { type SnapshotHost, SnapshotRequest } from '../workers/snapshot-request.ts';
 import { type Detected, detectMachine } from './detect-machine.ts';
 import {
   isReplicaFolder,
@@ -311,30 +313,22 @@ const POLL_MS = 2;
 const SNAPSHOT_WAIT_MS = 10_000;
 
 /**
- * Makes every local replica snapshot all chosen slots, so that the next start need not replay the log with machine code
- * that may have changed. `shards` holds the replicas' status, indexed by shard and then by replica. Resolves to false
- * if a snapshot failed or took too long.
+ * Makes every local replica of these shards snapshot all chosen slots, so that the next start need not replay the log
+ * with machine code that may have changed. Resolves to false if a snapshot failed or took too long.
  */
-export async function snapshotBeforeClose(
-  shards: readonly (readonly StatusReader[])[],
-  request: (shard: number, replica: number, kind: 'wake' | 'snapshot') => void,
-): Promise<boolean> {
-  let pending = shards.flatMap((replicas, shard) => {
+export async function snapshotBeforeClose(host: SnapshotHost, shards: readonly number[]): Promise<boolean> {
+  let pending = shards.flatMap((shard) => {
+    const replicas = host.statusesOf(shard);
     const target = Math.max(...replicas.map(({ commit }) => commit));
-    const failures = replicas.map((status) => status.snapshot(SNAPSHOT_FAILURES));
-    return replicas.map((status, replica) => ({
-      shard,
-      replica,
-      status,
-      target,
-      failures: failures[replica],
-      asked: '',
-    }));
+    return replicas.map((status, replica) => {
+      const request = new SnapshotRequest(host, shard, { isFinal: true });
+      return { shard, replica, status, target, request, isWoken: false };
+    });
   });
   let isComplete = true;
   for (let deadline = performance.now() + SNAPSHOT_WAIT_MS; performance.now() < deadline; await delay(POLL_MS)) {
-    const left = pending.filter(({ status, target, failures }) => {
-      const hasFailed = status.snapshot(SNAPSHOT_FAILURES) > failures;
+    const left = pending.filter(({ status, target, request }) => {
+      const hasFailed = request.failure !== undefined;
       if (hasFailed) isComplete = false;
       // A snapshot of a state that may be wrong would keep other code from repairing it by a replay.
       const isSound = status.error === 0 && status.doubt === DOUBT_NONE;
@@ -344,9 +338,12 @@ export async function snapshotBeforeClose(
     if (left.length < pending.length) deadline = performance.now() + SNAPSHOT_WAIT_MS;
     pending = left;
     for (const one of pending) {
-      const kind = one.status.applied < one.target ? 'wake' : 'snapshot';
-      if (kind !== one.asked) request(one.shard, one.replica, kind);
-      one.asked = kind;
+      if (one.status.applied >= one.target) {
+        if (one.request.isDue) one.request.send([one.replica]);
+      } else if (!one.isWoken) {
+        host.slot(one.replica, one.shard).post({ kind: 'wake', groupId: one.shard });
+        one.isWoken = true;
+      }
     }
   }
   return false;

@@ -8,20 +8,20 @@ import { keysOfShards } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
+import { SnapshotRequest } from '../../coordinator/workers/snapshot-request.ts';
 import { DONE, encodeSummary, readOutcome, readSummary } from '../../machine/kv/protocol/message-commands.ts';
-import { SNAPSHOT_FAILURES } from '../../rings/layout.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
-import { awaitApplied, type BarrierPort, barrierOf, snapshotFailure } from '../capture/barrier.ts';
+import { awaitApplied, barrierOf } from '../capture/barrier.ts';
 import { machineInHead } from './format.ts';
 import type { MessagesPort } from './message-hold.ts';
-import type { BackupSource } from './take.ts';
+import { type BackupSource, refuseAborted } from './take.ts';
 
 export function liveBackupSource(coordinator: Coordinator): BackupSource {
   const { config, routing, clusterId, machine } = coordinator.parts;
   const port = barrierOf(coordinator);
   // The routing at startup may be provisional, but these keys have no hash tags, so their shards are final.
   const keys = keysOfShards(routing);
-  const failuresBefore = new Map<GroupId, number[]>();
+  const requests: SnapshotRequest[] = [];
   return {
     clusterId,
     lineage: coordinator.peers?.members.lineage,
@@ -36,11 +36,14 @@ export function liveBackupSource(coordinator: Coordinator): BackupSource {
       throw port.failureOf(shard) ?? notCompared(shard);
     },
     requestSnapshot: (shard) => {
-      if (!failuresBefore.has(shard)) failuresBefore.set(shard, snapshotFailures(port, shard));
-      coordinator.snapshot(shard);
+      requests[shard] = new SnapshotRequest(coordinator, shard);
+      requests[shard].send();
     },
-    image: (shard, from) => openImage(coordinator, shard, from),
-    failure: (shard) => port.failureOf(shard) ?? snapshotError(port, shard, failuresBefore.get(shard) ?? []),
+    image: (shard, from, signal) =>
+      requests[shard].wait(() => {
+        refuseAborted(signal);
+        return openImage(coordinator, shard, from);
+      }),
     messages: machine?.announced.kind === 'store' && keys.length > 1 ? messagesOf(coordinator, keys) : undefined,
   };
 }
@@ -77,15 +80,4 @@ async function openImage({ parts }: Coordinator, shard: GroupId, from: Slot): Pr
     if (image !== undefined) return image;
   }
   return undefined;
-}
-
-/** Returns how many snapshots of the shard have failed so far, for each replica in this process. */
-function snapshotFailures(port: BarrierPort, shard: GroupId): number[] {
-  return port.statusesOf(shard).map((status) => status.snapshot(SNAPSHOT_FAILURES));
-}
-
-/** Returns the error to report once every replica in this process has failed to take a snapshot. */
-function snapshotError(port: BarrierPort, shard: GroupId, before: readonly number[]): SynodError | undefined {
-  if (!snapshotFailures(port, shard).every((count, replica) => count > (before[replica] ?? 0))) return undefined;
-  return snapshotFailure(shard, port.statusesOf(shard)[0]);
 }

@@ -80,7 +80,6 @@ function stoppedSource(
     },
     requestSnapshot: () => {},
     image: (shard, end) => imageOf(member, shard, end, crc, channels),
-    failure: () => undefined,
   };
 }
 

@@ -5,7 +5,6 @@
  *
  * If the shards can send messages, their snapshots are opened first, while the messages are held (message-hold.ts).
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { mintId } from '../../storage/datadir/files.ts';
@@ -19,9 +18,6 @@ import { MessageHold, type MessagesPort } from './message-hold.ts';
  * all at once would take time in proportion to the square of their number.
  */
 const REQUESTED_AHEAD = 64;
-const POLL_MS = 10;
-/** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
-const ASK_MS = 5000;
 /** For each attempt, how long messages stay held after a backup has died. Each renewal must reach all shards in time. */
 const HOLD_MS = [6000, 12_000, 24_000];
 const HOLD_MS_PER_SHARD = 5;
@@ -37,12 +33,8 @@ export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'lineage' |
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;
   /** Asks every local replica of the shard to take a snapshot. */
   requestSnapshot(shard: number): void;
-  image(shard: number, from: Slot): Promise<OpenImage | undefined>;
-  /**
-   * Returns the error that prevents the shard from taking a snapshot, or undefined if it is still worth waiting for the
-   * snapshot.
-   */
-  failure(shard: number): SynodError | undefined;
+  /** Waits for a requested snapshot that reaches `from`, and opens it. Rejects if it fails, or `signal` is aborted. */
+  image(shard: number, from: Slot, signal?: AbortSignal): Promise<OpenImage>;
   /** Present if messages may move between the shards during the backup. */
   messages?: MessagesPort | undefined;
 }
@@ -117,7 +109,7 @@ function requestImages(
   for (let shard = 0; shard < Math.min(slots.length, REQUESTED_AHEAD); shard++) source.requestSnapshot(shard);
   async function* images(): AsyncGenerator<OpenImage> {
     for (const [shard, slot] of slots.entries()) {
-      const image = await nextImage(source, shard, slot, signal);
+      const image = await source.image(shard, slot, signal);
       if (shard + REQUESTED_AHEAD < slots.length) source.requestSnapshot(shard + REQUESTED_AHEAD);
       yield image;
     }
@@ -165,24 +157,7 @@ async function* pinnedImages(
   );
 }
 
-async function nextImage(
-  source: BackupSource,
-  shard: number,
-  slot: Slot,
-  signal: AbortSignal | undefined,
-): Promise<OpenImage> {
-  for (let look = 1; ; look++) {
-    const image = await source.image(shard, slot);
-    if (image !== undefined) return image;
-    const failure = source.failure(shard);
-    if (failure !== undefined) throw failure;
-    refuseAborted(signal);
-    if (look % (ASK_MS / POLL_MS) === 0) source.requestSnapshot(shard);
-    await delay(POLL_MS);
-  }
-}
-
-function refuseAborted(signal: AbortSignal | undefined): void {
+export function refuseAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted)
     throw new SynodError('ERR_SYNOD_ABORTED', 'The backup was aborted, and its output is incomplete.');
 }

@@ -14,7 +14,8 @@ import type { StatusReader } from '../../rings/status-block.ts';
  */
 const BARRIER_QUERY = new Uint8Array(8);
 
-const SHARDS_AT_ONCE = 16;
+/** Each barrier or snapshot in progress holds buffers. */
+export const SHARDS_AT_ONCE = 16;
 
 export interface BarrierPort {
   /** The status of each replica of the shard in this process. */
@@ -70,12 +71,4 @@ export async function awaitApplied(port: BarrierPort, shard: GroupId, key: strin
 function ignoreMachineError(error: unknown): void {
   const passedBarrier = ['ERR_SYNOD_MACHINE_FAILED', 'ERR_SYNOD_PAYLOAD_TOO_LARGE'];
   if (!(error instanceof SynodError) || !passedBarrier.includes(error.code)) throw error;
-}
-
-export function snapshotFailure(shard: GroupId, { snapshotFailure: reason }: StatusReader): SynodError {
-  const isFull = /ENOSPC|EDQUOT|no space/i.test(reason);
-  return new SynodError(
-    isFull ? 'ERR_SYNOD_DISK_FULL' : 'ERR_SYNOD_DIRECTORY',
-    `The snapshot of shard ${shard} failed (${reason}). ${isFull ? 'Free some space' : 'Check its directory'}, then try again.`,
-  );
 }

@@ -6,21 +6,21 @@
  * Tracking begins before the snapshots and reports present values, so any later snapshot will do as the base. A node
  * that has to build in the pause only checks here that the new shards will fit.
  */
+
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../../base/assert.ts';
 import type { Slot } from '../../../base/types.ts';
 import type { NodeCoordinator } from '../../../coordinator/coordinator.ts';
+import { SnapshotRequest } from '../../../coordinator/workers/snapshot-request.ts';
 import { workersAsked } from '../../../coordinator/workers/topology.ts';
 import { loadNative } from '../../../platform/addon/binding.ts';
 import { freeAddressSpace } from '../../../platform/address-space.ts';
 import { preloadName } from '../../../replica/apply/preloaded-store.ts';
 import type { TrackedShard, TrackingRequest } from '../../../replica/apply/shard-changes.ts';
-import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../../rings/layout.ts';
 import { mintId } from '../../../storage/datadir/files.ts';
 import { stageOf } from '../../../storage/datadir/generation-switch.ts';
-import { snapshotFailure } from '../../capture/barrier.ts';
+import { inEachShard } from '../../capture/barrier.ts';
 import { aborted, runOnBuilder } from '../build/builder-thread.ts';
 import { type BuildProgress, type GenerationTask, latestOf, type Sequel } from '../build/generation-writer.ts';
 import { type ImageOwner, loadImageOwner } from '../build/keyed-machine.ts';
@@ -37,10 +37,6 @@ const TRACKED_BYTES_MIN = 8 << 20;
 const ROUND_COST = { factor: 3, shardBytes: 1024 };
 /** The clocks travel in the answers to probes. */
 const CLOCKS_MAX = 256;
-const SHARDS_AT_ONCE = 16;
-const POLL_MS = 20;
-/** A snapshot request is repeated after this many polls, because it is lost if the worker restarts. */
-const REPEAT_POLLS = 250;
 
 /** The result is undefined for a shard whose worker is down. */
 function askAll(coordinator: NodeCoordinator, request: TrackingRequest): Promise<(TrackedShard | undefined)[]> {
@@ -164,22 +160,15 @@ export class EarlyBuild {
 
   /** Resolves once each shard has a snapshot at its slot or later. */
   async #takeSnapshots(slots: readonly Slot[]): Promise<void> {
-    const { calls } = this.#coordinator;
     let done = 0;
-    const take = async (shard: number): Promise<void> => {
-      const status = calls.router.statusOf(shard, 0);
-      const failures = status.snapshot(SNAPSHOT_FAILURES);
-      for (let polls = 0; status.snapshot(SNAPSHOT_WATERMARK) < slots[shard]; await delay(POLL_MS)) {
+    await inEachShard(slots.length, async (shard) => {
+      const request = new SnapshotRequest(this.#coordinator, shard);
+      await request.wait(() => {
         this.#checkEnded();
-        const failure = calls.failureOf(shard);
-        if (failure !== undefined) throw failure;
-        if (status.snapshot(SNAPSHOT_FAILURES) > failures) throw snapshotFailure(shard, status);
-        if (polls++ % REPEAT_POLLS === 0) this.#coordinator.snapshot(shard);
-      }
+        return request.replicaAt(slots[shard]);
+      });
       this.detail = `taking snapshots of the old shards (${++done} of ${slots.length} done)`;
-    };
-    for (let first = 0; first < slots.length; first += SHARDS_AT_ONCE)
-      await Promise.all(slots.slice(first, first + SHARDS_AT_ONCE).map((_, i) => take(first + i)));
+    });
   }
 
   /** Resolves once the builder waits for the changes, or has finished its check. */

@@ -2,6 +2,7 @@
  * A node with its old shard count and without callers, which writes its state to snapshots for resharding. It has
  * started like any node, so it catches up or rejoins first, whatever state its directory was left in.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { keysOfShards } from '../../../api/routing.ts';
 import type { NodeStatus } from '../../../api/status.ts';
@@ -11,14 +12,12 @@ import type { Slot } from '../../../base/types.ts';
 import { listOf } from '../../../coordinator/availability.ts';
 import type { NodeCoordinator } from '../../../coordinator/coordinator.ts';
 import type { AboutCluster } from '../../../coordinator/membership/description.ts';
-import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../../rings/layout.ts';
-import { awaitApplied, barrierOf, snapshotFailure } from '../../capture/barrier.ts';
+import { SnapshotRequest } from '../../../coordinator/workers/snapshot-request.ts';
+import { SNAPSHOT_WATERMARK } from '../../../rings/layout.ts';
+import { awaitApplied, barrierOf, SHARDS_AT_ONCE } from '../../capture/barrier.ts';
 import type { EarlyBuild } from './early-build.ts';
 
-const SHARDS_AT_ONCE = 16;
 const BARRIER_MS = 2000;
-/** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
-const REPEAT_MS = 5000;
 const TRANSIENT = /^ERR_SYNOD_(TIMEOUT|NO_LEADER|OUTCOME_UNKNOWN)$/;
 
 /** Says what must happen before a node with this status can capture its state (rule R2), if anything. */
@@ -41,8 +40,8 @@ export class SourceNode {
   readonly #coordinator: NodeCoordinator;
   /** True once the members have agreed on the snapshots. */
   isCaptured = false;
-  /** For each shard, the slot of the first snapshot request, the last request, and the number of failed snapshots before the first one. */
-  readonly #requests = new Map<number, { first: Slot; applied: Slot; atMs: number; failures: number }>();
+  /** For each shard, its request and the slots at which that was first and last sent. */
+  readonly #requests = new Map<number, { request: SnapshotRequest; first: Slot; applied: Slot }>();
   #steps = 0;
   /** The build that needs only the shards' changes. It is undefined if snapshots are needed. */
   early: EarlyBuild | undefined;
@@ -124,13 +123,12 @@ export class SourceNode {
       const { applied } = status;
       const last = this.#requests.get(shard);
       if (last !== undefined && applied > 0 && status.snapshot(SNAPSHOT_WATERMARK) === applied) return applied;
-      const failures = last?.failures ?? status.snapshot(SNAPSHOT_FAILURES);
-      if (status.snapshot(SNAPSHOT_FAILURES) > failures) throw snapshotFailure(shard, status);
-      // Each snapshot in progress holds buffers.
-      if (++pending > SHARDS_AT_ONCE) return undefined;
-      if (last?.applied === applied && performance.now() < last.atMs + REPEAT_MS) return undefined;
-      this.#requests.set(shard, { first: last?.first ?? applied, applied, atMs: performance.now(), failures });
-      this.#coordinator.slot(0, shard).post({ kind: 'snapshot', groupId: shard, isFinal: true });
+      const request = last?.request ?? new SnapshotRequest(this.#coordinator, shard, { isFinal: true });
+      const { failure } = request;
+      if (failure !== undefined) throw failure;
+      if (++pending > SHARDS_AT_ONCE || (last?.applied === applied && !request.isDue)) return undefined;
+      this.#requests.set(shard, { request, first: last?.first ?? applied, applied });
+      request.send();
       return undefined;
     });
   }

@@ -46,7 +46,7 @@ class Shards implements MessagesPort {
     const image: BackupSource['image'] = async (shard, from) => {
       const opened = await source.image(shard, from);
       this.#note(`open ${shard}`);
-      return opened && { ...opened, close: async () => this.#note(`close ${shard}`) };
+      return { ...opened, close: async () => this.#note(`close ${shard}`) };
     };
     return { ...source, settle, image };
   }

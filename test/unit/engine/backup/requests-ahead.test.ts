@@ -20,7 +20,6 @@ test('each snapshot is requested once before it is read, and few are pending at 
       assert.ok(pending.delete(shard));
       return { slot, bytes: 0, async *parts() {}, close: async () => {} };
     },
-    failure: () => undefined,
   };
   for await (const _part of takeBackup(source));
   assert.equal([requests, most], [500, 64]);

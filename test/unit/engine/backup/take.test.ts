@@ -1,7 +1,10 @@
 /** A backup holds every shard as of a moment after the call, or says why it cannot. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
+import type { Coordinator } from '../../../../src/coordinator/coordinator.ts';
+import { liveBackupSource } from '../../../../src/engine/backup/live-source.ts';
 import { type BackupProgress, takeBackup } from '../../../../src/engine/backup/take.ts';
 import { collect, KvShard, SLOT, sourceOf } from '../../../support/backup-kit.ts';
 import { codeOf } from '../../../support/error-codes.ts';
@@ -13,7 +16,6 @@ test('all read barriers pass before any snapshot is requested, and an older snap
   const shards = [new KvShard({ a: '1' }), new KvShard()];
   const source = sourceOf(shards);
   const progress: BackupProgress[] = [];
-  let looks = 0;
   const parts = takeBackup(
     {
       ...source,
@@ -24,8 +26,7 @@ test('all read barriers pass before any snapshot is requested, and an older snap
       requestSnapshot: (shard) => void calls.push(`ask ${shard}`),
       image: async (shard, from) => {
         assert.is(from, SLOT);
-        looks += 1;
-        return looks < 3 ? undefined : await source.image(shard, from);
+        return await source.image(shard, from);
       },
     },
     { timeout: 50, onProgress: (state) => progress.push(state) },
@@ -36,12 +37,25 @@ test('all read barriers pass before any snapshot is requested, and an older snap
 });
 
 test('a failed shard or an abort ends the backup with its error', async () => {
-  const none = { image: async () => undefined };
   const full = new SynodError('ERR_SYNOD_DISK_FULL', 'full');
-  const failing = sourceOf([new KvShard()], { ...none, failure: () => full });
+  const failing = sourceOf([new KvShard()], { image: () => Promise.reject(full) });
   assert.is(await codeOf(collect(takeBackup(failing))), 'ERR_SYNOD_DISK_FULL');
   const controller = new AbortController();
-  const parts = takeBackup(sourceOf([new KvShard()], none), { signal: controller.signal });
+  const status = { snapshot: () => 0 };
+  const coordinator = {
+    parts: {
+      config: {},
+      routing: { shards: 1 },
+      topology: { hosted: [0] },
+      images: () => ({ open: async () => undefined }),
+    },
+    routing: () => ({}),
+    statusesOf: () => [status],
+    slot: () => ({ post() {} }),
+    calls: { failureOf() {} },
+  };
+  const { requestSnapshot, image } = liveBackupSource(coordinator as unknown as Coordinator);
+  const parts = takeBackup(sourceOf([new KvShard()], { requestSnapshot, image }), { signal: controller.signal });
   await parts.next();
   controller.abort();
   assert.is(await codeOf(parts.next()), 'ERR_SYNOD_ABORTED');
@@ -52,7 +66,6 @@ test('a snapshot is closed even if the consumer stops early', async () => {
   const source = sourceOf([new KvShard({ a: 'x'.repeat(50_000) })]);
   const image = async (shard: number) => {
     const found = await source.image(shard, SLOT);
-    if (found === undefined) throw new Error('there is one');
     return { ...found, close: async () => void closed++ };
   };
   const parts = takeBackup({ ...source, image });
