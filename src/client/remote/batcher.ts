@@ -3,25 +3,23 @@
  * level). A batch is one request with one deadline, so calls share a batch only if they have the same timeout and
  * signal.
  */
+
 import type { Receiver } from '../../api/calls.ts';
 import type { Limits } from '../../api/deadline.ts';
 import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/resp-runs.ts';
-import { wordAt } from '../../base/bits.ts';
+import { type CommandCursor, commandCursor, isSingleKey } from '../../machine/kv/protocol/cursor.ts';
 import {
-  ATOMIC_HEADER_BYTES,
-  IDEMPOTENT_HEADER_BYTES,
   ITEM_APPEND,
   ITEM_DELETE,
-  ITEM_HEADER_BYTES,
   ITEM_INCREMENT,
   ITEM_PUT,
   ITEM_STAMP,
   ITEM_TAKE,
   ITEM_TOUCH,
   KV_ATOMIC,
-  KV_IDEMPOTENT,
+  KV_ONCE,
 } from '../../machine/kv/protocol/layout.ts';
-import { KV_GET, KV_INCREMENT, KV_PUT } from '../../machine/kv/protocol/single-key.ts';
+import { KV_GET } from '../../machine/kv/protocol/single-key.ts';
 import type { Result, Target } from './transport.ts';
 
 /** The most payload bytes in one batch. A run is a single command, and must fit a `payloadBytesMax` of 64 KiB. */
@@ -125,15 +123,11 @@ export class Batcher {
   };
 }
 
-function hasShortReply(command: Uint8Array): boolean {
-  const op = command[0];
-  if (op === KV_IDEMPOTENT) return hasShortReply(command.subarray(IDEMPOTENT_HEADER_BYTES));
-  if (op !== KV_ATOMIC) return op >= KV_PUT && op <= KV_INCREMENT && op !== KV_GET;
-  let checks = wordAt(command, 4);
-  for (let at = ATOMIC_HEADER_BYTES; at < command.length; checks--) {
-    if (checks <= 0 && !SHORT_RESULTS.includes(command[at])) return false;
-    const padded = (length: number): number => 4 * Math.ceil(length / 4);
-    at += ITEM_HEADER_BYTES + padded(wordAt(command, at) >>> 8) + padded(wordAt(command, at + 4) >>> 0);
-  }
+export const hasShortReply = (command: Uint8Array): boolean => commandCursor.walk(command, 0, command.length, isShort);
+
+function isShort(cursor: CommandCursor): boolean {
+  if (cursor.isInRun || !cursor.nextCommand() || cursor.wrapper === KV_ONCE) return false;
+  if (cursor.op !== KV_ATOMIC) return isSingleKey(cursor.op) && cursor.op !== KV_GET;
+  while (cursor.nextItem()) if (!cursor.isCheck && !SHORT_RESULTS.includes(cursor.kind)) return false;
   return true;
 }

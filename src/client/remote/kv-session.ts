@@ -15,7 +15,7 @@ import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeAtomic, encodeOnce, item } from '../../machine/kv/protocol/encode.ts';
-import { ONCE_KEY, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
+import { ONCE_KEPT_MS_MIN, ONCE_KEY, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
 import { checkPayload } from './check-options.ts';
 
@@ -34,7 +34,7 @@ const KEPT_MS = 86_400_000;
  * Once the client has received a reply, the kv machine needs to keep it only this long beyond the call's deadline, for
  * duplicates that are still in transit. The client shortens the retention of RECEIVED_AT_ONCE replies at a time.
  */
-const LATE_MS = 120_000;
+const LATE_MS = ONCE_KEPT_MS_MIN;
 const RECEIVED_AT_ONCE = 100;
 /**
  * A signature is the record that fences earlier handles of a session. It consists of this marker followed by the random

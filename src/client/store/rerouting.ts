@@ -5,19 +5,13 @@
 
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
-import { wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
+import { type CommandCursor, commandCursor } from '../../machine/kv/protocol/cursor.ts';
 import {
-  ATOMIC_HEADER_BYTES,
   CHECK_REVISION,
-  IDEMPOTENT_HEADER_BYTES,
-  ITEM_HEADER_BYTES,
   KV_ATOMIC,
-  KV_IDEMPOTENT,
-  KV_ONCE,
   KV_PUTS,
-  ONCE_HEADER_BYTES,
   RESERVED_PARKED,
   SIDECAR_PREFIX_BYTES,
 } from '../../machine/kv/protocol/layout.ts';
@@ -27,32 +21,34 @@ import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { parseRecipeKey, routeOfStoredKey, TURN_RECIPE } from './keyspace.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from './reserved-kind.ts';
 
-const padded = (length: number): number => 4 * Math.ceil(length / 4);
-
 /**
  * True if a kv command or query that was built before the shard count changed can be sent unchanged to the new shard of
  * `route`. That is the case only if every key that it names is in that shard.
  */
 export function canReroute(payload: Uint8Array, route: string, routing: Routing): boolean {
-  if (payload[0] === KV_ONCE) return canReroute(payload.subarray(ONCE_HEADER_BYTES), route, routing);
-  if (payload[0] === KV_IDEMPOTENT) return canReroute(payload.subarray(IDEMPOTENT_HEADER_BYTES), route, routing);
-  if (payload[0] === KV_PUTS) return false;
-  try {
-    const shard = shardOf(route, routing);
-    if (payload[0] !== KV_ATOMIC) return shardOf(keyOfKvCommand(payload) ?? route, routing) === shard;
-    for (let at = ATOMIC_HEADER_BYTES; at < payload.length; ) {
-      const keyAt = at + ITEM_HEADER_BYTES;
-      const key = payload.subarray(keyAt, keyAt + (wordAt(payload, at) >>> 8));
-      // The check of a turn affects only fairness, so it may miss its shard (key-turn.ts).
-      const isTurnCheck = payload[at] === CHECK_REVISION && parseRecipeKey(key)?.recipe === TURN_RECIPE;
-      if (!isTurnCheck && shardOf(routeOf(key) ?? route, routing) !== shard) return false;
-      at = keyAt + padded(key.length) + padded(wordAt(payload, at + 4) >>> 0);
+  return commandCursor.walk(payload, 0, payload.length, (cursor) => {
+    try {
+      return staysInShard(cursor, route, routing);
+    } catch {
+      // No shard can be computed for one of the payload's keys, so the payload cannot be sent to a new shard.
+      return false;
     }
-    return true;
-  } catch {
-    // No shard can be computed for one of the payload's keys, so the payload cannot be sent to a new shard.
-    return false;
+  });
+}
+
+function staysInShard(cursor: CommandCursor, route: string, routing: Routing): boolean {
+  const shard = shardOf(route, routing);
+  if (cursor.isInRun || !cursor.nextCommand()) return true;
+  const { bytes, op } = cursor;
+  if (op === KV_PUTS) return false;
+  if (op !== KV_ATOMIC) return shardOf(keyOfKvCommand(bytes.subarray(cursor.at)) ?? route, routing) === shard;
+  while (cursor.nextItem()) {
+    const key = bytes.subarray(cursor.keyAt, cursor.keyAt + cursor.keyLength);
+    // The check of a turn affects only fairness, so it may miss its shard (key-turn.ts).
+    const isTurnCheck = cursor.kind === CHECK_REVISION && parseRecipeKey(key)?.recipe === TURN_RECIPE;
+    if (!isTurnCheck && shardOf(routeOf(key) ?? route, routing) !== shard) return false;
   }
+  return true;
 }
 
 /** Throws ERR_SYNOD_CROSS_SHARD unless `canReroute` is true. */

@@ -20,20 +20,14 @@
  *
  * A read that finds a key whose date has long passed is left to the worker (replica/requests/date-guard).
  */
+
 import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { wordAt } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import {
-  ATOMIC_HEADER_BYTES,
-  CHECK_REVISION,
-  ITEM_GET,
-  ITEM_HEADER_BYTES,
-  KV_ATOMIC,
-  KV_RANGE,
-  RANGE_COUNT,
-} from '../../machine/kv/protocol/layout.ts';
+import { type CommandCursor, commandCursor } from '../../machine/kv/protocol/cursor.ts';
+import { CHECK_REVISION, ITEM_GET, KV_ATOMIC, KV_RANGE, RANGE_COUNT } from '../../machine/kv/protocol/layout.ts';
 import { isOverdue } from '../../machine/kv/protocol/overdue.ts';
 import { KV_GET, KV_HEADER_BYTES } from '../../machine/kv/protocol/single-key.ts';
 import { UnappliedSlots } from '../../machine/kv/unapplied-slots.ts';
@@ -192,18 +186,20 @@ export class LocalReads {
 }
 
 /** True for a get, a short page of a range, and a transaction that only gets keys and checks their revisions. */
-function isShort(query: Uint8Array): boolean {
+export function isShort(query: Uint8Array): boolean {
   if (query[0] === KV_GET) return true;
   if (query[0] === KV_RANGE) {
     const limit = wordAt(query, 4);
     return (query[1] & RANGE_COUNT) === 0 && limit > 0 && limit <= RANGE_ENTRIES_MAX;
   }
-  if (query[0] !== KV_ATOMIC) return false;
-  for (let at = ATOMIC_HEADER_BYTES; at < query.length; ) {
-    if ((query[at] !== ITEM_GET && query[at] !== CHECK_REVISION) || wordAt(query, at + 4) !== 0) return false;
-    at += ITEM_HEADER_BYTES + (((wordAt(query, at) >>> 8) + 3) & ~3);
-  }
-  return true;
+  return query[0] === KV_ATOMIC && commandCursor.walk(query, 0, query.length, onlyGets);
+}
+
+function onlyGets(cursor: CommandCursor): boolean {
+  cursor.nextCommand();
+  while (cursor.nextItem())
+    if ((cursor.kind !== ITEM_GET && cursor.kind !== CHECK_REVISION) || cursor.valueLength !== 0) return false;
+  return !cursor.isMalformed;
 }
 
 /**

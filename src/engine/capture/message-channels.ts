@@ -5,9 +5,10 @@
  *   delivered < trimmed   lost: the source has removed messages whose effects the target lacks
  *   delivered > sent      orphaned: the target has the effects of messages whose sending the source lacks
  */
+
 import { align } from '../../base/bits.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
-import { kvImageChunks } from '../../machine/kv/image-chunks.ts';
+import { imageRecordBytes, kvImageChunks } from '../../machine/kv/image-chunks.ts';
 import { DUMP_VERSION } from '../../machine/kv/machine.ts';
 import { IMAGE_RECORD_BYTES, ONCE_KEY } from '../../machine/kv/protocol/layout.ts';
 import {
@@ -88,12 +89,14 @@ function* visitKv(chunks: Iterable<Uint8Array>, visit: (entry: MessageEntry) => 
   let beforeKeys: number | undefined;
   for (const chunk of chunks) {
     const view = viewOf(chunk);
-    const padded = (at: number): number => align(view.getInt32(at, true), 4);
     // A store that is still written as a memory dump is older than messages.
-    beforeKeys ??= view.getInt32(0, true) === DUMP_VERSION ? Infinity : chunk.length + padded(HISTORY_BYTES_AT);
+    beforeKeys ??=
+      view.getInt32(0, true) === DUMP_VERSION
+        ? Infinity
+        : chunk.length + align(view.getInt32(HISTORY_BYTES_AT, true), 4);
     if (beforeKeys > 0) beforeKeys -= chunk.length;
     else
-      for (let at = 0; at < chunk.length; at += IMAGE_RECORD_BYTES + padded(at) + padded(at + 4)) {
+      for (let at = 0; at < chunk.length; at += imageRecordBytes(chunk, at)) {
         const entry = messageEntryAt(chunk, at);
         if (entry !== undefined) visit(entry);
       }

@@ -2,8 +2,9 @@
  * Finds where the kv chunks end in a snapshot that also contains a user machine's chunks. Without this boundary, the
  * native kv machine would consume the user machine's chunks too.
  */
+
 import { assert } from '../../base/assert.ts';
-import { fromWords } from '../../base/bits.ts';
+import { align, fromWords, wordAt } from '../../base/bits.ts';
 import { DUMP_VERSION } from './machine.ts';
 import { IMAGE_RECORD_BYTES } from './protocol/layout.ts';
 
@@ -36,10 +37,13 @@ export function* kvImageChunks(chunks: Iterator<Uint8Array>): Generator<Uint8Arr
   }
 }
 
+/** Returns the size of the key's record at `at`. */
+export function imageRecordBytes(chunk: Uint8Array, at: number): number {
+  return IMAGE_RECORD_BYTES + align(wordAt(chunk, at), 4) + align(wordAt(chunk, at + 4), 4);
+}
+
 function countRecords(chunk: Uint8Array): number {
-  const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length);
-  const padded = (at: number): number => (view.getInt32(at, true) + 3) & ~3;
   let count = 0;
-  for (let at = 0; at < chunk.length; at += IMAGE_RECORD_BYTES + padded(at) + padded(at + 4)) count += 1;
+  for (let at = 0; at < chunk.length; at += imageRecordBytes(chunk, at)) count += 1;
   return count;
 }

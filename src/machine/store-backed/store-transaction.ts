@@ -11,7 +11,7 @@ import { writeInteger } from '../../api/small-json.ts';
 import type { Command, StateMachine } from '../../api/state-machine.ts';
 import { encodeBriefly } from '../../api/structured-codec.ts';
 import { decodeAt } from '../../api/typed-protocol.ts';
-import { highWord } from '../../base/bits.ts';
+import { align, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { mixReply } from '../command-batch.ts';
@@ -73,8 +73,6 @@ interface Write {
   /** 0 makes the key permanent, and TTL_KEPT keeps the expiry that is stored. */
   ttlMs: number;
 }
-
-const padded = (length: number): number => (length + 3) & ~3;
 
 export class StoreTransaction implements StoreState {
   readonly #port: KvPort;
@@ -174,7 +172,7 @@ export class StoreTransaction implements StoreState {
     this.#awaitsFirstRead = false;
     request.words[0] = KV_GET | (keyLength << 8);
     request.offset = 0;
-    request.length = KV_HEADER_BYTES + padded(keyLength);
+    request.length = KV_HEADER_BYTES + align(keyLength, 4);
     this.#port.query();
     return reply.words[0] === KV_OK
       ? (decodeAt(this.#codec, reply.bytes, KV_REPLY_BYTES, reply.length) as Value)
@@ -309,7 +307,7 @@ export class StoreTransaction implements StoreState {
     for (let i = 0; i < this.#count; i++) {
       const { name, value, ttlMs } = writes[i];
       const keyLength = this.#writeKey(at + ITEM_HEADER_BYTES, name);
-      const valueAt = at + ITEM_HEADER_BYTES + padded(keyLength);
+      const valueAt = at + ITEM_HEADER_BYTES + align(keyLength, 4);
       let end = typeof value === 'number' ? writeInteger(bytes, valueAt, value) : valueAt + (value?.length ?? 0);
       if (end > WRITE_BYTES_MAX)
         throw new RangeError(`The command writes more than ${WRITE_BYTES_MAX} bytes. Split it.`);
@@ -388,7 +386,7 @@ export class StoreTransaction implements StoreState {
 function sumOfItems(words: Int32Array, length: number): number {
   let sum = 0;
   for (let at = ATOMIC_HEADER_BYTES; at < length; ) {
-    const size = ITEM_HEADER_BYTES + padded(words[at >> 2] >> 8) + padded(words[(at >> 2) + 1]);
+    const size = ITEM_HEADER_BYTES + align(words[at >> 2] >> 8, 4) + align(words[(at >> 2) + 1], 4);
     // Without a further round, two names that exchange their values would too often give the same sum.
     const hash = Math.imul(mixReply(0, words, at >> 2, size, 0), 0xc2b2ae35);
     sum = (sum + (hash ^ (hash >>> 16))) | 0;

@@ -2,6 +2,7 @@
  * Lists the stored entries of a store-backed machine, without those that a pending write hides. It remembers each run
  * of hidden keys that it has crossed, so a command that alternates `list` and `delete` does not read that run again.
  */
+import { align } from '../../base/bits.ts';
 import { encodeRange } from '../kv/protocol/encode.ts';
 import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../kv/protocol/layout.ts';
 import { KV_OK } from '../kv/protocol/single-key.ts';
@@ -18,7 +19,6 @@ export interface RangeRequest {
 
 const PAGE_ENTRIES_MAX = 1 << 20;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
-const padded = (length: number): number => (length + 3) & ~3;
 /** A key need not be valid UTF-8, so its name would not identify it. */
 const idOf = (key: Uint8Array): string => String.fromCharCode.apply(undefined, key as unknown as number[]);
 
@@ -58,7 +58,7 @@ export class StoredRange {
       if (words[0] !== KV_OK) break;
       for (let i = 0, at = PAGE_HEADER_BYTES; i < words[1] && found.size < limit; i++) {
         const [keyLength, valueLength] = [words[at >> 2], words[(at >> 2) + 1]];
-        const valueAt = at + ENTRY_HEADER_BYTES + padded(keyLength);
+        const valueAt = at + ENTRY_HEADER_BYTES + align(keyLength, 4);
         last = bytes.slice(at + ENTRY_HEADER_BYTES, at + ENTRY_HEADER_BYTES + keyLength);
         const name = decoder.decode(last.subarray(nameAt));
         if (this.#isHidden(name)) run.push(last);
@@ -66,7 +66,7 @@ export class StoredRange {
           this.#endRun(run, reverse);
           found.set(name, bytes.slice(valueAt, valueAt + valueLength));
         }
-        at = valueAt + padded(valueLength);
+        at = valueAt + align(valueLength, 4);
       }
       if (words[4] === 0) break;
       if (run.length === 0) continue;

@@ -93,7 +93,7 @@ export class SlotMarker {
       const type = words[(at >> 2) + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT;
       if (size < RECORD_HEADER_BYTES || size > end - at) return false;
       if (writesNoKey(type)) continue;
-      if (type !== TYPE_COMMAND || !this.#keys.visit(bytes, words, at + COMMAND_HEADER_BYTES, at + size)) return false;
+      if (type !== TYPE_COMMAND || !this.#keys.visit(bytes, at + COMMAND_HEADER_BYTES, at + size)) return false;
     }
     return true;
   }

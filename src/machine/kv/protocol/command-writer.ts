@@ -12,6 +12,7 @@ import {
   IDEMPOTENT_HEADER_BYTES,
   ITEM_HEADER_BYTES,
   ITEM_PUT,
+  ITEM_TTL_BYTE,
   KV_ATOMIC,
   KV_IDEMPOTENT,
   KV_RANGE,
@@ -125,8 +126,8 @@ export class CommandWriter {
     words[word + 1] = valueLength;
     words[word + 2] = operand;
     words[word + 3] = highWord(operand);
-    words[word + 4] = ttl;
-    words[word + 5] = highWord(ttl);
+    words[word + ITEM_TTL_BYTE / 4] = ttl;
+    words[word + ITEM_TTL_BYTE / 4 + 1] = highWord(ttl);
     return out.pad(valueAt + valueLength);
   }
 }

@@ -3,7 +3,7 @@
  * keys and values are copies, so they stay valid when the reply buffer is reused.
  */
 import { copyBytes } from '../../../api/calls.ts';
-import { fromWords, wordAt } from '../../../base/bits.ts';
+import { align, fromWords, wordAt } from '../../../base/bits.ts';
 import { CALENDAR_BASE, ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, LEASE_ID_MAX, PAGE_HEADER_BYTES } from './layout.ts';
 import { KV_CONFLICT, KV_OK, KV_REPLY_BYTES } from './single-key.ts';
 
@@ -66,8 +66,6 @@ const STRETCH_BYTES = 1024;
 /** The results of writes share this value, because an empty array takes some 200 bytes. */
 const NO_VALUE = new Uint8Array();
 
-const padded = (length: number): number => (length + 3) & ~3;
-
 class Words {
   readonly #bytes: Uint8Array;
   at: number;
@@ -94,7 +92,7 @@ class Words {
 
   bytes(length: number): Uint8Array {
     const at = this.at;
-    this.at += padded(length);
+    this.at += align(length, 4);
     return copyBytes(this.#bytes, at, Math.min(length, this.#bytes.length - at));
   }
 }
@@ -164,17 +162,17 @@ export class RangePage {
   }
 
   get isLast(): boolean {
-    return padded(this.#end) >= this.#reply.length;
+    return align(this.#end, 4) >= this.#reply.length;
   }
 
   next(): void {
-    this.#at = padded(this.#end);
+    this.#at = align(this.#end, 4);
     this.#measure();
   }
 
   #measure(): void {
     if (this.isAtEnd) return;
-    this.#valueAt = padded(this.#keyEnd);
+    this.#valueAt = align(this.#keyEnd, 4);
     this.#end = this.#valueAt + this.#view.getInt32(this.#at + 4, true);
   }
 

@@ -128,6 +128,8 @@ export const KV_UPGRADE_KEY = 'synod.kv.version';
 /** The header sizes of an ATOMIC command (a transaction) and of each check or operation in it. */
 export const ATOMIC_HEADER_BYTES = 16;
 export const ITEM_HEADER_BYTES = 24;
+/** The offset of TTL_MS in an item. */
+export const ITEM_TTL_BYTE = 16;
 
 export const ITEM_PUT = 1;
 export const ITEM_GET = 2;
@@ -147,6 +149,11 @@ export const ITEM_RESULT_BYTES = 16;
 
 export const ONCE_ID_BYTES = 16;
 export const ONCE_HEADER_BYTES = 8 + ONCE_ID_BYTES;
+/**
+ * The shortest time for which a remote session keeps the record of an id, for duplicates in transit. Nodes refuse a
+ * shorter one, so raising it would break older clients.
+ */
+export const ONCE_KEPT_MS_MIN = 120_000;
 export const ONCE_REPLY_BYTES_MAX = 1 << 16;
 /**
  * The prefix of the keys under which replies are stored for deduplication. It starts with the byte 0xff, which never

@@ -12,7 +12,7 @@
  * From kv version 4 on, the first word may also hold PREVIOUS_SLOT << 16 | RUN_CHAINED. A new run is then answered with
  * KV_SKIPPED, and neither applied nor recorded, unless the last run of that slot has the preceding number.
  */
-import { fromWords, highWord, wordAt } from '../../../base/bits.ts';
+import { align, fromWords, highWord, wordAt } from '../../../base/bits.ts';
 import { KV_RUN, RUN_CHAINED, RUN_HEADER_BYTES } from './layout.ts';
 import { KV_MALFORMED, KV_REPLY_BYTES } from './single-key.ts';
 
@@ -42,8 +42,6 @@ export interface RunAnswer {
   replies: (Uint8Array | undefined)[];
 }
 
-const padded = (length: number): number => (length + 3) & ~3;
-
 export function writeRunHeader(bytes: Uint8Array, at: number, header: RunHeader, count: number): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, RUN_HEADER_BYTES);
   const chain = header.after === undefined ? 0 : RUN_CHAINED | (header.after << 16);
@@ -57,14 +55,14 @@ export function writeRunHeader(bytes: Uint8Array, at: number, header: RunHeader,
 }
 
 export function encodeRun(header: RunHeader, commands: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(commands.reduce((sum, { length }) => sum + 4 + padded(length), RUN_HEADER_BYTES));
+  const bytes = new Uint8Array(commands.reduce((sum, { length }) => sum + 4 + align(length, 4), RUN_HEADER_BYTES));
   const words = new Int32Array(bytes.buffer);
   writeRunHeader(bytes, 0, header, commands.length);
   let at = RUN_HEADER_BYTES;
   for (const command of commands) {
     words[at / 4] = command.length;
     bytes.set(command, at + 4);
-    at += 4 + padded(command.length);
+    at += 4 + align(command.length, 4);
   }
   return bytes;
 }
@@ -76,7 +74,7 @@ export function readRun(reply: Uint8Array): RunAnswer {
   for (let at = KV_REPLY_BYTES; at < reply.length; ) {
     const length = wordAt(reply, at);
     replies.push(length < 0 ? undefined : reply.subarray(at + 4, at + 4 + length));
-    at += 4 + padded(Math.max(length, 0));
+    at += 4 + align(Math.max(length, 0), 4);
   }
   return { status, logTimeMs: fromWords(wordAt(reply, 8), wordAt(reply, 12)), replies };
 }

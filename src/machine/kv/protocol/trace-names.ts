@@ -3,13 +3,12 @@
  * `list` for a range query and `watch` for a history query.
  */
 
+import { wordAt } from '../../../base/bits.ts';
+import { type CommandCursor, commandCursor } from './cursor.ts';
 import {
-  ATOMIC_HEADER_BYTES,
-  IDEMPOTENT_HEADER_BYTES,
   ITEM_CLEAR,
   ITEM_DELETE,
   ITEM_GET,
-  ITEM_HEADER_BYTES,
   ITEM_INCREMENT,
   ITEM_PUT,
   ITEM_TAKE,
@@ -17,15 +16,12 @@ import {
   KV_ATOMIC,
   KV_CHANGES,
   KV_HISTORY,
-  KV_IDEMPOTENT,
-  KV_ONCE,
   KV_PUTS,
   KV_RANGE,
   KV_UPGRADE,
-  ONCE_HEADER_BYTES,
   SIDECAR_PREFIX_BYTES,
-  sidecarPrefix,
 } from './layout.ts';
+import { startsWithMark } from './sidecar-mark.ts';
 import { KV_DELETE, KV_GET, KV_INCREMENT, KV_PUT, KV_SWAP } from './single-key.ts';
 
 const NAMES = new Map([
@@ -55,27 +51,15 @@ const ITEM_NAMES = new Map([
  * machine runs beside a user's machine, so only payloads with the kv routing prefix are kv calls.
  */
 export function nameOfKvCall(payload: Uint8Array, isSidecar: boolean): string | undefined {
-  if (!isSidecar) return nameOf(payload);
-  const isMarked = sidecarPrefix().every((byte, at) => payload[at] === byte);
-  return isMarked ? nameOf(payload.subarray(SIDECAR_PREFIX_BYTES)) : undefined;
-}
-
-function nameOf(payload: Uint8Array): string | undefined {
-  const op = payload[0] ?? 0;
-  if (op === KV_ONCE) return nameOf(payload.subarray(ONCE_HEADER_BYTES));
-  if (op === KV_IDEMPOTENT) return nameOf(payload.subarray(IDEMPOTENT_HEADER_BYTES));
-  return op === KV_ATOMIC && payload.length >= ATOMIC_HEADER_BYTES ? nameOfAtomic(payload) : NAMES.get(op);
+  if (isSidecar && !startsWithMark(payload)) return undefined;
+  return commandCursor.walk(payload, isSidecar ? SIDECAR_PREFIX_BYTES : 0, payload.length, nameOf);
 }
 
 /** A transaction with a single operation is named after that operation. */
-function nameOfAtomic(payload: Uint8Array): string {
-  const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
-  const [checks, operations, others] = [4, 8, 12].map((at) => view.getInt32(at, true)) as [number, number, number];
-  let at = ATOMIC_HEADER_BYTES;
-  for (let i = 0; i < checks && at + ITEM_HEADER_BYTES <= payload.length; i++)
-    at += ITEM_HEADER_BYTES + padded(view.getInt32(at, true) >>> 8) + padded(view.getInt32(at + 4, true));
-  const isOne = operations === 1 && others === 0;
-  return (isOne ? ITEM_NAMES.get(payload[at] ?? 0) : undefined) ?? 'transaction';
+function nameOf(cursor: CommandCursor): string | undefined {
+  if (cursor.isInRun || !cursor.nextCommand()) return undefined;
+  if (cursor.op !== KV_ATOMIC) return NAMES.get(cursor.op);
+  const isOne = wordAt(cursor.bytes, cursor.at + 8) === 1 && wordAt(cursor.bytes, cursor.at + 12) === 0;
+  while (isOne && cursor.nextItem()) if (!cursor.isCheck) return ITEM_NAMES.get(cursor.kind) ?? 'transaction';
+  return 'transaction';
 }
-
-const padded = (length: number): number => (length + 3) & ~3;
