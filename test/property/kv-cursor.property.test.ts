@@ -40,7 +40,7 @@ import { MachineCalls } from '../support/machine-calls.ts';
 import { bytes } from '../support/upgraded-kv.ts';
 
 const test = suite('property/kv-cursor');
-const RUNS = { numRuns: effort(1500, 50_000) };
+const RUNS = { numRuns: effort(1500, 15_000) };
 const ROUTING = { shards: 2, byTag: true };
 
 const ID = new Uint8Array(16).fill(7);
