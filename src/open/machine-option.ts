@@ -102,13 +102,15 @@ function refuseApplication(file: string, url: string): void {
   const again = 'which each worker thread would run again';
   const entry = entryFile();
   if (file === entry) throw refusal(`The machine is defined in ${file}, the program's entry or bundle, ${again}`);
-  if (callersOf(refuseApplication).some((script) => fileOf(script) === file))
-    throw refusal(`The machine is defined in ${file}, the file that opens it, ${again}`);
-  if (entry !== undefined && entry in readCode(url).hashes)
-    throw refusal(
-      `The machine of ${file} imports ${entry}, the program's entry, ${again}`,
-      'Move what they share to a third file.',
-    );
+  const callers = callersOf(refuseApplication).map(fileOf);
+  if (callers.includes(file)) throw refusal(`The machine is defined in ${file}, the file that opens it, ${again}`);
+  const { hashes } = readCode(url);
+  const imported = [entry, ...callers].find((path) => path !== undefined && path in hashes);
+  if (imported === undefined) return;
+  throw refusal(
+    `The machine of ${file} imports ${imported}, a part of the program that opens it, ${again}`,
+    "Move what they share to a third file. If that file is safe to run again, pass the machine's path instead.",
+  );
 }
 
 async function checkExport(given: GivenMachine): Promise<void> {

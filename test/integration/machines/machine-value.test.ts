@@ -79,6 +79,20 @@ test('a machine that workers would not find, or would take for another one, is r
   assert.match(await failureOf(openTestCluster({ machine: evaluated })), /MACHINE_MODULE .*is not a file/);
 });
 
+test('a machine that imports the file that opens it is refused', async () => {
+  using modules = new MachineModules();
+  const url = write(
+    modules,
+    'main.mjs',
+    "import machine from './needy.mjs'; export const main = () => openCluster({ machine });",
+  );
+  write(modules, 'needy.mjs', "import './main.mjs'; export default make();");
+  assert.match(
+    await failureOf((await import(url)).main()),
+    /MACHINE_MODULE .*needy\.mjs imports \S*main\.mjs.*third file/,
+  );
+});
+
 test('the application never runs a second time', () => {
   using modules = new MachineModules();
   const open = `export const open = (machine) =>
