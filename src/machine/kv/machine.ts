@@ -7,7 +7,7 @@
 
 import type { Command, MachineOptions, Reply } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
-import { fromWords, highWord } from '../../base/bits.ts';
+import { align, fromWords, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX, PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
 import type { HostedMachine, HostedStore } from '../hosted-machine.ts';
 import { CLASSES, lastWord } from './block.ts';
@@ -178,13 +178,13 @@ export class KvMachine implements HostedMachine, HostedStore {
     for (let i = 1; i <= count; i++) {
       command.length = command.words[next >> 2];
       command.offset = next + 4;
-      next += 4 + ((command.length + 3) & ~3);
+      next += 4 + align(command.length, 4);
       reply.offset = offset + used + 4;
       reply.capacity = capacity - used - 4 - RUN_RESERVE_BYTES * (count - i);
       this.#apply(command, reply, true);
       const length = reply.length > reply.capacity ? -1 : reply.length;
       words[(offset + used) >> 2] = length;
-      used += 4 + ((length + 3) & ~3);
+      used += 4 + align(length, 4);
       const last = ((offset + used) >> 2) - 1;
       if (length > 0 && (length & 3) > 0) words[last] = lastWord(words[last], length & 3);
     }
@@ -281,7 +281,7 @@ export class KvMachine implements HostedMachine, HostedStore {
     this.#op = first & 0xff;
     this.#keyLength = (first >>> 8) & 0xffff;
     const keyOffset = KV_HEADER_BYTES + (hasOperand(this.#op) ? KV_OPERAND_BYTES : 0);
-    const valueOffset = keyOffset + ((this.#keyLength + 3) & ~3);
+    const valueOffset = keyOffset + align(this.#keyLength, 4);
     if (this.#keyLength === 0 || this.#keyLength > KEY_BYTES_MAX || valueOffset > command.length) return false;
     this.#keyWord = word + (keyOffset >> 2);
     this.#valueWord = word + (valueOffset >> 2);
@@ -569,7 +569,7 @@ function isRun(command: Command): boolean {
   for (let i = 0; i < count; i++) {
     const size = at + 4 <= length ? words[(offset + at) >> 2] : 0;
     if (size <= 0 || size > length) return false;
-    at += 4 + ((size + 3) & ~3);
+    at += 4 + align(size, 4);
   }
   return at === length && numberAt(command, 8) <= DURATION_MAX;
 }

@@ -5,7 +5,7 @@
  */
 
 import type { Command, Reply } from '../../api/state-machine.ts';
-import { fromWords, highWord } from '../../base/bits.ts';
+import { align, fromWords, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS, compareKeys, lastWord } from './block.ts';
@@ -178,7 +178,7 @@ export class KvRange {
 
   #sizeOf(block: number): number {
     const { store } = this.#records;
-    return ENTRY_HEADER_BYTES + ((store.keyLength(block) + 3) & ~3) + ((this.#valueLength(block) + 3) & ~3);
+    return ENTRY_HEADER_BYTES + align(store.keyLength(block), 4) + align(this.#valueLength(block), 4);
   }
 
   #write(block: number, target: Int32Array, to: number): void {

@@ -4,7 +4,9 @@
  * only wastes a lookup.
  * @hot
  */
+
 import { EXTENDED_BYTES, KEYED, KEYED_HEADER_BYTES } from '../../api/typed-protocol.ts';
+import { align } from '../../base/bits.ts';
 import { isShortAscii } from '../../base/utf8.ts';
 import type { KvPort } from '../kv-port.ts';
 
@@ -44,7 +46,7 @@ export class ReadPredictor {
       for (let at = 0; at < length; at++) bytes[end++] = byteAt(words, header + KEYED_HEADER_BYTES + at);
       bytes[end++] = CLOSING_BRACE;
       for (let at = 0; at < name.length; at++) bytes[end++] = name.charCodeAt(at);
-      end = (end + 3) & ~3;
+      end = align(end, 4);
     }
     port.prefetch(end);
   }

@@ -2,7 +2,7 @@
  * Combines consecutive pipelined Redis GET commands into one read-only transaction, called a pack. The engine then
  * handles one call instead of many, and the replies are written in one piece.
  */
-import { wordAt } from '../../base/bits.ts';
+import { align, wordAt } from '../../base/bits.ts';
 import {
   ATOMIC_HEADER_BYTES,
   ITEM_GET,
@@ -69,7 +69,7 @@ export class GetPack {
    * transaction does not apply to the first key, because a single key is sent as a plain get.
    */
   add(from: number, to: number, size: number): boolean {
-    const queryBytes = this.#queryBytes + ITEM_HEADER_BYTES + ((to - from + 3) & ~3);
+    const queryBytes = this.#queryBytes + ITEM_HEADER_BYTES + align(to - from, 4);
     if (this.count === KEYS_MAX || (this.count > 0 && queryBytes > this.#queryBytesMax)) return false;
     this.#queryBytes = queryBytes;
     this.bounds.push(from, to);
@@ -93,7 +93,7 @@ export class GetPack {
       queryWords[at >> 2] = ITEM_GET | ((end - bounds[i]) << 8);
       at += ITEM_HEADER_BYTES;
       for (let from = bounds[i]; from < end; from++) query[at++] = input[from];
-      at = (at + 3) & ~3;
+      at = align(at, 4);
     }
     return query.subarray(0, at);
   }
@@ -127,7 +127,7 @@ export function formatValues(bytes: Uint8Array, offset: number, length: number, 
     const status = bytes[next];
     const size = wordAt(bytes, next + 4);
     const from = next + ITEM_RESULT_BYTES;
-    next = from + ((size + 3) & ~3);
+    next = from + align(size, 4);
     if (status !== KV_OK) {
       for (let i = 0; i < nil.length; i++) target[at++] = nil.charCodeAt(i);
       continue;

@@ -16,7 +16,7 @@
  *
  * Revisions come from one counter of the machine: each change of any key takes the next one.
  */
-import { fromWords, highWord, wordAt } from '../../../base/bits.ts';
+import { align, fromWords, highWord, wordAt } from '../../../base/bits.ts';
 import { SynodError } from '../../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../base/limits.ts';
 import { encodeUtf8, isShortAscii, SHORT_LENGTH } from '../../../base/utf8.ts';
@@ -57,7 +57,7 @@ export function hasOperand(op: number): boolean {
 
 /** The size of a command in bytes. */
 export function kvCommandBytes(op: number, keyLength: number, valueLength: number): number {
-  const key = (keyLength + 3) & ~3;
+  const key = align(keyLength, 4);
   return KV_HEADER_BYTES + (hasOperand(op) ? KV_OPERAND_BYTES : 0) + key + valueLength;
 }
 
@@ -137,7 +137,7 @@ function encode(op: number, key: Bytes, value: Bytes, ttlMs: number, operand: nu
   const keyAt = kvCommandBytes(op, 0, 0);
   for (let i = 0; i < keyAt; i++) bytes[i] = headBytes[i];
   write(bytes, keyAt, keyPart);
-  write(bytes, keyAt + ((keyPart.length + 3) & ~3), valuePart);
+  write(bytes, keyAt + align(keyPart.length, 4), valuePart);
   return bytes;
 }
 
