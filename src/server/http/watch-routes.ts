@@ -19,6 +19,7 @@ import { EventStream } from './event-stream.ts';
 import type { HttpExchange } from './exchange.ts';
 import { knownRouting, storeOf } from './kv-routes.ts';
 import { LoopBudget } from './loop-budget.ts';
+import { StartGate } from './start-gate.ts';
 
 /** A keep-alive message is sent at this interval, so that proxies do not close a quiet event stream. */
 const KEEP_ALIVE_MS = 15_000;
@@ -37,6 +38,8 @@ const SLICE_MS = 3;
  */
 const STARTING = new LoopBudget(SLICE_MS);
 const FOLLOWING = new LoopBudget(SLICE_MS);
+/** This many pages take a few milliseconds, and a distant node still starts hundreds of streams per second. */
+const FIRST_PAGES = new StartGate(32);
 
 export async function respondWithRevisions(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));
@@ -119,8 +122,15 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
       await changes.started.catch((error) => Promise.reject(signal.reason ?? error));
       await stream.send(ids.next(), () => 'event: cursor\ndata: {}\n', STARTING);
     }
-    let next = iterator.next();
-    if (after !== undefined && after !== BEGIN) await checkCursor(target, after, next);
+    // The promise of the first event is wrapped, because that event may be far in the future.
+    const resume = async (cursor: string): Promise<{ next: ReturnType<typeof iterator.next> }> => {
+      signal.throwIfAborted();
+      const first = iterator.next();
+      await checkCursor(target, cursor, first);
+      return { next: first };
+    };
+    const isResumed = after !== undefined && after !== BEGIN;
+    let { next } = isResumed ? await FIRST_PAGES.run(() => resume(after)) : { next: iterator.next() };
     stream.open();
     hasStarted = true;
     let budget = FOLLOWING;
@@ -132,7 +142,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
       }
       await stream.send(ids.next(), () => fieldsOf(event), budget);
       if (event.type === 'ready') budget = FOLLOWING;
-      next = iterator.next();
+      next = event.type === 'reset' ? FIRST_PAGES.run(() => iterator.next()) : iterator.next();
     }
     signal.throwIfAborted();
   } finally {

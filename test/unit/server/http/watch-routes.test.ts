@@ -1,5 +1,5 @@
 /** Event streams: resuming, their budget, revoked access and nodes without a leader. */
-import { ServerResponse } from 'node:http';
+import { get, type IncomingMessage, ServerResponse } from 'node:http';
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -7,6 +7,8 @@ import { kv } from '../../../../src/client/store/open.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
+import { until } from '../../../support/until.ts';
+import { VirtualTimers } from '../../../support/virtual-timers.ts';
 
 const test = suite('server/http/watch-routes');
 let served: Awaited<ReturnType<typeof serve>>;
@@ -76,6 +78,30 @@ test('streams that start together get all keys, in large writes, and leave time 
   // One slice may end and the next may begin between two readings.
   assert.ok(mostPerIteration <= 2 * 301, `${mostPerIteration} events in one iteration`);
   assert.ok(writes < events / 10, `${writes} writes for ${events} events`);
+});
+
+test('only a few streams read their first page at a time, and all get their turn', async () => {
+  const { target, url } = served;
+  await kv(target).put('{a}key', 'value');
+  const read = target.read.bind(target);
+  const held: (() => void)[] = [];
+  target.read = (...args) => new Promise<void>((go) => held.push(go)).then(() => read(...args));
+  // The timers stand still, so that no read gives up its place on a slow host.
+  using _time = new VirtualTimers();
+  const open = (): Promise<IncomingMessage> =>
+    new Promise((resolve) => get(`${url}/watch?prefix={a}&initial=true`, { agent: false }, resolve));
+  const streams = await Promise.all(Array.from({ length: 50 }, open));
+  const texts = streams.map(() => '');
+  for (const [i, stream] of streams.entries())
+    stream.on('data', (chunk) => {
+      texts[i] += chunk;
+    });
+  await until(() => texts.every((text) => text.includes('event: reset')));
+  assert.is(held.length, 32);
+  target.read = read;
+  for (const go of held) go();
+  await until(() => texts.every((text) => /"value":"value".*event: ready/s.test(text)));
+  for (const stream of streams) stream.destroy();
 });
 
 test('surplus streams get 503 while calls and probes are served', async () => {
