@@ -97,6 +97,8 @@ export class LinkMonitor {
     this.#silentMs += TICK_MS;
     if (this.#silentMs >= PING_MS && !this.#isPinging) this.#ping();
     if (this.#silentMs >= SUSPECT_MS) this.#ports.onSuspect();
+    // A request that has ended explains nothing any more, or later calls would wait for it on a dead connection.
+    if (this.#silentMs >= COMPARE_MS) this.#excusedMs = Math.min(this.#excusedMs, this.#backlogMs());
     const unexplainedMs = this.#silentMs - this.#excusedMs;
     if (unexplainedMs < COMPARE_MS) return;
     if (this.#isDead(unexplainedMs)) this.#ports.onDead();
@@ -109,11 +111,15 @@ export class LinkMonitor {
     return unexplainedMs >= UNREPEATABLE_MS || !this.#ports.backlog().hasUnrepeatable;
   }
 
-  #ping(): void {
+  #backlogMs(): number {
     const { bytes, records } = this.#ports.backlog();
     // A node stops reading from a connection that has this many open records.
     const isFull = records >= PENDING_RECORDS_MAX;
-    this.#excusedMs = Math.floor(bytes / SLOW_BYTES_PER_MS) + (isFull ? SILENCE_MS_MAX : 0);
+    return Math.floor(bytes / SLOW_BYTES_PER_MS) + (isFull ? SILENCE_MS_MAX : 0);
+  }
+
+  #ping(): void {
+    this.#excusedMs = this.#backlogMs();
     this.#isPinging = true;
     const end = (): void => {
       this.#isPinging = false;

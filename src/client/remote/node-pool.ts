@@ -208,7 +208,7 @@ class PoolCall<T> {
   /** A single timer, set for the next attempt or for the deadline, whichever comes first. */
   #timer: NodeJS.Timeout | undefined;
   #unsubscribe: (() => void) | undefined;
-  /** True while every failure has been one that waiting does not cure: a failed handshake or a stopped machine. */
+  /** True while every failure of this pass has been one that waiting does not cure: a failed handshake or a stopped machine. */
   #hasOnlyLastingErrors = true;
   #retryMs = RETRY_MS_MIN;
   #lastError: SynodError | undefined;
@@ -296,6 +296,8 @@ class PoolCall<T> {
       return;
     }
     this.#failed.clear();
+    // A whole pass of lasting errors ends the call, unless a repeat may still reveal the outcome of a write.
+    this.#hasOnlyLastingErrors = this.#unknown === undefined;
     this.#schedule(this.#next, jittered);
   }
 
@@ -358,7 +360,7 @@ class PoolCall<T> {
       return;
     }
     const isBetter = this.#lastError === undefined || specificity(error) >= specificity(this.#lastError);
-    if (isBetter && !('isDuplicate' in error)) this.#lastError = error;
+    if (isBetter && !isUnknown && !('isDuplicate' in error)) this.#lastError = error;
     this.#hasOnlyLastingErrors &&= 'isHandshake' in error || error.code === 'ERR_SYNOD_MACHINE_FAILED';
     this.#failed.add(node);
     this.#next();

@@ -89,6 +89,17 @@ test('a ping that waits behind a large upload or a full node does not count as s
   assert.equal([states[0](), states[1]()], ['pending', 'pending']);
 });
 
+test('a large request excuses silence only until its call has ended', async () => {
+  using time = new VirtualTimers();
+  const { link, send } = openLink(true);
+  const controller = new AbortController();
+  send('idempotent', [new Uint8Array(1 << 20)], controller.signal);
+  await time.pass(10_000);
+  controller.abort();
+  await time.pass(1000);
+  assert.not.ok(link.isUsable);
+});
+
 test('a client whose thread was blocked reads the waiting reply, and keeps its watch', async () => {
   using time = new VirtualTimers();
   const { link, answer, send, track } = openLink(true);
