@@ -7,6 +7,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { type Machine, openCluster } from '../../../src/index.ts';
 import { DEPOSIT, walletFor } from '../../loads/wallet.ts';
 
@@ -35,12 +37,22 @@ async function measure(callers: number, commands: number): Promise<number[]> {
   return [(user + system) / commands, (1000 * (performance.now() - startMs)) / commands];
 }
 
+setFlagsFromString('--expose-gc');
+const collectGarbage = runInNewContext('gc') as () => void;
+
+/** Leaves out the garbage and the recompilation that starting or ending the subscriptions has caused. */
+async function measureSettled(callers: number, commands: number): Promise<number[]> {
+  collectGarbage();
+  await measure(1024, 20_000);
+  await measure(callers, commands / 5);
+  return measure(callers, commands);
+}
+
 async function measureSubscribed(callers: number, commands: number): Promise<number[]> {
   const all = Array.from({ length: count }, (_, n) => wallets.subscribe(`user-${n}`, null));
   await Promise.all(all.map((one) => one.next()));
   for (const one of all) void one.next();
-  await measure(callers, commands / 5);
-  const figures = await measure(callers, commands);
+  const figures = await measureSettled(callers, commands);
   await Promise.all(all.map((one) => one.return()));
   return figures;
 }
@@ -52,8 +64,7 @@ try {
   for (const [callers, commands] of LOADS) {
     const pairs: number[][][] = [];
     for (let round = -1; round < rounds; round++) {
-      await measure(callers, commands / 5);
-      const pair = [await measure(callers, commands), await measureSubscribed(callers, commands)];
+      const pair = [await measureSettled(callers, commands), await measureSubscribed(callers, commands)];
       if (round >= 0) pairs.push(pair);
     }
     const columns = ['CPU', 'elapsed'].map((name, at) => {
