@@ -40,7 +40,7 @@ test('a reader that reconnects before its first change misses nothing', async ()
 });
 
 test('streams that start together get all keys, in large writes, and leave time to the event loop', async () => {
-  const [streams, keys] = [30, 400];
+  const [streams, keys] = [6, 2000];
   await Promise.all(Array.from({ length: keys }, (_, i) => kv(served.target).put(`item/${i}`, 'x')));
   // On this clock, the encoding of an event takes 10 µs, and nothing else takes any time.
   const { stringify } = JSON;
