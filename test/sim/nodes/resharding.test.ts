@@ -89,7 +89,7 @@ scripted(
   'a write survives that only a majority had voted for when the power failed',
   cutPowerAfterWrite,
   {},
-  effort(1, 20),
+  20,
 );
 
 scripted(
