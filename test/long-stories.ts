@@ -116,8 +116,9 @@ export const NOT_IN_CI = paths({
   'sim/nodes': ['directory-states', 'nodes.long'],
 });
 
-/** Files that `.ci/run` runs with long effort, because mutations depend on their further cases. */
+/** Files that `.ci/run` runs with long effort, because their further cases detect mutations or open stored data. */
 export const LONG_IN_CI = paths({
+  'integration/compatibility': ['stored-formats', 'stored-messages'],
   native: ['faults'],
   property: ['reply-store.property', 'reshard-changes.property', 'unapplied-slots.property'],
 });

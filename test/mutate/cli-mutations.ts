@@ -35,7 +35,7 @@ export const CLI_MUTATIONS: readonly Mutation[] = [
     'wait === undefined ? await whyNotReady(client) : undefined',
     'await whyNotReady(client)',
     'cli: status --wait --ready fails right after a successful wait',
-    ['integration/cli/commands/status.test'],
+    ['integration/cli/synod-node.test'],
   ),
   m(
     'cli/output/readiness',

@@ -21,7 +21,7 @@ export const REMOTE_CLIENT_MUTATIONS: readonly Mutation[] = [
     "'isOtherCluster' in this.#lastError",
     'false',
     'remote: an unknown outcome does not name the other cluster',
-    ['integration/client/remote/cluster-identity.test'],
+    ['unit/client/remote/other-cluster.test'],
   ),
   m(
     'client/remote/node-pool',

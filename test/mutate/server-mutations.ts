@@ -93,13 +93,13 @@ export const SERVER_MUTATIONS: readonly Mutation[] = [
     'if (!hasPassedChecks)',
     'if (false)',
     'server: EXEC succeeds although a watched key has changed',
-    ['integration/server/redis.test'],
+    ['integration/server/resp/transaction.test'],
   ),
   m(
     'server/resp/parser',
     'bytes[end] !== CR || bytes[end + 1] !== LF',
     'false',
     'server: a Redis argument with a wrong length is accepted',
-    ['integration/server/redis.test'],
+    ['unit/server/resp/parser.test'],
   ),
 ];

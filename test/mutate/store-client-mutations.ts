@@ -32,8 +32,8 @@ export const STORE_CLIENT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'client/store/keep-alive',
-    'this.#records?.clear();',
-    '',
+    'this.#followRouting(routing);\n        this.#addRecord(',
+    'this.#recordRouting ??= routing; this.#addRecord(',
     'store: a lease loses a key if the shard count changes and then returns',
     ['integration/resharding/reshard-clients.test'],
   ),

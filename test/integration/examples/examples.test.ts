@@ -166,6 +166,6 @@ test('the fast wallets keep their rules and balances, and allocate nothing per p
 
 test('every example in the manual is covered', () => assert.equal([...manual.unused], []));
 
-if (effort(false, true)) test('every example passes type checking', () => manual.checkTypes());
+effort(test.skip, test)('every example passes type checking', () => manual.checkTypes());
 
 test.run();

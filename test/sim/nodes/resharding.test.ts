@@ -85,12 +85,7 @@ const cutPowerAfterWrite: Script = async (operator) => {
 };
 
 // The write is at risk only if the snapshots overtake the first election, which happens in about one seed of five.
-scripted(
-  'a write survives that only a majority had voted for when the power failed',
-  cutPowerAfterWrite,
-  {},
-  20,
-);
+scripted('a write survives that only a majority had voted for when the power failed', cutPowerAfterWrite, {}, 20);
 
 scripted(
   'a node waits without callers, says for whom, and abandons the request when it is removed',
