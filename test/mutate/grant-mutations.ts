@@ -244,7 +244,7 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
   m('machine/kv/written-keys', '< OWN_KINDS_END', '< 0', 'a grant overlooks the keys of a deleted lease', MARKS),
   m(
     'machine/kv/written-keys',
-    '!this.#visitKey(4 * items.valueAt, items.valueLength, end)',
+    '!this.#visitKey(bytes, cursor.valueAt, cursor.valueLength)',
     'false',
     'a grant overlooks the target of a copy',
     ['property/unapplied-slots'],
