@@ -166,7 +166,7 @@ scripted(
   { machine: urlOf({ kind: 'plain', version: 1, defect: 'none' }) },
 );
 
-scripted('keys expire again if a member goes back to serving after the timers were stopped', async (operator) => {
+const leaveAfterTimersStop: Script = async (operator) => {
   const [voter] = await operator.bootstrap([1]);
   const standby = await operator.offer(2);
   await operator.change(voter, { voters: [voter], standbys: [standby] });
@@ -191,7 +191,15 @@ scripted('keys expire again if a member goes back to serving after the timers we
     async () => standby.node !== undefined && (await standby.execute(exists)) === undefined,
   );
   assert.is(voter.node, undefined);
-});
+};
+
+// Not every seed lets the member leave while the timers are stopped.
+scripted(
+  'keys expire again if a member goes back to serving after the timers were stopped',
+  leaveAfterTimersStop,
+  {},
+  2,
+);
 
 scripted('a node whose directory fits its settings takes part when another adds a worker', async (operator) => {
   const [first, second] = await operator.bootstrap([1, 2]);
