@@ -22,6 +22,6 @@ export function messageOf(error: unknown): string {
   try {
     return error instanceof Error ? String(error.message) : String(error);
   } catch {
-    return 'a value without a message was thrown';
+    return 'the thrown value has no message';
   }
 }

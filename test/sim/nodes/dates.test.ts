@@ -217,9 +217,11 @@ const FAULTS: Record<string, (scene: Scene) => Promise<unknown>> = {
 };
 
 const test = suite('sim node dates');
+/** With short effort, only these faults are tried. */
+const PLAINEST = /wall clock|paused|cut off|power|full/;
 
 for (const [name, inject] of Object.entries(FAULTS))
-  test(`dates hold if ${name}`, async () => {
+  (PLAINEST.test(name) ? test : effort(test.skip, test))(`dates hold if ${name}`, async () => {
     for (const url of [DEVIATING, OTHER_DEVIATING, THROWING, OTHER_MACHINE]) await loadHostedMachine(url);
     const script = async (operator: Operator): Promise<void> => {
       const wait = (ms = FAULT_MS): Promise<void> => operator.around.world.sleep(ms);

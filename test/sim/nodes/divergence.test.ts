@@ -217,6 +217,8 @@ scripted('a node stops if later code has replayed a switch with another result',
   await deploy(operator, bad, sum('plain', 1, '2&throws'));
   await deploy(operator, good[0], sum('plain', 1, '2'));
   await good[1].stop('close');
+  // A leader proposes nothing until it has applied its opening, so that must come first.
+  await propose(good[0], 0);
   // The node applies the switch only after it has logged later slots, and so will replay it from its own log.
   const { applyChosen } = GroupDriver.prototype;
   const { world } = operator.around;
