@@ -1,9 +1,9 @@
 /**
- * Limits how many streams read their first page at a time. Otherwise all those pages would be computed and decoded in
- * one iteration of the event loop. Later pages need no limit, because a stream asks for one only after sending the last.
+ * Limits how many streams load their keys or check their cursors at a time. Otherwise all their pages would be computed
+ * in one iteration of the event loop, and would stay in memory so long that collecting them stalls the thread.
  */
 
-/** A read gives up its place after this long, so that a stalled shard does not hold up the streams of other shards. */
+/** A stream gives up its place after this long, so that a stalled shard or a slow client does not hold up the others. */
 const HOLD_MS_MAX = 1000;
 
 export class StartGate {
@@ -14,8 +14,18 @@ export class StartGate {
     this.#free = places;
   }
 
-  /** Calls `read` once a place is free. Callers are served in order. */
+  /** Calls `read` once a place is free. */
   async run<T>(read: () => Promise<T>): Promise<T> {
+    const leave = await this.enter();
+    try {
+      return await read();
+    } finally {
+      leave();
+    }
+  }
+
+  /** Waits for a place, and returns the function that gives it up. Callers are served in order. */
+  async enter(): Promise<() => void> {
     if (this.#free > 0) this.#free -= 1;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     let isHeld = true;
@@ -28,10 +38,6 @@ export class StartGate {
       else next();
     };
     const timer = setTimeout(release, HOLD_MS_MAX);
-    try {
-      return await read();
-    } finally {
-      release();
-    }
+    return release;
   }
 }

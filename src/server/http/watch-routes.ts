@@ -38,8 +38,10 @@ const SLICE_MS = 3;
  */
 const STARTING = new LoopBudget(SLICE_MS);
 const FOLLOWING = new LoopBudget(SLICE_MS);
-/** This many pages take a few milliseconds, and a distant node still starts hundreds of streams per second. */
-const FIRST_PAGES = new StartGate(32);
+/** This many pages take a few milliseconds, and a distant node still resumes hundreds of streams per second. */
+const RESUMING = new StartGate(32);
+/** A stream that loads its keys holds a page of each shard, so few of them share the thread at a time. */
+const LOADING = new StartGate(8);
 
 export async function respondWithRevisions(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));
@@ -108,6 +110,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   const iterator = changes[Symbol.asyncIterator]();
   const leaders = checkLeaders(exchange, target, () => changes.cursor);
   let hasStarted = false;
+  let leave = (): void => {};
   // A watch of thousands of shards can take longer to start than a proxy waits for the response headers, so keep-alive
   // messages begin before the watch does. Until the watch has started there is no event id to send, and the message is
   // an empty SSE comment.
@@ -130,7 +133,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
       return { next: first };
     };
     const isResumed = after !== undefined && after !== BEGIN;
-    let { next } = isResumed ? await FIRST_PAGES.run(() => resume(after)) : { next: iterator.next() };
+    let { next } = isResumed ? await RESUMING.run(() => resume(after)) : { next: iterator.next() };
     stream.open();
     hasStarted = true;
     let budget = FOLLOWING;
@@ -141,11 +144,14 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
         budget = STARTING;
       }
       await stream.send(ids.next(), () => fieldsOf(event), budget);
+      if (event.type === 'reset' || event.type === 'ready') leave();
+      if (event.type === 'reset') leave = await LOADING.enter();
       if (event.type === 'ready') budget = FOLLOWING;
-      next = event.type === 'reset' ? FIRST_PAGES.run(() => iterator.next()) : iterator.next();
+      next = iterator.next();
     }
     signal.throwIfAborted();
   } finally {
+    leave();
     clearInterval(leaders);
     clearInterval(keepAlive);
     void iterator.return?.();

@@ -80,7 +80,7 @@ test('streams that start together get all keys, in large writes, and leave time 
   assert.ok(writes < events / 10, `${writes} writes for ${events} events`);
 });
 
-test('only a few streams read their first page at a time, and all get their turn', async () => {
+test('only a few streams load their keys at a time, and all get their turn', async () => {
   const { target, url } = served;
   await kv(target).put('{a}key', 'value');
   const read = target.read.bind(target);
@@ -97,7 +97,7 @@ test('only a few streams read their first page at a time, and all get their turn
       texts[i] += chunk;
     });
   await until(() => texts.every((text) => text.includes('event: reset')));
-  assert.is(held.length, 32);
+  assert.is(held.length, 8);
   target.read = read;
   for (const go of held) go();
   await until(() => texts.every((text) => /"value":"value".*event: ready/s.test(text)));
