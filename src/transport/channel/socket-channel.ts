@@ -44,11 +44,8 @@ const DATA_BURSTS_MAX = 112;
  */
 const LINGER_MS = 200;
 const PINGS_SKIPPED_MAX = 9;
-/**
- * This many pings are never skipped. The first ones often meet a host that is busy starting, and the link counts as far
- * until one of them is quick.
- */
-export const FIRST_PINGS = 24;
+/** This many pings are never skipped, because the first one often meets a host that is busy starting. */
+const FIRST_PINGS = 3;
 /** The largest burst that is copied. Under TLS it is copied again, and should fit the pool of `Buffer.allocUnsafe`. */
 const COPIED_BYTES_MAX = { tcp: 1 << 15, tls: 4000 };
 /** The burst that is being sent. All channels of a thread share it. */

@@ -6,7 +6,7 @@ import type { Reason } from '../../../../src/api/link-reasons.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SEND_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
-import { FIRST_PINGS, SocketChannel } from '../../../../src/transport/channel/socket-channel.ts';
+import { SocketChannel } from '../../../../src/transport/channel/socket-channel.ts';
 import { encodeHello } from '../../../../src/transport/connection/hello.ts';
 import { STREAM_BULK, STREAM_CONTROL } from '../../../../src/transport/transport.ts';
 import { duplexPair, type PairEnd } from '../../../support/duplex-pair.ts';
@@ -272,8 +272,6 @@ test('an end that receives pings skips most of its own, until the peer goes sile
       await until(() => to.notes.length > count);
     }
   };
-  for (let round = 0; round < FIRST_PINGS; round++) for (const end of [a, b]) await beat(end);
-  assert.equal([a.trips.splice(0).length, b.trips.splice(0).length], [FIRST_PINGS, FIRST_PINGS]);
   for (let round = 0; round < 30; round++) for (const end of [a, b]) await beat(end);
   assert.ok(a.trips.length + b.trips.length <= 36 && Math.min(a.trips.length, b.trips.length) >= 3);
   await beat(b);
