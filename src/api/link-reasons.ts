@@ -61,7 +61,7 @@ export const REASONS = {
   machine: { code: 26, text: 'the state machines differ', isHostile: false },
   oldRelease: {
     code: 29,
-    text: 'it runs Synod 0.3 or older; finish the upgrade to 0.4 first, on every member',
+    text: 'it runs Synod 0.6 or older; finish the upgrade to 0.7 first, on every member',
     isHostile: false,
   },
   malformed: { code: 30, text: 'received a malformed burst or frame', isHostile: true },

@@ -10,6 +10,8 @@ export const RULES_08 = 3;
 
 /** The highest level that this release can apply. */
 export const LATEST_RULES = RULES_08;
+/** The level that a peer must be able to apply. Its cluster need not have logged that level yet. */
+export const OLDEST_PEER_RULES = RULES_07;
 
 /** Names the release that introduced a level, for messages. */
 export function releaseOf(level: number): string {

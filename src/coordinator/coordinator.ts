@@ -57,7 +57,7 @@ export interface CoordinatorParts {
   clusterId: number;
   machine?: MachineDeployment | undefined;
   /** Holds the integer last passed to `setVotePayload`, which restarted workers receive in their startup data. */
-  leading: PeersHost['parts']['leading'] & { payload: number; bar(isBarred: boolean): void };
+  leading: PeersHost['parts']['leading'] & { payload: number };
   /** Returns a reader for the snapshots of a group on a replica in this process. */
   images(replica: number, group: GroupId): SnapshotReader;
   /** Releases the data directory. It is the last step of closing. */
@@ -119,7 +119,6 @@ export class Coordinator implements DispatcherHost, PeersHost {
         announce: (announced) => this.peers?.announceMachine(announced),
         isEmpty: () => status[0].every((_, shard) => this.calls.router.statusOf(shard, 0).commands === 0),
         workers: () => this.workers.slots,
-        barLeading: (isBarred) => parts.leading.bar(isBarred),
         stop: (groupId, replica, slot) => this.slot(replica, groupId).post({ kind: 'deviates', groupId, slot }),
         localIds: topology.hosted.map((member) => topology.nodeIds[member]),
         reportDivergence: this.reporter.divergence,

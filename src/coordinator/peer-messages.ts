@@ -9,8 +9,6 @@ import type { RoundTripsMessage } from './workers/distant-voters.ts';
 import type { SpreadMessage } from './workers/leader-placement.ts';
 
 export interface PeerMessages {
-  /** Release 0.6 may send this. It is ignored. */
-  kvVersion: { kvVersion: number };
   stateLimits: LimitsMessage;
   stateHash: StateHashMessage;
   spreadLeaders: SpreadMessage;

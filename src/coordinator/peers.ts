@@ -69,7 +69,6 @@ export class Peers implements StampedNode {
   readonly availability: AvailabilityLog;
   /** The monitor replaces the handler of `status`. */
   readonly handlers: PeerHandlers = {
-    kvVersion: () => {},
     stateLimits: ({ id }, message) => this.#host.memoryLimit.onPeerMessage(id, message),
     stateHash: ({ id }, message) => this.#host.rollout?.states.onPeerMessage(id, message),
     spreadLeaders: ({ memberIndex }, message) => this.#host.parts.leading.onPeerMessage(memberIndex, message),

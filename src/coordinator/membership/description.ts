@@ -60,7 +60,7 @@ export interface ReshardReport {
   run: number;
   /** A random number that changes whenever the member opens the old shards. */
   nonce: number;
-  /** A count that rises while the member's work advances. Release 0.6 omits it. */
+  /** A count that rises while the member's work advances. */
   progress?: number;
   /** The attempt's name, from the step `captured` on. */
   attempt?: number;

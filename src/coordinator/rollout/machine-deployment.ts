@@ -38,7 +38,7 @@ import {
 } from './machine-file.ts';
 import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
 
-/** The kv version that release 0.6 expects in a handshake and in `machine.json`. */
+/** Without it in a handshake and in `machine.json`, release 0.6 would advise an upgrade to 0.4. */
 const ANNOUNCED_KV_VERSION = 4;
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
@@ -144,7 +144,7 @@ export class MachineDeployment {
 
   /** Records the time zone of the machine's code. Running workers keep their zone until they restart. */
   noteZone({ timeZone, isZoneOpen }: Zone): void {
-    this.#zone = { timeZone, isZoneExact: true, ...(isZoneOpen === true && { isZoneOpen: true }) };
+    this.#zone = { timeZone, ...(isZoneOpen === true && { isZoneOpen: true }) };
     this.setup.environment = { timeZone };
     if (this.#isStarted) this.record();
   }

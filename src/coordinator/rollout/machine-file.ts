@@ -10,7 +10,7 @@ import { readJson, writeDurably } from '../../storage/datadir/files.ts';
 
 const MACHINE_FILE = 'machine.json';
 
-export type Zone = Pick<AnnouncedMachine, 'timeZone' | 'isZoneOpen' | 'isZoneExact'>;
+export type Zone = Pick<AnnouncedMachine, 'timeZone' | 'isZoneOpen'>;
 
 /** `version` is the highest machine version that any shard has switched to. */
 export interface MachineFile

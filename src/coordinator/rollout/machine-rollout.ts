@@ -16,7 +16,7 @@ import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AWAKE_AT_START } from '../../base/limits.ts';
-import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
+import { LATEST_RULES, OLDEST_PEER_RULES, RULES_06 } from '../../base/rules.ts';
 import { CommandGate } from '../../machine/hosting/command-gate.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { KV_OPCODES_END, startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
@@ -45,8 +45,6 @@ export interface RolloutPorts extends ComparisonPorts {
   /** True if no shard in this process has applied a command. */
   isEmpty(): boolean;
   workers(): readonly RolloutWorker[];
-  /** Keeps this node from leading any shard, or allows it again. */
-  barLeading(isBarred: boolean): void;
 }
 
 const NOT_INSTALLED = -1;
@@ -102,7 +100,7 @@ export class MachineRollout {
     this.rules.onHandshake(nodeId, rules);
     // A member that is refused for its machine never connects, and must keep its way back.
     if (machineConflict(this.#deployment.announced, machine) !== undefined) this.rules.onLink(nodeId, false);
-    if (rules >= this.#deployment.rulesStore.rules && activeRules <= LATEST_RULES) {
+    if (rules >= Math.max(OLDEST_PEER_RULES, this.#deployment.rulesStore.rules) && activeRules <= LATEST_RULES) {
       this.#noteRules(activeRules);
       this.#noteMachine(nodeId, machine);
     } else this.#members.delete(nodeId);
@@ -166,7 +164,6 @@ export class MachineRollout {
     const members = [...others, ...this.#ports.departing()];
     const isAgreed = members.every((id) => runsSameCode(this.#members.get(id), announced));
     const rules = Math.max(rulesStore.rules, this.rules.supportedBy(members));
-    this.#ports.barLeading(rules === RULES_06 && this.rules.mayReachRelease05(members));
     if (this.#zone.canSettle(others.map((id) => this.#members.get(id)))) this.#record(() => this.#zone.settle());
     const before = setup.agreement;
     if (isAgreed === before.isAgreed && rules === before.rules) return;

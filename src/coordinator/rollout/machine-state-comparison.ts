@@ -18,7 +18,6 @@ export interface StateHashMessage {
   stateHash: StateReport | HashRequest;
 }
 
-/** Release 0.5 ignores a request, because it has no hash. */
 interface HashRequest {
   groupId: number;
   isRequest: true;

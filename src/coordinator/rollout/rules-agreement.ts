@@ -3,7 +3,7 @@
  *
  *   all members connected with the level ─▶ leaders log it ─▶ a shard applies it ─▶ directory, later handshakes
  */
-import { LATEST_RULES, RULES_06, RULES_BEFORE_06 } from '../../base/rules.ts';
+import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
 
 export class RulesAgreement {
   /** The level that each member announced at its last handshake, by node id. */
@@ -30,7 +30,7 @@ export class RulesAgreement {
     if (!this.#shards.includes(this.#applied)) this.#applied = Math.min(...this.#shards);
   }
 
-  onHandshake(nodeId: number, level = RULES_BEFORE_06): void {
+  onHandshake(nodeId: number, level: number): void {
     this.#supported.set(nodeId, level);
     this.#down.delete(nodeId);
   }
@@ -43,12 +43,6 @@ export class RulesAgreement {
   /** Returns the highest level that all support. A member that is down may be returning to the previous release. */
   supportedBy(members: readonly number[]): number {
     return Math.min(LATEST_RULES, ...members.map((id) => (this.#down.has(id) ? RULES_06 : this.#levelOf(id))));
-  }
-
-  /** True if a member of release 0.5 could fetch this node's batches through one of 0.6, and would misread them. */
-  mayReachRelease05(members: readonly number[]): boolean {
-    const levels = members.map((id) => this.#levelOf(id));
-    return levels.includes(RULES_BEFORE_06) && levels.includes(RULES_06);
   }
 
   #levelOf(nodeId: number): number {

@@ -3,7 +3,6 @@
  * replica may. The first of these cases applies:
  *
  *   `preferredNodes` is set                        those nodes, round-robin
- *   a voter runs a release before 0.7              none, because that voter would send the shards back
  *   spreading measurably helps                     the voters, round-robin
  *   a quiet shard among many (busy-shards.ts)      the same, so that a failure causes fewer elections
  *   otherwise                                      the first voter that is fit to lead (paxos/preferred-leader.ts)
@@ -76,12 +75,10 @@ export class LeaderPlacement {
   readonly #rules = new Map<number, number>();
   #sampled: { atMs: number; bytes: number } | undefined;
   #spreadTurns = 0;
-  #defers = false;
   /** Describes what the preferred members depended on when all shards had last been told. */
   #sentBasis = '';
   #timer: NodeJS.Timeout | undefined;
   #hasWarned = false;
-  #isBarred = false;
   #ports: PlacementPorts | undefined;
 
   /** `status` holds the shared-memory status of each local replica, indexed by replica and then by group. */
@@ -139,14 +136,6 @@ export class LeaderPlacement {
   onHandshake(node: number, rules = 0): void {
     this.#rules.set(node, rules);
     if (rules < RULES_08) this.#distances?.forget(this.#topology.nodeIds.indexOf(node));
-    if (this.#defers !== this.#hasOlderVoter) this.#update(this.#spreadTurns > 0);
-  }
-
-  /** While barred, this node leads no shard, whatever `canLead` says. */
-  bar(isBarred: boolean): void {
-    if (isBarred === this.#isBarred) return;
-    this.#isBarred = isBarred;
-    this.#update(this.#spreadTurns > 0);
   }
 
   onPeerMessage(from: MemberIndex, { spreadLeaders }: SpreadMessage): void {
@@ -170,10 +159,6 @@ export class LeaderPlacement {
     return voters?.map((member) => nodeIds[member]) ?? nodeIds;
   }
 
-  get #hasOlderVoter(): boolean {
-    return this.#voterIds.some((node) => (this.#rules.get(node) ?? RULES_07) < RULES_07);
-  }
-
   /** Spares an idle node the reading of thousands of counters. */
   #hasLogGrown(): boolean {
     const before = this.#logBytes;
@@ -184,7 +169,7 @@ export class LeaderPlacement {
   #measure(atMs: number, wasSpread: boolean): void {
     const trial = this.#trial;
     const decides = this.#topology.hosted.includes(firstVoter(this.#topology)) && this.#voterIds.length > 1;
-    if (trial === undefined || !decides || this.#defers) return;
+    if (trial === undefined || !decides) return;
     // Each WAL write is padded to whole blocks, and the padding is not sent to other nodes.
     const bytes = this.#logs.reduce((sum, { logBytes, flushes }) => sum + logBytes - flushes * LOG_BLOCK_BYTES, 0);
     const before = this.#sampled;
@@ -201,10 +186,9 @@ export class LeaderPlacement {
   /** Sends the settings that have changed. A change that the load has caused moves the leaders at once. */
   #update(wasSpread: boolean): void {
     const isSpread = this.#spreadTurns > 0;
-    this.#defers = this.#hasOlderVoter;
     const distant = this.#distances?.mask ?? 0;
     this.#topology.distant = distant;
-    const basis = `${this.#topology.voters} ${distant} ${this.#defers} ${isSpread} ${this.#isBarred} ${this.#busy?.changes}`;
+    const basis = `${this.#topology.voters} ${distant} ${isSpread} ${this.#busy?.changes}`;
     if (basis === this.#sentBasis && this.#config.canLead === undefined) return;
     this.#sentBasis = basis;
     for (const [replica, sent] of this.#sent.entries()) {
@@ -234,7 +218,7 @@ export class LeaderPlacement {
     const topology = this.#topology;
     if (topology.preferredNodes !== undefined) return spreadMember(shard, topology);
     const load = this.#busy?.loadOf(shard);
-    if (this.#defers || load === 'used') return -1;
+    if (load === 'used') return -1;
     if (this.#spreadTurns === 0 && load !== 'quiet') return FIRST_FIT;
     return this.#isDistantHome(shard) ? -1 : spreadMember(shard, topology);
   }
@@ -250,7 +234,6 @@ export class LeaderPlacement {
 
   /** Calls the user's `canLead`. An exception counts as false, so that another node leads the shard. */
   #mayLead(shard: GroupId, node: number): boolean {
-    if (this.#isBarred) return false;
     const { canLead } = this.#config;
     try {
       const result: unknown = canLead === undefined || canLead(shard, node);

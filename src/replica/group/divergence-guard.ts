@@ -6,8 +6,7 @@
  *                                                                 ├─ the voters that do not differ are no quorum ─▶ stop
  *                                                                 └─ neither for a while ─▶ report a dispute, keep asking
  *
- * A digest covers all earlier replies, so agreement at one watermark proves agreement at all lower ones. Release 0.4
- * ignores the questions, but its heartbeats still count.
+ * A digest covers all earlier replies, so agreement at one watermark proves agreement at all lower ones.
  * @hot
  */
 import { MEMBERS_MAX } from '../../base/limits.ts';
@@ -106,7 +105,7 @@ export class DivergenceGuard {
     else {
       // A follower that lags cannot compare the leader's digest, so it needs the one for its own watermark.
       if (message[M_KIND] !== HISTORY) this.#send(from, HISTORY_DIGEST_ANSWER, watermark);
-      // An outvoted member of release 0.4 keeps running, and must not interrupt the leader with every heartbeat.
+      // An outvoted member that has not stopped must not interrupt the leader with every heartbeat.
       if (isLeader && ((this.#outvoted >>> from) & 1) === 1) return;
       this.#noteDifference(from, watermark);
     }

@@ -128,8 +128,8 @@ export class PeerStatusExchange {
     const { chosen, applied } = { chosen: numberOf(message['chosen']), applied: numberOf(message['applied']) };
     const port = numberOf(message['monitorPort']);
     const url = port > 0 && port <= PORT_MAX ? this.#ports.urlOf(member, port) : null;
-    // Members of different epochs disagree about who votes. Release 0.4 reports no epoch.
-    const isUnsettled = message['isUnsettled'] === true || (message['epoch'] ?? this.#epoch) !== this.#epoch;
+    // Members of different epochs disagree about who votes.
+    const isUnsettled = message['isUnsettled'] === true || message['epoch'] !== this.#epoch;
     const behind = Math.max(0, this.#asked.chosen - applied);
     this.#reports[member] = {
       atMs: this.#ports.now(),
@@ -174,7 +174,7 @@ export class PeerStatusExchange {
     const known = status();
     const self = describeSelf(known);
     const { state, log, flushMs, logBytes, kept, restarts, snapshotAgeMs, isUnsettled, fault, mismatch } = self;
-    // Release 0.4 does not read `fault`.
+    // A stopped shard casts no votes.
     const votes = self.votes && fault === undefined;
     const row = { state, log, votes, flushMs, logBytes, kept, restarts, snapshotAgeMs };
     const message = {

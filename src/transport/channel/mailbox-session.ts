@@ -11,8 +11,8 @@
  *   both up: adopt ── READY ─────────────────▶   adopt
  *
  * "Adopt" means switching the frames to the new links. An RDMA link is up only once it has carried data to the peer, so
- * neither node switches before both directions work. Release 0.4 neither sends nor heeds the acceptor's PROVING and
- * READY, so a dialer waits for READY only after PROVING.
+ * neither node switches before both directions work. Only a dialer of release 0.7 needs PROVING, without which it
+ * would not wait for READY.
  *
  * Each attempt has a number, a deadline and new links with fresh memory. If the pair fails, frames go over the sockets
  * at once, and the dialer offers again with exponential backoff. Only a pair that has lasted resets the backoff.
@@ -134,7 +134,6 @@ export class MailboxSession implements UpgradeSession {
     if (kind === NOTE_OFFER && !isDialer) this.#onOffer(number, words, bytes);
     if (number !== this.#attempt?.number) return;
     if (kind === NOTE_ANSWER && isDialer) this.#onAnswer(this.#attempt, bytes);
-    else if (kind === NOTE_PROVING) this.#attempt.isPeerReady = false;
     else if (kind === NOTE_READY) this.#attempt.isPeerReady = true;
     else if (kind === NOTE_REFUSAL)
       this.#giveUp('closed', this.#attempt.hasMet ? 'the peer gave up' : 'the peer refused');
@@ -243,7 +242,7 @@ export class MailboxSession implements UpgradeSession {
       deadlineMs: this.#parts.now() + UPGRADE_MS_MAX,
       hasMet: false,
       isUp: false,
-      isPeerReady: this.#link.isDialer,
+      isPeerReady: false,
       channels: undefined,
       adoptedMs: undefined,
       closedDetail: undefined,

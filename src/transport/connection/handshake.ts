@@ -253,7 +253,7 @@ export class Handshake {
    */
   #acceptsMachine(hello: Hello): boolean {
     const conflict = this.#machines.judge(hello);
-    if (conflict !== undefined) this.#refuse('machine', conflict);
+    if (conflict !== undefined) this.#refuse(conflict.reason, conflict.detail);
     return conflict === undefined;
   }
 
@@ -266,7 +266,7 @@ export class Handshake {
     this.#peer ??= hello;
     const reason = hello.refusal as Reason;
     const conflict = reason === 'machine' && this.#step === 3 ? this.#machines.judge(this.#peer) : undefined;
-    this.#fail(reason, conflict ?? describeHello(hello, this.#ports.self, reason), true);
+    this.#fail(conflict?.reason ?? reason, conflict?.detail ?? describeHello(hello, this.#ports.self, reason), true);
     this.line.stream.destroy();
   }
 
@@ -278,7 +278,7 @@ export class Handshake {
     const lane = peer?.lane ?? this.#dialled?.lane ?? 0;
     const link = peer?.linkNumber ?? this.#dialled?.linkNumber ?? 0;
     this.#fail(reason, detail, false);
-    // An old release would not log a reason that it does not know.
+    // An old release does not know this reason, or would take this node for the older one.
     const sent = reason === 'oldRelease' ? 'wireVersion' : reason;
     if (stream.writable) stream.end(this.#hello(step, peer?.nodeId ?? 0, lane, link, sent));
     const timer = setTimeout(() => stream.destroy(), LINGER_MS);

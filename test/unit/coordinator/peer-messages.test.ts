@@ -8,7 +8,7 @@ function deliver(bytes: Uint8Array): unknown[] {
   const calls: unknown[] = [];
   const note = (kind: string) => (from: { id: number }, message: object) => void calls.push(kind, from.id, message);
   const handlers = {
-    ...{ kvVersion: note('kvVersion'), stateLimits: note('stateLimits') },
+    stateLimits: note('stateLimits'),
     ...{ stateHash: note('stateHash'), spreadLeaders: note('spreadLeaders'), status: note('status') },
     roundTrips: note('roundTrips'),
   };
@@ -16,9 +16,10 @@ function deliver(bytes: Uint8Array): unknown[] {
   return calls;
 }
 
-test('each message keeps the bytes of release 0.5, and reaches the handler of its kind', () => {
+test('each message keeps the bytes of the release that added it, and reaches the handler of its kind', () => {
   for (const [kind, text] of [
-    ['kvVersion', '{"kvVersion":4}'],
+    ['spreadLeaders', '{"spreadLeaders":true}'],
+    ['roundTrips', '{"roundTrips":[0,150000,150000],"isDistant":true}'],
     ['stateLimits', '{"stateLimits":[[1,100]],"room":5}'],
     ['stateHash', '{"stateHash":{"groupId":0,"watermark":3,"hash":9}}'],
     ['status', '{"ask":true}'],

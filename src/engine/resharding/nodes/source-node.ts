@@ -31,9 +31,9 @@ export function obstacleIn({ links, isChanging, withoutVote = [], machine }: Nod
   return undefined;
 }
 
-/** Release 0.6 builds other shards from the same data. */
+/** A member of release 0.7 waits for these rules, and a shard that is captured would no longer log them. */
 export function releaseObstacle({ rollout }: NodeCoordinator): string | undefined {
-  return (rollout?.rules.applied ?? RULES_07) < RULES_07 ? 'every member to run release 0.7 or later' : undefined;
+  return (rollout?.rules.applied ?? RULES_07) < RULES_07 ? 'every shard to switch to the rules of 0.7' : undefined;
 }
 
 export class SourceNode {

@@ -20,7 +20,7 @@ export interface WishVerdict extends Omit<ReshardStatus, 'isPaused'> {
   isClear: boolean;
 }
 
-/** A member that has stopped serving for a change has no obstacle to it. One of release 0.5 publishes no wish. */
+/** A member that has stopped serving for a change has no obstacle to it. One that resumes an attempt has no wish. */
 export function wishOf(about: AboutCluster | undefined): ReshardWish | undefined {
   const report = about?.reshard;
   if (about === undefined || report === undefined) return about?.wish;

@@ -2,6 +2,7 @@
 import { PassThrough } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { REASONS } from '../../../../src/api/link-reasons.ts';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
 import { typedProtocol } from '../../../../src/api/typed-protocol.ts';
 import { AWAKE_AT_START } from '../../../../src/base/limits.ts';
@@ -19,7 +20,6 @@ async function rolloutOf(settings = {}, shards = 1) {
   const deployment = await prepareMachine({ ...validateOptions({ durability: 'memory' }), ...settings }, true);
   deployment.record();
   const others = [1, 3];
-  const leading = { isBarred: false };
   const ignore = (): void => {};
   const rollout = new MachineRollout(deployment, {
     ...{
@@ -30,13 +30,12 @@ async function rolloutOf(settings = {}, shards = 1) {
       standbys: () => [],
       epoch: () => 1,
       workers: () => [],
-      barLeading: (isBarred: boolean) => void Object.assign(leading, { isBarred }),
     },
     ...{ isEmpty: () => false, send: ignore },
     ...{ stop: ignore, announce: ignore, warn: ignore, reportDivergence: ignore },
   });
   rollout.update();
-  return { rollout, others, leading, deployment, setup: deployment.setup, announced: deployment.announced };
+  return { rollout, others, deployment, setup: deployment.setup, announced: deployment.announced };
 }
 
 const RELEASE_05 = { rules: undefined, activeRules: undefined };
@@ -48,18 +47,31 @@ function refusal(own: AnnouncedMachine, fields: object): string {
   const stream = new PassThrough();
   stream.write(JSON.stringify({ ...own, ...fields }).padEnd(640));
   assert.ok(exchange.readAfter({ step: 2, refusal: undefined, machineFlags: 2 }, stream));
-  return exchange.judge({ nodeId: 3 }) ?? '';
+  const conflict = exchange.judge({ nodeId: 3 });
+  return conflict === undefined ? '' : `${REASONS[conflict.reason].text} ${conflict.detail}`;
 }
 
-test('release 0.5 is always refused, and 0.6 once a shard has logged the rules of 0.7', async () => {
-  const { rollout, deployment, announced } = await rolloutOf();
-  assert.is(announced.kvVersion, 4, 'release 0.6 requires this');
-  assert.match(refusal(announced, RELEASE_05), /node 3 .* finish the upgrade to 0.6 first/);
-  for (const id of [1, 3]) rollout.onHandshake(id, announced);
-  assert.is(refusal(deployment.announced, RELEASE_06), '');
-  rollout.onRules(0, RULES_07);
-  assert.match(refusal(deployment.announced, RELEASE_06), /rules of Synod 0.7: upgrade that node/);
-  assert.is(refusal(deployment.announced, { activeRules: RULES_06 }), '');
+test('releases before 0.7 are refused with the remedy, and agree to nothing', async () => {
+  for (const release of [RELEASE_05, RELEASE_06]) {
+    const { rollout, deployment, setup, announced } = await rolloutOf();
+    assert.is(announced.kvVersion, 4, 'release 0.6 would advise an upgrade to 0.4');
+    assert.match(refusal(announced, release), /finish the upgrade to 0.7 first/);
+    rollout.onHandshake(1, announced);
+    rollout.onHandshake(3, { ...announced, ...release });
+    assert.equal([setup.agreement.rules, setup.agreement.isAgreed], [RULES_06, false]);
+    rollout.onRules(0, RULES_08);
+    assert.match(refusal(deployment.announced, release), /rules of Synod 0.8: upgrade that node/);
+  }
+});
+
+test('release 0.7 is accepted before its cluster has switched to its rules, which are then agreed', async () => {
+  const { rollout, setup, announced } = await rolloutOf();
+  const unswitched = { rules: RULES_07, activeRules: RULES_06 };
+  assert.is(refusal(announced, unswitched), '');
+  rollout.onHandshake(1, { ...announced, ...unswitched });
+  assert.is(setup.agreement.rules, RULES_06);
+  rollout.onHandshake(3, { ...announced, ...unswitched });
+  assert.equal([setup.agreement.rules, setup.agreement.isAgreed], [RULES_07, true]);
 });
 
 test('release 0.7 keeps the cluster at its rules, and is refused once a shard has logged those of 0.8', async () => {
@@ -120,16 +132,6 @@ test('a level that a local shard or a peer has logged stays agreed, whoever is a
     assert.equal([setup.agreement.rules, deployment.rulesStore.rules], [RULES_07, RULES_07]);
     assert.is(rollout.rules.applied, isLocal ? RULES_07 : RULES_06);
   }
-});
-
-test('a node does not lead while a member of 0.6 could pass its batches to one of 0.5', async () => {
-  const { rollout, leading, announced } = await rolloutOf();
-  rollout.onHandshake(1, { ...announced, ...RELEASE_06 });
-  assert.not.ok(leading.isBarred);
-  rollout.onHandshake(3, { ...announced, ...RELEASE_05 });
-  assert.ok(leading.isBarred);
-  rollout.onHandshake(3, { ...announced, ...RELEASE_06 });
-  assert.not.ok(leading.isBarred);
 });
 
 test('a command for an inactive version waits until the switch, its deadline, its abort or the close', async () => {

@@ -1,7 +1,7 @@
 /** Tests what workers are told about preferred and eligible leaders, and when. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
+import { RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
 import { LeaderPlacement } from '../../../../src/coordinator/workers/leader-placement.ts';
 import { preferredMember } from '../../../../src/coordinator/workers/topology.ts';
 import { FIRST_FIT } from '../../../../src/paxos/preferred-leader.ts';
@@ -75,14 +75,6 @@ test('all shards prefer the first fit voter from the start, and the padding of W
   assert.equal(posted, []);
 });
 
-test('a bar takes effect at once, and so does its end', () => {
-  const { placement, places } = make();
-  for (const isBarred of [true, false]) {
-    placement.bar(isBarred);
-    for (const { mayLead } of places) assert.is(mayLead, !isBarred);
-  }
-});
-
 test('a worker starts with its eligibility, and is notified of changes', () => {
   let banned = 1;
   const { places, posted, run } = make({ canLead: (shard, node) => node === 10 && shard !== banned });
@@ -116,15 +108,14 @@ test('an async canLead bars the node, with a warning that names the mistake', ()
   assert.match(warnings.join(), /must return a boolean, not a promise/);
 });
 
-test('preferredNodes follows the voters, but neither the load nor the releases', () => {
-  const { placement, voters, run } = make({ preferredNodes: [20, 30] });
+test('preferredNodes follows the voters, but not the load', () => {
+  const { voters, run } = make({ preferredNodes: [20, 30] });
   assert.equal(run(8, HEAVY), [1, 2, 1]);
-  placement.onHandshake(20, RULES_06);
   voters.pop();
   assert.equal(run(1), [1, 1, 1]);
 });
 
-test('the first voter starts and ends a trial at once, and tells the voters that know of trials', () => {
+test('the first voter starts and ends a trial at once, and tells the voters that it has met', () => {
   const { placement, posted, sent, run } = make();
   placement.onHandshake(20, RULES_07);
   assert.equal(run(8, HEAVY), [0, 1, 2]);
@@ -150,23 +141,13 @@ test('the replicas of one process try spreading only if each has a core', () => 
   );
 });
 
-test('no member is preferred until the last voter of an earlier release is upgraded or removed', () => {
-  const { placement, voters, sent, run } = make();
-  placement.onHandshake(20, RULES_06);
-  placement.onHandshake(30, undefined);
-  assert.equal(run(0), [-1, -1, -1]);
-  placement.onHandshake(20, RULES_07);
-  assert.equal([run(8, HEAVY), sent], [[-1, -1, -1], []]);
-  voters.pop();
-  assert.equal(run(1), TOGETHER);
-});
-
 test('many shards stay spread, and are not all woken at once by a new preference', () => {
-  const { placement, posted, run } = make({ shards: 4096 });
+  const { voters, posted, run } = make({ shards: 4096 });
   assert.equal(run(1).slice(0, 4), [0, 1, 2, 0]);
-  placement.onHandshake(20, RULES_06);
+  voters.pop();
+  run(1);
   assert.is(posted.length, 256);
-  assert.ok(run(15).every((member) => member === -1));
+  assert.ok(run(15).every((member, shard) => member === shard % 2));
 });
 
 test('among many shards, a busy one joins the first voter, a used one stays, and a quiet one returns', () => {

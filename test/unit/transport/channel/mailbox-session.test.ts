@@ -44,8 +44,7 @@ class World {
         [this.acceptor, this.dialer],
       ] as const) {
         for (const note of from.notes.splice(0)) {
-          const isNew = to === this.dialer && [3, 5].includes(note[0]);
-          if (!to.isDeaf && !(isNew && (from.isOld || to.isOld))) to.session.onNote(note);
+          if (!to.isDeaf) to.session.onNote(note);
         }
         from.session.poll();
         to.session.poll();
@@ -85,8 +84,6 @@ class End {
   canMeet = true;
   /** False if the links connect but their proof never passes. */
   canProve = true;
-  /** If true, the end neither sends nor heeds the acceptor's PROVING and READY notes, like release 0.4. */
-  isOld = false;
   openError = 0;
   outcomes: boolean[] = [];
   readonly reported: UpgradeFailure[] = [];
@@ -302,16 +299,6 @@ test('neither end switches unless the links of both have been proved', () => {
       world.dialer.reported.map(({ stage }) => stage),
       ['prove'],
     );
-  }
-});
-
-test('a peer that does not know of proofs gets a pair in either role', () => {
-  for (const side of ['dialer', 'acceptor'] as const) {
-    const world = start((fresh) => {
-      fresh[side].isOld = true;
-    });
-    world.run();
-    assert.equal([world.dialer.adopted.length, world.acceptor.adopted.length], [1, 1], side);
   }
 });
 

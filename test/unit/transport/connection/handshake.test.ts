@@ -1,8 +1,10 @@
 /** Three hellos: both ends agree, or both know why not. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { RULES_06, RULES_08 } from '../../../../src/base/rules.ts';
 import { Handshake, type HandshakeFailure } from '../../../../src/transport/connection/handshake.ts';
 import { type Expected, encodeHello, HELLO_BYTES, type Self } from '../../../../src/transport/connection/hello.ts';
+import { ownMachine } from '../../../../src/transport/connection/machine-block.ts';
 import { duplexPair, lineOver, type PairEnd } from '../../../support/duplex-pair.ts';
 import { until } from '../../../support/until.ts';
 
@@ -200,6 +202,25 @@ test('a cancelled handshake ends its connection and reports once', async () => {
   assert.equal(failures, ['slow']);
   assert.ok(far.destroyed);
   await until(() => near.destroyed);
+});
+
+test('a peer of release 0.6 is refused in either role, and learns that the versions differ', async () => {
+  const kv = {
+    kind: 'kv',
+    version: 0,
+    activeVersion: 0,
+    isInstalled: true,
+    optionsHash: '',
+    sortedOptionsHash: '',
+  } as const;
+  const current = { machine: ownMachine({ ...kv, rules: RULES_08 }, () => {}) };
+  const old = { machine: ownMachine({ ...kv, rules: RULES_06 }, () => {}) };
+  const dialled = shake({ dialler: identity(1, current), acceptor: identity(2, old) });
+  await settled(dialled);
+  assert.equal([dialled.dialling.failure?.reason, dialled.accepting.failure?.reason], ['oldRelease', 'wireVersion']);
+  const accepted = shake({ dialler: identity(1, old), acceptor: identity(2, current) });
+  await settled(accepted);
+  assert.equal([accepted.accepting.failure?.reason, accepted.accepting.done], ['oldRelease', '']);
 });
 
 test.run();

@@ -24,7 +24,7 @@ test('a node captures nothing until its shards have reached the rules of 0.7', (
     const coordinator = { peers: { status: () => ({ ...READY, shards: [] }) }, rollout: { rules: { applied } } };
     return new SourceNode(coordinator as unknown as NodeCoordinator).obstacle();
   };
-  assert.is(obstacleAt(RULES_06), 'every member to run release 0.7 or later');
+  assert.is(obstacleAt(RULES_06), 'every shard to switch to the rules of 0.7');
   assert.is(obstacleAt(RULES_07), undefined);
 });
 
