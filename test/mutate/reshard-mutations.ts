@@ -37,7 +37,7 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'engine/resharding/nodes/retries',
-    'this.#stalledBy = failure.awaited;',
+    'this.#stalledBy = failure.stalledBy;',
     '',
     'rolling: a stuck member causes pause after pause',
     ROLLING,
@@ -48,6 +48,14 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     'isOwn ? 0 :',
     'rolling: a refused change is repeated',
     ROLLING,
+  ),
+  m(NODE, 'this.#answers = answers;', '', 'rolling: the member that held up the pause is not named', ROLLING),
+  m(
+    'engine/resharding/nodes/retries',
+    'isOwn: !isWaiting',
+    'isOwn: true',
+    'rolling: a node that waits for a link at the deadline asks for its own restart',
+    ['unit/engine/resharding/nodes/retries'],
   ),
   m(
     'engine/paused-calls',

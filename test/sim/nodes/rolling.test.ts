@@ -107,6 +107,30 @@ for (const [how, limit, warning] of [
     await switched(operator, 3);
   });
 
+scripted('a node blames the stuck member, and not one that it has lost just before the deadline', async (operator) => {
+  const { world } = operator.around;
+  const [first, second, third] = await operator.bootstrap([1, 2, 3]);
+  await deploy(operator, [first, second], { ...ROLLING, maxPauseMs: 3000 });
+  await operator.ready();
+  let warning = '';
+  second.onLog = (text) => {
+    if (text.startsWith('Resharding has failed')) warning = text;
+  };
+  onStep(third, 'recover', () => holdUp(operator, third, 'stuck application', 600_000));
+  await deploy(operator, [third], ROLLING);
+  await operator.until('node 2 waits for node 3', () =>
+    /node 3 to capture/.test(statusOf(second)?.reshard?.detail ?? ''),
+  );
+  await world.sleep(500);
+  first.kill();
+  await operator.until('node 2 gives up', () => warning !== '');
+  assert.match(warning, /waiting for node 3 to capture.* restart node 3\.$/);
+  first.start();
+  third.kill();
+  third.start();
+  await switched(operator, 3);
+});
+
 scripted('a node that refuses does not wait beyond the deadline for a stuck one to hear of it', async (operator) => {
   const hosts = await operator.bootstrap([1, 2]);
   const [first, second] = hosts;

@@ -46,7 +46,7 @@ test('after a deadline, the next attempt waits until the awaited member has rest
   for (const remedy of [members(1, 2), members(1)]) {
     const retries = new Retries(1, undefined);
     retries.observe(members(1, 1));
-    retries.note({ kind: 'overdue', awaited: [3], detail: 'waiting' });
+    retries.note({ kind: 'overdue', stalledBy: [3], isOwn: false, detail: 'waiting' });
     now += 3_600_000;
     retries.observe(members(2, 1));
     assert.match(String(retries.obstacle), 'the restart of node 3');
@@ -58,7 +58,7 @@ test('after a deadline, the next attempt waits until the awaited member has rest
 test('a node whose own step was too slow names the setting, and waits for its restart', () => {
   const retries = new Retries(1, undefined);
   assert.match(
-    retries.note({ kind: 'overdue', awaited: [], detail: 'reading' }),
+    retries.note({ kind: 'overdue', stalledBy: [], isOwn: true, detail: 'reading' }),
     /exportByKey.*maxPauseMs.*restart this node/,
   );
   assert.match(String(retries.obstacle), 'its restart');

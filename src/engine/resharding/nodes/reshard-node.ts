@@ -57,7 +57,7 @@ import {
 import type { EarlyBuild } from './early-build.ts';
 import { MemberExchange } from './member-exchange.ts';
 import type { DurableConfig } from './node-layout.ts';
-import type { Failure } from './retries.ts';
+import { type Failure, overdue } from './retries.ts';
 import { SourceNode } from './source-node.ts';
 import { clockKeeper, declines } from './wishes.ts';
 
@@ -102,6 +102,8 @@ export class NodeResharding {
   #report: ReshardReport;
   #line = '';
   #waiting: { awaited: number[]; detail: string } | undefined;
+  /** The members' answers to the last poll before this node has prepared. */
+  #answers: readonly Answer[] = [];
   #publishedAtMs = performance.now();
   #silentSinceMs: number | undefined;
   /** Set once the attempt has ended without a commit or a refusal. */
@@ -289,7 +291,11 @@ export class NodeResharding {
   }
 
   #giveUp(): false {
-    this.givenUp ??= { ...this.state, kind: this.#ports.pause?.isOverdue === true ? 'overdue' : 'left' };
+    const { detail } = this.state;
+    this.givenUp ??=
+      this.#ports.pause?.isOverdue === true
+        ? overdue(this.#report, this.#answers, detail, this.#waiting !== undefined)
+        : { kind: 'left', detail };
     return false;
   }
 
@@ -466,6 +472,7 @@ export class NodeResharding {
     const answers = await this.#ask(about);
     this.#checkGeneration(about, answers);
     this.#checkRefusals(answers);
+    this.#answers = answers;
     for (const { id, about: peer } of answers) this.#ports.pause?.noteProgress(id, peer?.reshard?.progress ?? 0);
     const isSilent = answers.some((answer) => answer.about === undefined);
     this.#silentSinceMs = isSilent ? (this.#silentSinceMs ?? performance.now()) : undefined;

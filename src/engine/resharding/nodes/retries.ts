@@ -1,7 +1,9 @@
 /** Decides when a node pauses again after a failed attempt, so that a lasting cause does not stop the calls in a loop. */
 import { listOf } from '../../../coordinator/availability.ts';
+import type { ReshardReport } from '../../../coordinator/membership/description.ts';
 import { STALL_MS } from '../../pause.ts';
-import type { Answer } from './agreement.ts';
+import { type Answer, asksAlike, idsOf, laggards } from './agreement.ts';
+import { declines } from './wishes.ts';
 
 /** The wait after each attempt that a member has left. After the last, the node tries no more until it is restarted. */
 const RETRY_MS = [2000, 20_000];
@@ -9,9 +11,25 @@ const RETRY_MS = [2000, 20_000];
 const REBUILD_MS = { first: 10_000, max: 600_000 };
 
 export type Failure =
-  /** A member has left the attempt, or the pause has reached its deadline. `detail` is the status at that moment. */
-  | { kind: 'left' | 'overdue'; awaited: readonly number[]; detail: string }
+  /** A member has left the attempt. `detail` is the status at that moment. */
+  | { kind: 'left'; detail: string }
+  /** The pause has reached its deadline. `stalledBy` lists the other members that have held it up. */
+  | { kind: 'overdue'; detail: string; stalledBy: readonly number[]; isOwn: boolean }
   | { kind: 'refused'; message: string; isOwn: boolean };
+
+/**
+ * Decides who has held up a pause until its deadline, from the last poll. The node's status cannot tell, because the
+ * members' deadlines fall together: it may show a wait for a member that has just given up, or for the link to it.
+ * A member that is silent or serves again is therefore not blamed.
+ */
+export function overdue(own: ReshardReport, answers: readonly Answer[], detail: string, isWaiting: boolean): Failure {
+  const present = answers.filter(({ about }) => about && (asksAlike(about, own) || !declines(about, own.shards)));
+  const isAsking = own.step === 'asking';
+  const stalledBy = isAsking ? idsOf(present.filter(({ about }) => !asksAlike(about, own))) : laggards(own, present);
+  if (stalledBy.length === 0) return { kind: 'overdue', detail, stalledBy, isOwn: !isWaiting };
+  const step = isAsking ? 'pause' : own.step === 'captured' ? 'capture the old shards' : 'write the new shards';
+  return { kind: 'overdue', detail: `waiting for ${listOf('node', stalledBy)} to ${step}`, stalledBy, isOwn: false };
+}
 
 export class Retries {
   readonly #id: number;
@@ -65,17 +83,17 @@ export class Retries {
   /** Returns the sentences that explain the failure and say what comes next. */
   note(failure: Failure): string {
     const cause = this.#causeOf(failure);
-    const isOwn =
-      failure.kind === 'refused' ? failure.isOwn : failure.kind === 'overdue' && failure.awaited.length === 0;
+    const isOwn = failure.kind !== 'left' && failure.isOwn;
     const retryMs = isOwn ? undefined : RETRY_MS[this.#failures++];
     if (retryMs === undefined) {
       this.#halt = `its restart, because resharding has failed: ${cause}`;
       return `${cause} To try again, restart this node.`;
     }
     this.#retryAtMs = performance.now() + retryMs;
-    if (failure.kind !== 'overdue') return `${cause} It continues when all members are ready.`;
-    this.#stalledBy = failure.awaited;
-    return `${cause} To try again, restart ${listOf('node', failure.awaited)}.`;
+    if (failure.kind !== 'overdue' || failure.stalledBy.length === 0)
+      return `${cause} It continues when all members are ready.`;
+    this.#stalledBy = failure.stalledBy;
+    return `${cause} To try again, restart ${listOf('node', failure.stalledBy)}.`;
   }
 
   #causeOf(failure: Failure): string {
