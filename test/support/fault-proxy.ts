@@ -27,6 +27,12 @@ const RETRANSMIT_MS = 200;
 /** The bytes in flight per direction and connection, beyond which the sender sees backpressure. */
 const UNDER_WAY_MAX = 1 << 20;
 
+/** Resetting a socket that is shutting down fails and leaks its handle, after which the process cannot exit. */
+function reset(socket: Socket): void {
+  if (socket.writableEnded && !socket.writableFinished) socket.destroy();
+  else socket.resetAndDestroy();
+}
+
 /** One direction of one connection. */
 class Way {
   readonly #from: Socket;
@@ -144,7 +150,7 @@ export class FaultProxy {
 
   /** Resets every connection. */
   reset(): void {
-    for (const socket of this.#sockets) socket.resetAndDestroy();
+    for (const socket of this.#sockets) reset(socket);
   }
 
   async close(): Promise<void> {
@@ -172,7 +178,7 @@ export class FaultProxy {
       [far, near],
     ] as const) {
       this.#sockets.add(one);
-      one.on('error', () => other.resetAndDestroy());
+      one.on('error', () => reset(other));
       one.on('close', () => {
         this.#sockets.delete(one);
         for (const way of ways) this.#ways.delete(way);

@@ -31,6 +31,7 @@ const WRITERS = 8;
 const READERS = 4;
 const TIMEOUT_MS = 5000;
 const LOOK_MS = 50;
+const START_MS_MAX = 120_000;
 /** How long the load runs before the first restart and after each one. */
 const SETTLED_MS = 2000;
 
@@ -165,13 +166,12 @@ async function startCounter(client: Client, url: URL): Promise<(onStep: (text: s
 /** Resolves once every shard accepts writes at the node. */
 async function served(url: URL): Promise<void> {
   const client = new HttpClient({ urls: [url], timeoutMs: TIMEOUT_MS, tls: {} });
-  while (
-    !(await client.get('/readyz').then(
+  const isReady = (): Promise<boolean> =>
+    client.get('/readyz').then(
       () => true,
-      () => false,
-    ))
-  )
-    await delay(LOOK_MS);
+      () => delay(LOOK_MS, false),
+    );
+  await until(isReady, START_MS_MAX).finally(() => client.close());
 }
 
 class Load {
