@@ -88,4 +88,11 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     'the calling thread returns a key long after its date',
     ['unit/coordinator/calls/local-reads.test'],
   ),
+  m(
+    KEEPER,
+    'applier.term > 0 &&',
+    'false &&',
+    'the first write after a change of leader takes two rounds',
+    KEEPER_TESTS,
+  ),
 ];

@@ -147,6 +147,12 @@ export class TimeKeeper {
     return true;
   }
 
+  /** Opens the term of a shard that has been written before, which saves its next write a round. */
+  openEarly(): void {
+    const { applier } = this.#driver;
+    if (!this.#isOpen && applier.term > 0 && !applier.isClosing) this.open();
+  }
+
   /** Proposes an empty batch with log time 0, which a leader may do before it is open. */
   #proposeEarly(tag: number, setsCalendar: boolean): boolean {
     const length = this.#driver.canPropose(this.#batchBytes) ? this.#batch.buildEmpty() : 0;

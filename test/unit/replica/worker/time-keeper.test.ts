@@ -79,7 +79,7 @@ class Scene {
 
 const test = suite('replica/worker/time-keeper');
 
-test('a leader opens a term only once it has something to propose', () => {
+test('the leader of an unused shard opens a term only once it has something to propose', () => {
   const scene = new Scene();
   scene.cluster.ticks(300);
   assert.equal([scene.slots(), scene.terms()], [1, [0, 0, 0]], 'the log has only the record of the rules');
@@ -87,18 +87,26 @@ test('a leader opens a term only once it has something to propose', () => {
   assert.equal(scene.terms(), [1, 1, 1]);
 });
 
-test('a new leader proposes no command until it has applied its opening', () => {
+test('a new leader of a used shard opens its term at once, so that the next write takes one round', () => {
   const scene = new Scene();
   const client = scene.client(1);
   scene.drivers[0].transfer(1);
   scene.cluster.ticks(20);
-  assert.is(scene.cluster.leader(), 1);
+  assert.equal([scene.cluster.leader(), scene.terms()], [1, [2, 2, 2]]);
   const before = scene.slots(1);
   client.put(5);
-  scene.cluster.settle(new Set([0, 2]));
-  assert.is(scene.slots(1), before + 1);
   scene.cluster.ticks(10);
-  assert.equal([scene.terms(), scene.machines[2].list], [[2, 2, 2], [5]]);
+  assert.equal([scene.slots(1), scene.machines[2].list], [before + 1, [5]]);
+});
+
+test('a leader proposes no command until it has applied its opening', () => {
+  const scene = new Scene();
+  const before = scene.slots();
+  const client = new NodeClient(scene.cluster, 0, 7);
+  scene.cluster.settle(new Set([1, 2]));
+  assert.is(scene.slots(), before + 1);
+  scene.cluster.ticks(50);
+  assert.equal([client.poll(), scene.terms()], [true, [1, 1, 1]]);
 });
 
 test('commands wait for an agreed record of the rules, so that the first of them has a term', () => {
