@@ -1,40 +1,70 @@
-/** Formats the table of the README from the saved runs of the suites `service` and `workloads`. */
+/** Formats the table of the README from the saved runs of the default run and of the suites `service` and `distance`. */
 import type { Row } from '../harness/row.ts';
+import { PEERS } from '../suites/headline/cases.ts';
 import { cell, rounded, timesText, timeText } from './text.ts';
 
-/** Default settings and callers at every node come first, also where Synod is behind. */
-export const README_CASES = [
-  ...['put-48', 'put-3', 'mix-48', 'wallet-48', 'grants-48'].map((name) => `service/${name}`),
-  ...['workloads/ycsb-a', 'workloads/jobs'],
+interface Part {
+  heading: string;
+  suite: string;
+  cases: readonly string[];
+  cells(row: Row): string[];
+}
+
+/** Each part also has the cases in which Synod is furthest behind. */
+export const README_PARTS: readonly Part[] = [
+  {
+    heading: 'Peak throughput: three replicas in one process, 64-byte values',
+    suite: 'headline',
+    cases: ['lanes', 'put-many', 'put-4096', 'machine-4096', 'put-alone'],
+    cells: rateCells,
+  },
+  {
+    heading: 'A service: three node processes with callers at each, default settings',
+    suite: 'service',
+    cases: ['put-3', 'put-48', 'put-255', 'mix-48', 'wallet-48'],
+    cells: rateCells,
+  },
+  {
+    heading: 'Distance: three nodes with 60 ms round trips, called at a follower',
+    suite: 'distance',
+    cases: ['put-60ms', 'get-60ms', 'update-60ms', 'transaction-60ms'],
+    cells: tripCells,
+  },
 ];
 
-function headingOf({ suite, setup, inFlight, workers }: Row): string {
-  return suite === 'service'
-    ? String(setup)
-    : `${inFlight} callers at the leader only, workers: ${workers}, preferredNodes: [1]`;
+function rateCells(row: Row): string[] {
+  const peers = PEERS.filter(({ key }) => row[`${key}Times`] !== undefined);
+  return [
+    String(row['title']),
+    `${cell(row.opsPerSecond, rounded)}/s`,
+    cell(row['p50Us'], timeText),
+    peers.map(({ key, title }) => `${cell(row[`${key}Times`], timesText)} ${title}`).join(', '),
+  ];
+}
+
+function tripCells(row: Row): string[] {
+  const trips = (count: number): string => `${count.toFixed(2)} round trips`;
+  const etcd = row['etcdFollowerTrips'];
+  return [
+    row.case.replace(/-\d+ms$/, ''),
+    cell(row['followerTrips'], trips),
+    cell(row['followerP50Us'], timeText),
+    etcd === undefined ? '' : `etcd takes ${cell(etcd, (count) => count.toFixed(2))}`,
+  ];
 }
 
 /** Throws if a case is missing. */
 export function readmeTable(rows: readonly Row[]): string[] {
-  const own = README_CASES.map((name) => {
-    const found = rows.find((row) => row.ok && `${row.suite}/${row.case}` === name);
+  const find = (suite: string, name: string): Row => {
+    const found = rows.find((row) => row.ok && row.suite === suite && row.case === name);
     if (found === undefined)
-      throw new Error(`The runs lack ${name}. Run that suite with --save, and name its file too.`);
+      throw new Error(`The runs lack ${suite}/${name}. Run that suite with --save, and name its file too.`);
     return found;
-  });
-  const head = ['Load', 'per second', 'vs Redis', 'median', "Redis's median", '99th pct'];
-  const body = own.flatMap((row, index) => [
-    ...(index > 0 && headingOf(row) === headingOf(own[index - 1]) ? [] : [[`**${headingOf(row)}**`]]),
-    [
-      ...[
-        `${row['title']}${row.case === 'jobs' ? ', beside BullMQ' : ''}`,
-        cell(row.opsPerSecond, rounded),
-        cell(row['redisTimes'], timesText),
-      ],
-      ...['p50Us', 'redisP50Us', 'p99Us'].map((field) => cell(row[field], timeText)),
-    ],
+  };
+  const head = ['Load', 'Synod', 'median', 'compared with'];
+  const body = README_PARTS.flatMap(({ heading, suite, cases, cells }) => [
+    [`**${heading}**`, '', '', ''],
+    ...cases.map((name) => cells(find(suite, name))),
   ]);
-  return [head, head.map(() => '---'), ...body].map(
-    (cells) => `| ${cells.join(' | ')} |${' |'.repeat(head.length - cells.length)}`,
-  );
+  return [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`.replaceAll('  ', ' '));
 }

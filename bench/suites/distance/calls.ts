@@ -122,7 +122,7 @@ async function openEtcd({ index, ownPort }: MemberPlan, value: string): Promise<
     const key = `update-${index}`;
     const { value: count, revision } = await etcd.get(key);
     if (!(await etcd.commit([[key, String(Number(count) + 1)]], [[key, revision]])))
-      throw new Error('etcd rejected an update of a key that nobody else writes.');
+      throw new Error('etcd rejected an update of a key that no other caller writes.');
   };
   return {
     calls: { put: () => etcd.put(`key-${index}`, value), get: () => etcd.get(`key-${index}`), update },

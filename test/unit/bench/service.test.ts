@@ -3,11 +3,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { figuresBeside } from '../../../bench/harness/rounds.ts';
 import type { Row } from '../../../bench/harness/row.ts';
-import { README_CASES, readmeTable } from '../../../bench/report/readme-table.ts';
+import { README_PARTS, readmeTable } from '../../../bench/report/readme-table.ts';
 import { serviceTable } from '../../../bench/report/service-table.ts';
+import { CALLS } from '../../../bench/suites/distance/calls.ts';
+import { HEADLINE_CASES } from '../../../bench/suites/headline/cases.ts';
 import { SERVICE_CASES } from '../../../bench/suites/service/cases.ts';
 import { combine } from '../../../bench/suites/service/service.ts';
-import { GROUPS } from '../../../bench/suites/workloads/loads.ts';
 import { HISTOGRAM_BYTES, Histogram } from '../../../src/base/histogram.ts';
 
 const test = suite('bench service');
@@ -24,10 +25,21 @@ const figures = figuresBeside(
   { round: undefined, readings: [reading] },
   { redis: { round: undefined, readings: [redis] } },
 );
-const rows = README_CASES.map((path): Row => {
-  const [suite, name] = path.split('/');
-  return { name: 'bench', ok: true, suite, case: name, title: name, setup: 'defaults', workers: 1, ...figures };
-});
+const trips = { followerTrips: 1.062, followerP50Us: 64_000, etcdFollowerTrips: 2.05 };
+const rows = README_PARTS.flatMap(({ suite, cases }) =>
+  cases.map(
+    (name): Row => ({
+      name: 'bench',
+      ok: true,
+      suite,
+      case: name,
+      title: name,
+      setup: 'defaults',
+      ...figures,
+      ...trips,
+    }),
+  ),
+);
 
 test('a fast leader hides neither the latency nor the rate of the other nodes', () => {
   assert.equal(reading, { perSecond: 2000, p50Us: 2000, p99Us: 4000, cpuUs: 30, slowestPerSecond: 100 });
@@ -35,16 +47,21 @@ test('a fast leader hides neither the latency nor the rate of the other nodes', 
 
 test('the table has every figure for Synod and for its peer', () => {
   const lines = serviceTable(rows).map((line) => line.trim().split(/ {2,}/));
-  assert.equal(lines[3], ['put-48', '2,000', '100', '2 ms', '4 ms', '30 µs', '-']);
+  assert.equal(lines[3], ['put-3', '2,000', '100', '2 ms', '4 ms', '30 µs', '-']);
   assert.equal(lines[4], ['Redis', '4,000', '1,300', '500 µs', '900 µs', '20 µs', '0.50 ×']);
 });
 
-test("the README's table begins with the defaults, names what was tuned, and needs all its cases", () => {
+test("the README's table has peak rates, the service and distance, and needs all its cases", () => {
   const lines = readmeTable(rows.toReversed());
-  assert.equal(lines.slice(2, 4), ['| **defaults** | | | | | |', '| put-48 | 2,000 | 0.50 × | 2 ms | 500 µs | 4 ms |']);
-  assert.match(lines.join(), 'at the leader only, workers: 1');
-  assert.throws(() => readmeTable(rows.slice(1)), /lack service\/put-48/);
-  const names = [...SERVICE_CASES.map(({ name }) => name), ...GROUPS.flatMap(({ titles }) => Object.keys(titles))];
+  assert.equal(lines.slice(2, 4), [
+    '| **Peak throughput: three replicas in one process, 64-byte values** | | | |',
+    '| lanes | 2,000/s | 2 ms | 0.50 × Redis |',
+  ]);
+  assert.is(lines.at(-1), '| transaction | 1.06 round trips | 64 ms | etcd takes 2.05 |');
+  assert.throws(() => readmeTable(rows.slice(1)), /lack headline\/lanes/);
+  const names = [...HEADLINE_CASES, ...SERVICE_CASES]
+    .map(({ name }) => name)
+    .concat(CALLS.map((call) => `${call}-60ms`));
   assert.ok(rows.every((row) => names.includes(row.case)));
 });
 
