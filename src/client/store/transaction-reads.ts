@@ -103,7 +103,11 @@ const FETCH_RECEIVER: Receiver<Fetch> = {
     const isUsable = bytes[offset] !== KV_MALFORMED && !(isLocal && isPastItsDate(bytes, offset));
     settle(fetch, isUsable ? decodeRead(target.codec, bytes, offset) : reads.query(target, checked));
   },
-  fail: (fetch, error) => settle(fetch, Promise.reject(error)),
+  fail(fetch, error) {
+    // A local read names its key twice, so a linearizable one may still fit.
+    const mayFit = fetch.isLocal && (error as SynodError)?.code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE';
+    settle(fetch, mayFit ? fetch.reads.query(fetch.target, fetch.checked) : Promise.reject(error));
+  },
 };
 
 const bytesOf = (name: Field): Uint8Array => (typeof name === 'string' ? encodeUtf8(name) : name);

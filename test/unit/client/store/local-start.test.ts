@@ -286,6 +286,19 @@ test('a later read of a key whose date has passed is repeated linearizably', asy
     }
 });
 
+test('a later read is linearizable if only that fits into a query', async () => {
+  const key = 'k'.repeat(600);
+  for (const options of LIMITS) {
+    const { node, store } = await lagging('1');
+    await store.put(key, 2);
+    const read = node.read.bind(node);
+    node.read = (route, query, limits) =>
+      query.length > 1024 ? Promise.reject(tooLarge(query.length, 1024)) : read(route, query, limits);
+    const entry = await store.transaction((tx) => tx.get('n').then(() => tx.get(key)), options);
+    assert.is(entry?.value, 2);
+  }
+});
+
 test('the appends of three lagging nodes are linearizable, and a refusal sees every earlier one', async () => {
   for (const seed of [1, 2, 3, 4]) {
     const [prng, cluster, history] = [new Prng(seed), new LoggedCluster(), new AppendHistory()];
