@@ -7,7 +7,7 @@
  * of each other, also while the first voter is down. Leadership moves only to lower indices, so it cannot circulate.
  *
  * A voter that is far from a quorum (`distant`) comes after all others. As a leader it steps aside if followers learn from
- * vote notices, because its own writes then take one round trip whoever leads.
+ * vote notices, because its own writes then take one round trip whichever member leads.
  *
  * If a transfer does not last, the wait doubles. After three failed transfers, an idle group quiesces with its current
  * leader. A leader that an operator has chosen stays. A leader that the application forbids to lead transfers to any

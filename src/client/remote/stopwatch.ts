@@ -1,4 +1,4 @@
-/** Measures time on two clocks, because `performance.now()` stands still while the host is suspended. */
+/** Measures time on two clocks, because `performance.now()` stalls while the host is suspended. */
 
 /** The clocks drift apart by much less than this within the times that are measured. */
 const GAP_MS = 1000;

@@ -32,7 +32,7 @@ const FUTILE_BATCHES_MAX = 64;
 const CHECKPOINT_MS = 1000;
 /**
  * A group does not quiesce if something is due this soon, such as the end of a lock. A quiesced group takes up to a
- * second longer to replace a silent leader, and its log time stands still meanwhile.
+ * second longer to replace a silent leader, and its log time stalls meanwhile.
  */
 const NEAR_MS = 60_000;
 /** A quiesced follower that has applied no checkpoint for this long wakes up, which starts its election timeout. */
@@ -252,7 +252,7 @@ export class TimeKeeper {
     const calendarMs = this.#calendarMs();
     this.#readClock();
     const offset = calendarMs - ms[NOW];
-    // Keys expire before a batch's calendar takes effect. If this one may set it back, log time therefore stands still,
+    // Keys expire before a batch's calendar takes effect. If this one may set it back, log time therefore stalls,
     // and a checkpoint follows at once.
     const mayGoBack = ms[OFFSET] === -NEVER || offset < ms[OFFSET] - CALENDAR_ERROR_MS;
     if (mayGoBack && this.#driver.applier.takesCalendar && ms[NOW] > ms[PROPOSED]) ms[CHECKPOINT_AT] = 0;
