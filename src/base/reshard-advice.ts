@@ -8,5 +8,5 @@ export const ADVISED_RESHARD = 'rolling';
 
 /** Returns the end of a sentence such as "To add logs, …". `settings` names the values that change. */
 export function reshardAdvice(settings: string): string {
-  return `take a backup, and restart the cluster, or one node at a time, with ${settings} and reshard: '${ADVISED_RESHARD}'`;
+  return `take a backup, and restart with ${settings} and reshard: '${ADVISED_RESHARD}', one node at a time if there are several`;
 }

@@ -30,12 +30,12 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  *
  * @throws {SynodError} `ERR_SYNOD_CONFIG`, `ERR_SYNOD_MACHINE_MODULE`: an option or the machine is invalid.
  * @throws {SynodError} `ERR_SYNOD_DIRECTORY_MISMATCH`: the directory has another machine, replica count or shard count.
- * With `reshard: true`, its data is moved to the new shard count instead.
+ * With `reshard: 'rolling'`, its data is moved to the new shard count instead.
  * @throws {SynodError} `ERR_SYNOD_RESHARD`, `ERR_SYNOD_DISK_FULL`: the data cannot be moved, and keeps its old count.
  * @throws {SynodError} `ERR_SYNOD_DIRECTORY_LOCKED`: another process has kept the directory open for 5 s.
  * @throws {SynodError} `ERR_SYNOD_DIRECTORY`, `ERR_SYNOD_DURABILITY`, `ERR_SYNOD_LOG_DAMAGED`, `ERR_SYNOD_WORKER_START`.
  * @example
- * await using cluster = await openCluster({ directory: './data', shards: 8, reshard: true });
+ * await using cluster = await openCluster({ directory: './data', shards: 8, reshard: 'rolling' });
  */
 export function openCluster<M = unknown>(options: WithMachine<ClusterOptions, M> = {}): Promise<Opened<Cluster, M>> {
   return openClusterWith<M>(options, {});

@@ -5,6 +5,8 @@ import { SHARD_BYTES_MAX } from '../../engine/resharding/build/kv-repartition.ts
 
 export interface Sized {
   members: number;
+  /** False for a replica of an in-process cluster. */
+  isNode: boolean;
   workers: number;
   /** The number of keys in all shards. `bytesPerKey` includes the value. */
   keys: number;
@@ -14,8 +16,8 @@ export interface Sized {
 
 export interface Size {
   /**
-   * The number of busy threads: the workers, one log flusher per worker, the transport worker and the application
-   * thread.
+   * The number of busy threads: the workers, one log flusher per worker, the application thread and, at a node with
+   * several workers, the transport worker.
    */
   threads: number;
   memoryBytes: number;
@@ -42,13 +44,13 @@ export function shardsToHold(keys: number, bytesPerKey: number, isUserMachine: b
   return 2 ** Math.max(0, Math.ceil(Math.log2((GROWTH * keys) / keysPerShard)));
 }
 
-export function sizeOf({ members, workers, keys, bytesPerKey, snapshotLogBytes }: Sized): Size {
+export function sizeOf({ members, isNode, workers, keys, bytesPerKey, snapshotLogBytes }: Sized): Size {
   const state = keys * bytesPerKey;
   const rings = 2 * (members - 1) * (PEER_RING_BYTES + PEER_CONTROL_RING_BYTES);
   const log =
     SNAPSHOTS_KEPT * INTERVAL * Math.max(snapshotLogBytes, state / workers) + SEGMENTS_AHEAD * LOG_SEGMENT_BYTES;
   return {
-    threads: 2 * workers + 2,
+    threads: 2 * workers + (isNode && workers > 1 ? 2 : 1),
     memoryBytes: budgetFor(state + keys * KEY_MEMORY_BYTES, workers) + workers * rings,
     diskBytes: SNAPSHOTS_ON_DISK * state + workers * log,
   };

@@ -171,7 +171,7 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
   const found = step.value;
   const { windowSlots, batchBytes, snapshotLogBytes } = config;
   const state = { keys: flags.keys, bytesPerKey, snapshotLogBytes };
-  const size = sizeOf({ members: subject.members, workers: found.best.workers, ...state });
+  const size = sizeOf({ members: subject.members, isNode: subject.isNode, workers: found.best.workers, ...state });
   const apply = existing && applyAdvice(existing, found.best);
   const advice = { found, size, apply, needsReshard: existing !== undefined && needsReshard(existing, found.best) };
   say(adviceText(advice, subject, plan, flags.keys, rows[rows.length - 1]));

@@ -75,7 +75,7 @@ export class SaturationMonitor {
     return (
       `A worker has been saturated for ${(SAMPLES * SAMPLE_MS) / 1000} s, while ${Math.floor(free)} of the cores were free. ` +
       `If the load has many routing keys, raise ${setting}. \`synod tune\` measures the gain.` +
-      (workers < logs ? '' : ` To change that, ${reshardAdvice('the new settings')}.`)
+      (workers < logs ? '' : ` To add workers, ${reshardAdvice('the new settings')}.`)
     );
   }
 }

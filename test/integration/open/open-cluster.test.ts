@@ -69,7 +69,7 @@ test('workers beyond the number of logs are not started, with a warning', async 
   const second = await openCluster({ ...options, workers: 'per-group' });
   assert.is(second.status().workers.length, 2);
   await second.close();
-  assert.match(warnings[0], /To add logs, .* one node at a time, with these settings and reshard: 'rolling'/);
+  assert.match(warnings[0], /To add logs, .* with these settings and reshard: 'rolling', one node at a time/);
 });
 
 test('with any workers setting at a later start, every log is hosted and all data is present', async () => {

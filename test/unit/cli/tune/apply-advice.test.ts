@@ -27,7 +27,7 @@ test('a cluster needs reshard for another count or more workers than logs, and o
 });
 
 test('nodes need a rolling restart, and a user machine needs its two methods only for another count', () => {
-  assert.match(adviceFor({ 'node.json': STORED }, 8, 2), /one node at a time.*'rolling'\.\nThe nodes keep serving/);
+  assert.match(adviceFor({ 'node.json': STORED }, 8, 2), /'rolling', one node at a time.*\.\nThe nodes keep serving/);
   const user = { 'node.json': STORED, 'machine.json': { kind: 'user' } };
   assert.match(adviceFor(user, 8, 2), 'exportByKey');
   assert.not.match(adviceFor(user, 4, 4), 'exportByKey');

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { shardsToHold, sizeOf } from '../../../../src/cli/tune/sizing.ts';
 import { planMemory } from '../../../../src/config/index.ts';
 
-const SMALL = { members: 3, workers: 1, keys: 0, bytesPerKey: 128, snapshotLogBytes: 2 ** 28 };
+const SMALL = { members: 3, isNode: true, workers: 1, keys: 0, bytesPerKey: 128, snapshotLogBytes: 2 ** 28 };
 
 const test = suite('cli/tune/sizing');
 
@@ -14,7 +14,8 @@ test('the estimate grows with the state (memory, snapshots) and with the workers
     ReturnType<typeof sizeOf>,
     ReturnType<typeof sizeOf>,
   ];
-  assert.equal([none.threads, workers.threads], [4, 6]);
+  assert.equal([none.threads, workers.threads], [3, 6], 'only several workers need a thread for the transport');
+  assert.is(sizeOf({ ...SMALL, isNode: false, workers: 2 }).threads, 5);
   assert.is(state.diskBytes - none.diskBytes, 3 * 1.28e9 + 3 * (1.28e9 - 2 ** 28), 'the snapshot interval grows too');
   const budget = {
     memoryBytesMax: Math.ceil(state.memoryBytes),
