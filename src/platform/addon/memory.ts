@@ -51,6 +51,8 @@ const LARGE_BYTES = 1 << 22;
  * process only about 65,000 mappings, which the rings of thousands of shards would exceed.
  */
 const HUGE_BUFFERS_MAX = 256;
+/** The registrations are cleared once at least this many of them, and at least half, are for new buffers. */
+const NEW_BUFFERS_MIN = 1024;
 
 /**
  * A typed-array view in the form that the addon needs (buffer id and byte offset), plus an Int32Array over the same
@@ -67,12 +69,17 @@ class NativeBulk implements BulkCopy {
   readonly isNative = true;
   readonly #binding: NativeBinding;
   /**
-   * The id under which each shared buffer is registered with the addon. The registrations are never removed, because
-   * that would need a finalizer for each buffer. Worker threads never run finalizers, and a buffer with a finalizer
-   * survives minor garbage collections.
+   * The id under which each shared buffer is registered with the addon. Removing a single registration would need a
+   * finalizer for each buffer. Worker threads never run finalizers, and a buffer with a finalizer survives minor garbage
+   * collections. So all registrations are cleared from time to time, and the buffers in use are registered again.
    */
-  readonly #ids = new WeakMap<ArrayBufferLike, number>();
-  readonly #attached = new WeakMap<Uint8Array, Attached>();
+  #ids = new WeakMap<ArrayBufferLike, number>();
+  #attached = new WeakMap<Uint8Array, Attached>();
+  /** The values of `#ids`, including those whose buffers have been collected. */
+  readonly #registered: number[] = [];
+  /** The buffers that have ever been registered, and how many were added since the registrations were last cleared. */
+  readonly #seen = new WeakSet<ArrayBufferLike>();
+  #newBuffers = 0;
   /**
    * The source and target views of the last call. They are cached because most calls use one of very few views, and the
    * `buffer` getter is slow.
@@ -115,10 +122,22 @@ class NativeBulk implements BulkCopy {
 
   #sourceOf(view: Uint8Array): Attached {
     if (view !== this.#sourceView) {
+      // Every call looks up its source first, so it holds no id yet.
+      if (this.#newBuffers >= NEW_BUFFERS_MIN && 2 * this.#newBuffers >= this.#registered.length) this.#detachAll();
       this.#source = this.#attachedOf(view);
       this.#sourceView = view;
     }
     return this.#source as Attached;
+  }
+
+  /** Without this, the addon's table would grow with every lane and connection that the thread has ever had. */
+  #detachAll(): void {
+    while (this.#registered.length > 0) this.#binding.detach(this.#registered.pop() as number);
+    this.#ids = new WeakMap();
+    this.#attached = new WeakMap();
+    this.#sourceView = undefined;
+    this.#targetView = undefined;
+    this.#newBuffers = 0;
   }
 
   #attachedOf(view: Uint8Array): Attached {
@@ -135,8 +154,12 @@ class NativeBulk implements BulkCopy {
     assert(buffer instanceof SharedArrayBuffer, 'only shared memory can be attached, because other buffers may move');
     const id = this.#binding.attach(new Uint8Array(buffer, 0, buffer.byteLength), true);
     assert(id >= 0, 'the addon must accept shared memory');
-    if (buffer.byteLength >= LARGE_BYTES && this.#hugeBuffers++ < HUGE_BUFFERS_MAX) this.#binding.adviseHuge(id);
     this.#ids.set(buffer, id);
+    this.#registered.push(id);
+    if (this.#seen.has(buffer)) return id;
+    this.#seen.add(buffer);
+    this.#newBuffers += 1;
+    if (buffer.byteLength >= LARGE_BYTES && this.#hugeBuffers++ < HUGE_BUFFERS_MAX) this.#binding.adviseHuge(id);
     return id;
   }
 }

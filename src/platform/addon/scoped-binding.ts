@@ -17,7 +17,7 @@ export class BindingScope {
       ...addon,
       attach: (...args) => {
         const id = addon.attach(...args);
-        // Memory that its caller keeps alive is not held by the addon, and is never detached.
+        // Memory that its caller keeps alive is not held by the addon, so it need not be detached.
         if (id >= 0 && args[1] !== true) this.#attached.add(id);
         return id;
       },

@@ -13,6 +13,7 @@
 import type { Duplex } from 'node:stream';
 import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
+import { crc32c } from '../../base/crc32c.ts';
 import { engineCallback } from '../../base/engine-failure.ts';
 import { BURST_BYTES_TARGET, NOTE_BYTES_MAX, SEND_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
@@ -200,11 +201,10 @@ export class SocketChannel implements Channel {
   sendNote(bytes: Uint8Array): void {
     assert(bytes.length > 0 && bytes.length <= NOTE_BYTES_MAX, 'a note must be within its size limits');
     if (this.#isClosed || !this.#hasBurstRoom()) return;
-    const memory = new Uint8Array(new SharedArrayBuffer(NOTE_BYTES_MAX));
-    memory.set(bytes);
-    this.#writeHeader(BURST_NOTE, bytes.length, this.#bulk.crc32c(memory, 0, bytes.length), 0);
+    // Nodes exchange notes every second, so a note takes no shared buffer, which V8 would not count as garbage.
+    this.#writeHeader(BURST_NOTE, bytes.length, crc32c(bytes, 0, bytes.length, 0), 0);
     this.#written.push(0);
-    this.#stream.write(Buffer.from(memory.buffer, 0, bytes.length), this.#onWritten);
+    this.#stream.write(Buffer.from(bytes), this.#onWritten);
     this.flush();
   }
 

@@ -111,6 +111,47 @@ function testRelease(binding: NativeBinding): void {
     await until(() => process.memoryUsage().arrayBuffers - before < 200 << 20);
   });
 
+  /** Returns a copier that counts its registrations with the addon. */
+  function counting(): { bulk: BulkCopy; counts: { attached: number; held: number; mostHeld: number } } {
+    const counts = { attached: 0, held: 0, mostHeld: 0 };
+    const bulk = makeNativeBulk({
+      ...binding,
+      attach(view, isKeptByCaller) {
+        counts.attached += 1;
+        counts.mostHeld = Math.max(counts.mostHeld, ++counts.held);
+        return binding.attach(view, isKeptByCaller);
+      },
+      detach(id) {
+        counts.held -= 1;
+        binding.detach(id);
+      },
+    });
+    return { bulk, counts };
+  }
+
+  test('short-lived buffers leave no registrations behind, and reused ids never redirect a copy', () => {
+    const { bulk, counts } = counting();
+    const [source, target] = [shared(256), shared(256)];
+    for (let n = 0; n < 3000; n++) {
+      copies(bulk, shared(256).fill(n), 0, target, 0, 200);
+      copies(bulk, source.fill(n + 1), 0, shared(256), 0, 200);
+      copies(bulk, source, 0, target, 0, 200);
+    }
+    assert.ok(counts.mostHeld < 1100, `${counts.mostHeld} registrations for 6,002 buffers`);
+  });
+
+  test('buffers that stay in use are not registered again and again, however many there are', () => {
+    const { bulk, counts } = counting();
+    const buffers = Array.from({ length: 5000 }, () => shared(8));
+    const useAll = (): number => {
+      for (const bytes of buffers) bulk.crc32c(bytes, 0, 8);
+      return counts.attached;
+    };
+    useAll();
+    const settled = useAll();
+    assert.is(useAll(), settled);
+  });
+
   test('a released id is reused exactly once', () => {
     const ids = [0, 1, 2].map(() => binding.attach(shared(8)));
     for (const id of [ids[1], ids[1], ids[0]]) binding.detach(id as number);

@@ -188,6 +188,19 @@ test('the idle timeout counts from the last data received', async () => {
   assert.is(b.channel.silentMs(clock.ms), 0);
 });
 
+test('a note is copied, but not to shared memory', async () => {
+  const [a, b] = pair();
+  const chunks: Uint8Array[] = [];
+  const write = a.stream.write.bind(a.stream);
+  a.stream.write = (chunk: Uint8Array, done: never): boolean => chunks.push(chunk) > 0 && write(chunk, done);
+  const note = Buffer.from('a report');
+  a.channel.sendNote(note);
+  note.fill(0);
+  await until(() => b.notes.length === 1);
+  assert.equal(b.notes, ['a report']);
+  assert.not.instance(chunks.at(-1)?.buffer, SharedArrayBuffer);
+});
+
 test('notes arrive as they were sent', async () => {
   const [a, b] = pair();
   a.channel.sendNote(Buffer.from('an offer'));
