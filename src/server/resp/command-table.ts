@@ -30,7 +30,7 @@ function auth(args: Buffer[], client: Client): string {
   try {
     client.authenticate(args[args.length - 1].toString());
   } catch (error) {
-    if (!(error instanceof AccessDenied)) throw error;
+    if (!(error instanceof AccessDenied) || error.reason === 'handshake') throw error;
     reject('WRONGPASS invalid username-password pair or user is disabled.');
   }
   return OK;
@@ -52,7 +52,7 @@ function hello([version, ...options]: Buffer[], client: Client): string {
     else if (option === 'setname' && i + 1 < options.length) setName(options[++i], client);
     else reject(`ERR Syntax error in HELLO option '${option}'`);
   }
-  if (!client.isAuthenticated) reject('NOAUTH Authentication required.');
+  if (!client.isAuthenticated) reject(`NOAUTH ${client.denial.message}`);
   client.protocol = protocol;
   const fields = Object.entries({
     server: bulk('synod'),

@@ -54,6 +54,8 @@ export interface Client {
   readonly nil: string;
   readonly payloadBytesMax: number;
   readonly isAuthenticated: boolean;
+  /** Says why the client is not authenticated. */
+  readonly denial: Error;
   /** True while the node does not know how keys map to shards: before it has met its peers, and during resharding. */
   readonly isLoading: boolean;
   authenticate(token: string): void;

@@ -7,9 +7,8 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
 import { bindHost } from '../../api/bind-host.ts';
 import { type Address, formatAddress } from '../../config/index.ts';
-import { CertifiedSockets, refuseUncertified, serverOptions } from '../certified-sockets.ts';
+import { CertifiedSockets, serverOptions } from '../certified-sockets.ts';
 import { listenError } from '../listen-error.ts';
-import type { AccessDenied } from '../rejections.ts';
 import { RedisBackend } from './redis-backend.ts';
 import { RedisConnection } from './redis-connection.ts';
 import { ScriptQueue } from './scripts/queue.ts';
@@ -21,8 +20,6 @@ import type { RespServer } from './server.ts';
  */
 const SPARE_SOCKETS = 256;
 const BACKLOG = 4096;
-/** How long a refused client may take to read the reason. Closing a socket with unread input would reset it. */
-const LINGER_MS = 1000;
 
 export class RedisListener {
   readonly #resp: RespServer;
@@ -108,19 +105,9 @@ export class RedisListener {
     socket.on('error', () => {});
     // Allow a half-open socket, so that a client that has closed its sending side still gets its replies.
     socket.allowHalfOpen = true;
-    // A client certificate is mandatory only without access rules. With them, a client may use a token instead.
-    const refusal = this.#resp.access === undefined ? refuseUncertified(socket) : undefined;
     if (this.#resp.isClosing || socket.destroyed) socket.destroy();
-    else if (refusal !== undefined) this.#refuse(socket, refusal);
     else if (this.#resp.hasCapacity(socket)) this.#serve(socket);
     else socket.resume().end('-ERR max number of clients reached\r\n', () => socket.destroy());
-  }
-
-  #refuse(socket: Socket, { reason, message }: AccessDenied): void {
-    this.#resp.rejections.add(reason, socket.remoteAddress, 'a connection', message);
-    const timer = setTimeout(() => socket.destroy(), LINGER_MS);
-    socket.once('close', () => clearTimeout(timer));
-    socket.resume().end(`-NOAUTH ${message}\r\n`);
   }
 
   #serve(socket: Socket): void {
