@@ -113,6 +113,8 @@ export function handshakeFailure({ origin }: URL, { code = '' }: NodeJS.ErrnoExc
   const failed = (advice: string) => new HandshakeError(`The TLS handshake with ${origin} failed (${code}). ${advice}`);
   if (isAlert(code)) return failed('The node requires a valid client certificate: check tls.cert (--tls-cert).');
   if (code === 'EPROTO' || code.startsWith('ERR_SSL')) return failed('If the port does not use TLS, write http://.');
+  if (code === 'CERT_HAS_EXPIRED')
+    return failed("Renew the node's certificate or its authority, or correct the clock.");
   if (/CERT|SIGNATURE/.test(code)) return failed('Its certificate is not trusted: check tls.ca (--tls-ca).');
   return undefined;
 }

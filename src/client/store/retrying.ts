@@ -4,7 +4,11 @@ import { SynodError } from '../../base/errors.ts';
 import type { KvCalls } from './kv-calls.ts';
 
 /** The pause between attempts while no replica answers. */
-export const RETRY_MS = 100;
+const RETRY_MS = 100;
+/** Each attempt with a refused certificate costs the nodes several TLS handshakes, and a renewal may take days. */
+const HANDSHAKE_RETRY_MS = 1000;
+
+export const retryDelayMs = (error: SynodError): number => ('isHandshake' in error ? HANDSHAKE_RETRY_MS : RETRY_MS);
 
 export interface RetryLimits {
   /** Ends the retries. Only `work` can end an attempt that is in flight. */
@@ -33,9 +37,13 @@ class Condition {
 /** Turns a condition into a `signal` for `retry`. */
 export const abortedIf = (isOver: () => boolean): { readonly aborted: boolean } => new Condition(isOver);
 
-/** True for a transient error. An unknown outcome counts as one, so use this only for calls that are safe to repeat. */
+/**
+ * True for a transient error. An unknown outcome counts as one, so use this only for calls that are safe to repeat. So does
+ * a refused certificate, whatever its code, because the client reads a renewed one by itself.
+ */
 export function isPassing(error: unknown): error is SynodError {
-  return error instanceof SynodError && (error.retryable || error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  if (!(error instanceof SynodError)) return false;
+  return error.retryable || error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN' || 'isHandshake' in error;
 }
 
 /**
@@ -54,7 +62,7 @@ export async function retry<Result>(
       if (!isPassing(error) || signal?.aborted) throw error;
       const isSuspect = 'isHandshake' in error || (calls.isUnreached && typeof timeout !== 'number');
       if (isSuspect && !isPatient) throw error;
-      await pause(RETRY_MS, undefined, { ref: !isBackground });
+      await pause(retryDelayMs(error), undefined, { ref: !isBackground });
     }
   }
 }

@@ -107,7 +107,10 @@ test('a refused client learns the reason without waiting for a deadline, on ever
   served.endpoint.renewTls(tls);
   const resp = new RespServer({ target: served.target, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
   const redis = await RedisListener.open(resp, { host, port: 0 }, tls);
-  const guarded = await serve(undefined, { tls, access: new Authorizer([], '') });
+  const access = new Authorizer([], '');
+  const guarded = await serve(undefined, { tls, access });
+  const guardedResp = new RespServer({ target: served.target, payloadBytesMax: 1 << 16, timeoutMs: 1000, access });
+  const guardedRedis = await RedisListener.open(guardedResp, { host, port: 0 }, tls);
   const cases: [Partial<Pem>, RegExp][] = [
     [await signClient(past), /has expired \(CERT_HAS_EXPIRED\)\. Check tls\.cert/],
     [bad, /is revoked \(CERT_REVOKED\)/],
@@ -120,15 +123,33 @@ test('a refused client learns the reason without waiting for a deadline, on ever
     const options = { ...pem, checkServerIdentity: () => undefined };
     const [response] = await once(get(`${served.url}/healthz`, { ...options, agent: false }), 'response');
     assert.is(response.statusCode, 401);
-    const socket = connect({ ...options, host, port: redis.address.port });
-    socket.write('PING\r\n');
-    const reply = String(Buffer.concat(await socket.toArray()));
-    assert.match(reply, /^-NOAUTH [^\n]*\n$/);
-    for (const text of [plain, byRules, reply, String(Buffer.concat(await response.toArray()))])
+    const replies: string[] = [];
+    for (const { address } of [redis, guardedRedis]) {
+      const socket = connect({ ...options, host, port: address.port });
+      const requests = [['HELLO'], ['AUTH', 'any'], ['SET', 'a', 'x'], ['GET', 'a']];
+      socket.end(
+        requests
+          .map((words) => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`)
+          .join(''),
+      );
+      // Redis libraries ignore the errors of their first commands, so each command needs its own reply.
+      const [hello, auth, set, read, ...rest] = String(Buffer.concat(await socket.toArray())).split('\r\n');
+      assert.equal(rest, ['']);
+      assert.match(auth, /^-/);
+      for (const reply of [hello, set, read]) assert.match(reply, /^-NOAUTH /);
+      replies.push(hello, set, read);
+    }
+    for (const text of [plain, byRules, ...replies, String(Buffer.concat(await response.toArray()))])
       assert.match(text, reason);
   }
-  assert.is(resp.requests, 0);
-  await Promise.all([redis.close(10), guarded.endpoint.close(10)]);
+  assert.is(await kv(served.target).get('a'), undefined);
+  await Promise.all([redis.close(10), guardedRedis.close(10), guarded.endpoint.close(10)]);
+});
+
+test("a client names the remedy if the node's own certificate has expired", async () => {
+  const { certificate: cert, key } = await signNode(certificates.authority, ['synod-node-1'], past);
+  served.endpoint.renewTls({ ca: own.ca, cert, key });
+  assert.match(await failure({ tls: good }), /UNREACHABLE .*CERT_HAS_EXPIRED.* Renew the node's certificate/);
 });
 
 test('a client that one node refuses tries the next, with or without access rules', async () => {
@@ -177,6 +198,26 @@ test('a client reads its renewed files, and keeps the previous ones while they d
   assert.match(await put(), 'CERT_HAS_EXPIRED');
   writeFileSync(files.key, good.key);
   assert.is(await put(), 'done');
+});
+
+test('a watch outlasts a refused certificate at a node with access rules, and continues after the renewal', async () => {
+  const access = new Authorizer([{ name: 'app', role: 'read', certificate: 'app' }], '');
+  let refusals = 0;
+  const guarded = await serve(undefined, { tls: own, access, warn: () => refusals++ });
+  const [first, second] = [await signClient(), await signClient()];
+  const { ca, certificate: cert, key } = certificates.files({ certificate: first.cert, key: first.key });
+  await using client = openClient({ url: guarded.url, timeout: 0, tls: { ca, cert, key } });
+  const events = kv(client).watch('', { initial: true })[Symbol.asyncIterator]();
+  while ((await events.next()).value.type !== 'ready');
+  const next = events.next().then(({ value }) => value.type, String);
+  guarded.endpoint.renewTls({ ...own, crl: readFileSync(await certificates.list([first.cert])) });
+  await until(() => refusals > 0);
+  assert.match(await kv(client).get('a').then(String, String), 'CERT_REVOKED');
+  writeFileSync(cert, second.cert);
+  writeFileSync(key, second.key);
+  await kv(guarded.target).put('a', 'x');
+  assert.is(await next, 'put');
+  await guarded.endpoint.close(10);
 });
 
 test('a handshake that began before a revocation is judged by the new list', async () => {
