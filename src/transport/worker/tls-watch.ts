@@ -37,13 +37,17 @@ export class TlsWatch {
     };
   }
 
-  /** `onRenewed` is called whenever other files have come into use. */
+  /**
+   * `onRenewed` is called whenever another certificate or other authorities have come into use. New lists are routine,
+   * and end only the connections that they revoke.
+   */
   start(onRenewed: () => void): void {
     this.#unwatch = this.#material.watch(() => {
       const { options } = this.#material;
       if (options !== this.#options) {
+        const { ca, cert } = this.#options;
         this.#options = options;
-        onRenewed();
+        if (options.ca !== ca || options.cert !== cert) onRenewed();
         this.#dialed.renew(options);
       }
       this.#report();

@@ -160,11 +160,16 @@ test('mismatched certificate files cause a warning, and the current certificates
   assert.ok(isUp());
 });
 
-test('a revocation list takes effect without a restart', async () => {
+test('a revocation list takes effect without a restart, and keeps the links that it does not revoke', async () => {
   const [one, other] = [await certificates.node(1), await certificates.node(2)];
   const revoked = certificates.list([]);
   const [a, b] = await open([one, { ...other, revoked: await revoked }]);
   await until(isUp);
+  const stranger = readFileSync((await certificates.node(3)).certificate, 'utf8');
+  writeFileSync(await revoked, readFileSync(await certificates.list([stranger])));
+  await b.built.reloadTls();
+  await until(isUp);
+  assert.is.not(b.link(0).reason, 'reloaded');
   writeFileSync(await revoked, readFileSync(await certificates.list([readFileSync(one.certificate, 'utf8')])));
   await b.built.reloadTls();
   await until(() => a.link(1).state !== 'up' && refusals(b) > 0);
