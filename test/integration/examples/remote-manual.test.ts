@@ -51,8 +51,10 @@ withNginx("the manual's nginx applies a write once if its node dies before the r
   const { endpoint } = await serve();
   const { port } = endpoint.address;
   let deaths = 0;
+  const hadKey: boolean[] = [];
   const dying = createServer((near) => {
     const far = near.on('error', () => {}).pipe(connect(port, '127.0.0.1'));
+    near.once('data', (head) => hadKey.push(/^idempotency-key:/im.test(String(head))));
     far.once('data', () => {
       deaths += 1;
       near.resetAndDestroy();
@@ -75,7 +77,9 @@ withNginx("the manual's nginx applies a write once if its node dies before the r
     const [swapped, repeated] = [await send('PUT', swap), await send('PUT', swap)];
     assert.is(repeated.headers.get('etag'), swapped.headers.get('etag'), "the caller's key is kept");
     await send('DELETE', {});
-    assert.is(deaths, 4);
+    await send('PUT', {});
+    assert.is(deaths, 5);
+    assert.equal(hadKey, [true, true, true, true, false], 'a plain PUT leaves no key in memory');
   } finally {
     dying.close();
     await endpoint.close(10);
