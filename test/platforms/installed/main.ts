@@ -123,7 +123,7 @@ function observe(steps: Steps, app: string, tarball: string): void {
 
 function bundle(steps: Steps, folder: string, app: string): void {
   const tools = join(folder, 'tools');
-  install(tools, 'esbuild@0.28.2', 'webpack@5.114.4', 'webpack-cli@7.3.4');
+  install(tools, 'esbuild@0.28.2', 'webpack@5.114.5', 'webpack-cli@7.3.4');
   const tool = (name: string): string => join(tools, 'node_modules', '.bin', name);
   const esbuild = tool('esbuild');
   const build = (...flags: string[]) => run(app, esbuild, '--bundle', '--platform=node', '--log-level=error', ...flags);
