@@ -36,11 +36,11 @@ function kill(): void {
 }
 
 /** Ends the process as soon as the directory's metadata says that new shards await their installation. */
-function killAtSwitch(file: string, format: number): void {
+function killAtSwitch(file: string, formats: readonly number[]): void {
   const { renameSync } = fs;
   fs.renameSync = (from, to) => {
     renameSync(from, to);
-    if (basename(`${to}`) === file && JSON.parse(readFileSync(to, 'utf8')).format === format) kill();
+    if (basename(`${to}`) === file && formats.includes(JSON.parse(readFileSync(to, 'utf8')).format)) kill();
   };
   syncBuiltinESMExports();
 }
@@ -78,7 +78,7 @@ async function write(): Promise<void> {
   if (form === 'cluster-deferred') await defer(first);
   await first.close();
   if (form === 'cluster-deferred') return kill();
-  if (form.endsWith('switching')) killAtSwitch(isNode ? 'node.json' : 'cluster.json', isNode ? 5 : 4);
+  if (form.endsWith('switching')) killAtSwitch(isNode ? 'node.json' : 'cluster.json', isNode ? [5, 7] : [4, 6]);
   const second = await open({ shards: 3, reshard: 'rolling' });
   // The writes during the build become edits of the new snapshots.
   while (second.status().shards.length < 3) await increment(second);

@@ -1,4 +1,4 @@
-/** These fixtures hold the formats that release 0.7 introduced. They must never be regenerated (stored-formats-main.ts). */
+/** These fixtures hold the formats of releases 0.7 and 0.8. They must never be regenerated (stored-formats-main.ts). */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -16,14 +16,16 @@ const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 
 type Payments = Opened<Cluster | Node, UntypedMachine>;
 
-const test = suite('formats stored by release 0.7');
+const test = suite('formats stored by releases 0.7 and 0.8');
 const more = effort(test.skip, test);
 
 type Check = (handle: Payments) => Promise<void>;
 
+/** `format` is the number under 0.7. Release 0.8 has added 2 to each. */
 async function assertWhole(form: string, format: number, shards: number, check?: Check): Promise<void> {
   for (const commit of effort(['fd9428e6'], ['609ccd75', 'fd9428e6']))
     await assertWholeOf(commit, form, format, shards, check);
+  await assertWholeOf('27dd90b7', form, format + 2, shards, check);
 }
 
 async function assertWholeOf(commit: string, form: string, format: number, shards: number, check?: Check) {

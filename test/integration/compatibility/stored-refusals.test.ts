@@ -1,0 +1,56 @@
+/** Release 0.8 wrote this fixture through stored-refusals-main.ts. It must never be regenerated. */
+import { rejects } from 'node:assert';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { type Cluster, type Node, type Opened, openCluster, openNode, restore } from '../../../src/index.ts';
+import { effort } from '../../support/effort.ts';
+import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
+import { freePorts } from '../../support/node-process.ts';
+import { unpackFixture } from '../../support/stored-directory.ts';
+import { LOTS, ROUNDS, writeAuctions } from './stored-refusals.ts';
+
+const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
+
+const test = suite('terms, refusals and the time of a restore stored by release 0.8');
+const more = effort(test.skip, test);
+
+function unpack({ root }: MachineModules) {
+  unpackFixture('refusals-27dd90b7.br', root);
+  return { machine: writeAuctions(root, ENTRY), shards: 2, timeoutMs: 120_000, spinUs: 0 };
+}
+
+/** A bid that was applied again would be refused with the latest price. */
+async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>, rounds: readonly number[]): Promise<void> {
+  for (const lot of LOTS) {
+    assert.is(await handle.read(lot, null), rounds.at(-1));
+    for (const price of rounds)
+      await rejects(handle.propose(lot, 0, { id: `${price}` }), {
+        code: 'ERR_SYNOD_REJECTED',
+        machineCode: 'LOW',
+        machineData: { price, currency: '€' },
+      });
+  }
+}
+
+test('a restored node continues the terms of its snapshots, and keeps its refusals and the time of the restore', async () => {
+  using scratch = new MachineModules();
+  const options = { ...unpack(scratch), directory: scratch.data };
+  const { format, restoredAt } = JSON.parse(readFileSync(join(scratch.data, 'node.json'), 'utf8'));
+  assert.equal([format, typeof restoredAt], [6, 'number']);
+  const [port] = await freePorts(1);
+  await using node = await openNode<UntypedMachine>({ ...options, id: 1, members: `1@127.0.0.1:${port}` });
+  await assertWhole(node, ROUNDS);
+  assert.is(node.peers.members.restoredAt, restoredAt);
+});
+
+more('a backup restores with the data of its refusals', async () => {
+  using scratch = new MachineModules();
+  const options = { ...unpack(scratch), directory: join(scratch.root, 'restored'), replicas: 1 };
+  await restore(join(scratch.root, 'auctions.synod'), options.directory);
+  await using cluster = await openCluster<UntypedMachine>(options);
+  await assertWhole(cluster, ROUNDS.slice(0, 1));
+});
+
+test.run();
