@@ -22,9 +22,11 @@ export interface PinnedCode extends CodeFiles {
   identity: string;
 }
 
-/** It also matches in comments and strings, which only pins one more file. */
+/** It also matches in strings, which pins one more file. */
 const RELATIVE_IMPORT = /\b(?:from|import|import\(|require\()\s*['"](\.\.?\/[^'"\n]+)['"]/g;
 const TYPE_IMPORT = /^(?:import|export) type (?:\{[^{}]*\}|\w+|\* as \w+) from/gm;
+/** JSDoc, whose types may come from any file, and the comments that begin a line. Others are hard to tell from strings. */
+const COMMENT = /^[ \t]*\/\/.*|(?:^[ \t]*\/\*|\/\*\*\s)[\s\S]*?\*\//gm;
 const SOURCE = /\.[cm]?[jt]sx?$/;
 
 function contentOf(path: string): Buffer | undefined {
@@ -65,7 +67,8 @@ export function readCode(href: string): CodeFiles {
     const content = contentOf(path);
     hashes[path] = hashOf(content);
     if (content === undefined || !SOURCE.test(path)) continue;
-    for (const [, imported] of content.toString().replace(TYPE_IMPORT, '').matchAll(RELATIVE_IMPORT)) {
+    const code = content.toString().replace(COMMENT, '').replace(TYPE_IMPORT, '');
+    for (const [, imported] of code.matchAll(RELATIVE_IMPORT)) {
       const file = fileOf(resolve(dirname(path), imported));
       if (file !== undefined && !file.startsWith(synod)) paths.add(file);
     }

@@ -137,12 +137,15 @@ test('a module that failed to load is loaded once it is corrected', async () => 
   assert.type(await loadMachine(moduleOf('corrected.mjs', WHOLE)), 'function');
 });
 
-test('imports are found in any layout, except for those of types', () => {
+test('imports are found in any layout, except for those of types and comments', () => {
   const lines = [
     "import {\n a, // price\n größe } from './a.mjs'",
     "/* note */ import './b.mjs'",
     'function f(){}import{c}from"./c.mjs"',
-    "await import('./d.mjs'); require('./e.mjs')",
+    "const glob = 'src/**/*.js', pattern = '/*'; await import('./d.mjs'); require('./e.mjs')",
+    "/**\n * @import { F } from './f.mjs'\n */",
+    "const g = (/** @type {import('./f.mjs').F} */ f) => f",
+    "  // import './f.mjs'",
     "import type { F } from './f.mjs'",
   ];
   for (const name of 'abcdef') moduleOf(`${name}.mjs`, '');
