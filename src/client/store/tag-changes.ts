@@ -5,17 +5,21 @@
  */
 import type { Decode } from '../../api/calls.ts';
 import { align, wordAt } from '../../base/bits.ts';
+import type { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { type ChangesAnswer, readChanges } from '../../machine/kv/protocol/decode.ts';
 import { encodeChanges } from '../../machine/kv/protocol/encode.ts';
 import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
 import type { FeedCursor } from './cursor.ts';
+import type { KeyRange } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { coverOf, READ_OPTIONS } from './own-changes.ts';
 import { type IndexedRange, indexedRange, type RangeIndex } from './range-index.ts';
 
+const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
+const ALL_TAGS: KeyRange = { from: Uint8Array.of(OPENING_BRACE), to: Uint8Array.of(OPENING_BRACE + 1) };
 /** A change has its index within its command between its header and its key. */
 const KEY_AT = ENTRY_HEADER_BYTES + 4;
 
@@ -67,6 +71,10 @@ export function readTagChanges(
   index: RangeIndex<unknown>,
   tags: TagFilter,
 ): Promise<ChangesAnswer> {
-  const ranges = coverOf(index, calls.isRemote);
-  return calls.query(route, () => encodeChanges(after, skip, ranges, true), tags.decode, READ_OPTIONS);
+  const read = (ranges: readonly KeyRange[]): Promise<ChangesAnswer> =>
+    calls.query(route, () => encodeChanges(after, skip, ranges, true), tags.decode, READ_OPTIONS);
+  // The bounds may not fit a low `payloadBytesMax`.
+  return read(coverOf(index, calls.isRemote)).catch((error: SynodError) =>
+    error.code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE' ? read([ALL_TAGS]) : Promise.reject(error),
+  );
 }

@@ -170,6 +170,16 @@ test('subscribe rejects a machine that is not store-backed', async () => {
   assert.match((await errorOf(cluster.subscribe('a', null).next())).message, "state: 'store'");
 });
 
+test('subscriptions whose keys together exceed payloadBytesMax get their changes', async () => {
+  await using cluster = await openTestCluster({ machine: auction, payloadBytesMax: 1024, timeoutMs: timeout });
+  const keys = ['a', 'b', 'c'].map((letter) => letter.repeat(300));
+  const each = keys.map((key) => cluster.subscribe(key, null));
+  await Promise.all(each.map((prices) => prices.next()));
+  const changed = Promise.all(each.map(async (prices) => (await prices.next()).value));
+  const bids = keys.map((key) => cluster.propose(key, { type: 'bid', amount: 4 }));
+  assert.equal((await Promise.all([changed, ...bids]))[0], [4, 4, 4]);
+});
+
 test("the reads that watches share run in the context that opened the handle, not in the first watch's", async () => {
   const stop = new AbortController();
   const contexts = new Set<string | undefined>();
