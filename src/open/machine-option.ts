@@ -23,8 +23,8 @@ export type WithMachine<Options, M> = Omit<Options, 'machine'> & {
 };
 
 /**
- * The handle that `openCluster`, `openNode` or `openTestCluster` returns for the machine `M`. It has the methods that
- * all three share; `Opened<Cluster, M>` and `Opened<Node, M>` have the others too.
+ * The handle that `openCluster`, `openNode` or `openTestCluster` returns for the machine `M`. It lacks the methods in which
+ * they differ, such as `status`; `Opened<Cluster, M>` and `Opened<Node, M>` have those too.
  *
  * @example
  * const deposit = (wallets: MachineHandle<typeof wallet>) => wallets.propose('ann', { type: 'deposit', amount: 5 });
@@ -57,7 +57,7 @@ export function locateMachine<Options>(options: WithMachine<Options, unknown>): 
   const machine = (originOf(value) === undefined ? value?.default : value) as AnyMachine;
   const origin = originOf(machine);
   if (origin === undefined) {
-    if (typeof value === 'object' && value !== null && 'createMachine' in value) throw notDefined();
+    if (typeof value === 'object' && value !== null && !(value instanceof URL)) throw notDefined();
     return { located: options as Options, checkMachine: async () => {} };
   }
   const file = fileOf(origin.script);
@@ -74,7 +74,8 @@ export function locateMachine<Options>(options: WithMachine<Options, unknown>): 
 }
 
 function notDefined(): SynodError {
-  const text = 'Invalid machine: this object is not a result of defineMachine. Pass the path or URL of its module.';
+  const text =
+    'Invalid machine: this object is not a result of defineMachine. Pass that result, or the path or URL of its module.';
   return new SynodError('ERR_SYNOD_CONFIG', text);
 }
 

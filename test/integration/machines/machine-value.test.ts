@@ -72,7 +72,8 @@ test('a machine that workers would not find, or would take for another one, is r
       await failureOf(openTestCluster({ machine })),
       /MACHINE_MODULE \S*several\.mjs defines.*file of its own/,
     );
-  assert.match(await failureOf(openTestCluster({ machine: { ...tally } })), /CONFIG .*not a result of defineMachine/);
+  for (const machine of [{ ...tally }, tally.definition as never, import('./tally.ts') as never])
+    assert.match(await failureOf(openTestCluster({ machine })), /CONFIG .*not a result of defineMachine/);
   const inline = { state: 'store', apply() {}, query() {} } as const;
   assert.match(await failureOf(openTestCluster({ machine: defineMachine(inline) })), /MACHINE_MODULE .*machine-value/);
   const evaluated = new Function('define', 'given', 'return define(given)')(defineMachine, inline);
