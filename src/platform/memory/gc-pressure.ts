@@ -22,7 +22,8 @@ export const PAUSE_FACTOR = 9;
 const ADDRESS_SPACE = addressSpaceLimit();
 
 let counted = 0;
-let isPaused = false;
+let pausedUntilMs = 0;
+let pauseTimer: NodeJS.Timeout | undefined;
 let collect: (() => void) | undefined;
 
 /**
@@ -34,7 +35,8 @@ export function countShared(bytes: number): void {
   // Once a collection is due, more pressure would only make V8 run its own during the pause.
   if (counted < COLLECT_BYTES) addPressure(bytes);
   counted += bytes;
-  if (!isPaused) collectIfDue();
+  // The pause must end without its timer too, because most workers never return to Node's event loop.
+  if (pauseTimer === undefined || performance.now() >= pausedUntilMs) collectIfDue();
 }
 
 function addPressure(bytes: number): void {
@@ -49,16 +51,18 @@ function addPressure(bytes: number): void {
 
 /** The pause lets the lanes of hundreds of shards close with a few collections instead of one for every few lanes. */
 function collectIfDue(): void {
-  isPaused = false;
+  clearTimeout(pauseTimer);
+  pauseTimer = undefined;
   if (counted < COLLECT_BYTES) return;
   counted = 0;
   if (getHeapStatistics().used_heap_size > SMALL_HEAP_BYTES) return;
   const beganMs = performance.now();
   collectGarbage();
-  const pauseMs = PAUSE_FACTOR * (performance.now() - beganMs);
+  const endedMs = performance.now();
+  const pauseMs = PAUSE_FACTOR * (endedMs - beganMs);
+  pausedUntilMs = endedMs + pauseMs;
   // A simulated clock does not advance, and its timers may never fire.
-  isPaused = pauseMs > 0;
-  if (isPaused) setTimeout(collectIfDue, pauseMs).unref();
+  if (pauseMs > 0) pauseTimer = setTimeout(collectIfDue, pauseMs).unref();
 }
 
 /**

@@ -33,6 +33,25 @@ test('objects that survived for a while are found too', async () => {
   await until(isFree);
 });
 
+test('collections go on in a thread that never returns to its event loop', () => {
+  const { now } = performance;
+  // Each reading advances the clock, so every collection is followed by a pause, which ends after a few more calls.
+  let nowMs = performance.now() + 1e9;
+  performance.now = () => ++nowMs;
+  const profiler = new GCProfiler();
+  profiler.start();
+  try {
+    for (let n = 0; n < 4 * 64; n++) countShared(BYTES);
+    // End the last pause, which would otherwise outlast the following tests.
+    nowMs += 1e9;
+    countShared(1);
+  } finally {
+    performance.now = now;
+  }
+  const full = profiler.stop().statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact');
+  assert.ok(full.length >= 4, `${full.length} full collections`);
+});
+
 test('a burst of dropped buffers costs a few full collections, however long it is', () => {
   const profiler = new GCProfiler();
   profiler.start();
