@@ -108,8 +108,8 @@ export class LaneReader {
 
   constructor(lane: SharedArrayBuffer) {
     this.capacity = dataCapacity(lane, LANE_DATA_BYTES);
-    this.words = new Int32Array(lane);
-    this.bytes = new Uint8Array(lane);
+    this.words = new Int32Array(lane, 0, lane.byteLength >> 2);
+    this.bytes = new Uint8Array(lane, 0, lane.byteLength);
     this.mask = this.capacity - 1;
     this.kind = this.words[LANE_KIND_WORD];
     assert(this.kind >= LANE_WRITES && this.kind <= LANE_READS_STALE, 'the lane kind must be valid');

@@ -65,7 +65,7 @@ import {
   TYPE_PADDING,
   TYPE_RESUME_SESSION,
 } from './layout.ts';
-import { dataCapacity } from './ring.ts';
+import { dataCapacity, ringMemory } from './ring.ts';
 
 const NONCE_BYTES = 8;
 /**
@@ -85,13 +85,19 @@ const OLDEST = 1;
 /**
  * Allocates a lane, the shared-memory request queue of one session. `capacity` is a power of two, and `kind` is
  * LANE_WRITES or one of LANE_READS_*. `nonce` identifies the session. If `attempt` differs from `nonce`, the lane
- * resumes that session instead of opening a new one.
+ * resumes that session instead of opening a new one. For `isShortLived`, see `ringMemory`.
  */
-export function createLane(capacity: number, kind: number, nonce: number, attempt = nonce): SharedArrayBuffer {
+export function createLane(
+  capacity: number,
+  kind: number,
+  nonce: number,
+  attempt = nonce,
+  isShortLived = false,
+): SharedArrayBuffer {
   assertPowerOfTwo(capacity);
   assert(kind >= LANE_WRITES && kind <= LANE_READS_STALE, 'the lane kind must be valid');
   assert(Number.isSafeInteger(nonce) && nonce >= 0, 'a nonce must be an integer from 0 to 2^53 - 1');
-  const lane = new SharedArrayBuffer(LANE_DATA_BYTES + capacity);
+  const lane = ringMemory(LANE_DATA_BYTES + capacity, isShortLived);
   const words = new Int32Array(lane);
   words[LANE_KIND_WORD] = kind;
   words[LANE_NONCE_WORD] = lowWord(nonce);
@@ -141,8 +147,8 @@ export class LaneWriter {
 
   constructor(lane: SharedArrayBuffer, firstNumber = 1) {
     this.capacity = dataCapacity(lane, LANE_DATA_BYTES);
-    this.words = new Int32Array(lane);
-    this.bytes = new Uint8Array(lane);
+    this.words = new Int32Array(lane, 0, lane.byteLength >> 2);
+    this.bytes = new Uint8Array(lane, 0, lane.byteLength);
     this.mask = this.capacity - 1;
     this.reserved = this.capacity > EARLY_WRAP_CAPACITY_MAX ? 0 : Math.max(0, this.capacity - REQUEST_RING_BYTES);
     this.tail = Atomics.load(this.words, LANE_TAIL_WORD);

@@ -41,10 +41,19 @@ const EARLY_WRAP_BYTES = 1 << 19;
 /** `RingConsumer.step` returns this value instead of an offset when it has skipped a padding record. */
 const PADDING_PASSED = -2;
 
-/** Allocates a ring. `capacity` must be a power of two. */
-export function createRing(capacity: number): SharedArrayBuffer {
+/** Allocates a ring. `capacity` must be a power of two. For `isShortLived`, see `ringMemory`. */
+export function createRing(capacity: number, isShortLived = false): SharedArrayBuffer {
   assertPowerOfTwo(capacity);
-  return new SharedArrayBuffer(RING_DATA_BYTES + capacity);
+  return ringMemory(RING_DATA_BYTES + capacity, isShortLived);
+}
+
+/**
+ * Allocates the memory of a ring or lane. If buffers come and go, glibc recycles them and zeroes every page, so each
+ * takes its whole size in RAM. A growable buffer bypasses `malloc`, and takes only the pages that are written. Give each
+ * view on the hot path a length: V8 treats a view without one as growable, and accesses it more slowly.
+ */
+export function ringMemory(bytes: number, isShortLived: boolean): SharedArrayBuffer {
+  return isShortLived ? new SharedArrayBuffer(bytes, { maxByteLength: bytes }) : new SharedArrayBuffer(bytes);
 }
 
 /**
@@ -78,8 +87,8 @@ export class RingProducer {
   constructor(ring: SharedArrayBuffer, alignment: RecordAlignment = RECORD_ALIGNMENT, wrapsEarly = false) {
     this.wrapsEarly = wrapsEarly;
     this.capacity = dataCapacity(ring, RING_DATA_BYTES);
-    this.words = new Int32Array(ring);
-    this.bytes = new Uint8Array(ring);
+    this.words = new Int32Array(ring, 0, ring.byteLength >> 2);
+    this.bytes = new Uint8Array(ring, 0, ring.byteLength);
     this.alignment = alignment;
     this.mask = this.capacity - 1;
     this.tail = Atomics.load(this.words, RING_TAIL_WORD);
@@ -205,8 +214,8 @@ export class RingConsumer {
 
   constructor(ring: SharedArrayBuffer, alignment: RecordAlignment = RECORD_ALIGNMENT) {
     this.capacity = dataCapacity(ring, RING_DATA_BYTES);
-    this.words = new Int32Array(ring);
-    this.bytes = new Uint8Array(ring);
+    this.words = new Int32Array(ring, 0, ring.byteLength >> 2);
+    this.bytes = new Uint8Array(ring, 0, ring.byteLength);
     this.alignment = alignment;
     this.mask = this.capacity - 1;
     this.head = Atomics.load(this.words, RING_HEAD_WORD);

@@ -101,11 +101,12 @@ export class LaneRegistry {
     }
     const { laneBytes, completionBytes, payloadBytesMax } = this.#config;
     const bells = this.#workers.bellsOf(group);
+    // The kept lanes are those of sessions, which come and go with their clients.
     const client = new LaneClient(
       Atomics.add(this.#countWords, 0, 1) + 1,
       group,
-      createLane(laneBytes, kind, nonce, attempt),
-      bells.map(() => createRing(completionBytes)),
+      createLane(laneBytes, kind, nonce, attempt, isKept),
+      bells.map(() => createRing(completionBytes, isKept)),
       bells,
       kind !== LANE_WRITES,
       payloadBytesMax,

@@ -42,6 +42,13 @@ test('a lane is announced to every replica before it is routed, and to workers t
   assert.equal(book.of(1, 2), []);
 });
 
+test("only a session's memory is growable, so that it bypasses malloc and takes no RAM until it is written", () => {
+  const { book } = make();
+  const growable = ({ lane, rings }: LaneClient): boolean[] => [lane, ...rings].map((memory) => memory.growable);
+  assert.equal(growable(book.makeKept(0, 1, 1)), [true, true, true]);
+  assert.equal(growable(book.make(0, LANE_WRITES)), [false, false, false]);
+});
+
 test('lanes without a session are removed at once', () => {
   const { told, book } = make();
   book.makeKept(0, 1, 1);
