@@ -25,7 +25,7 @@ export const README_PARTS: readonly Part[] = [
     cells: rateCells,
   },
   {
-    heading: 'Distance: three nodes with 60 ms round trips, called at a follower',
+    heading: 'Distance: three nodes with simulated 60 ms round trips, called at a follower',
     suite: 'distance',
     cases: ['put-60ms', 'get-60ms', 'update-60ms', 'transaction-60ms'],
     cells: tripCells,
@@ -35,7 +35,7 @@ export const README_PARTS: readonly Part[] = [
 function rateCells(row: Row): string[] {
   const peers = PEERS.filter(({ key }) => row[`${key}Times`] !== undefined);
   return [
-    String(row['title']),
+    `${row.case.startsWith('machine-') ? "a machine's " : ''}${row['title']}`,
     `${cell(row.opsPerSecond, rounded)}/s`,
     cell(row['p50Us'], timeText),
     peers.map(({ key, title }) => `${cell(row[`${key}Times`], timesText)} ${title}`).join(', '),
