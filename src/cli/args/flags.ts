@@ -67,11 +67,19 @@ export function parseCall(
     }),
   );
   const { tokens } = parseArgs({ args: args.map(hideNumber), options, strict: false, tokens: true });
-  for (const token of tokens) {
+  for (const [at, token] of tokens.entries()) {
     if (token.kind === 'positional') {
       const word = showNumber(token.value);
-      if (words.length === wordNames.length) throw unexpected(word, table, wordNames);
-      words.push(word);
+      if (words.length < wordNames.length) {
+        words.push(word);
+        continue;
+      }
+      // A word that the command cannot take may be the optional value of the flag before it, as in `--reshard rolling`.
+      const before = tokens[at - 1];
+      const isBare = before?.kind === 'option' && before.value === undefined;
+      const setting = isBare ? table.find(({ name }) => kebabCase(name) === before.name) : undefined;
+      if (setting?.bare === undefined) throw unexpected(word, table, wordNames);
+      values[setting.name] = parseValue(setting, word);
     } else if (token.kind === 'option') {
       const setting = table.find(({ name }) => kebabCase(name) === token.name);
       if (setting === undefined) throw unknownFlag(token.rawName, table);

@@ -54,6 +54,8 @@ const TIMED_EACH = 8;
 const US_PER_MS = 1000;
 const SNAPSHOT_MS_MAX = 5000;
 const POLL_MS = 20;
+/** The size of a key is measured on this many, unless they take too long to write. */
+const SAMPLE = { keys: 4096, atOnce: 64, msMax: 5000 };
 
 /** Returns the number of commands in each call. */
 export function batchSize(inFlight: number): number {
@@ -67,11 +69,13 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
   let cluster: Cluster | undefined;
   try {
     cluster = (await openCluster({ ...load.options, ...place, ...layout })) as Cluster;
-    const { sent, ...figures } = await runCallers(await callsOf(cluster, load), load.inFlight, plan);
+    const call = await callsOf(cluster, load);
+    const { sent, ...figures } = await runCallers(call, load.inFlight, plan);
     const [worker] = cluster.status().workers;
     return {
       ...figures,
-      bytesPerKey: plan.measuresState === true ? await stateBytes(cluster, Math.min(sent, load.keys)) : null,
+      bytesPerKey:
+        plan.measuresState === true ? await stateBytes(cluster, await fillSample(call, sent, load.keys)) : null,
       device: worker?.device ?? 'unknown',
       durable: worker?.durable ?? false,
     };
@@ -167,6 +171,18 @@ function explained(error: unknown, inFlight: number): unknown {
   if (!(error instanceof SynodError) || !OVERLOAD_CODES.includes(error.code)) return error;
   const problem = `the cluster could not keep up with ${inFlight} commands in flight (${error.code})`;
   return new FlagError('--in-flight', `${problem}; pass fewer, or use an idle host`);
+}
+
+/**
+ * Writes further keys if the `sent` commands were few, because a shard's fixed memory would then count as theirs. Returns
+ * the number of keys. A load of batches has always sent enough.
+ */
+async function fillSample(call: Call, sent: number, keys: number): Promise<number> {
+  const end = performance.now() + SAMPLE.msMax;
+  let written = sent;
+  while (written < Math.min(keys, SAMPLE.keys) && performance.now() < end)
+    await Promise.allSettled(Array.from({ length: SAMPLE.atOnce }, () => call(written++)));
+  return Math.min(written, keys);
 }
 
 /** A store reports its size. Its snapshots would overstate it, because they also hold the history of changes. */

@@ -22,6 +22,14 @@ test('a trial measures throughput and the size of the state, and removes its log
   }
 });
 
+test('a trial that makes few calls does not count the fixed memory of a shard as that of their keys', async () => {
+  const load = { options: { replicas: 1, durability: 'memory' } as const, payload: 64, keys: 1024, inFlight: 1 };
+  const directory = join(tmpdir(), `synod-trial-unused-${process.pid}`);
+  const plan = { directory, warmMs: 0, measureMs: 0, measuresState: true };
+  const { bytesPerKey } = await runTrial({ shards: 1, workers: 1 }, load, plan);
+  assert.ok(bytesPerKey !== null && bytesPerKey >= 32 && bytesPerKey < 1000, String(bytesPerKey));
+});
+
 const PICKY = `import { defineMachine } from '${new URL('../../../../src/index.js', import.meta.url).href}';
   export default defineMachine({ init: () => ({}), apply(_, n) { if (n % 2 === 1) throw new Error('odd'); } });`;
 

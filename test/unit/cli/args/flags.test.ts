@@ -127,6 +127,16 @@ test('help names every flag with range and default', () => {
   assert.match(help, /--json {9}one line$/);
 });
 
+test('an optional value may follow its flag as a word, unless the command takes that word', () => {
+  const table = [{ name: 'reshard', default: undefined, ...oneOf(['true', 'rolling']), bare: 'true', doc: 'move' }];
+  assert.is(parseCall(table, ['--reshard', 'rolling']).values['reshard'], 'rolling');
+  const call = parseCall(table, ['--reshard', 'rolling'], ['file?']);
+  assert.equal(call, { values: { reshard: 'true' }, words: ['rolling'] });
+  assert.throws(() => parseCall(table, ['--reshard', 'roling']), /^--reshard: .*rolling/);
+  assert.throws(() => parseCall(table, ['--reshard=true', 'rolling']), /^rolling: unexpected/);
+  assert.throws(() => parseCall(table, ['--reshard', 'true', 'rolling']), /^rolling: unexpected/);
+});
+
 test.run();
 
 // Tests how settings are exposed as flags.
