@@ -38,22 +38,25 @@ test('a command is applied once if its reply is lost or its node is killed', asy
       ports.map((port, i) => cluster.start(i, { bootstrap: true, client: { listen: `127.0.0.1:${port}` } })),
     );
     await cluster.ready();
-    await using same = clientOf(lossy, ...ports);
+    // A client also asks its next node if one is slow, so only a client that reaches a single node is sure of a reply.
+    await using same = clientOf(lossy, ports[0]);
     const session = await same.machineSession({ key: 'bank' });
     assert.is(paid(await session.propose(1, PAY)), 30);
     await using other = clientOf(lossy, ports[1]);
     const resumed = await other.machineSession({ token: session.token });
     assert.is(resumed.lastApplied, 1);
-    assert.is(await codeOf(resumed.propose(2, PAY)), 'ERR_SYNOD_REPLY_EVICTED');
+    // The second node has the reply only if it has overtaken the first.
+    const second = await resumed.propose(2, PAY).then(paid, ({ code }) => code);
+    assert.ok(second === 'ERR_SYNOD_REPLY_EVICTED' || second === 60, `command 2 gave ${second}`);
     assert.is(paid(await session.propose(3, PAY)), 90);
     await cluster.kill(0);
-    assert.is(await codeOf(session.propose(3, PAY)), 'ERR_SYNOD_REPLY_EVICTED');
-    assert.is(paid(await session.propose(4, PAY)), 120);
+    assert.is(await codeOf(resumed.propose(3, PAY)), 'ERR_SYNOD_REPLY_EVICTED');
+    assert.is(paid(await resumed.propose(4, PAY)), 120);
     await using typed = openClient({ url: `http://127.0.0.1:${ports[1]}`, timeout: 60_000, machine: ledger });
     const inValues = await typed.machineSession({ key: 'bank', token: session.token });
     const reply = await inValues.propose(inValues.lastApplied + 1, { from: 'cash', to: 'ann', amount: 30 });
     assert.equal(reply, { ok: true, balance: -150 });
-    await session.close();
+    await resumed.close();
   } finally {
     proxy.close();
     await cluster.close();
