@@ -346,7 +346,8 @@ export class Client implements ByteHost, AsyncDisposable {
         kind: path === '/session' ? 'read' : 'idempotent',
         path,
         parameters,
-        body,
+        // The caller may reuse its buffer before the request is sent or repeated.
+        body: new Uint8Array(body),
         passesTimeout: true,
         ...limits,
       });
