@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { routeHashOf, shardOf } from '../../src/api/routing.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
-import { RULES_07 } from '../../src/base/rules.ts';
+import { RULES_07, RULES_08 } from '../../src/base/rules.ts';
 import { recipeKeys } from '../../src/client/store/keyspace.ts';
 import { Repartition } from '../../src/engine/resharding/build/repartition.ts';
 import { type Clocks, EXACT_RECORDS_MAX, LATE_MS_MAX } from '../../src/engine/resharding/build/time-shift.ts';
@@ -33,6 +33,7 @@ import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/machine/kv/prot
 import { NativeMachine } from '../../src/machine/native-machine.ts';
 import { loadNative, type NativeMachineState } from '../../src/platform/addon/binding.ts';
 import { storeChunks, withoutKeys } from '../../src/replica/apply/preloaded-store.ts';
+import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { applyEdits, decodeEdits } from '../../src/storage/snapshot/edits.ts';
 import { effort } from '../support/effort.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';
@@ -40,6 +41,7 @@ import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-s
 const { binding: addon } = loadNative('auto');
 const MEMORY = makeReplyMemory();
 const EPOCH_MS = 1_800_000_000_000;
+const RULES = JSON.stringify(rulesRecord(RULES_08));
 const HOUR_MS = 3_600_000;
 const NOTHING = new Uint8Array();
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -75,7 +77,7 @@ class Shard {
   }
 
   image(): Uint8Array[] {
-    return imageOf(this.logTimeMs, [sidecarPrefix(), ...copyChunks(this.machines[0].snapshot())]);
+    return imageOf(this.logTimeMs, [sidecarPrefix(), ...copyChunks(this.machines[0].snapshot())], RULES);
   }
 }
 
@@ -224,7 +226,7 @@ class World {
       return early.images.map((_, shard) => finish(early.repartition.patch(shard)).changes);
     });
     const changed = this.#changes().map((records, shard) => ({
-      head: imageOf(this.shards[shard].logTimeMs, [])[0],
+      head: imageOf(this.shards[shard].logTimeMs, [], RULES)[0],
       sessionSerial: 0,
       records,
     }));

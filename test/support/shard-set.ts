@@ -62,6 +62,8 @@ export class TestShard {
 export class ShardSet {
   readonly routing: Routing;
   readonly shards: TestShard[];
+  /** The text in the head of each shard's image. */
+  identity = '';
 
   /** `version` is the kv version of every shard. */
   constructor(shards: number, version = 3, byTag = true) {
@@ -86,7 +88,7 @@ export class ShardSet {
     const { shards: from, byTag } = this.routing;
     const repartition = new Repartition({ from, to, routesByTag: byTag }, { kind: 'kv' });
     for (const [index, { logTimeMs, machine }] of this.shards.entries())
-      finish(repartition.read(index, lent(imageOf(logTimeMs, machine.snapshot()))));
+      finish(repartition.read(index, lent(imageOf(logTimeMs, machine.snapshot(), this.identity))));
     repartition.check(limits);
     const next = new ShardSet(to, 1, byTag);
     for (const [index, shard] of next.shards.entries()) {

@@ -19,8 +19,14 @@ import { assert } from '../../../base/assert.ts';
 import { highWord } from '../../../base/bits.ts';
 import { crc32c } from '../../../base/crc32c.ts';
 import { MEMORY_PERCENT_MAX } from '../../../base/limits.ts';
+import { RULES_08 } from '../../../base/rules.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../../machine/kv/block.ts';
-import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_VERSION } from '../../../machine/kv/protocol/layout.ts';
+import {
+  IMAGE_CHUNK_BYTES,
+  IMAGE_HEAD_BYTES,
+  IMAGE_VERSION,
+  LEASE_ID_MAX,
+} from '../../../machine/kv/protocol/layout.ts';
 import { encodeEdits } from '../../../storage/snapshot/edits.ts';
 import { type MessageEntry, messageEntryAt } from '../../capture/message-channels.ts';
 import { cannotReshard, keyInTwoShards, megabytes } from '../refusals.ts';
@@ -59,6 +65,8 @@ const INDEX_BYTES = 36;
 const CHANGES_PER_STEP = 1024;
 const NOTHING = new Uint8Array(0);
 
+const hasDate = (words: Int32Array, at: number): boolean => expiryOf(words, at) < -LEASE_ID_MAX;
+
 /** A 'base' is a build that will be patched. A 'check' builds nothing, and so keeps few of the records. */
 export type Purpose = 'build' | 'base' | 'check';
 
@@ -72,6 +80,8 @@ export interface KvPatch {
 interface KvSource extends KvHead {
   logTimeMs: number;
   shift: TimeShift;
+  /** The number of live records that expire at a date. */
+  dated: number;
   /** For a base, all records of the snapshot, and the latest record of each key that has changed since. */
   all: RecordList;
   changed: RecordList;
@@ -180,6 +190,7 @@ export class KvRepartition {
       ...head,
       logTimeMs,
       shift: new TimeShift(0, 0),
+      dated: 0,
       all,
       changed,
       expiring: [],
@@ -232,6 +243,7 @@ export class KvRepartition {
     this.#route(chunk, at);
     if (expiryOf(words, at) === 0) return;
     this.#expiring += 1;
+    if (hasDate(words, at)) source.dated += 1;
     if (exactKind(words, at) !== undefined) source.exact.add(0, chunk, at);
     else if (this.#purpose === 'base') expiring.add(0, chunk, at);
   }
@@ -312,24 +324,34 @@ export class KvRepartition {
     retire(this.#chunks[chunk], at);
     if (this.#messageAt(chunk, at) !== undefined) return 1;
     if (expiryOf(this.#chunks[chunk], at) !== 0) this.#expiring -= 1;
+    if (hasDate(this.#chunks[chunk], at)) (this.#sources.get(this.#sourceOf[chunk]) as KvSource).dated -= 1;
     this.#route(chunk, at);
     return 1;
   }
 
   /** Decides what depends on all old shards. `logTimeMs` is the log time at which the new shards start. */
-  settle(logTimeMs: number, clocks?: Clocks): void {
+  settle(logTimeMs: number, rules: number, clocks?: Clocks): void {
     const isFinal = this.#purpose !== 'base' || this.#isUpdated;
     const plan = isFinal && this.#expiring <= EXACT_RECORDS_MAX ? undefined : clocks;
-    let calendarMs = Number.NEGATIVE_INFINITY;
     for (const [shard, source] of this.#sources) {
       this.#version = Math.max(this.#version, source.version);
       this.#revision = Math.max(this.#revision, source.revision);
-      if (source.version > IMAGE_VERSION) calendarMs = Math.max(calendarMs, source.logTimeMs + source.calendarOffset);
       this.#shift(source, new TimeShift(source.logTimeMs, logTimeMs, plan && plannedShift(plan, shard), isFinal));
     }
-    this.#calendarOffset = this.#version > IMAGE_VERSION ? calendarMs - logTimeMs : 0;
+    this.#calendarOffset = this.#version > IMAGE_VERSION ? this.#calendarMs(rules) - logTimeMs : 0;
     this.#placeMessages();
     if (!this.#isUpdated) this.#distinct = this.#unrouted.map((list) => this.#measureDistinct(list));
+  }
+
+  /**
+   * Returns the calendar with which the new shards start. A shard without dates may have logged no time since a wall clock
+   * was ahead, and its calendar would expire the keys of the others early. Before RULES_08, it counts too.
+   */
+  #calendarMs(rules: number): number {
+    const all = [...this.#sources.values()].filter(({ version }) => version > IMAGE_VERSION);
+    const current = rules >= RULES_08 ? all.filter(({ dated }) => dated > 0) : [];
+    const calendars = (current.length > 0 ? current : all).map((one) => one.logTimeMs + one.calendarOffset);
+    return calendars.reduce((latest, ms) => Math.max(latest, ms));
   }
 
   /** Sets an old shard's shift. The records that were written with another result are merged again. */

@@ -193,7 +193,7 @@ export class Repartition {
     clocks?: Clocks,
   ): void {
     const { from, to } = this.#placement.plan;
-    this.#kv.settle(this.#logTimeMs, clocks);
+    this.#kv.settle(this.#logTimeMs, this.#rules, clocks);
     this.#placement.strays.check(from);
     this.#own?.check();
     this.#kv.checkCapacity(shardBytes);
@@ -226,7 +226,7 @@ export class Repartition {
       shards.map(({ records }) => records),
       logTimes,
     );
-    this.#kv.settle(this.#logTimeMs, clocks);
+    this.#kv.settle(this.#logTimeMs, this.#rules, clocks);
     this.#placement.strays.check(this.#placement.plan.from);
   }
 

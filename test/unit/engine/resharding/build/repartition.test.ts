@@ -5,17 +5,26 @@ import { keysOfShards, shardOf } from '../../../../../src/api/routing.ts';
 import type { StateMachine } from '../../../../../src/api/state-machine.ts';
 import { crc32c } from '../../../../../src/base/crc32c.ts';
 import type { SynodError } from '../../../../../src/base/errors.ts';
+import { RULES_07, RULES_08 } from '../../../../../src/base/rules.ts';
 import { type ImageOwner, keyedMachine } from '../../../../../src/engine/resharding/build/keyed-machine.ts';
 import { Placement } from '../../../../../src/engine/resharding/build/placement.ts';
 import { Repartition } from '../../../../../src/engine/resharding/build/repartition.ts';
 import { defineMachine } from '../../../../../src/machine/define-machine.ts';
 import { readInfo, readInspection } from '../../../../../src/machine/kv/protocol/decode.ts';
-import { encodeInfo, encodeOnce, encodeUpgrade, item, leased } from '../../../../../src/machine/kv/protocol/encode.ts';
+import {
+  calendar,
+  encodeInfo,
+  encodeOnce,
+  encodeUpgrade,
+  item,
+  leased,
+} from '../../../../../src/machine/kv/protocol/encode.ts';
 import { ONCE_KEY, sidecarPrefix } from '../../../../../src/machine/kv/protocol/layout.ts';
 import { leaseKey } from '../../../../../src/machine/kv/protocol/reserved-keys.ts';
 import { KV_NOT_FOUND, kv } from '../../../../../src/machine/kv/protocol/single-key.ts';
 import type { PlainMachine } from '../../../../../src/machine/plain-state/plain-machine.ts';
 import { loadNative } from '../../../../../src/platform/addon/binding.ts';
+import { rulesRecord } from '../../../../../src/replica/apply/rules-record.ts';
 import { type Crc, snapshotChecksum } from '../../../../../src/storage/snapshot/format.ts';
 import { copyChunks, finish, imageOf, lent, ShardSet } from '../../../../support/shard-set.ts';
 
@@ -66,6 +75,22 @@ test('a lease keeps the later of two records, but a key whose lease had expired 
   set.of(early).logTimeMs = 100;
   assert.is(inspect(early).status, KV_NOT_FOUND);
   assert.is(readInspection(inspect(late)).remainingMs, 900);
+});
+
+test('from RULES_08 on, the calendar of a shard without dates expires no key of another shard', () => {
+  const set = new ShardSet(2);
+  const [idle, dated] = keysOfShards(set.routing);
+  const nowMs = 1.8e12;
+  set.of(idle).atomic(item.clock(nowMs + 3_600_000));
+  set.of(dated).atomic(item.clock(nowMs), item.put(bytes(dated), bytes('v'), calendar(nowMs + 600_000)));
+  set.advance(1);
+  const inspect = (rules: number) => {
+    set.identity = JSON.stringify(rulesRecord(rules));
+    const next = set.reshard(3);
+    return next.of(dated).atomic(item.inspect(bytes(dated))).results[0];
+  };
+  assert.is(readInspection(inspect(RULES_08)).remainingMs, 599_999);
+  assert.is(inspect(RULES_07).status, KV_NOT_FOUND, 'a member of release 0.7 must build the same shards');
 });
 
 test('a shard that would be too large, and copies of ids that would not fit in memory, are refused', () => {
