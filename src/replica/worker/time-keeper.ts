@@ -80,6 +80,7 @@ export class TimeKeeper {
   readonly #batchBytes: number;
   readonly #clockMs: Float64Array;
   readonly #ms = new Float64Array(FIELDS);
+  readonly #slotsAtStart: Slot;
   /** The leadership that the fields below describe, and whether it had applied RULES_08 when they were reset. */
   #serial = -1;
   #hasTerms = false;
@@ -102,6 +103,7 @@ export class TimeKeeper {
     this.#batch = options.batch;
     this.#batchBytes = options.batchBytes;
     this.#clockMs = options.clockMs;
+    this.#slotsAtStart = options.driver.replica.state.window.nextSlot;
   }
 
   /** Starts over at a new leadership, and when the shard reaches RULES_08. A leader calls this before anything else. */
@@ -147,10 +149,14 @@ export class TimeKeeper {
     return true;
   }
 
-  /** Opens the term of a shard that has been written before, which saves its next write a round. */
+  /**
+   * Opens the term before a write needs it, which saves that write a round. It does so only if the log has grown since
+   * this replica started, so that a start without writes leaves the log as it is.
+   */
   openEarly(): void {
-    const { applier } = this.#driver;
-    if (!this.#isOpen && applier.term > 0 && !applier.isClosing) this.open();
+    if (this.#isOpen) return;
+    const { applier, appliedWatermark } = this.#driver;
+    if (applier.term > 0 && appliedWatermark > this.#slotsAtStart && !applier.isClosing) this.open();
   }
 
   /** Proposes an empty batch with log time 0, which a leader may do before it is open. */

@@ -47,6 +47,19 @@ scripted('a throw in a store-backed apply or in a query fails that call alone', 
   await expectAt(operator, hosts, 'fired', null);
 });
 
+scripted('a restart of all nodes without a write leaves the log as it is', async (operator) => {
+  const { world } = operator.around;
+  const hosts = await startVoters(operator, 3);
+  assert.is(await propose(hosts[0], COUNT), 1);
+  await world.sleep(20_000);
+  const slots = shardAt(hosts[0]).commitWatermark;
+  await Promise.all(hosts.map((host) => host.stop('kill')));
+  for (const host of hosts) host.start();
+  await operator.ready();
+  await world.sleep(20_000);
+  assert.is(shardAt(hosts[0]).commitWatermark, slots);
+});
+
 scripted('an id gives the first reply or rejection at another node, after its leader has died', async (operator) => {
   const [leader, one, other] = leaderFirst(await startVoters(operator, 3));
   const refuse = { type: 'refuse', name: 'never', ms: 10 };

@@ -99,6 +99,15 @@ test('a new leader of a used shard opens its term at once, so that the next writ
   assert.equal([scene.slots(1), scene.machines[2].list], [before + 1, [5]]);
 });
 
+test('a new leader of a shard that is closed for resharding opens no term', () => {
+  const scene = new Scene();
+  scene.client(1);
+  for (const { applier } of scene.drivers) applier.isClosing = true;
+  scene.drivers[0].transfer(1);
+  scene.cluster.ticks(20);
+  assert.equal([scene.cluster.leader(), scene.terms()], [1, [1, 1, 1]]);
+});
+
 test('a leader proposes no command until it has applied its opening', () => {
   const scene = new Scene();
   const before = scene.slots();
