@@ -172,16 +172,19 @@ test('a lease keeps track of all its keys if the shard count changes and returns
   const first = KEYS.find((key) => shardOf(key, OLD) === 1) as string;
   const second = KEYS.find((key) => shardOf(key, NEW) === 1 && shardOf(key, OLD) === 0) as string;
   await using before = await openNode({ ...options, shards: OLD.shards, bootstrap: true });
-  const lease = await store.lease({ ttlMs: 3_600_000 });
-  await store.put(first, 'v', { lease });
+  // A lease always knows the shard of its random name, so one lease would show a loss only half of the time.
+  const leases = await Promise.all(Array.from({ length: 16 }, () => store.lease({ ttlMs: 3_600_000 })));
+  const putAll = (tag: string) =>
+    Promise.all(leases.map((lease, at) => store.put(`key-{${tag}}${at}`, 'v', { lease })));
+  await putAll(first);
   await before.close();
   await using between = await openNode({ ...options, shards: NEW.shards });
-  assert.is(await store.count('key-'), 1);
-  await store.put(second, 'v', { lease });
+  assert.is(await store.count('key-'), leases.length);
+  await putAll(second);
   await between.close();
   await using _after = await openNode({ ...options, shards: OLD.shards });
-  assert.is(await store.count('key-'), 2);
-  await lease.release();
+  assert.is(await store.count('key-'), 2 * leases.length);
+  await Promise.all(leases.map((lease) => lease.release()));
   await until(async () => (await store.count('key-')) === 0);
 });
 
