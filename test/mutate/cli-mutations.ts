@@ -2,17 +2,13 @@
 import { type Mutation, m } from './mutation.ts';
 
 export const CLI_MUTATIONS: readonly Mutation[] = [
-  {
-    ...m(
-      'cli/main',
-      'LOADS_MACHINE.includes(args[0])',
-      'false',
-      "cli: a timer in a machine's module keeps the process alive",
-      ['integration/cli/offline-machine.test'],
-    ),
-    // The build leaves only an import in the entry point.
-    file: 'joined/src/cli/main.js',
-  },
+  m(
+    'cli/main',
+    'LOADS_MACHINE.includes(args[0])',
+    'false',
+    "cli: a timer in a machine's module keeps the process alive",
+    ['integration/cli/offline-machine.test'],
+  ),
   m(
     'cli/commands/backup',
     "isReplayed && (isJson || file === '-')",

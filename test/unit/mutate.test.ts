@@ -9,8 +9,11 @@ import { isInScope } from '../scopes.ts';
 const test = suite('mutate');
 
 test('the text of every mutation occurs exactly once in its compiled file', () => {
+  const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
   const stale = EVERY_MUTATION.filter(({ file, find }) => {
-    const text = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
+    // The build leaves only an import of its bundle in an entry point. `npm run mutate` compiles that file again.
+    const compiled = read(file);
+    const text = compiled.includes(`/joined/${file}`) ? read(`joined/${file}`) : compiled;
     return text.split(find).length !== 2;
   });
   assert.equal(
