@@ -14,7 +14,7 @@ import { SimMember } from './sim-member.ts';
 import type { SimOptions } from './sim-options.ts';
 import { Simulator } from './simulator.ts';
 
-const SEEDS = 20;
+const SEEDS = 80;
 const TICKS = 1500;
 
 const test = suite('sim sabotage');

@@ -217,7 +217,11 @@ scripted('a node stops if later code has replayed a switch with another result',
   await deploy(operator, bad, sum('plain', 1, '2&throws'));
   await deploy(operator, good[0], sum('plain', 1, '2'));
   await good[1].stop('close');
-  // A leader proposes nothing until it has applied its opening, so that must come first.
+  // The node must follow, because a leader that applies nothing would log no later slots.
+  await operator.until('another node leads', async () => {
+    if (shardAt(bad).role === 'leader') await codeOf(bad, async (node) => node.transferLeadership(0, good[0].id));
+    return shardAt(good[0]).role === 'leader';
+  });
   await propose(good[0], 0);
   // The node applies the switch only after it has logged later slots, and so will replay it from its own log.
   const { applyChosen } = GroupDriver.prototype;
