@@ -40,11 +40,8 @@ const STARTING = new LoopBudget(SLICE_MS);
 const FOLLOWING = new LoopBudget(SLICE_MS);
 /** This many pages take a few milliseconds, and a distant node still resumes hundreds of streams per second. */
 const RESUMING = new StartGate(32);
-/**
- * A stream that loads its keys holds a page, so only some may do so at a time. Each also takes a round trip per shard, so
- * fewer places would let a distant node start only a dozen streams per second.
- */
-const LOADING = new StartGate(32);
+/** A stream that loads its keys holds a page of each shard, so few of them share the thread at a time. */
+const LOADING = new StartGate(8);
 
 export async function respondWithRevisions(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));

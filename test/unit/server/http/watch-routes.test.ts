@@ -97,7 +97,7 @@ test('only a few streams load their keys at a time, and all get their turn', asy
       texts[i] += chunk;
     });
   await until(() => texts.every((text) => text.includes('event: reset')));
-  assert.is(held.length, 32);
+  assert.is(held.length, 8);
   target.read = read;
   for (const go of held) go();
   await until(() => texts.every((text) => /"value":"value".*event: ready/s.test(text)));
