@@ -24,7 +24,7 @@ export interface StoreOptions extends ProposeOptions {
   /** The consistency of reads that do not specify one. Default: 'linearizable'. */
   consistency?: Consistency;
   /**
-   * How long the `id` of a write is remembered, in milliseconds. Default: one day. Each id takes about 260 bytes of
+   * How long the `id` of a write is remembered, in milliseconds. Default: one day. Each id takes about 170 bytes of
    * memory on every replica for this long.
    */
   idsKeptMs?: number;
