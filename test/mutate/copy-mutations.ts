@@ -5,6 +5,7 @@ const HOLD = ['unit/engine/backup/message-hold'];
 const IMAGES = ['unit/engine/resharding/build/message-repartition'];
 const CHANGES = ['property/reshard-changes'];
 const IDS = ['unit/engine/resharding/build/placement'];
+const RELAY = ['resharding/stopped-relay'];
 const SIM = ['sim/nodes/message-copies'];
 
 export const COPY_MUTATIONS: readonly Mutation[] = [
@@ -24,10 +25,8 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     HOLD,
   ),
   m('engine/backup/new-directory', 'kind === RESERVED_HOLD', 'false', 'copies: a restore keeps the hold (B1)', SIM),
-  m('open/open-cluster', 'void made.relay.stop();', ';', 'copies: a cluster relays while it is captured (B2)', [
-    'resharding/stopped-relay',
-  ]),
-  m('open/start-node', 'void coordinator.relay.stop();', ';', 'copies: a node relays while it is captured (B2)', SIM),
+  m('open/open-cluster', 'void made.relay.stop();', ';', 'copies: a cluster relays while it is captured (B2)', RELAY),
+  m('open/start-node', 'void coordinator.relay.stop();', ';', 'copies: a node relays while it is captured (B2)', RELAY),
   m(
     'engine/resharding/build/message-repartition',
     'isAfter(message.atMs, numberOfKey(key), this.#channels.cursorOf(shard, shardOfKey(key)))',
