@@ -72,6 +72,11 @@ test('a machine that workers would not find, or would take for another one, is r
       await failureOf(openTestCluster({ machine })),
       /MACHINE_MODULE \S*several\.mjs defines.*file of its own/,
     );
+  // The only machine that this module exports has the same name, version and callers as the hidden one.
+  const { hidden } = await import(
+    write(modules, 'one.mjs', 'export default make(1); export const hidden = [make(2)];')
+  );
+  assert.match(await failureOf(openTestCluster({ machine: hidden[0] })), /MACHINE_MODULE \S*one\.mjs defines/);
   for (const machine of [{ ...tally }, tally.definition as never, import('./tally.ts') as never])
     assert.match(await failureOf(openTestCluster({ machine })), /CONFIG .*not a result of defineMachine/);
   const inline = { state: 'store', apply() {}, query() {} } as const;
