@@ -25,8 +25,11 @@ export interface PinnedCode extends CodeFiles {
 /** It also matches in strings, which pins one more file. */
 const RELATIVE_IMPORT = /\b(?:from|import|import\(|require\()\s*['"](\.\.?\/[^'"\n]+)['"]/g;
 const TYPE_IMPORT = /^(?:import|export) type (?:\{[^{}]*\}|\w+|\* as \w+) from/gm;
-/** JSDoc, whose types may come from any file, and the comments that begin a line. Others are hard to tell from strings. */
-const COMMENT = /^[ \t]*\/\/.*|(?:^[ \t]*\/\*|(?<=[\s(])\/\*\*\s)[\s\S]*?\*\//gm;
+/**
+ * JSDoc, whose types may come from any file, and the comments that begin a line. Others are hard to tell from strings.
+ * JSDoc does not start within a line comment.
+ */
+const COMMENT = /^[ \t]*\/\/.*|(?:^[ \t]*\/\*|(?<=[\s(])\/\*\*(?<!\/\/.{0,200})\s)[\s\S]*?\*\//gm;
 const SOURCE = /\.[cm]?[jt]sx?$/;
 
 function contentOf(path: string): Buffer | undefined {
