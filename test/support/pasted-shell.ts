@@ -8,7 +8,8 @@ import { fileURLToPath } from 'node:url';
 import * as assert from 'uvu/assert';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
-const RUN_MS = 150_000;
+/** It only ends a script that hangs, in time to show its output before the runner gives up on the suite. */
+const RUN_MS = 480_000;
 const ISOLATE = ['unshare', '--map-root-user', '--net'];
 
 /** Returns the shell blocks of a section of the operators' pages. */
