@@ -5,7 +5,8 @@
  *   npm run binaries                  all targets; the first build of each takes a minute for zig's C++ library
  *   npm run binaries -- linux-arm64   only the named targets
  *
- * This is part of publishing, not of `npm run build`. Windows and macOS get only the portable part of the addon.
+ * This is part of publishing, not of `npm run build`, and it installs zig with micromamba. Windows and macOS get only
+ * the portable part of the addon.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -14,7 +15,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { packageRoot } from '../src/platform/module-url.ts';
 import { DARWIN_FLAGS, FLAGS, includeFolders, listFiles, unitsFor } from './compile.ts';
+import { installCached } from './conda-forge.ts';
 
+const ZIG = 'zig=0.13.0';
 /** Maps the name of each prebuilt addon file to the zig target for which it is compiled. `linux` means glibc. */
 const TARGETS: Readonly<Record<string, string>> = {
   'linux-x64': 'x86_64-linux-gnu.2.28',
@@ -123,13 +126,12 @@ function nodeApiPointers(): string {
 }
 
 function zig(folder: string, args: string[]): void {
-  const { status, error, stderr } = spawnSync('zig', args, {
+  const { status, error, stderr } = spawnSync(join(installCached([ZIG]), 'zig'), args, {
     cwd: folder,
     encoding: 'utf8',
     stdio: ['ignore', 'inherit', 'pipe'],
   });
-  if (error !== undefined)
-    throw new Error(`Cannot start zig (${error.message}). Use npm run binaries, which installs it.`);
+  if (error !== undefined) throw error;
   if (status !== 0) throw new Error(`zig ${args.slice(0, 3).join(' ')} failed:\n${stderr}`);
 }
 

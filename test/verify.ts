@@ -67,9 +67,12 @@ const CHECKS: Readonly<Record<string, Check>> = {
     command: ['integration/client/remote-events.test.js'],
     env: { SYNOD_TEST_SHARDS: '16384', MALLOC_MMAP_MAX_: '1000000' },
   },
-  installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },
+  installed: {
+    summary: 'installs the package as users do; needs micromamba',
+    command: ['platforms/installed/main.js'],
+  },
   examples: {
-    summary: "runs the manual's examples uncompiled on Node.js 24 and 26",
+    summary: "runs the manual's examples uncompiled on Node.js 24 and 26; needs micromamba",
     command: ['platforms/installed/examples.js'],
   },
   git: { summary: 'installs from a git URL with npm, pnpm and Yarn', command: ['platforms/installed/from-git.js'] },
@@ -85,7 +88,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: "follows the manual's procedures against the real controller; needs micromamba",
     command: ['platforms/kubernetes/main.js'],
   },
-  windows: { summary: 'runs the package on Windows, under Wine', command: ['platforms/installed/windows.js'] },
+  windows: {
+    summary: 'runs the package on Windows, under Wine; needs micromamba',
+    command: ['platforms/installed/windows.js'],
+  },
   arm64: { summary: 'runs the package on emulated arm64', command: ['platforms/installed/arm64.js'] },
   guest: { summary: 'tests RDMA and persistent memory in an emulated machine', command: ['platforms/guest/main.js'] },
 };

@@ -101,6 +101,7 @@ function parseDeployment(kind: string, values: FlagValues): Deployment {
 /** Returns a Containerfile for an image that runs as the user `nobody` and works with a read-only root file system. */
 export function containerFile(): string {
   return `# Build it in the directory of the package tarball: npm run binaries && npm pack, then docker build -t synod -f Containerfile .
+# npm run binaries needs Linux and micromamba.
 FROM node:22-bookworm-slim
 COPY synod-*.tgz /tmp/
 RUN npm install --global --omit=optional /tmp/synod-*.tgz && rm -rf /tmp/* \\

@@ -1,7 +1,7 @@
 /**
  * `npm run verify -- examples [24 26]` runs the manual's examples on current releases of Node.js, which take TypeScript
  * and `await using` without a compiler. It also runs the tests of the globals that a machine sees, which differ between
- * releases. An argument is a release, which is a download of 50 MB, or the path of a `node` binary.
+ * releases. An argument is a release, which micromamba installs, or the path of a `node` binary.
  */
 import { join, resolve, sep } from 'node:path';
 import { installNode, ROOT, run, Steps, withFolder } from './kit.ts';

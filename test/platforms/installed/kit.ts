@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { installAt } from '../../../native/conda-forge.ts';
 
 export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..');
 const COMMAND_MS_MAX = 300_000;
@@ -65,11 +66,10 @@ export function install(folder: string, ...packages: string[]): void {
   run(folder, 'npm', 'install', '--no-audit', '--no-fund', ...packages);
 }
 
-/** Installs a release of Node.js into a new project folder, and returns the path of its binary. */
+/** Installs a release of Node.js, such as `22` or `latest`, into a new folder, and returns the path of its binary. */
 export function installNode(folder: string, release: string): string {
-  const system = `node-${process.platform}-${process.arch}`;
-  install(folder, `${system}@${release}`);
-  return join(folder, 'node_modules', system, 'bin', 'node');
+  installAt(folder, [release === 'latest' ? 'nodejs' : `nodejs=${release}`]);
+  return join(folder, 'bin', 'node');
 }
 
 export function readmeExample(): string {

@@ -1,7 +1,7 @@
 /**
  * `npm run verify -- installed [22 24]` installs the packed package into an empty folder. It checks the size, runs
- * package linters and bundlers, and runs the package on all or the named Node.js releases. Each release is a download
- * of 50 MB. Run `npm run binaries` first.
+ * package linters and bundlers, and runs the package on all or the named Node.js releases. Each release is installed
+ * with micromamba. Run `npm run binaries` first.
  */
 import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';

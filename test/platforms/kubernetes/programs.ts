@@ -1,27 +1,14 @@
 /** Installs the programs of a Kubernetes control plane from conda-forge, and runs child processes that log to files. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { closeSync, openSync } from 'node:fs';
+import { installCached } from '../../../native/conda-forge.ts';
 
 const PACKAGES = ['kubernetes-server=1.34.3', 'kubernetes-client=1.34.3', 'etcd=3.4.16'];
 
-/** Returns the folder of the programs. A complete installation is kept for later runs. */
+/** Returns the folder of the programs. */
 export function installPrograms(): string {
-  const prefix = join(tmpdir(), `synod-${PACKAGES.join('-').replaceAll('=', '-')}`);
-  const mark = join(prefix, 'installed');
-  if (!existsSync(mark)) {
-    rmSync(prefix, { recursive: true, force: true });
-    const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
-    try {
-      execFileSync('micromamba', [...args, ...PACKAGES], { stdio: ['ignore', 'ignore', 'inherit'] });
-    } catch (cause) {
-      throw new Error(`This check needs micromamba, in order to install ${PACKAGES.join(', ')}.`, { cause });
-    }
-    writeFileSync(mark, '');
-  }
-  return join(prefix, 'bin');
+  return installCached(PACKAGES);
 }
 
 const running = new Set<ChildProcess>();

@@ -1,0 +1,33 @@
+/** Installs programs from conda-forge with micromamba, for publishing and for the platform checks. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+
+/** Installs packages into the new folder `prefix`. `platform`, such as `win-64`, defaults to this machine's. */
+export function installAt(prefix: string, packages: readonly string[], platform?: string): void {
+  const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
+  if (platform !== undefined) args.push('--platform', platform);
+  try {
+    execFileSync('micromamba', [...args, ...packages], { stdio: ['ignore', 'ignore', 'inherit'] });
+  } catch (cause) {
+    const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT';
+    const reason = isMissing ? 'Install micromamba, and put it on the PATH.' : 'micromamba has printed the reason.';
+    throw new Error(`Cannot install ${packages.join(', ')} from conda-forge. ${reason}`, { cause });
+  }
+}
+
+/**
+ * Installs packages unless an earlier run has done so, and returns the folder of their programs. They are kept in the
+ * home directory, because other users could replace a compiler in the shared temporary folder.
+ */
+export function installCached(packages: readonly string[]): string {
+  const prefix = join(homedir(), '.cache', 'synod', packages.join('-').replaceAll('=', '-'));
+  const mark = join(prefix, 'installed');
+  if (!existsSync(mark)) {
+    rmSync(prefix, { recursive: true, force: true });
+    installAt(prefix, packages);
+    writeFileSync(mark, '');
+  }
+  return join(prefix, 'bin');
+}
