@@ -1,4 +1,8 @@
-/** Replaces the global timeouts, intervals and clocks with ones that a test advances. Immediates stay real. */
+/**
+ * Replaces the global timeouts, intervals and clocks with ones that a test advances. Immediates stay real. So does the
+ * time of work that began earlier, such as the renewal of a lock that another test file in this process still holds.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as turn } from 'node:timers/promises';
 
 interface Timer {
@@ -16,11 +20,15 @@ export class VirtualTimers implements Disposable {
   readonly #timers = new Set<Timer>();
   readonly #real = { setTimeout, setInterval, clearTimeout, clearInterval };
   readonly #realDateNow = Date.now;
+  readonly #isOwn = new AsyncLocalStorage<true>();
 
   constructor() {
+    this.#isOwn.enterWith(true);
     const start =
       (repeats: boolean) =>
-      (callback: (...args: unknown[]) => void, ms: number, ...args: unknown[]): Timer => {
+      (callback: (...args: unknown[]) => void, ms: number, ...args: unknown[]): Timer | NodeJS.Timeout => {
+        if (!this.#isOwn.getStore())
+          return (repeats ? this.#real.setInterval : this.#real.setTimeout)(callback, ms, ...args);
         const timer: Timer = {
           ...{ dueMs: this.nowMs + ms, periodMs: repeats ? ms : undefined },
           ...{ run: () => callback(...args), ref: () => timer, unref: () => timer },
@@ -33,8 +41,9 @@ export class VirtualTimers implements Disposable {
     };
     const fakes = { setTimeout: start(false), setInterval: start(true), clearTimeout: clear, clearInterval: clear };
     Object.assign(globalThis, fakes);
-    performance.now = () => this.nowMs;
-    Date.now = () => this.nowMs + this.wallOffsetMs;
+    const realNow = performance.now.bind(performance);
+    performance.now = () => (this.#isOwn.getStore() ? this.nowMs : realNow());
+    Date.now = () => (this.#isOwn.getStore() ? this.nowMs + this.wallOffsetMs : this.#realDateNow());
   }
 
   get count(): number {
@@ -66,6 +75,7 @@ export class VirtualTimers implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#isOwn.disable();
     Object.assign(globalThis, this.#real);
     Reflect.deleteProperty(performance, 'now');
     Date.now = this.#realDateNow;
