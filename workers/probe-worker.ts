@@ -4,6 +4,7 @@
  */
 import { createServer } from 'node:http';
 import type { MessagePort } from 'node:worker_threads';
+import { bindServer } from '../src/api/bind-server.ts';
 
 export interface ProbeTask {
   /** A string describes the current step of the start, and null ends the task. */
@@ -26,13 +27,15 @@ export function run({ control, host, port }: ProbeTask): Promise<void> {
       server.close(() => resolve());
       server.closeAllConnections();
     };
+    const follow = (step: string | null): void => {
+      if (step === null) end();
+      else starting = step;
+    };
     // The monitor reports an address that cannot be used.
     server.on('error', end);
-    server.listen({ host, port, exclusive: true }, () => {
-      control.on('message', (step: string | null) => {
-        if (step === null) end();
-        else starting = step;
-      });
-    });
+    bindServer(server, { host, port }).then(
+      () => control.on('message', follow),
+      () => {},
+    );
   });
 }

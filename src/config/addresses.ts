@@ -54,12 +54,6 @@ export function checkMembers(value: unknown): readonly Member[] {
   );
 }
 
-/** Returns true if only processes on this machine can reach the host. */
-export function isLoopback(host: string): boolean {
-  if (host === 'localhost' || host === '::1') return true;
-  return isIP(host) === 4 && host.startsWith('127.');
-}
-
 /** Returns true for a wildcard address such as 0.0.0.0 or ::. */
 export function isUnspecified(host: string): boolean {
   if (isIP(host) !== 6) return /^0+(\.0+){0,3}$/.test(host);

@@ -1,6 +1,8 @@
 /** The exports of `config` that the other source directories may import. */
+
+export { isLoopback } from '../api/loopback.ts';
 export { type AccessEntry, ROLES, type Role, readAccessFile } from './access-file.ts';
-export { type Address, checkMembers, formatAddress, formatMember, isLoopback, type Member } from './addresses.ts';
+export { type Address, checkMembers, formatAddress, formatMember, type Member } from './addresses.ts';
 export { withClusterLimit } from './command-limit.ts';
 export { type LayoutPlan, planLayout, requestedWorkers, type StoredLayout } from './layout-plan.ts';
 export { type ConfigSources, type LoadedConfig, loadConfig, loadNodeConfig } from './load.ts';

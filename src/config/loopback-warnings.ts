@@ -4,7 +4,8 @@
  */
 import { lookup as lookupHost } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { type Address, formatAddress, formatMember, isLoopback, type Member } from './addresses.ts';
+import { isLoopback } from '../api/loopback.ts';
+import { type Address, formatAddress, formatMember, type Member } from './addresses.ts';
 import type { NodeConfig } from './types.ts';
 
 type Lookup = (host: string) => Promise<readonly { address: string }[]>;

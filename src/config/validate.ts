@@ -7,7 +7,8 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Address, formatMember, isLoopback, isUnspecified, type Member } from './addresses.ts';
+import { isLoopback } from '../api/loopback.ts';
+import { type Address, formatMember, isUnspecified, type Member } from './addresses.ts';
 import { defaultLimit, laneBytesFor } from './command-limit.ts';
 import { type LayoutSettings, planLayout } from './layout-plan.ts';
 import { CHOSEN_WORKERS, fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';

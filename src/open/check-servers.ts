@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
-import { bindHost } from '../api/bind-host.ts';
+import { bindServer } from '../api/bind-server.ts';
 import { type Address, type Config, type NodeConfig, readAccessFile } from '../config/index.ts';
 import { listenError } from '../server/listen-error.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
@@ -31,8 +31,7 @@ async function tryListening(addresses: Record<string, Address | 'off' | undefine
     for (const [setting, address] of Object.entries(addresses)) {
       if (address === undefined || address === 'off' || address.port === 0) continue;
       const server = createServer((socket) => socket.destroy());
-      const { host, port } = address;
-      await once(server.listen({ ...bindHost(host), port, exclusive: true }), 'listening').catch((cause: unknown) => {
+      await bindServer(server, address).catch((cause: unknown) => {
         throw listenError(setting, address, cause);
       });
       servers.push(server);

@@ -5,8 +5,9 @@
 
 import { combineStatuses } from '../api/credential-status.ts';
 import type { NodeEndpoint } from '../api/endpoints.ts';
+import { IPV4_MAPPED, isLoopback } from '../api/loopback.ts';
 import { renderMetrics } from '../api/prometheus.ts';
-import { isLoopback, type NodeConfig, replyBudgetBytes } from '../config/index.ts';
+import { type NodeConfig, replyBudgetBytes } from '../config/index.ts';
 import { keyOfKvCommand } from '../machine/kv/protocol/single-key.ts';
 import { AccessFile } from './access-file.ts';
 import { HttpServer } from './http/server.ts';
@@ -29,7 +30,9 @@ export async function openNodeEndpoint(
   const { listen, insecure, streamsMax } = client;
   const respListen = config.resp.listen;
   if (listen === undefined && respListen === undefined) return undefined;
-  const isRemote = (address: typeof listen): boolean => address !== undefined && !isLoopback(address.host);
+  // Clients of a listener on a mapped address, such as `::ffff:127.0.0.1`, rely on it to use TLS.
+  const isRemote = (address: typeof listen): boolean =>
+    address !== undefined && (!isLoopback(address.host) || IPV4_MAPPED.test(address.host));
   const material = isRemote(listen) || isRemote(respListen) ? await loadNodeTls(config) : undefined;
   const tlsAt = (address: typeof listen) => (isRemote(address) ? material?.options : undefined);
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;

@@ -7,14 +7,15 @@
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
-import { bindHost } from '../../api/bind-host.ts';
+import { bindServer } from '../../api/bind-server.ts';
 import type { Reason } from '../../api/link-reasons.ts';
+import { isLoopback } from '../../api/loopback.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HANDSHAKE_MS_MAX, PENDING_MAX, PENDING_PER_ADDRESS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { CertifiedConnections, withoutResumption } from '../tls/certified-connections.ts';
 import { lineOf } from './dialer.ts';
-import { describeError, isLoopback, type PeerSocket } from './peer-socket.ts';
+import { describeError, type PeerSocket } from './peer-socket.ts';
 
 export interface ListenerEvents {
   /**
@@ -56,25 +57,21 @@ export class Listener {
   /**
    * Starts listening and resolves to the bound address. Rejects with ERR_SYNOD_LISTEN if the address cannot be bound.
    */
-  listen(host: string, port: number): Promise<{ host: string; port: number }> {
+  async listen(host: string, port: number): Promise<{ host: string; port: number }> {
     const server = this.#server;
-    return new Promise((resolve, reject) => {
-      server.once('error', (cause) => {
-        const message =
-          `Node cannot listen on ${host}:${port}: ${describeError(cause)}. Choose another address (listen), or ` +
-          'stop the process that uses it.';
-        reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
-      });
-      // Without `exclusive`, a worker of node:cluster would listen through its primary, and share the port.
-      server.listen({ ...bindHost(host), port, exclusive: true }, () => {
-        server.removeAllListeners('error');
-        server.on('error', (error) => this.#events.onRefused('closed', describeError(error), ''));
-        this.#renew();
-        this.#unwatch = this.#material?.watch(this.#renew);
-        const address = server.address() as AddressInfo;
-        resolve({ host: address.address, port: address.port });
-      });
-    });
+    try {
+      await bindServer(server, { host, port });
+    } catch (cause) {
+      const message =
+        `Node cannot listen on ${host}:${port}: ${describeError(cause)}. Choose another address (listen), or ` +
+        'stop the process that uses it.';
+      throw new SynodError('ERR_SYNOD_LISTEN', message, { cause });
+    }
+    server.on('error', (error) => this.#events.onRefused('closed', describeError(error), ''));
+    this.#renew();
+    this.#unwatch = this.#material?.watch(this.#renew);
+    const address = server.address() as AddressInfo;
+    return { host: address.address, port: address.port };
   }
 
   close(): void {

@@ -14,10 +14,7 @@ export interface PeerSocket {
   isNode(nodeId: number): boolean;
 }
 
-/** True for addresses and names that do not leave this machine. */
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^(?:::ffff:)?127\./.test(host);
-}
+export { isLoopback } from '../../api/loopback.ts';
 
 /** Matches the error codes of TLS and of OpenSSL's certificate verification. */
 const CERTIFICATE_CODES =

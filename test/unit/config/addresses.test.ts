@@ -1,7 +1,7 @@
 /** Tests the parsing of addresses and member lists. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { address, formatAddress, formatMember, isLoopback, members } from '../../../src/config/addresses.ts';
+import { address, formatAddress, formatMember, members } from '../../../src/config/addresses.ts';
 
 const test = suite('config/addresses');
 
@@ -83,13 +83,6 @@ test('too many members, duplicate ids and duplicate addresses are rejected', () 
     null,
   ]) {
     assert.is(read(value), undefined, JSON.stringify(value));
-  }
-});
-
-test('only loopback hosts are recognized as loopback', () => {
-  for (const host of ['127.0.0.1', '127.8.8.8', '::1', 'localhost']) assert.ok(isLoopback(host), host);
-  for (const host of ['0.0.0.0', '::', '10.0.0.1', '127.example.org', 'localhost.example.org']) {
-    assert.not(isLoopback(host), host);
   }
 });
 

@@ -1,19 +1,11 @@
 /** What addresses and errors of sockets mean. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { describeError, isLoopback, reasonOfError } from '../../../../src/transport/connection/peer-socket.ts';
+import { describeError, reasonOfError } from '../../../../src/transport/connection/peer-socket.ts';
 
 const test = suite('transport/connection/peer-socket');
 
 const error = (code: string): Error => Object.assign(new Error('what happened'), { code });
-
-test('loopback addresses are recognized', () => {
-  for (const host of ['127.0.0.1', '127.8.9.1', '::1', 'localhost', '::ffff:127.0.0.1'])
-    assert.ok(isLoopback(host), host);
-  for (const host of ['0.0.0.0', '::', '10.0.0.1', 'node-1', '', '128.0.0.1', '1127.0.0.1', 'localhost.example.org']) {
-    assert.not.ok(isLoopback(host), host);
-  }
-});
 
 test('certificate errors are distinguished from network errors', () => {
   for (const code of [
