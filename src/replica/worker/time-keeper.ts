@@ -208,6 +208,14 @@ export class TimeKeeper {
     return this.#proposeTime() && !this.#awaitsLeap();
   }
 
+  /**
+   * Returns true if a switch of the machine's version may be proposed now. A new leader logs its first calendar only
+   * after the switch, so that the timers whose date has passed run under the new version.
+   */
+  admitsSwitch(): boolean {
+    return this.open(false) && (this.#ms[OFFSET] === -NEVER || this.admitsCommands());
+  }
+
   /** Makes the next commands wait for a calendar. The kv machine has ignored those before its upgrade. */
   forgetCalendar(): void {
     this.#ms[OFFSET] = -NEVER;
@@ -232,14 +240,20 @@ export class TimeKeeper {
     const stampMs = this.#driver.applier.isStamped ? this.#driver.wallMs() + this.#ms[ADVANCED] : 0;
     this.#readClock();
     this.#ms[PROPOSED] = this.#ms[NOW];
-    this.#propose(length, stampMs);
+    this.#propose(this.#batch.offset, length, stampMs);
   }
 
-  #propose(length: number, stampMs: number): void {
+  /** Proposes a staged switch of the machine's version. Its migration may set times to live, which count from here. */
+  proposeSwitch(offset: number, length: number): void {
+    this.#readClock();
+    this.#ms[PROPOSED] = this.#ms[NOW];
+    this.#propose(offset, length, 0);
+  }
+
+  #propose(offset: number, length: number, stampMs: number): void {
     assert(this.#isOpen, 'S19: a leader must be open before it gives a batch a log time');
     const ms = this.#ms;
     const { stagedWords } = this.#log;
-    const { offset } = this.#batch;
     writeBatchHeader(stagedWords, offset, this.tag, ms[PROPOSED]);
     const slot = this.#driver.propose(
       offset,
@@ -268,7 +282,7 @@ export class TimeKeeper {
     }
     ms[OFFSET] = offset;
     ms[EMPTY] = ms[PROPOSED];
-    this.#propose(length, offset + ms[PROPOSED]);
+    this.#propose(this.#batch.offset, length, offset + ms[PROPOSED]);
     return true;
   }
 

@@ -19,6 +19,9 @@ import type { GroupDriver } from '../group/driver.ts';
 import type { Agreement, MachineSetup } from './protocol.ts';
 import type { TimeKeeper } from './time-keeper.ts';
 
+const batchBytesOf = (text: Uint8Array): number =>
+  BATCH_HEADER_BYTES + align(RECORD_HEADER_BYTES + text.length, RECORD_ALIGNMENT);
+
 export class VersionSwitcher {
   readonly #driver: GroupDriver;
   readonly #log: Wal;
@@ -82,7 +85,12 @@ export class VersionSwitcher {
     if (this.#raisedIn === leadershipSerial && this.#raisedTo >= rules) return true;
     if (this.#driver.applier.version.level >= RULES_08 && !time.open(false)) return false;
     const { idleTicks } = quiescence;
-    if (!this.#propose(Buffer.from(JSON.stringify(rulesRecord(rules))), time)) return false;
+    const text = Buffer.from(JSON.stringify(rulesRecord(rules)));
+    const at = this.#stage(text);
+    if (at < 0) return false;
+    // This record runs no code of the machine, so it needs no log time.
+    writeBatchHeader(this.#log.stagedWords, at, time.tag, 0);
+    this.#driver.propose(at, batchBytesOf(text));
     quiescence.discountProposal(idleTicks);
     this.#raisedIn = leadershipSerial;
     this.#raisedTo = rules;
@@ -98,24 +106,25 @@ export class VersionSwitcher {
     // switch, or it would run under version 0.
     if (!this.#isAgreed) return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
     // Wait until the slots of earlier leaders are applied, because one of them may already contain the version switch.
-    // The calendar follows the switch, so that the timers whose date has passed run under the new version.
-    if (!time.open(false) || !this.#propose(applier.version.switchRecord(this.#driver.wallMs()), time)) return false;
+    if (!time.admitsSwitch()) return false;
+    const text = applier.version.switchRecord(this.#driver.wallMs());
+    const at = this.#stage(text);
+    if (at < 0) return false;
+    time.proposeSwitch(at, batchBytesOf(text));
     this.#proposedIn = replica.state.leadershipSerial;
     return true;
   }
 
-  #propose(text: Uint8Array, { tag }: TimeKeeper): boolean {
-    const driver = this.#driver;
-    const size = RECORD_HEADER_BYTES + text.length;
-    const length = BATCH_HEADER_BYTES + align(size, RECORD_ALIGNMENT);
-    const at = driver.canPropose(length) ? this.#log.stage(length) : -1;
-    if (at < 0) return false;
+  /** Stages a batch of one switch record, without its header. Returns its offset, or -1 if there is no room. */
+  #stage(text: Uint8Array): number {
+    const length = batchBytesOf(text);
+    const at = this.#driver.canPropose(length) ? this.#log.stage(length) : -1;
+    if (at < 0) return at;
     const { stagedBytes, stagedWords } = this.#log;
     stagedBytes.fill(0, at, at + length);
-    writeBatchHeader(stagedWords, at, tag, 0);
-    stagedWords.set([size, TYPE_SWITCH << RECORD_TYPE_SHIFT], (at + BATCH_HEADER_BYTES) >> 2);
-    stagedBytes.set(text, at + BATCH_HEADER_BYTES + RECORD_HEADER_BYTES);
-    driver.propose(at, length);
-    return true;
+    const record = at + BATCH_HEADER_BYTES;
+    stagedWords.set([RECORD_HEADER_BYTES + text.length, TYPE_SWITCH << RECORD_TYPE_SHIFT], record >> 2);
+    stagedBytes.set(text, record + RECORD_HEADER_BYTES);
+    return at;
   }
 }

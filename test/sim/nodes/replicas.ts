@@ -4,7 +4,7 @@
  *   log       all members apply the same value in a slot
  *   state     all members have the same snapshot image after a slot
  *   restore   a copy that is restored from that image, and applies the following slots, keeps the same image
- *   time      log time has not advanced further than real time since any earlier command was proposed
+ *   time      log time has not advanced further than real time since any earlier command or version switch was proposed
  *
  * Images are taken at some slots only, and less often as they grow.
  */
@@ -123,7 +123,9 @@ export class ReplicaOracle {
         const result = applyValue.apply(this, value);
         const oracle = ReplicaOracle.current;
         if (oracle === undefined || driver?.applier !== this) return result;
-        oracle.#checkTime(this, driver.groupId, value, this.commands > commands);
+        // A migration may set a time to live, as a command may.
+        const isSwitch = this.version.switchSlot === value[4];
+        oracle.#checkTime(this, driver.groupId, value, this.commands > commands || isSwitch);
         oracle.#onApplied(this, driver.groupId, value);
         return result;
       },

@@ -56,6 +56,23 @@ class Scene {
     for (const { host } of this.cluster.members) host.agreeOnMachine({ isAgreed: false, rules });
   }
 
+  /** Makes every member switch to version 1, and returns the log times at which they have migrated. */
+  switchVersion(): number[] {
+    const logTimes: number[] = [];
+    for (const { applier } of this.drivers) {
+      const { version } = applier;
+      const apply = version.apply.bind(version);
+      version.code.version = 1;
+      version.apply = (record, at) => {
+        logTimes.push(at.logTimeMs);
+        return apply(record, at);
+      };
+    }
+    for (const { host } of this.cluster.members) host.agreeOnMachine({ isAgreed: true, rules: RULES_08 });
+    this.cluster.ticks(10);
+    return logTimes;
+  }
+
   client(member: number): NodeClient {
     const client = new NodeClient(this.cluster, member, 7 + member);
     this.cluster.ticks(10);
@@ -199,6 +216,28 @@ test('no date passes by the old calendar after the wall clock was set back', () 
   scene.cluster.ticks(250);
   assert.is(Math.max(...dates.slice(count)), reached);
   assert.ok(scene.wallMs - (dates.at(-1) as number) <= 1000);
+});
+
+test('a migration after a quiet period runs at the current log time, so that its times to live do not end early', () => {
+  const scene = new Scene();
+  const client = scene.client(0);
+  scene.cluster.ticks(1500);
+  const logTimes = scene.switchVersion();
+  client.put(1);
+  scene.cluster.ticks(10);
+  const agesMs = logTimes.map((ms) => scene.drivers[0].applier.logTimeMs - ms);
+  assert.equal(agesMs, [100, 100, 100]);
+});
+
+test('a switch of the version passes no date by the old calendar after the wall clock was set back', () => {
+  const scene = new Scene();
+  scene.setDue(HOUR_MS);
+  scene.cluster.ticks(250);
+  const { dates } = scene.machines[0];
+  const reached = dates.at(-1);
+  scene.stepMs = -HOUR_MS;
+  assert.is(scene.switchVersion().length, 3);
+  assert.is(Math.max(...dates.filter(Number.isFinite)), reached);
 });
 
 test('a new leader logs the calendar ahead of its reads if anything waits for its time', () => {
