@@ -6,6 +6,7 @@
 import type { LogState, MemberOverview, Problem, Verdict } from '../../api/overview.ts';
 import { expiryProblems, fileProblems } from './credential-health.ts';
 import { describeFaults, joined, replicaProblems } from './faults.ts';
+import { findRemedy } from './refusal-remedies.ts';
 
 export interface HealthInput {
   kind: 'node' | 'replica';
@@ -209,7 +210,8 @@ function problemsOf(member: MemberOverview): Problem[] {
   const { name, state, log, since } = member;
   const where = whereOf(member);
   if (state === 'down' && member.refusal !== undefined) {
-    const why = `The last handshake failed: ${member.refusal}. The logs of both nodes have the details.`;
+    const advice = [findRemedy(member.refusal) ?? [], 'The logs of both nodes have the details.'].flat().join(' ');
+    const why = `The last handshake failed: ${member.refusal}. ${advice}`;
     return [{ level: 'bad', since, what: `${name} cannot connect`, why, where, command: 'synod status' }];
   }
   if (state === 'down') {

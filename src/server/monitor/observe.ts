@@ -4,7 +4,6 @@
  */
 
 import type { CredentialStatus } from '../../api/credential-status.ts';
-import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import type { Fault, LogState, Overview } from '../../api/overview.ts';
 import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
@@ -12,6 +11,7 @@ import { GROUP_ERROR_FORKED, GROUP_ERROR_NONDETERMINISTIC } from '../../rings/la
 import { faultOf } from './faults.ts';
 import { sumMessages } from './message-health.ts';
 import type { Observation } from './monitor.ts';
+import { describeRefusal } from './refusal-remedies.ts';
 
 export type Member = Observation['nodes'][number];
 /**
@@ -22,25 +22,6 @@ export type Extras = Pick<Observation, 'inFlight' | 'p50' | 'p99' | 'lost'> & { 
 
 const LOG_STATES: readonly LogState[] = ['sound', 'slow', 'full', 'failed'];
 const BASE_36 = 36;
-/**
- * The reasons for a failed handshake with a peer that restarting the peer would not fix. For these, the monitor shows
- * the reason instead of advising a restart.
- */
-const REFUSALS: readonly Reason[] = [
-  'wireVersion',
-  'wrongCluster',
-  'notMember',
-  'wrongReceiver',
-  'wrongIncarnation',
-  'oldBoot',
-  'shards',
-  'plainText',
-  'certificate',
-  'keys',
-  'runsElsewhere',
-  'givenUp',
-  'machine',
-];
 
 /**
  * Converts the status of an in-process cluster into the monitor's input. `unlinkedOf(replica)` returns the replicas
@@ -120,11 +101,11 @@ export function observeNode(
     const { member = {}, unlinked = [] } = reports[index] ?? {};
     const isUp = !away.includes(id) || isSeen(id);
     const link = status.links.find(({ node }) => node === id);
-    const refusal = isUp ? undefined : REFUSALS.find((reason) => reason === link?.reason);
+    const refusal = isUp ? undefined : describeRefusal(link?.reason);
     return {
       ...UNREPORTED,
       ...member,
-      ...(refusal !== undefined && { refusal: REASONS[refusal].text }),
+      ...(refusal !== undefined && { refusal }),
       ...identity,
       unlinked: indexesOf(unlinked),
       state: isUp ? (member.state ?? 'up') : 'down',

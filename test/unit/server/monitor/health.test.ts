@@ -1,7 +1,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { REASONS } from '../../../../src/api/link-reasons.ts';
 import type { MemberOverview } from '../../../../src/api/overview.ts';
 import { assessHealth, type HealthInput } from '../../../../src/server/monitor/health.ts';
+import { describeRefusal } from '../../../../src/server/monitor/refusal-remedies.ts';
 
 const member = (id: number, changes: Partial<MemberOverview> = {}): MemberOverview => ({
   name: `node ${id}`,
@@ -152,6 +154,23 @@ test('a member that is refused gets the reason instead of the advice to restart 
   const [problem] = assessHealth(cluster({}, { state: 'down', refusal: 'the shard counts differ' })).problems;
   assert.is(problem.what, 'node 1 cannot connect');
   assert.match(problem.why, 'the shard counts differ');
+});
+
+test('every refusal in a handshake has a remedy, and an outdated member is told to upgrade', () => {
+  const adviceFor = (reason: string): string => {
+    const refusal = describeRefusal(reason);
+    return assessHealth(cluster({}, { state: 'down', ...(refusal && { refusal }) })).problems[0].why;
+  };
+  for (const [reason, { code, text }] of Object.entries(REASONS)) {
+    const isRefusal = code > REASONS.slow.code && code < REASONS.malformed.code;
+    assert.match(
+      adviceFor(reason).replace(text, ''),
+      isRefusal ? /failed: \. [A-Z].+\. The logs/ : /Start it again/,
+      reason,
+    );
+  }
+  assert.match(adviceFor('oldRelease'), /0\.6 or older; finish the upgrade to 0\.7 .* Upgrade the older node/);
+  assert.match(adviceFor('shards'), 'the same shards setting');
 });
 
 test('an excluded node says so, and does not claim that its writes are safe', () => {
