@@ -6,7 +6,7 @@
  *   grafana: { role: read, certificate: grafana.example.org }
  */
 import { SynodError } from '../base/errors.ts';
-import { readPlainFile } from './config-file.ts';
+import { type PlainFile, readPlainFile } from './config-file.ts';
 
 /** The client roles, from least to most privileged. Each role has all the rights of the roles listed before it. */
 export const ROLES = ['read', 'write', 'operate'] as const;
@@ -23,7 +23,7 @@ export interface AccessEntry {
 }
 
 const FIELDS = ['role', 'token', 'certificate'];
-const DIGEST = /^sha256:([0-9a-f]{64})$/i;
+const DIGEST = /^sha256:([0-9a-f]{64})$/;
 const DNS_NAME = /^[\w.*-]{1,253}$/;
 
 /**
@@ -31,7 +31,10 @@ const DNS_NAME = /^[\w.*-]{1,253}$/;
  * invalid.
  */
 export async function readAccessFile(path: string): Promise<readonly AccessEntry[]> {
-  const { content, sourceOf } = await readPlainFile(path);
+  return await readPlainFile(path, (file) => readEntries(path, file));
+}
+
+function readEntries(path: string, { content, sourceOf }: PlainFile): readonly AccessEntry[] {
   if (!isObject(content))
     throw fileError(path, 'expected a mapping from client names to roles, such as billing: { role: read, token: … }');
   const entries = Object.entries(content).map(([name, value]) =>
@@ -57,19 +60,24 @@ function readEntry(name: string, value: unknown, makeError: MakeError): AccessEn
   const unknown = Object.keys(value).find((field) => !FIELDS.includes(field));
   if (unknown !== undefined)
     throw makeError(`${unknown.slice(0, 40)} is unknown; the fields are ${FIELDS.join(', ')}`, unknown);
-  const { role, token, certificate } = value;
+  const [role, token, certificate] = FIELDS.map((field) => normalize(value[field]));
   if (!ROLES.includes(role as Role)) throw makeError(`role must be one of ${ROLES.join(', ')}`, 'role');
   if ((token === undefined) === (certificate === undefined))
     throw makeError('expected either a token or a certificate, but not both');
   if (token === undefined) {
     if (typeof certificate !== 'string' || !DNS_NAME.test(certificate))
       throw makeError("certificate must be a DNS name from the client's certificate", 'certificate');
-    return { name, role: role as Role, certificate: certificate.toLowerCase() };
+    return { name, role: role as Role, certificate };
   }
   const digest = DIGEST.exec(String(token))?.[1];
   if (digest === undefined)
     throw makeError('token must be the digest that synod token prints, such as sha256:…', 'token');
-  return { name, role: role as Role, token: digest.toLowerCase() };
+  return { name, role: role as Role, token: digest };
+}
+
+/** Roles, digests and DNS names are all independent of letter case and of surrounding spaces. */
+function normalize(value: unknown): unknown {
+  return typeof value === 'string' ? value.trim().toLowerCase() : value;
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

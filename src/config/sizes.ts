@@ -8,7 +8,7 @@ import type { Range } from './value-types.ts';
 export const WITH_UNIT = ', in bytes or with a unit such as MiB';
 
 const PREFIXES = 'KMGT';
-const SIZE = /^(\d{1,16})(?:\.(\d{1,6}))? ?(?:b|([kmgt])(ib?|b|))?$/i;
+const SIZE = /^(\d{1,16})(?:\.(\d{1,6}))?\s?(?:b|([kmgt])(ib?|b|))?$/i;
 
 /** Extends a range of whole numbers to sizes with a unit. */
 export function size(bytes: Range): Range {

@@ -7,7 +7,8 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
 import { layerOfFile } from '../../../src/config/config-file.ts';
 import { decodeText } from '../../../src/config/decode-text.ts';
-import type { Layer } from '../../../src/config/resolve.ts';
+import { loadNodeConfig } from '../../../src/config/load.ts';
+import { type Layer, resolveSettings } from '../../../src/config/resolve.ts';
 import { NODE_SETTINGS } from '../../../src/config/validate.ts';
 
 const test = suite('config/config-file');
@@ -87,8 +88,71 @@ test('invalid YAML, duplicate keys and tags are rejected with their line', async
 });
 
 test('a .json file must be strict JSON', async () => {
-  assert.match(await refusal('a.json', 'shards: 8\n'), /^a.json: /);
+  assert.match(await refusal('a.json', 'shards: 8\n'), /^a.json:1: invalid JSON/);
   assert.match(await refusal('b.json', '{ "shards": 8, "shards": 9 }'), /^b.json:1: Map keys must be unique/);
+});
+
+test('a syntax error in JSON names its line, and quotes none of the file', async () => {
+  const lines = ['{', '  "cluster": "secret",', '  "tls": {', '    "ca": "a.pem"', '  },', '  "id": 1', '}', ''];
+  const mistakes: [line: number, text: string, reported?: number][] = [
+    [2, '  "cluster": secret,'],
+    [2, '  "cluster": "secret,'],
+    [2, '  "cluster": \u201csecret\u201d,'],
+    [3, '  // "tls": {'],
+    [4, '    "ca": "C:\\secret"'],
+    [4, '    "ca": "a.pem",', 5],
+    [5, '  }', 6],
+    [6, '  "id": tru'],
+    [7, '', 6],
+    [8, 'secret'],
+  ];
+  for (const [line, text, reported = line] of mistakes) {
+    const message = await refusal('typed.json', lines.toSpliced(line - 1, 1, text).join('\r\n'));
+    assert.match(message, new RegExp(`^typed.json:${reported}: invalid JSON: \\w`), message);
+    assert.not.match(message, /secret|position/);
+  }
+});
+
+async function valuesOf(text: string): Promise<unknown> {
+  const resolved = resolveSettings(NODE_SETTINGS, [await read('typed.yaml', text)]);
+  return [...resolved].map(([name, { value }]) => [name, value]);
+}
+
+test('quoted numbers and booleans, and no-break spaces in values, give the same settings as the clean form', async () => {
+  for (const [typed, clean] of [
+    ['id: "1"', 'id: 1'],
+    ["client: { insecure: 'True', streamsMax: '10' }", 'client: { insecure: true, streamsMax: 10 }'],
+    ['insecure: "false"', 'insecure: false'],
+    ['workers: "2"', 'workers: 2'],
+    ['members: [{ id: "1", host: a, port: "7101" }]', 'members: 1@a:7101'],
+    ['preferredNodes: ["1", "2"]', 'preferredNodes: [1, 2]'],
+    ['memoryBytesMax: 1.5\u00a0GiB', 'memoryBytesMax: 1.5 GiB'],
+    ['memoryBytesMax: 1.5\u202fGiB', 'memoryBytesMax: 1.5 GiB'],
+    ['shards: 8\u00a0', 'shards: 8'],
+  ])
+    assert.equal(await valuesOf(typed), await valuesOf(clean), typed);
+  const kept = await read('kept.yaml', 'cluster: "7"\nmachineOptions: { port: "1", title: "Note\u00a0: a" }\nid: "x"');
+  assert.equal(
+    [...kept.values()].map(({ value }) => value),
+    ['7', { port: '1', title: 'Note\u00a0: a' }, 'x'],
+  );
+});
+
+test('a file cannot bootstrap with a quoted boolean either', async () => {
+  await read('boot.yaml', 'bootstrap: "true"');
+  assert.match(await loadNodeConfig({ file: join(home, 'boot.yaml') }).then(String, String), 'expected false in a file');
+});
+
+test('a no-break space beside a key is named, unless the file fails for another reason', async () => {
+  for (const text of ['shards:~8\ncluster: a', 'shards~: 8', 'shards:~8', '~~shards: 8', 'tls: { ca:~a.pem }']) {
+    const message = await refusal('space.yaml', `id: 1\n${text.replaceAll('~', '\u00a0')}\n`);
+    assert.match(message, /^space.yaml:2: a no-break space is next to a key; replace it with an ordinary space$/, text);
+  }
+  assert.match(
+    await refusal('space.json', '{\n"id":\u00a01,\n"shards":\u00a02\n}'),
+    /^space.json:2: a no-break.* 1 more line$/,
+  );
+  assert.match(await refusal('other.yaml', 'cluster: "a\u00a0: b"\nid: 1\nid: 2'), /^other.yaml:3: Map keys/);
 });
 
 test('YAML aliases are rejected, so that a small file cannot expand', async () => {
