@@ -15,8 +15,8 @@ export const ACCESS_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'transport/tls/certified-connections',
-    'trust === this.#trust ?',
-    'true ?',
+    'const end = this.#judge({ chain, untraced });',
+    'const end = trust.trustedUntil(chain) ?? 0;',
     'a handshake that began before a revocation outlasts it',
     SOCKETS,
   ),

@@ -7,6 +7,7 @@ import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { DetailedPeerCertificate, SecureContextOptions, Server, TLSSocket } from 'node:tls';
 import { engineCallback } from '../../base/engine-failure.ts';
+import { ProcessWarnings } from '../../base/process-warnings.ts';
 import { CHAIN_LENGTH_MAX } from './checks.ts';
 import { type Chain, Trust } from './trust.ts';
 
@@ -14,6 +15,18 @@ import { type Chain, Trust } from './trust.ts';
 const CLOCK_CHECK_MS = 1000;
 /** If OpenSSL has accepted a chain that `Trust` cannot retrace, the peer must authenticate again after this time. */
 const UNTRACED_MS_MAX = 600_000;
+const UNTRACED_WARNING =
+  `The chain of a peer's certificate cannot be followed, so such connections are closed every ${UNTRACED_MS_MAX / 60_000} ` +
+  'minutes to check it again. Add its intermediate authorities to tls.ca, or use another release of Node.js than 26.8.';
+
+const warnings = new ProcessWarnings();
+
+interface Certified {
+  chain: Chain;
+  /** Set if the chain could not be retraced under the files of its handshake. */
+  untraced: { trust: Trust; acceptedAt: number } | undefined;
+  end: number;
+}
 
 /**
  * Returns options under which a server resumes no TLS session. A resumed session would inherit the verdict of its first
@@ -24,7 +37,7 @@ export function withoutResumption(options: SecureContextOptions): SecureContextO
 }
 
 export class CertifiedConnections {
-  readonly #open = new Map<TLSSocket, { chain: Chain; end: number }>();
+  readonly #open = new Map<TLSSocket, Certified>();
   #trust: Trust;
   #nextEnd = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
@@ -57,10 +70,11 @@ export class CertifiedConnections {
     const trust = this.#trust;
     return (socket) => {
       if (!socket.authorized || socket.destroyed) return;
-      // Node.js completes the chain from the node's own authorities, which must not count once they are removed.
-      const chain = chainOf(socket).filter((der, index) => index === 0 || !trust.isAuthority(der));
-      const end = this.#trust.trustedUntil(chain) ?? (trust === this.#trust ? untracedEnd(socket) : 0);
-      this.#open.set(socket, { chain, end });
+      const chain = trust.chainToJudge(chainOf(socket));
+      const untraced = trust.trustedUntil(chain) === undefined ? { trust, acceptedAt: Date.now() } : undefined;
+      if (untraced !== undefined) warnings.emit(UNTRACED_WARNING);
+      const end = this.#judge({ chain, untraced });
+      this.#open.set(socket, { chain, untraced, end });
       socket.once('close', () => this.#open.delete(socket));
       if (end < this.#nextEnd) this.#closeEnded();
     };
@@ -69,8 +83,16 @@ export class CertifiedConnections {
   /** Judges all open connections by these authorities and lists. */
   renew(options: SecureContextOptions): void {
     this.#trust = new Trust(options);
-    for (const entry of this.#open.values()) entry.end = this.#trust.trustedUntil(entry.chain) ?? 0;
+    for (const entry of this.#open.values()) entry.end = this.#judge(entry);
     this.#closeEnded();
+  }
+
+  /** Returns the time at which the connection must be closed under the present files. */
+  #judge({ chain, untraced }: Omit<Certified, 'end'>): number {
+    const end = this.#trust.trustedUntil(chain);
+    if (end !== undefined || untraced === undefined || chain.length === 0) return end ?? 0;
+    const { trust, acceptedAt } = untraced;
+    return Math.min(this.#trust.untracedUntil(chain[0], trust, acceptedAt) ?? 0, acceptedAt + UNTRACED_MS_MAX);
   }
 
   #closeEnded(): void {
@@ -103,8 +125,4 @@ function chainOf(socket: TLSSocket): Chain {
     certificate = certificate.issuerCertificate === certificate ? undefined : certificate.issuerCertificate;
   }
   return chain;
-}
-
-function untracedEnd(socket: TLSSocket): number {
-  return Math.min(Date.parse(socket.getPeerCertificate().valid_to) || 0, Date.now() + UNTRACED_MS_MAX);
 }

@@ -12,16 +12,25 @@ import { listingOf, parseList, type RevocationList, splitLists } from './revocat
 /** The DER-encoded certificates of a peer, beginning with its own. */
 export type Chain = readonly Buffer[];
 
+/** The serial numbers that have been revoked since earlier files, by issuer, or 'any' if more than that has changed. */
+type Withdrawals = readonly { issuer: string; serials: ReadonlySet<string> }[] | 'any';
+
 const CACHED_CHAINS_MAX = 1024;
 
 export class Trust {
   readonly #authorities: readonly X509Certificate[];
   readonly #lists: readonly RevocationList[];
+  /** The intermediate authorities that follow the node's own certificate. */
+  readonly #intermediates: Chain;
   /** Many connections have the same chain, and verifying its signatures costs about as much as a handshake. */
   readonly #ends = new Map<string, number | undefined>();
+  readonly #withdrawals = new WeakMap<Trust, Withdrawals>();
 
-  constructor({ ca, crl }: SecureContextOptions) {
+  constructor({ ca, cert, crl }: SecureContextOptions) {
     this.#authorities = parseCertificates(ca);
+    this.#intermediates = parseCertificates(cert)
+      .slice(1)
+      .map(({ raw }) => raw);
     this.#lists = splitLists(textOf(crl)).map(parseList);
   }
 
@@ -36,8 +45,54 @@ export class Trust {
     ]);
   }
 
-  isAuthority(der: Buffer): boolean {
+  /**
+   * Returns the certificates by which to judge a peer that OpenSSL has accepted under these files. Node.js completes the
+   * `reported` chain from the node's authorities, which must not count once they are removed. Node.js 26.8 hides a
+   * client's intermediates from a server, so the node's own stand in for them.
+   */
+  chainToJudge(reported: Chain): Chain {
+    const chain = reported.filter((der, index) => index === 0 || !this.#isAuthority(der));
+    if (this.trustedUntil(chain) !== undefined) return chain;
+    return [...chain, ...this.#intermediates.filter((der) => !this.#isAuthority(der))];
+  }
+
+  #isAuthority(der: Buffer): boolean {
     return this.#authorities.some(({ raw }) => raw.equals(der));
+  }
+
+  /**
+   * Judges a certificate whose chain is unknown, and which OpenSSL accepted under `earlier` at the time `acceptedAt`. Any
+   * authority or list could belong to that chain, so the result is the first end among them. It is undefined if these
+   * files withdraw something that could belong to the chain.
+   */
+  untracedUntil(certificate: Buffer, earlier: Trust, acceptedAt: number): number | undefined {
+    const withdrawals = this.#withdrawals.get(earlier) ?? this.#findWithdrawals(earlier);
+    this.#withdrawals.set(earlier, withdrawals);
+    if (withdrawals === 'any') return undefined;
+    const own = listingOf(certificate);
+    if (withdrawals.some(({ issuer, serials }) => issuer !== own.issuer || serials.has(own.serial))) return undefined;
+    const ends = [...this.#authorities.map(endOf), ...this.#lists.map(({ issuer }) => this.#listEnd(issuer))];
+    return Math.min(endOf(new X509Certificate(certificate)), ...ends.filter((end) => end > acceptedAt));
+  }
+
+  #findWithdrawals(earlier: Trust): Withdrawals {
+    if (earlier === this) return [];
+    if (earlier.#authorities.some(({ raw }) => !this.#isAuthority(raw))) return 'any';
+    if (this.#lists.length === 0) return [];
+    // The first lists may not cover the chain, and a list that is gone or has ended no longer does.
+    if (earlier.#lists.length === 0) return 'any';
+    if (earlier.#lists.some(({ issuer, end }) => this.#listEnd(issuer) < Math.min(end, Date.now()))) return 'any';
+    return this.#lists.flatMap(({ issuer, serials }) => {
+      const before = earlier.#lists.filter((list) => list.issuer === issuer);
+      // An issuer that had no list is not part of the chain, because OpenSSL demanded one.
+      const added = [...serials].filter((serial) => !before.every((list) => list.serials.has(serial)));
+      return added.length === 0 ? [] : [{ issuer, serials: new Set(added) }];
+    });
+  }
+
+  /** Returns -Infinity if the issuer has no list. */
+  #listEnd(issuer: string): number {
+    return Math.max(...this.#lists.filter((list) => list.issuer === issuer).map(({ end }) => end));
   }
 
   /**
@@ -77,7 +132,7 @@ export class Trust {
     const { issuer, serial } = listingOf(certificate.raw);
     const lists = this.#lists.filter((list) => list.issuer === issuer);
     if (lists.length === 0 || lists.some(({ serials }) => serials.has(serial))) return undefined;
-    return Math.max(...lists.map(({ end }) => end));
+    return this.#listEnd(issuer);
   }
 }
 
