@@ -24,4 +24,10 @@ export type {
   TlsFiles,
   TransportChoice,
 } from './types.ts';
-export { CLUSTER_SETTINGS, NODE_SETTINGS, validateNodeOptions, validateOptions } from './validate.ts';
+export {
+  CLUSTER_SETTINGS,
+  NODE_SETTINGS,
+  storedMemberCount,
+  validateNodeOptions,
+  validateOptions,
+} from './validate.ts';

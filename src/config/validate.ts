@@ -222,6 +222,11 @@ export function storedShards(directory: string): number | undefined {
   return storedCount(directory, 'shards');
 }
 
+/** Returns the number of members that a node's directory records, if they have changed since the first start. */
+export function storedMemberCount(directory: string): number | undefined {
+  return storedMetadata(directory, ['node.json'])?.members?.members?.length;
+}
+
 function storedCount(directory: string, field: 'shards' | 'logs'): number | undefined {
   const counts = IDENTITY_FILES.map((name) => storedMetadata(directory, [name])?.[field]);
   return counts.find(Number.isSafeInteger);
@@ -232,6 +237,7 @@ interface StoredMetadata {
   logs?: number;
   payloadBytesMax?: number;
   shape?: StoredMetadata;
+  members?: { members?: readonly unknown[] };
 }
 
 /** Returns the contents of the first of these files that is readable. */

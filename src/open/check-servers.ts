@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { bindServer } from '../api/bind-server.ts';
+import { isPipe } from '../api/pipes.ts';
 import { type Address, type Config, type NodeConfig, readAccessFile } from '../config/index.ts';
 import { listenError } from '../server/listen-error.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
@@ -15,7 +16,7 @@ export async function checkServers(config: Config | NodeConfig): Promise<void> {
   const { directory, durability, monitorListen } = config;
   if (directory === undefined || durability === 'memory' || !existsSync(directory)) return;
   const { listen, client, resp } = config as Partial<NodeConfig>;
-  if (client?.access !== undefined && (client.listen ?? resp?.listen) !== undefined)
+  if (client?.access !== undefined && (client.listen ?? resp?.listen) !== undefined && !isPipe(client.access))
     await readAccessFile(client.access);
   const addresses = { listen, 'client.listen': client?.listen, 'resp.listen': resp?.listen, monitorListen };
   await tryListening(addresses).catch(() => {

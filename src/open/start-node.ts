@@ -19,7 +19,6 @@ import { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
 import { firstMembers } from '../paxos/member-set.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 import { StatusWriter } from '../rings/status-block.ts';
-import { tlsFilesOf } from '../server/tls.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { openNodeDirectory, volatileNodeDirectory } from '../storage/datadir/node-directory.ts';
 import type { JoinedCluster, OpenedNodeDirectory } from '../storage/datadir/node-metadata.ts';
@@ -118,7 +117,7 @@ function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: No
         members: MEMBERS_MAX,
         startTimeoutMs: config.startTimeoutMs,
         startupData: () => ({
-          ...transportData(config, workerData, directory, memberTable, reshard?.()),
+          ...transportData(config, workerData, directory, memberTable, reshard?.(), material),
           stamps: stamps.own,
         }),
         onMessage,
@@ -151,6 +150,7 @@ function transportData(
   directory: OpenedNodeDirectory,
   memberTable: MemberTable,
   reshard: ReshardNotice | undefined,
+  material: TlsCertificates | undefined,
 ): Omit<TransportData, 'ownerEpoch' | 'control'> {
   const { topology, memory } = workerData;
   return {
@@ -190,7 +190,7 @@ function transportData(
       reshard,
     ),
     listen: config.listen,
-    tls: tlsFilesOf(config),
+    tls: material?.files,
     insecureTransport: config.insecure,
     transport: config.transport,
     rdmaProvider: config.rdmaProvider,

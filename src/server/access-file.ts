@@ -1,4 +1,5 @@
 /** Tracks the `client.access` file, which assigns roles to clients, and keeps the rules from its last valid version. */
+import { isPipe } from '../api/pipes.ts';
 import { readAccessFile } from '../config/index.ts';
 import { FILES_CHECK_MS, versionOf } from '../transport/tls/certificates.ts';
 import { Authorizer } from './auth.ts';
@@ -9,9 +10,12 @@ export class AccessFile {
   /** Why the present file is not in use, or undefined if it is. */
   problem: string | undefined;
   readonly #cluster: string;
+  /** A pipe is not checked again, so it may be closed or deleted. */
+  readonly #wasPipe: boolean;
   #version: string;
 
-  private constructor(path: string, cluster: string, version: string, access: Authorizer) {
+  private constructor(path: string, cluster: string, version: string, access: Authorizer, wasPipe: boolean) {
+    this.#wasPipe = wasPipe;
     this.path = path;
     this.#cluster = cluster;
     this.#version = version;
@@ -19,8 +23,8 @@ export class AccessFile {
   }
 
   static async read(path: string, cluster: string): Promise<AccessFile> {
-    const version = await versionOf(path);
-    return new AccessFile(path, cluster, version, new Authorizer(await readAccessFile(path), cluster));
+    const [version, wasPipe] = [await versionOf(path), isPipe(path)];
+    return new AccessFile(path, cluster, version, new Authorizer(await readAccessFile(path), cluster), wasPipe);
   }
 
   /** Checks the file regularly, until the returned function is called. It warns once of each problem. */
@@ -37,10 +41,12 @@ export class AccessFile {
 
   /** Reads the file again if it has changed or could not be used. Returns true if that has replaced `access`. */
   async refresh(): Promise<boolean> {
+    if (this.#wasPipe) return false;
     const version = await versionOf(this.path);
     if (version === this.#version && this.problem === undefined) return false;
     this.#version = version;
     try {
+      if (isPipe(this.path)) throw new Error(`${this.path} has been replaced by a pipe. Write a regular file.`);
       this.access = new Authorizer(await readAccessFile(this.path), this.#cluster);
       this.problem = undefined;
     } catch (error) {

@@ -9,6 +9,7 @@ import { IPV4_MAPPED, isLoopback } from '../api/loopback.ts';
 import { renderMetrics } from '../api/prometheus.ts';
 import { type NodeConfig, replyBudgetBytes } from '../config/index.ts';
 import { keyOfKvCommand } from '../machine/kv/protocol/single-key.ts';
+import type { TlsFiles } from '../transport/tls/checks.ts';
 import { AccessFile } from './access-file.ts';
 import { HttpServer } from './http/server.ts';
 import { RedisListener } from './resp/listener.ts';
@@ -25,6 +26,7 @@ export async function openNodeEndpoint(
   target: ClientTarget,
   config: NodeConfig,
   warn: (text: string) => void,
+  tlsFiles?: TlsFiles,
 ): Promise<NodeEndpoint | undefined> {
   const { client, payloadBytesMax, timeoutMs } = config;
   const { listen, insecure, streamsMax } = client;
@@ -33,7 +35,7 @@ export async function openNodeEndpoint(
   // Clients of a listener on a mapped address, such as `::ffff:127.0.0.1`, rely on it to use TLS.
   const isRemote = (address: typeof listen): boolean =>
     address !== undefined && (!isLoopback(address.host) || IPV4_MAPPED.test(address.host));
-  const material = isRemote(listen) || isRemote(respListen) ? await loadNodeTls(config) : undefined;
+  const material = isRemote(listen) || isRemote(respListen) ? await loadNodeTls(config, tlsFiles) : undefined;
   const tlsAt = (address: typeof listen) => (isRemote(address) ? material?.options : undefined);
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);

@@ -1,6 +1,7 @@
 /** The flags of the commands that talk to a running node, and the layout of a command's help. */
 import { readFileSync } from 'node:fs';
 import { HttpClient, type HttpClientOptions } from '../../client/remote/http-client.ts';
+import { readPipes } from '../../client/remote/tls-options.ts';
 import { decodeText } from '../../config/decode-text.ts';
 import { withProgress } from '../output/progress.ts';
 import { EXIT_CODES, EXIT_OK } from './exit-codes.ts';
@@ -59,9 +60,22 @@ export function clientOptionsOf(values: FlagValues, environment: NodeJS.ProcessE
   const urls = String(given)
     .split(',')
     .map((text) => parseUrl(text.trim()));
+  return { urls, timeoutMs: values['timeout'] as number, ...credentialsOf(values, environment) };
+}
+
+type Credentials = Pick<HttpClientOptions, 'tls' | 'token'>;
+
+/** A command may create several clients, but a pipe such as `<(command)` can be read only once. */
+const credentialsByFlags = new WeakMap<FlagValues, Credentials>();
+
+function credentialsOf(values: FlagValues, environment: NodeJS.ProcessEnv): Credentials {
   const path = (name: string): string | undefined => values[name] as string | undefined;
-  const tls = { ca: path('tlsCa'), cert: path('tlsCert'), key: path('tlsKey') };
-  return { urls, timeoutMs: values['timeout'] as number, tls, token: tokenOf(path('tokenFile'), environment) };
+  const credentials = credentialsByFlags.get(values) ?? {
+    tls: readPipes({ ca: path('tlsCa'), cert: path('tlsCert'), key: path('tlsKey') }),
+    token: tokenOf(path('tokenFile'), environment),
+  };
+  credentialsByFlags.set(values, credentials);
+  return credentials;
 }
 
 /**

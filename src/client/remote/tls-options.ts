@@ -4,12 +4,13 @@ import { Agent, type AgentOptions } from 'node:https';
 import { resolve } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { checkServerIdentity, createSecureContext, type PeerCertificate, type SecureContext } from 'node:tls';
+import { isPipe } from '../../api/pipes.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HandshakeError } from './node-pool.ts';
 
 /**
- * A client's TLS settings. Each value is either the path of a PEM file or the PEM content itself. Files are read again
- * for each new connection, so a renewal needs no restart.
+ * A client's TLS settings. Each value is either the path of a PEM file or the PEM content itself. Regular files are read
+ * again for each new connection, so a renewal needs no restart. A pipe is read once.
  */
 export interface ClientTls {
   /** The authority that signed the nodes' certificates. Default: the authorities that Node.js trusts. */
@@ -29,7 +30,8 @@ export class ClientCertificates {
   #context: SecureContext;
 
   /** @throws {SynodError} `ERR_SYNOD_CONFIG` if the files cannot be read or do not match. */
-  constructor(tls: ClientTls) {
+  constructor(given: ClientTls) {
+    const tls = readPipes(given);
     if ((tls.cert === undefined) !== (tls.key === undefined))
       throw new SynodError('ERR_SYNOD_CONFIG', 'tls.cert and tls.key (--tls-cert, --tls-key) must be given together.');
     this.#contents = readAll(tls);
@@ -49,7 +51,7 @@ export class ClientCertificates {
 
   #refresh(): SecureContext {
     try {
-      const contents = readAll(this.#tls);
+      const contents = NAMES.map((name, at) => readRenewed(name, this.#tls[name]) ?? this.#contents[at]);
       if (contents.some((bytes, at) => bytes?.equals(this.#contents[at] as Buffer) === false))
         this.#context = makeContext(contents);
       this.#contents = contents;
@@ -66,6 +68,19 @@ interface Connecting {
 
 function readAll(tls: ClientTls): (Buffer | undefined)[] {
   return NAMES.map((name) => readPem(name, tls[name]));
+}
+
+/** Replaces the path of each pipe with its contents, so that the settings can be used more than once. */
+export function readPipes(tls: ClientTls): ClientTls {
+  const contentsIfPipe = (name: string, value: ClientTls['ca']): ClientTls['ca'] =>
+    isPath(value) && isPipe(value) ? readPem(name, value) : value;
+  return Object.fromEntries(NAMES.map((name) => [name, contentsIfPipe(name, tls[name])]));
+}
+
+/** Returns undefined for a file without a complete PEM block. OpenSSL would accept an empty `ca`, and trust no node. */
+function readRenewed(name: string, value: ClientTls['ca']): Buffer | undefined {
+  const bytes = isPath(value) && !isPipe(value) ? readPem(name, value) : undefined;
+  return bytes?.includes('-----END') ? bytes : undefined;
 }
 
 function makeContext([ca, cert, key]: readonly (Buffer | undefined)[]): SecureContext {

@@ -1,6 +1,6 @@
 /**
  * A node's certificates. They are read at startup and again whenever a file changes, so rotation and revocation need no
- * restart. New files replace working ones only after a handshake of the node with itself.
+ * restart. New files replace working ones only after a handshake of the node with itself. A pipe is read only once.
  *
  * The files form three parts: the lists, the authorities, and the certificate with its key. If they do not work
  * together, the new parts that do work are used, so that a failed renewal does not hold up a revocation. The others are
@@ -10,6 +10,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import type { CredentialStatus } from '../../api/credential-status.ts';
+import { isPipe } from '../../api/pipes.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkForms, checkNode, explainHandshakeError, type TlsFiles } from './checks.ts';
 import { splitLists } from './revocation-list.ts';
@@ -24,6 +25,7 @@ type Name = (typeof NAMES)[number];
 type Contents = Record<Name, Buffer>;
 
 const OWN = ['certificate', 'key'] as const;
+const START_ORDER = ['ca', ...OWN, 'revoked'] as const;
 /** The sets of new files that are tried, in this order. Those that can withdraw access come first. */
 const SELECTIONS: readonly (readonly Name[])[] = [
   NAMES,
@@ -70,15 +72,21 @@ export class TlsCertificates {
   }
 
   /** Rejects with ERR_SYNOD_TLS if a file cannot be read or the files do not match each other. */
-  static async load(files: TlsFiles): Promise<TlsCertificates> {
+  static async load(given: TlsFiles): Promise<TlsCertificates> {
+    const files = { ...given, piped: given.piped ?? (await readPipes(given)) };
     const version = await versionOfAll(files);
     const contents = {} as Contents;
-    for (const name of ['ca', ...OWN, 'revoked'] as const) contents[name] = await read(files[name]);
+    for (const name of START_ORDER) contents[name] = await readPart(files, name);
     const loaded = await examine(files, contents);
     const { failure } = loaded;
-    if (failure !== undefined && files.nodeId !== undefined && !PASSING_ERRORS.test(failure))
+    if (failure !== undefined && files.nodeId !== undefined && files.isAlone !== true && !PASSING_ERRORS.test(failure))
       throw explainHandshakeError(files, failure).error;
     return new TlsCertificates(files, loaded, version);
+  }
+
+  /** Pass this to `load` for a further instance, also on another thread. It includes the contents of pipes. */
+  get files(): TlsFiles {
+    return this.#files;
   }
 
   /** The TLS options for this node's servers and clients. The object is replaced when other files come into use. */
@@ -87,7 +95,7 @@ export class TlsCertificates {
   }
 
   get status(): CredentialStatus {
-    const { failure } = this.#loaded;
+    const failure = this.#relevantFailure;
     const paths = (this.#refused?.names ?? []).map((name) => this.#files[name]);
     // `expiry` already reports what has expired.
     if (failure !== undefined && !failure.endsWith('_HAS_EXPIRED'))
@@ -100,7 +108,16 @@ export class TlsCertificates {
     const { failure } = this.#loaded;
     if (this.#refused !== undefined)
       return `The new certificates cannot be used, so the previous ones stay in effect: ${this.#refused.error.message}`;
-    return failure && explainHandshakeError(this.#files, failure).error.message;
+    if (failure === undefined) return undefined;
+    const { message } = explainHandshakeError(this.#files, failure).error;
+    if (this.#relevantFailure !== undefined) return message;
+    return `${message} Until then, no other node can join, and clients with certificates may be refused.`;
+  }
+
+  /** The handshake's error, unless it is one that a node without other members can serve with. */
+  get #relevantFailure(): string | undefined {
+    const { failure = '' } = this.#loaded;
+    return this.#files.isAlone === true && !PASSING_ERRORS.test(failure) ? undefined : this.#loaded.failure;
   }
 
   /** Checks the files regularly, and calls `onChecked` after every check, until the returned function is called. */
@@ -124,7 +141,7 @@ export class TlsCertificates {
   /** Reads the files again if they have changed or did not work. `status` and `warning` report the result. */
   refresh(): Promise<void> {
     this.#refreshing ??= this.#enqueue(async () => {
-      const hasProblem = this.#refused !== undefined || this.#loaded.failure !== undefined;
+      const hasProblem = this.#refused !== undefined || this.#relevantFailure !== undefined;
       // Probes call this method many times a second.
       const isRetryDue = hasProblem && performance.now() - this.#readMs >= FILES_CHECK_MS / 2;
       if (isRetryDue || (await this.hasChanged())) await this.#read();
@@ -157,7 +174,7 @@ export class TlsCertificates {
     let error: SynodError | undefined;
     for (const name of NAMES) {
       try {
-        const bytes = await read(this.#files[name]);
+        const bytes = await readPart(this.#files, name);
         if (!bytes.equals(this.#loaded.contents[name])) changed[name] = bytes;
       } catch (cause) {
         unreadable.push(name);
@@ -241,7 +258,7 @@ async function examine(files: TlsFiles, contents: Contents): Promise<Loaded> {
 }
 
 async function versionOfAll(files: TlsFiles): Promise<string> {
-  return (await Promise.all(NAMES.map((name) => versionOf(files[name])))).join('|');
+  return (await Promise.all(NAMES.map((name) => (files.piped?.[name] ? '' : versionOf(files[name]))))).join('|');
 }
 
 /** Returns a string that changes with the file's contents, owner or mode, and when a symlink to it is retargeted. */
@@ -253,6 +270,19 @@ export async function versionOf(path: string): Promise<string> {
   } catch {
     return 'absent';
   }
+}
+
+async function readPipes(files: TlsFiles): Promise<Partial<Contents>> {
+  const piped: Partial<Contents> = {};
+  for (const name of START_ORDER) if (isPipe(files[name])) piped[name] = await read(files[name]);
+  return piped;
+}
+
+async function readPart(files: TlsFiles, name: Name): Promise<Buffer> {
+  const piped = files.piped?.[name];
+  if (piped !== undefined) return Buffer.from(piped);
+  if (!isPipe(files[name])) return await read(files[name]);
+  throw new SynodError('ERR_SYNOD_TLS', `The file ${files[name]} has been replaced by a pipe. Write a regular file.`);
 }
 
 async function read(path: string): Promise<Buffer> {

@@ -171,4 +171,8 @@ export interface TlsFiles {
    * `synod-node-<id>` if this is ''.
    */
   clusterName: string;
+  /** True if the node has no other member, so that its certificate need not pass a handshake between nodes. */
+  isAlone?: boolean;
+  /** The contents of the files that are pipes. Those paths are never read or checked again. */
+  piped?: Partial<TlsContents>;
 }

@@ -11,6 +11,7 @@ import { UPGRADE_PROTOCOL } from '../../../src/api/resp-runs.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { makeAuthority, signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
 import { type ClientOptions, openClient } from '../../../src/client/remote/client.ts';
+import { ClientCertificates } from '../../../src/client/remote/tls-options.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import { Authorizer } from '../../../src/server/auth.ts';
 import { RedisListener } from '../../../src/server/resp/listener.ts';
@@ -198,6 +199,14 @@ test('a client reads its renewed files, and keeps the previous ones while they d
   assert.match(await put(), 'CERT_HAS_EXPIRED');
   writeFileSync(files.key, good.key);
   assert.is(await put(), 'done');
+});
+
+test('a client keeps its authority while that file is empty', async () => {
+  const { ca, certificate: cert, key } = certificates.files({ certificate: good.cert, key: good.key });
+  const agent = new ClientCertificates({ ca, cert, key }).makeAgent({});
+  writeFileSync(ca, '');
+  const [response] = await once(get(`${served.url}/healthz`, { agent }), 'response');
+  assert.is(response.resume().statusCode, 200);
 });
 
 test('a watch outlasts a refused certificate at a node with access rules, and continues after the renewal', async () => {

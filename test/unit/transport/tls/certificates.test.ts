@@ -98,6 +98,18 @@ test('an intermediate authority needs its own list and that of the root, in any 
   assert.match(rootless.message, /ca\.pem fails in a handshake .*up to the root/);
 });
 
+test('a node without other members starts with a warning if it fails a handshake with itself, and can renew', async () => {
+  const issuer = await makeIssuer('issuing', certificates.authority, validFor(1));
+  const files = { ...filesOf(await signBelow(issuer, NODE, validFor(1)), issuer.certificate), isAlone: true };
+  const material = await TlsCertificates.load(files);
+  assert.match(String(material.warning), /up to the root\. Until then, no other node can join/);
+  assert.equal(material.status.unusableFiles, []);
+  const renewed = await signBelow(issuer, NODE, validFor(1));
+  install(files, renewed);
+  await material.reload();
+  assert.is(String(material.options.cert), renewed.certificate);
+});
+
 test('a file of lists that is empty, cut short or damaged is refused', async () => {
   const { authority } = certificates;
   const [node, list] = [await signNode(authority, NODE, validFor(1)), await makeList(authority)];
