@@ -9,7 +9,7 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
-import { bindHost } from '../../api/bind-host.ts';
+import { bindServer } from '../../api/bind-server.ts';
 import {
   CLUSTER_HEADER,
   type ClusterIdentity,
@@ -238,19 +238,12 @@ export class HttpServer {
     clearTimeout(timer);
   }
 
-  #listen(): Promise<void> {
+  async #listen(): Promise<void> {
     const { listen, setting = 'client.listen' } = this.#options;
-    const { host, port } = listen;
-    return new Promise((resolve, reject) => {
-      const fail = (cause: Error): void => reject(listenError(setting, listen, cause));
-      this.#server.once('error', fail);
-      // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
-      this.#server.listen({ ...bindHost(host), port, backlog: BACKLOG, exclusive: true }, () => {
-        this.#server.off('error', fail);
-        this.#server.on('error', () => {});
-        resolve();
-      });
+    await bindServer(this.#server, listen, BACKLOG).catch((cause: unknown) => {
+      throw listenError(setting, listen, cause);
     });
+    this.#server.on('error', () => {});
   }
 
   #accept(socket: Socket): void {

@@ -2,10 +2,9 @@
  * Accepts connections of Redis clients on the `resp.listen` address. It uses the same TLS settings and access rules as
  * the HTTP endpoint.
  */
-import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
-import { bindHost } from '../../api/bind-host.ts';
+import { bindServer } from '../../api/bind-server.ts';
 import { type Address, formatAddress } from '../../config/index.ts';
 import { CertifiedSockets, serverOptions } from '../certified-sockets.ts';
 import { listenError } from '../listen-error.ts';
@@ -35,9 +34,7 @@ export class RedisListener {
   static async open(resp: RespServer, listen: Address, tls?: SecureContextOptions): Promise<RedisListener> {
     const listener = new RedisListener(resp, tls);
     try {
-      // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
-      const options = { ...bindHost(listen.host), port: listen.port, backlog: BACKLOG, exclusive: true };
-      await once(listener.#server.listen(options), 'listening');
+      await bindServer(listener.#server, listen, BACKLOG);
     } catch (cause) {
       throw listenError('resp.listen', listen, cause);
     }
