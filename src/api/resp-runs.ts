@@ -9,6 +9,10 @@
  *   any of them, if it fails as a whole                 ─▶  error   tag  WireError as JSON
  *   unrequested, when the node shuts down               ─▶  closing 0    empty
  *   last, once every executed request is answered       ─▶  closing 0    ALL_ANSWERED
+ *   unrequested, while a request is arriving            ─▶  receiving    the tag of the last complete request, empty
+ *   unrequested, while a run waits for a busy shard     ─▶  waiting tag  empty
+ *
+ * The last two show that a slow node is making progress. They are optional, because a client skips unknown kinds.
  *
  *   push      >3 CRLF +kind CRLF :tag CRLF $length CRLF body CRLF
  *   record    length as 32 bits, little-endian, then the bytes. In a reply, the top bit marks a WireError as JSON.
@@ -79,7 +83,12 @@ export interface WireError extends WireDetails {
 /** Tells the client that its unanswered requests were not executed, because they crossed the node's first `closing`. */
 export const ALL_ANSWERED = 'all answered';
 
-const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing'] as const;
+/** The least time between two notices of progress. */
+export const NOTICE_MS = 100;
+/** After a `waiting` push, the next one may be later by this fraction of the time that the run has waited. */
+export const NOTICE_BACKOFF = 1 / 2;
+
+const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing', 'receiving', 'waiting'] as const;
 export type PushKind = (typeof PUSH_KINDS)[number];
 
 /**
@@ -135,6 +144,8 @@ export function pushHead(kind: PushKind, tag: number, bodyBytes: number): string
  * divided into chunks.
  */
 export class PushReader {
+  /** The tag of the message of which only a part has arrived, or 0. */
+  partialTag = 0;
   readonly #onPush: (kind: PushKind, tag: number, body: Buffer) => void;
   #chunks: Buffer[] = [];
   #buffered = 0;
@@ -159,6 +170,7 @@ export class PushReader {
     const input = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
     let at = 0;
     this.#needed = 0;
+    this.partialTag = 0;
     while (at < input.length) {
       const start = input.toString('latin1', at, at + PUSH_HEAD_BYTES_MAX);
       const head = PUSH_HEAD.exec(start);
@@ -168,6 +180,7 @@ export class PushReader {
       const end = from + Number(head[3]);
       if (end + 2 > input.length) {
         this.#needed = end + 2 - at;
+        this.partialTag = Number(head[2]);
         break;
       }
       if (input[end] !== 13 || input[end + 1] !== 10) throw notAPush(start);
@@ -199,6 +212,10 @@ export function readRunReplies(body: Buffer): (Uint8Array | SynodError)[] {
   }
   return replies;
 }
+
+/** True if the first record in the body of a `run` push is not an error. */
+export const startsWithReply = (body: Buffer): boolean =>
+  body.length >= RECORD_HEADER_BYTES && body.readInt32LE(0) >= 0;
 
 /**
  * Decodes an error that a node sent as JSON. An error code that this version does not know becomes

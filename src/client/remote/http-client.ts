@@ -9,8 +9,10 @@ import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../../api/cluster-id
 import { socketLookup } from '../../api/name-lookup.ts';
 import { type WireDetails, withWireDetails } from '../../api/refusals.ts';
 import { REFUSED_CERTIFICATE_HEADER } from '../../api/refused-certificate.ts';
+import { NOTICE_MS } from '../../api/resp-runs.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
 import { ClusterGuard } from './cluster-guard.ts';
+import { SLOW_BYTES_PER_MS } from './link-monitor.ts';
 import { type Cancellation, HandshakeError, NodePool, type PoolNode, type PoolRequest } from './node-pool.ts';
 import { ClientCertificates, type ClientTls, handshakeFailure, isAlert } from './tls-options.ts';
 
@@ -64,6 +66,8 @@ const GRACE_MS = 1000;
  * its error reaches the client before the client's own deadline.
  */
 export const NODE_SHARE = 0.9;
+/** HTTP shows no progress of an upload. It may take this share of a call's time before the node counts as silent. */
+const UPLOAD_SHARE = 1 / 3;
 const ANSWER_BYTES_MAX = 1 << 26;
 /** An idle socket is closed after this long, before a gateway can silently forget it. Busy sockets are not affected. */
 const IDLE_MS = 4000;
@@ -199,7 +203,7 @@ export class HttpClient {
     { method, kind, path, parameters = {}, body, passesTimeout, upgrade, isBackground }: HttpRequest,
     signal: Cancellation,
     remainingMs: number,
-    take: (response: IncomingMessage) => Promise<T>,
+    take: (response: IncomingMessage, signal: Cancellation) => Promise<T>,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const base = node.url;
@@ -239,7 +243,7 @@ export class HttpClient {
         }
         const taken =
           statusCode < 300
-            ? take(response).then(resolve)
+            ? take(response, signal).then(resolve)
             : collect(response).then((bytes) => reject(failureOf(url, response, bytes, broken)));
         taken.catch(() => reject(broken()));
       });
@@ -250,6 +254,8 @@ export class HttpClient {
         // A TLS port closes a new connection at its first plain-text request.
         else reject(broken('closed the connection before it answered (if the port uses TLS, write https://)'));
       });
+      const uploadMs = Math.min((body?.length ?? 0) / SLOW_BYTES_PER_MS, UPLOAD_SHARE * remainingMs);
+      if (uploadMs > NOTICE_MS) signal.onProgress?.(uploadMs);
       request.end(body);
     });
   }
@@ -277,13 +283,14 @@ async function* readOn(response: IncomingMessage): AsyncGenerator<Uint8Array> {
   }
 }
 
-async function collect(response: IncomingMessage): Promise<Uint8Array> {
+async function collect(response: IncomingMessage, signal?: Cancellation): Promise<Uint8Array> {
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     length += chunk.length;
     if (length > ANSWER_BYTES_MAX) throw new Error('the answer is too long');
     chunks.push(chunk);
+    signal?.onProgress?.();
   }
   return Buffer.concat(chunks);
 }

@@ -1,6 +1,9 @@
 /**
  * One connection to a node that was upgraded from HTTP to the pipelined RESP protocol. Responses arrive as push
  * messages in any order, and are matched to requests by a numeric tag; see api/resp-runs.ts.
+ *
+ * A request counts as advancing while the connection or the node is busy with it or with earlier requests. Those run
+ * out, so other traffic cannot hide a request that is stuck.
  */
 import type { Socket } from 'node:net';
 import {
@@ -9,11 +12,14 @@ import {
   encodeRunRequest,
   encodeUnwatch,
   encodeWatch,
+  NOTICE_BACKOFF,
+  NOTICE_MS,
   type NodeHello,
   type PushKind,
   PushReader,
   type RunMode,
   readError,
+  startsWithReply,
 } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type Backlog, LinkMonitor } from './link-monitor.ts';
@@ -24,6 +30,8 @@ interface Pending {
   /** The size of the request, and the number of its commands or queries. */
   bytes: number;
   records: number;
+  sentAtMs: number;
+  signal: Cancellation | undefined;
   resolve(body: Buffer): void;
   reject(error: SynodError): void;
 }
@@ -38,6 +46,7 @@ export class RespLink {
   readonly #pending = new Map<number, Pending>();
   #tag = 0;
   #watches = 0;
+  #progressAtMs = Number.NEGATIVE_INFINITY;
   readonly #monitor: LinkMonitor;
 
   /** `tryNewConnection` tells a dead connection from a silent node; see link-monitor.ts. */
@@ -60,6 +69,7 @@ export class RespLink {
       this.#monitor.onData();
       try {
         reader.read(chunk);
+        if (reader.partialTag > 0) this.#noteProgress(reader.partialTag);
       } catch {
         this.close();
       }
@@ -140,6 +150,8 @@ export class RespLink {
         kind,
         bytes: kind === 'watch' ? 0 : request.length,
         records,
+        sentAtMs: performance.now(),
+        signal,
         resolve: (body) => {
           this.#pending.delete(tag);
           signal?.removeEventListener('abort', onAbort);
@@ -160,11 +172,22 @@ export class RespLink {
   }
 
   #onPush(kind: PushKind, tag: number, body: Buffer): void {
-    // A push message with tag 0 answers no request. It announces that the node is shutting down or that the client's
-    // access token was revoked, and the node then closes the connection.
-    if (tag === 0) this.#onClosing(kind === 'closing' && body.toString() === ALL_ANSWERED);
-    else if (kind === 'error') this.#pending.get(tag)?.reject(asNodeFailure(readError(body)));
-    else this.#pending.get(tag)?.resolve(body);
+    const pending = this.#pending.get(tag);
+    if (kind === 'receiving') this.#noteProgress(tag + 1);
+    else if (kind === 'waiting') pending?.signal?.onProgress?.(NOTICE_BACKOFF * (performance.now() - pending.sentAtMs));
+    // Any other push with tag 0 announces that the node is shutting down or that the client's access token was revoked.
+    // The node then closes the connection.
+    else if (tag === 0) this.#onClosing(kind === 'closing' && body.toString() === ALL_ANSWERED);
+    else if (kind === 'error') pending?.reject(asNodeFailure(readError(body)));
+    else pending?.resolve(body);
+    if (kind === 'run' && startsWithReply(body)) this.#noteProgress(tag + 1);
+  }
+
+  /** Reports progress to the requests from `firstTag` on. It visits all requests, and so skips frequent calls. */
+  #noteProgress(firstTag: number): void {
+    if (this.#pending.size === 0 || performance.now() < this.#progressAtMs + NOTICE_MS / 2) return;
+    this.#progressAtMs = performance.now();
+    for (const [tag, { signal }] of this.#pending) if (tag >= firstTag) signal?.onProgress?.();
   }
 
   #onClosing(isAllAnswered: boolean): void {

@@ -6,8 +6,9 @@
  *
  * An address may be a balancer's, so a `PoolNode` stands for one connection, and an address can have several.
  *
- * A slow attempt is never cancelled before the deadline, so an overloaded cluster makes calls slow but does not fail
- * them. A node loses its rank only if it fails, or if a node that was asked later answers first.
+ * A node is silent only while an attempt shows no progress, because a copy would add to the load of a busy shard or a
+ * narrow link. A slow attempt is never cancelled before the deadline. A node loses its rank only if it fails, or if it
+ * is silent and a node that was asked later answers first.
  */
 import { abortedUnsent, onAbort, timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -32,11 +33,19 @@ export interface Cancellation {
   readonly aborted: boolean;
   addEventListener(type: 'abort', listener: () => void): void;
   removeEventListener(type: 'abort', listener: () => void): void;
+  /** Reports that the attempt is advancing, and that no further sign of that is due for `quietMs`. */
+  onProgress?(quietMs?: number): void;
 }
 
 class Attempt implements Cancellation {
   aborted = false;
+  /** The time from which the node counts as silent, if it has shown progress. */
+  silentFromMs = Number.NEGATIVE_INFINITY;
   readonly #listeners = new Set<() => void>();
+
+  onProgress(quietMs = 0): void {
+    this.silentFromMs = performance.now() + quietMs;
+  }
 
   addEventListener(_type: 'abort', listener: () => void): void {
     this.#listeners.add(listener);
@@ -264,8 +273,8 @@ class PoolCall<T> {
     const message = `No answer from ${this.#waitingFor()} within ${this.#request.timeoutMs} ms. Check the cluster's status.`;
     // Lower the rank of the node that has left this request unanswered for longest. Otherwise, calls that time out
     // before a node counts as stalled (`stallMs`) would keep choosing that node.
-    const [oldest] = this.#attempts.keys();
-    if (oldest !== undefined) this.#pool.demote(oldest);
+    const [[oldest, attempt] = []] = this.#attempts;
+    if (oldest !== undefined && this.#untilStall(attempt as Attempt) <= 0) this.#pool.demote(oldest);
     // If one node was unreachable but another accepted the request and never answered, report a timeout instead of the
     // unreachable node.
     const isSilence = oldest !== undefined && this.#lastError?.code === 'ERR_SYNOD_UNREACHABLE';
@@ -307,23 +316,33 @@ class PoolCall<T> {
     const start = performance.now();
     this.#attempts.set(node, attempt);
     const onStall = (): void => {
-      this.#pool.demote(node);
-      this.#awaitDeadline();
-      this.#request.onStall?.();
+      const leftMs = Math.max(...[...this.#attempts.values()].map((one) => this.#untilStall(one)));
+      if (leftMs > 0) this.#awaitStall(onStall, leftMs + SILENCE_STEP_MS);
+      else if (kind !== 'write') this.#next();
+      else {
+        this.#pool.demote(node);
+        this.#awaitDeadline();
+        this.#request.onStall?.();
+      }
     };
     if (this.#pool.nodes.length === 1) this.#awaitDeadline();
-    else this.#awaitStall(kind === 'write' ? onStall : this.#next, holdMs + this.#pool.stallMs);
+    else this.#awaitStall(onStall, holdMs + this.#pool.stallMs);
     this.#request.send(node, attempt, this.#deadline - start).then(
       (value) => this.#onAnswer(node, value, performance.now() - start),
       (error) => this.#onError(node, error),
     );
   }
 
+  /** The time for which the attempt's last progress still excuses its node. */
+  #untilStall({ silentFromMs }: Attempt): number {
+    return Math.ceil(silentFromMs + this.#pool.stallMs - performance.now());
+  }
+
   #onAnswer(node: PoolNode, value: T, latencyMs: number): void {
     if (this.#isSettled) return;
-    for (const earlier of this.#attempts.keys()) {
+    for (const [earlier, attempt] of this.#attempts) {
       if (earlier === node) break;
-      this.#pool.demote(earlier);
+      if (this.#untilStall(attempt) <= 0) this.#pool.demote(earlier);
     }
     if (this.#request.holdMs === undefined) this.#pool.recordLatency(latencyMs);
     this.#attempts.delete(node);

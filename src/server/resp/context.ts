@@ -8,6 +8,7 @@ import type { Authorizer } from '../auth.ts';
 import type { AccessRejections } from '../rejections.ts';
 import type { ClientTarget } from '../target.ts';
 import type { ReplyBudget } from './reply-budget.ts';
+import type { WaitingRunsByShard } from './waiting-runs.ts';
 
 /** The part of a cluster or node that the server needs. */
 export type RespTarget = ByteHost & Pick<ClientTarget, 'status' | 'rollout'>;
@@ -17,8 +18,8 @@ export interface RespLimits {
   /** The time that a new connection has to authenticate. */
   authMs: number;
   /**
-   * A client is disconnected if it takes longer than this to finish sending a request, or reads none of its pending
-   * replies for this long.
+   * A client is disconnected if it sends next to nothing of an incomplete request, or reads none of its pending
+   * replies, for this long.
    */
   stallMs: number;
   /** The interval at which the `authMs` and `stallMs` deadlines are checked. */
@@ -58,6 +59,7 @@ export interface RespContext {
    */
   readonly keyOfCommand: ((command: Uint8Array) => string | undefined) | undefined;
   readonly budget: ReplyBudget;
+  readonly waitingRuns: WaitingRunsByShard;
   requests: number;
   hello(): NodeHello;
   /** Logs a message, once per server. */

@@ -21,6 +21,7 @@ import {
   type RespTarget,
 } from './context.ts';
 import { ReplyBudget } from './reply-budget.ts';
+import { WaitingRunsByShard } from './waiting-runs.ts';
 
 export interface RespServerOptions {
   target: RespTarget;
@@ -51,6 +52,7 @@ export class RespServer implements RespContext {
   readonly keyOfCommand: RespContext['keyOfCommand'];
   access: Authorizer | undefined;
   readonly budget: ReplyBudget;
+  readonly waitingRuns = new WaitingRunsByShard();
   readonly files = new OpenFiles();
   requests = 0;
   readonly #warn: (text: string) => void;

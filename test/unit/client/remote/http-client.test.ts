@@ -150,4 +150,18 @@ test('an http:// URL of a TLS port gets the advice to write https://', async () 
   assert.match(String(failure), 'if the port uses TLS, write https://');
 });
 
+test('a large upload is announced as a quiet time, and each part of a response as progress', async () => {
+  const client = clientOf(endpoint.url);
+  const reports: number[] = [];
+  const signal = Object.assign(new AbortController().signal, { onProgress: (ms = 0) => void reports.push(ms) });
+  const post = (body: Uint8Array, timeoutMs: number): Promise<unknown> => {
+    const request = { method: 'POST', kind: 'read', path: '/read?key=a', body, timeoutMs } as const;
+    return client.attempt(client.pool.nodes[0], request, signal).catch(() => {});
+  };
+  await post(BYTES, 9000);
+  await post(new Uint8Array(32_000), 9000);
+  await post(new Uint8Array(32_000), 900);
+  assert.equal(reports, [0, 1000, 300]);
+});
+
 test.run();

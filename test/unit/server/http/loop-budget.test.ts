@@ -60,7 +60,8 @@ test('on a thread that seldom yields, the slice grows, and every task with a bac
 });
 
 test("two budgets do not lengthen each other's slices without end", async () => {
-  for (const steps of await stepsOnBusyThread(10, [new LoopBudget(3), new LoopBudget(3)])) assert.ok(steps.length <= 24);
+  for (const steps of await stepsOnBusyThread(10, [new LoopBudget(3), new LoopBudget(3)]))
+    assert.ok(steps.length <= 24);
 });
 
 test.run();

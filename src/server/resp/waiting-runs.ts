@@ -1,0 +1,47 @@
+/**
+ * Tells clients that their runs are waiting for a busy shard. A client sends a copy to another node if its own is silent,
+ * which would add to the load. The notice is sent only when the shard has just served another run of the same mode, so a
+ * node that is cut off or stuck stays silent.
+ */
+import { NOTICE_BACKOFF, NOTICE_MS, RUN_MODES, type RunMode } from '../../api/resp-runs.ts';
+
+interface Notice {
+  sinceMs: number;
+  dueMs: number;
+  send(tag: number): void;
+}
+
+/** The unanswered runs of all connections, for one shard and mode. */
+export class WaitingRuns {
+  readonly #runs = new Map<{ tag: number }, Notice>();
+  #checkAtMs = 0;
+
+  add(run: { tag: number }, send: Notice['send']): void {
+    const sinceMs = performance.now();
+    this.#runs.set(run, { sinceMs, dueMs: sinceMs + NOTICE_MS, send });
+  }
+
+  /** `isServed` is false if the run got only errors. */
+  end(run: { tag: number }, isServed: boolean): void {
+    this.#runs.delete(run);
+    if (!isServed || this.#runs.size === 0) return;
+    const now = performance.now();
+    if (now < this.#checkAtMs) return;
+    this.#checkAtMs = now + NOTICE_MS / 2;
+    for (const [{ tag }, notice] of this.#runs) {
+      if (now < notice.dueMs) continue;
+      notice.dueMs = now + NOTICE_MS + NOTICE_BACKOFF * (now - notice.sinceMs);
+      notice.send(tag);
+    }
+  }
+}
+
+export class WaitingRunsByShard {
+  readonly #all = new Map<number, WaitingRuns>();
+
+  of(shard: number, mode: RunMode): WaitingRuns {
+    const index = shard * RUN_MODES.length + RUN_MODES.indexOf(mode);
+    if (!this.#all.has(index)) this.#all.set(index, new WaitingRuns());
+    return this.#all.get(index) as WaitingRuns;
+  }
+}

@@ -1,0 +1,84 @@
+/** A slow node or link that shows progress gets no copies and keeps its connection. A silent one is still left. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+
+const test = suite('client/remote: progress');
+const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
+const nodesOf = ({ calls }: VirtualService): number[] => [...new Set(calls.map(({ node }) => node))];
+const VALUE = 'x'.repeat(200_000);
+
+test('an upload crosses a narrow link once, even if it takes longer than the node lets a request stall', async () => {
+  await using service = new VirtualService();
+  const store = kv(service.client);
+  await service.settle(store.put('report', ''));
+  service.uplink.bytesPerMs = 5;
+  await service.settle(store.put('report', VALUE, { timeout: 60_000 }));
+  assert.ok(service.time.nowMs > service.servers[0].limits.stallMs);
+  assert.ok(service.uplink.carried < 1.05 * VALUE.length, `${service.uplink.carried}`);
+});
+
+test('a download crosses a narrow link once, and so does the small answer behind it', async () => {
+  await using service = new VirtualService();
+  const store = kv(service.client);
+  await service.settle(store.put('report', VALUE));
+  service.downlink.bytesPerMs = 50;
+  const [large] = await service.settle(Promise.all([store.get('report'), store.get('other', { timeout: 9000 })]));
+  assert.equal([large?.value.length, nodesOf(service)], [VALUE.length, [1]]);
+});
+
+test('answers to earlier requests show progress, even if the node sends no notices', async () => {
+  await using service = new VirtualService();
+  for (const server of service.servers) server.waitingRuns.of = () => ({ add() {}, end() {} }) as never;
+  service.costMs = 100;
+  await service.settle(Promise.all(range(20).map((i) => service.client.read('k', plain(i), { timeout: 9000 + i }))));
+  assert.equal(nodesOf(service), [1]);
+});
+
+for (const [name, payload] of [
+  ['a command with an id', withId],
+  ['a command without an id', plain],
+] as const)
+  test(`${name} that waits behind other clients stays at its node, and later ones stay behind it`, async () => {
+    await using service = new VirtualService();
+    const clients = range(20).map(() => service.connect());
+    await service.settle(Promise.all(clients.map((client) => client.propose('k', payload(0)))));
+    service.costMs = 100;
+    const calls = clients.flatMap((client, i) => [
+      client.propose('k', payload(i)),
+      client.propose('k', payload(i), { timeout: 9000 }),
+    ]);
+    await service.settle(Promise.all(calls));
+    assert.equal([service.calls.length, nodesOf(service)], [60, [1]]);
+  });
+
+test('a node that only refuses the calls of others, or serves those of another kind, counts as silent', async () => {
+  await using service = new VirtualService();
+  const { client, time } = service;
+  await service.settle(client.propose('k', withId(0)));
+  const other = service.connect();
+  service.intercept = ({ node, n }) => {
+    if (node === 1 && n === 1) return 'silence';
+    return n === 2 ? new SynodError('ERR_SYNOD_KEY', 'Refused.') : undefined;
+  };
+  setInterval(() => {
+    void client.read('k', plain(3), { consistency: 'stale' }).catch(() => {});
+    void other.propose('k', withId(2)).catch(() => {});
+  }, 50);
+  const startMs = time.nowMs;
+  await service.settle(client.propose('k', withId(1)));
+  assert.ok(time.nowMs - startMs < 600);
+});
+
+test('a node that falls silent after a sign of progress is left', async () => {
+  await using service = new VirtualService();
+  const { client, time } = service;
+  service.costMs = 200;
+  service.intercept = ({ node, n }) => (node === 1 && n === 1 ? 'silence' : undefined);
+  await service.settle(Promise.all([client.read('k', plain(0)), client.read('k', plain(1), { timeout: 9000 })]));
+  assert.equal([nodesOf(service), time.nowMs < 1500], [[1, 2], true]);
+});
+
+test.run();
