@@ -188,6 +188,8 @@ export function emptyCommand(): HostedCommand {
     allowsRequests: false,
     rules: 0,
     hasCurrentRules: false,
+    takesSteps: false,
+    steps: undefined,
   };
 }
 

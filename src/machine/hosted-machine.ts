@@ -4,6 +4,7 @@
  */
 import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { Command, CommandBatch, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import { finishSteps } from '../base/steps.ts';
 
 type Methods = 'query' | 'dueMs' | 'elapse' | 'memoryShare' | 'snapshot' | 'snapshotBytesKept' | 'restore';
 /** These affect only the speed, so a machine may lack them. */
@@ -31,6 +32,12 @@ export interface HostedCommand extends Command {
   rules?: number;
   /** The `defineMachine` of release 0.6 reads this instead of `rules`. */
   hasCurrentRules?: boolean;
+  /**
+   * If true, a call that runs many handlers may leave them in `steps` and return at once. The caller runs the steps before
+   * any other call, and may pause between them. They must not read `bytes`, which may have changed by then.
+   */
+  takesSteps?: boolean;
+  steps?: Generator<void, number> | undefined;
 }
 
 export interface HostedReply extends Reply {
@@ -53,6 +60,13 @@ export interface HostedBatch extends CommandBatch {
 }
 
 export type HostedFactory = (options: HostedOptions) => HostedMachine;
+
+/** Leaves `steps` to a caller that takes them, and returns 0. For any other caller, runs them and returns their result. */
+export function offerSteps(call: HostedCommand, steps: Generator<void, number>): number {
+  if (call.takesSteps !== true) return finishSteps(steps);
+  call.steps = steps;
+  return 0;
+}
 
 /** The kv state of a shard. */
 export interface HostedStore {
@@ -98,7 +112,7 @@ export interface UserMachine {
   setOrigin(beganAsKv: boolean, isInstalled: boolean): void;
   /**
    * Called with the times and the slot of each batch, before its commands. Handles the timers that are due, and returns
-   * a digest of what they did, or 0 if none was due.
+   * a digest of what they did, or 0 if none was due. If it leaves `steps`, they return that digest.
    */
   beginBatch(batch: HostedCommand): number;
   /** Converts the state to another version. No command or query arrives until it has finished. */
@@ -136,6 +150,8 @@ export interface MessageSource {
   readonly nextAdmission: Admission;
   /** Runs deferred messages while the backlog allows it, the first of them with `granted`. Returns their checksum. */
   resume(batch: HostedCommand, granted: Admission): number;
+  /** The same, with one step per message. A machine from an earlier release's package lacks it. */
+  resumeInSteps?(batch: HostedCommand, granted: Admission): Generator<void, number>;
 }
 
 /** What becomes of a message whose handler sends (machine/messages/backlog). */

@@ -29,7 +29,7 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     'messages: a trim removes what was not delivered (U4)',
     UNIT,
   ),
-  m(INBOX, 'return drafts.commit(call);', 'return 0;', 'messages: a refused message is dropped (U5)', UNIT),
+  m(INBOX, 'return drafts.commit(this.#call);', 'return 0;', 'messages: a refused message is dropped (U5)', UNIT),
   m(INBOX, 'drafts.discard();', '', 'messages: a receiver that refuses still sends (U5)', UNIT),
   m(INBOX, 'message.version > version', 'false', 'messages: a message is applied by an older version (U6)', UNIT),
   m(DRAFTS, 'backlog.bytes + drafted <=', '0 <=', 'messages: the backlog has no limit (U6)', UNIT),

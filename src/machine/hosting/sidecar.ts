@@ -18,15 +18,17 @@ import type { MachineOptions, Replies, StateMachine } from '../../api/state-mach
 import { heartbeat } from '../../base/heartbeat.ts';
 import { RULES_06, RULES_07 } from '../../base/rules.ts';
 import { emptyCommand } from '../command-batch.ts';
-import type {
-  HostedBatch,
-  HostedCommand,
-  HostedMachine,
-  HostedReply,
-  HostedStore,
-  Migrated,
-  Migration,
-  UserMachine,
+import {
+  type Admission,
+  type HostedBatch,
+  type HostedCommand,
+  type HostedMachine,
+  type HostedReply,
+  type HostedStore,
+  type Migrated,
+  type Migration,
+  offerSteps,
+  type UserMachine,
 } from '../hosted-machine.ts';
 import { createMachine as createKv } from '../kv/builtin.ts';
 import { kvImageChunks } from '../kv/image-chunks.ts';
@@ -169,7 +171,10 @@ export class KvSidecar implements HostedMachine, UserMachine {
   }
 
   apply(command: HostedCommand, reply: HostedReply): void {
-    if (!this.#routesToKv(command)) this.#toOwn.apply(command, reply);
+    const isOwn = !this.#routesToKv(command);
+    // The record of an id needs the reply at once.
+    if (!isOwn) command.takesSteps = false;
+    if (isOwn) this.#toOwn.apply(command, reply);
     else if (this.#allowsRequests && this.#isInstalled && holdsRequest(command))
       applyRequest(this.#openPort(), this.#toOwn, command, reply);
     else this.#openKv().apply(command, reply);
@@ -185,15 +190,28 @@ export class KvSidecar implements HostedMachine, UserMachine {
     const messages = rules >= RULES_07 ? this.messages : undefined;
     // This is decided first, so that timers which fill the backlog again cannot starve the deferred messages.
     const granted = messages?.nextAdmission ?? 'wait';
-    const digest = this.hasTimers ? this.#fireTimers(batch, messages) : 0;
+    const hasDue = this.hasTimers && !delaysTimers(messages) && this.#timers.hasDue(batch.logTimeMs);
+    if (!hasDue && granted === 'wait') return 0;
+    return offerSteps(batch, this.#runDue(batch, messages, hasDue, granted));
+  }
+
+  *#runDue(
+    batch: HostedCommand,
+    messages: UserMachine['messages'],
+    hasDue: boolean,
+    granted: Admission,
+  ): Generator<void, number> {
+    const digest = hasDue ? yield* this.#fireTimers(batch, messages) : 0;
     if (messages === undefined || granted === 'wait') return digest;
-    return Math.imul(digest, 31) ^ messages.resume(batch, granted);
+    const resumed = messages.resumeInSteps
+      ? yield* messages.resumeInSteps(batch, granted)
+      : messages.resume(batch, granted);
+    return Math.imul(digest, 31) ^ resumed;
   }
 
   /** Fires due timers until `messages` delays them. The others stay due. */
-  #fireTimers(batch: HostedCommand, messages: UserMachine['messages']): number {
+  *#fireTimers(batch: HostedCommand, messages: UserMachine['messages']): Generator<void, number> {
     const { logTimeMs, calendarMs = 0, slot, version = 0, rules = 0 } = batch;
-    if (delaysTimers(messages) || !this.#timers.hasDue(logTimeMs)) return 0;
     let [digest, number] = [0, 0];
     for (const timer of this.#timers.takeDue(logTimeMs, calendarMs) /* reason: only if timers are due */) {
       heartbeat.beat();
@@ -203,6 +221,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
       call.hasCurrentRules = rules >= RULES_06;
       digest = Math.imul(digest ^ number, 0x9e3779b1) ^ (this.own.fire?.(timer, call) ?? 0);
       if (delaysTimers(messages)) break;
+      yield;
     }
     return digest;
   }

@@ -82,12 +82,6 @@ const RECIPE_PREFIX = Uint8Array.from(ONCE_KEY.slice(0, -1));
 const NOT_TAKEN = 'onReturn is missing or threw';
 const OVERFLOWED = 'cannot wait, because failed or multiplying messages fill the backlog';
 const NO_CURSOR = new Uint8Array(0);
-/** What a message's handler gets in place of a command. Its session is negative, which that of no command is. */
-const call = emptyCommand();
-
-function prepareCall({ logTimeMs, calendarMs, slot, version = 0, rules = 0 }: HostedCommand, source: number): void {
-  Object.assign(call, { logTimeMs, calendarMs, slot, version, rules, session: -1 - source });
-}
 
 export class Inbox {
   /** The sums of the counts in all cursors. */
@@ -98,6 +92,8 @@ export class Inbox {
   lastFailure: string | undefined;
   readonly #parts: InboxParts;
   readonly #deferred: DeferredMessages;
+  /** What a message's handler gets in place of a command. Its session is negative, which that of no command is. */
+  readonly #call = emptyCommand();
 
   constructor(parts: InboxParts) {
     this.#parts = parts;
@@ -114,8 +110,12 @@ export class Inbox {
     }
   }
 
-  /** `payload` is the DELIVER command of `batch`. */
-  deliver(payload: Uint8Array, batch: HostedCommand): Delivery {
+  #prepareCall({ logTimeMs, calendarMs, slot, version = 0, rules = 0 }: HostedCommand, source: number): void {
+    Object.assign(this.#call, { logTimeMs, calendarMs, slot, version, rules, session: -1 - source });
+  }
+
+  /** `payload` is the DELIVER command of `batch`. Each message is a step. */
+  *deliver(payload: Uint8Array, batch: HostedCommand): Generator<void, Delivery> {
     const { store, shard } = this.#parts;
     const [source, target, first, previousMs] = readNumbers(payload.subarray(OPERATION_BYTES), 4);
     const key = channelKey(RESERVED_DELIVERED, source);
@@ -123,7 +123,7 @@ export class Inbox {
     if (target !== shard) return { status: MALFORMED, cursor, digest: 0 };
     const { version = 0, rules = 0 } = batch;
     const isEarly = previousMs !== FIRST_PENDING && isAfter(previousMs, first - 1, cursor);
-    prepareCall(batch, source);
+    this.#prepareCall(batch, source);
     const message = new RecordReader(payload);
     let [status, digest, count] = [isEarly ? WAITING : DONE, 0, 0];
     for (let at = DELIVER_HEADER_BYTES, number = first; !isEarly && at + 4 <= payload.length; number++) {
@@ -135,10 +135,11 @@ export class Inbox {
       at = align(end, 4);
       if (!isAfter(message.atMs, number, cursor)) continue;
       if (number !== cursor.number + 1) this.#noteLoss(source, cursor, number);
-      cursor.number = call.number = number;
+      cursor.number = this.#call.number = number;
       cursor.atMs = message.atMs;
       count += 1;
       digest = Math.imul(digest ^ count, 0x9e3779b1) ^ this.#receive(message, source, cursor);
+      yield;
     }
     if (count > 0) store.write([item.put(key, encodeCursor(cursor))]);
     if (rules < RULES_07) return { status, cursor, digest };
@@ -152,7 +153,7 @@ export class Inbox {
     return next === undefined ? 'wait' : this.#parts.backlog.admit(next.depth, next.atMs);
   }
 
-  resume(batch: HostedCommand, granted: Admission): number {
+  *resume(batch: HostedCommand, granted: Admission): Generator<void, number> {
     let digest = 0;
     for (let count = 1; count <= RESUMED_PER_BATCH; count++) {
       const [turn, admission] = [this.#deferred.next, count === 1 ? granted : this.nextAdmission];
@@ -160,14 +161,15 @@ export class Inbox {
       const taken = this.#deferred.take(turn);
       if (taken === undefined) continue;
       const { message, position } = taken;
-      prepareCall(batch, turn.source);
-      call.number = position.number;
+      this.#prepareCall(batch, turn.source);
+      this.#call.number = position.number;
       const code = this.#attempt(message);
       const effects =
         code === undefined
           ? this.#finish(message, turn.source, position, turn.depth, admission)
           : this.#refuse(message, turn.source, position, turn.depth, code);
       digest = Math.imul(digest ^ count, 0x9e3779b1) ^ effects;
+      yield;
     }
     return digest;
   }
@@ -195,7 +197,7 @@ export class Inbox {
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
-    if (drafts.isEmpty || (call.rules ?? 0) < RULES_07) return recipient.commit(call);
+    if (drafts.isEmpty || (this.#call.rules ?? 0) < RULES_07) return recipient.commit(this.#call);
     const { next } = this.#deferred;
     const admission = next !== undefined && next.rank <= rankOf(depth, atMs) ? 'wait' : backlog.admit(depth, atMs);
     if (admission === 'wait') return this.#defer(message, source, position);
@@ -204,7 +206,7 @@ export class Inbox {
 
   #attempt(message: RecordReader): string | number | undefined {
     this.handled += 1;
-    return this.#parts.recipient.attempt(message, call);
+    return this.#parts.recipient.attempt(message, this.#call);
   }
 
   #defer(message: RecordReader, source: number, position: Position): number {
@@ -219,7 +221,7 @@ export class Inbox {
       admission === 'fail' ? !drafts.isEmpty : !backlog.mayGrowAt(depth) && drafts.growthOver(message) > 0;
     if (hasNoRoom) return this.#refuse(message, source, position, depth, 'ERR_SYNOD_FULL', MESSAGE_FAILURE);
     drafts.deepen(message, depth);
-    return recipient.commit(call);
+    return recipient.commit(this.#call);
   }
 
   #refuse(
@@ -236,8 +238,8 @@ export class Inbox {
       return this.#keep(message, source, position, kind === MESSAGE_RETURN ? NOT_TAKEN : OVERFLOWED);
     const { from, to, body, version } = message.message;
     drafts.add(source, { kind, version, from: to, to: from, extra: json.encode(code), body });
-    if ((call.rules ?? 0) >= RULES_07) drafts.deepen(message, depth);
-    return drafts.commit(call);
+    if ((this.#call.rules ?? 0) >= RULES_07) drafts.deepen(message, depth);
+    return drafts.commit(this.#call);
   }
 
   #keep(message: RecordReader, source: number, position: Position, reason: string): number {

@@ -20,7 +20,15 @@ import { readUtf8 } from '../../api/calls.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
 import type { CallerDefinition } from '../../api/typed-protocol.ts';
 import { RULES_07 } from '../../base/rules.ts';
-import type { Admission, HostedCommand, HostedOptions, HostedReply, MessageSource } from '../hosted-machine.ts';
+import { finishSteps } from '../../base/steps.ts';
+import {
+  type Admission,
+  type HostedCommand,
+  type HostedOptions,
+  type HostedReply,
+  type MessageSource,
+  offerSteps,
+} from '../hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import {
   ABSENT,
@@ -100,6 +108,10 @@ export class Messaging implements MessageSource {
   }
 
   resume(batch: HostedCommand, granted: Admission): number {
+    return finishSteps(this.#inbox.resume(batch, granted));
+  }
+
+  resumeInSteps(batch: HostedCommand, granted: Admission): Generator<void, number> {
     return this.#inbox.resume(batch, granted);
   }
 
@@ -143,17 +155,8 @@ export class Messaging implements MessageSource {
     this.drafts.discard();
     const isMove = operation === OP_DELIVER || operation === OP_TRIM;
     if (isMove && this.#store.readPage(HOLDS.from, HOLDS.to, 1)) answer(reply, HELD);
-    else if (operation === OP_DELIVER) {
-      const { status, cursor, digest, deferred } = this.#inbox.deliver(payload, command);
-      answer(
-        reply,
-        status,
-        Buffer.concat([encodeCursor(cursor), deferred === undefined ? NOTHING : encodeReport(deferred)]),
-      );
-      // The earliest logs with RULES_07 have digests of a report without its last figure.
-      if (deferred !== undefined) reply.digestedLength = reply.length - Float64Array.BYTES_PER_ELEMENT;
-      reply.writesDigest = digest;
-    } else if (operation === OP_TRIM) {
+    else if (operation === OP_DELIVER) offerSteps(command, this.#deliver(new Uint8Array(payload), command, reply));
+    else if (operation === OP_TRIM) {
       const [target, number, atMs] = readNumbers(rest, 3);
       if (!this.outbox.trim(target, { number, atMs })) this.#warnOfLoss(target);
       if ((command.rules ?? 0) >= RULES_07) this.outbox.setDeferred(target, readReport(rest, 3));
@@ -164,6 +167,20 @@ export class Messaging implements MessageSource {
       answer(reply, this.#takeFailed(rest, operation === OP_RETRY));
       reply.writesDigest = this.drafts.commit(command);
     } else answer(reply, MALFORMED);
+  }
+
+  /** `payload` must be a copy, because the command's bytes may move between two steps. */
+  *#deliver(payload: Uint8Array, command: HostedCommand, reply: HostedReply): Generator<void, number> {
+    const { status, cursor, digest, deferred } = yield* this.#inbox.deliver(payload, command);
+    answer(
+      reply,
+      status,
+      Buffer.concat([encodeCursor(cursor), deferred === undefined ? NOTHING : encodeReport(deferred)]),
+    );
+    // The earliest logs with RULES_07 have digests of a report without its last figure.
+    if (deferred !== undefined) reply.digestedLength = reply.length - Float64Array.BYTES_PER_ELEMENT;
+    reply.writesDigest = digest;
+    return digest;
   }
 
   summarize(reply: HostedReply): void {

@@ -3,6 +3,9 @@
  * request number. The driver ensures that a value is chosen before it gets here.
  *
  *   value: | batch header | record | record | … |  ─▶ session check per run ─▶ machine ─▶ stored replies, digest
+ *
+ * If the worker's time slice ends, the slot pauses between two commands, timers or messages. Where it pauses affects no
+ * result, and nothing may observe the state until the slot is complete.
  * @hot
  */
 
@@ -61,6 +64,7 @@ import { encodeMessage, messageOf } from './query-error.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
 import type { ShardChanges } from './shard-changes.ts';
 import { StateScanner } from './state-scanner.ts';
+import type { TimeSlice } from './time-slice.ts';
 
 const NONCE_BYTES = 8;
 const DETAIL_LENGTH_MAX = 300;
@@ -132,6 +136,22 @@ export class Applier {
   readonly version: MachineVersion;
   /** The switch to another version that is being applied. */
   #migration: { steps: Generator<void, number>; record: Uint8Array } | undefined;
+  /** The worker's time slice. Without one, only a migration pauses. */
+  readonly slice: TimeSlice | undefined;
+  /** The slice of the current call of `applyValue`, if that may pause. */
+  #slice: TimeSlice | undefined;
+  /** True while a slot waits for the next slice. `digest` and `commands` are then those of the last complete slot. */
+  isPaused = false;
+  /** The digest and the number of commands that the paused slot has reached. */
+  readonly #reached = new Float64Array(2);
+  /** The offsets of the current value and of its next record, and the index of the next command in `#batch`. */
+  #offset = 0;
+  #at = 0;
+  #next = 0;
+  /** The timers and deferred messages that the current slot has yet to run before its records. */
+  #prelude: Generator<void, number> | undefined;
+  /** The size of the store before the current batch, or -1 if that batch has records. */
+  readonly #emptyStoreBytes = new Float64Array(1);
   /**
    * Hashes the machine's state, or encodes it for a snapshot, in small steps. It exists only if the state is a plain
    * JavaScript value (`plainState`). No slots are applied while such a scan is in progress.
@@ -140,8 +160,14 @@ export class Applier {
   queryLength = 0;
   queryStatus = REPLY_OK;
 
-  constructor(machine: HostedMachine, sessions: SessionTable, memory: ReplyMemory = makeReplyMemory()) {
+  constructor(
+    machine: HostedMachine,
+    sessions: SessionTable,
+    memory: ReplyMemory = makeReplyMemory(),
+    slice?: TimeSlice,
+  ) {
     const { user } = machine;
+    this.slice = slice;
     this.#machine = machine;
     this.#user = user;
     this.#sessions = sessions;
@@ -154,7 +180,7 @@ export class Applier {
     this.#reply = emptyReply(memory.reply);
     this.#query = emptyCommand();
     this.#queryReply = emptyReply(memory.answer);
-    this.#runs = NativeBatch.of(machine, sessions);
+    this.#runs = NativeBatch.of(machine, sessions, slice !== undefined);
   }
 
   get plainState(): UserMachine['plainState'] {
@@ -172,12 +198,17 @@ export class Applier {
     return failure;
   }
 
-  /**
-   * True while a version switch has converted only a part of the state. Its slot does not count as applied yet, and the
-   * state must be neither queried nor saved.
-   */
+  /** True while a version switch has converted only a part of the state. */
   get isMigrating(): boolean {
     return this.#migration !== undefined;
+  }
+
+  /**
+   * True while a slot is paused or a migration is in progress. The slot does not count as applied yet, and the state
+   * must be neither queried nor saved.
+   */
+  get isMidSlot(): boolean {
+    return this.isPaused || this.#migration !== undefined;
   }
 
   beforeFinalSnapshot(): void {
@@ -190,7 +221,7 @@ export class Applier {
    * hold the results of different `init` functions.
    */
   get isComparable(): boolean {
-    return this.commands > 0 && !this.isRestoring && !this.isMigrating && this.version.isInstalled;
+    return this.commands > 0 && !this.isRestoring && !this.isMidSlot && this.version.isInstalled;
   }
 
   get logTimeMs(): number {
@@ -202,7 +233,7 @@ export class Applier {
    * there is no timer.
    */
   get dueMs(): number {
-    if (this.isRestoring || this.isMigrating) return Number.POSITIVE_INFINITY;
+    if (this.isRestoring || this.isMidSlot) return Number.POSITIVE_INFINITY;
     return this.#machine.dueMs();
   }
 
@@ -225,66 +256,134 @@ export class Applier {
   }
 
   /**
-   * Applies the value of `slot`, which must be the next in order. A length of 0 is a no-op, as is a void batch. With `mayPause`, a long
-   * migration returns early with `isMigrating` set, and the caller passes the same slot again until that is false.
+   * Applies the value of `slot`, which must be the next in order. A length of 0 is a no-op, as is a void batch. With
+   * `mayPause`, a long slot returns early with `isMidSlot` set, and the caller passes the same slot again until that is
+   * false. The value may have moved in memory meanwhile.
    *
    * requires V6: no restore is in progress
    */
   applyValue(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot, mayPause = false): void {
     assert(!this.isRestoring, 'V6: a value must not be applied during a restore');
-    if (this.#migration === undefined) this.#applyBatchOf(bytes, words, offset, length, slot);
+    const { digest, commands } = this;
+    this.#slice = mayPause ? this.slice : undefined;
+    this.#command.takesSteps = this.#slice !== undefined;
+    if (this.#migration === undefined && !this.#applyBatchOf(bytes, words, offset, length, slot)) {
+      this.#reached[0] = this.digest;
+      this.#reached[1] = this.commands;
+      this.digest = digest;
+      this.commands = commands;
+      this.isPaused = true;
+      return;
+    }
     if (this.#migration !== undefined && !this.#migrate(this.#migration, mayPause)) return;
     this.#digests.note(slot + 1, this.digest);
     if (this.scanner?.beginsPeriod(this.#logTime, 1, 0) === true && this.isComparable) this.scanner.hash(slot + 1);
     if (this.#machine instanceof NativeMachine) this.#machine.publish(slot + 1, this.#logTime[0]);
   }
 
-  #applyBatchOf(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
+  /** Returns false if the slot has paused. */
+  #applyBatchOf(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): boolean {
     this.scanner?.finish();
     heartbeat.beat();
-    this.#logTime[1] = this.#logTime[0];
-    if (length === 0) return;
-    const tag = words[offset >> 2];
-    assert(length >= BATCH_HEADER_BYTES && isTag(tag), 'a value must begin with a batch header');
-    if (tag === OPENING_TAG) this.term = (this.term + 1) % TERMS;
-    else if (termOf(tag) !== this.term) return;
-    const time = (offset >> 2) + BATCH_LOG_TIME_WORD;
-    const logTime = fromWords(words[time], words[time + 1]);
-    if (logTime > this.#logTime[0]) this.#logTime[0] = logTime;
-    this.#prepare(bytes, words, slot);
-    if (this.usesCalendar) this.#command.calendarMs = readStamp(words, offset, length);
+    this.#slice?.begin();
     try {
-      if (length <= BATCH_HEADER_BYTES + RECORD_HEADER_BYTES) this.#applyEmpty(words, offset, length, slot);
-      else {
-        this.#elapse();
-        if (this.isStamped) this.#beginBatch(stampFlags(words, offset, length));
-      }
-      this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
+      if (this.isPaused) this.#resume(bytes, words, offset, slot);
+      else if (!this.#begin(bytes, words, offset, length, slot)) return true;
+      return this.#runPrelude() && this.#applyRecords(words, offset + length);
     } catch (cause) {
       throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);
     }
   }
 
-  /** Lets time pass in a batch without commands, whose stamp sets the calendar. */
-  #applyEmpty(words: Int32Array, offset: number, length: number, slot: Slot): void {
-    const machine = this.#machine;
-    const { digest } = this;
-    const storeBytes = machine.store?.storeBytes() ?? 0;
+  /** Applies a batch's header and lets its time pass. Returns false for a no-op. */
+  #begin(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): boolean {
+    this.#logTime[1] = this.#logTime[0];
+    if (length === 0) return false;
+    const tag = words[offset >> 2];
+    assert(length >= BATCH_HEADER_BYTES && isTag(tag), 'a value must begin with a batch header');
+    if (tag === OPENING_TAG) this.term = (this.term + 1) % TERMS;
+    else if (termOf(tag) !== this.term) return false;
+    const time = (offset >> 2) + BATCH_LOG_TIME_WORD;
+    const logTime = fromWords(words[time], words[time + 1]);
+    if (logTime > this.#logTime[0]) this.#logTime[0] = logTime;
+    this.#prepare(bytes, words, slot);
+    if (this.usesCalendar) this.#command.calendarMs = readStamp(words, offset, length);
+    this.#offset = offset;
+    this.#at = offset + BATCH_HEADER_BYTES;
+    const isEmpty = length <= BATCH_HEADER_BYTES + RECORD_HEADER_BYTES;
+    this.#emptyStoreBytes[0] = isEmpty ? (this.#machine.store?.storeBytes() ?? 0) : -1;
     this.#elapse();
-    const unixMs = length > BATCH_HEADER_BYTES ? readStamp(words, offset, length) : 0;
-    if (unixMs !== 0) {
-      machine.setCalendar?.(unixMs, this.#logTime[0]);
-      this.calendarEnd = slot + 1;
-    }
+    if (isEmpty && length > BATCH_HEADER_BYTES) this.#setCalendar(readStamp(words, offset, length), slot);
     // An opening runs no timer, because a switch of the machine's version may have to come first.
-    if (this.isStamped && words[offset >> 2] !== OPENING_TAG) this.#beginBatch(stampFlags(words, offset, length));
-    if (this.digest !== digest || (machine.store?.storeBytes() ?? 0) !== storeBytes) this.fruitfulBatches += 1;
+    const runsTimers = this.isStamped && !(isEmpty && tag === OPENING_TAG);
+    const digest = runsTimers ? this.#beginBatch(stampFlags(words, offset, length)) : 0;
+    this.#prelude = this.#command.steps;
+    this.#command.steps = undefined;
+    if (this.#prelude === undefined) this.#endPrelude(digest);
+    return true;
   }
 
-  #beginBatch(flags: number): void {
+  /** Continues the paused slot, whose value now lies at `offset`. */
+  #resume(bytes: Uint8Array, words: Int32Array, offset: number, slot: Slot): void {
+    const batch = this.#batch;
+    assert(batch.slot === slot, 'a paused slot must be completed before the next one');
+    this.isPaused = false;
+    this.digest = this.#reached[0] | 0;
+    this.commands = this.#reached[1];
+    this.#command.bytes = batch.bytes = bytes;
+    this.#command.words = batch.words = words;
+    for (let i = 0; i < batch.count; i++) batch.offsets[i] += offset - this.#offset;
+    this.#at += offset - this.#offset;
+    this.#offset = offset;
+  }
+
+  /** The stamp of a batch without commands sets the calendar. */
+  #setCalendar(unixMs: number, slot: Slot): void {
+    if (unixMs === 0) return;
+    this.#machine.setCalendar?.(unixMs, this.#logTime[0]);
+    this.calendarEnd = slot + 1;
+  }
+
+  #beginBatch(flags: number): number {
     this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
     if ((flags & CURRENT_RULES) === 0 && this.version.level === RULES_06) this.#command.rules = RULES_BEFORE_06;
-    this.#mix(this.#user?.beginBatch(this.#command) ?? 0);
+    return this.#user?.beginBatch(this.#command) ?? 0;
+  }
+
+  /** Runs the batch's timers and deferred messages, and returns false if the slice ends first. */
+  #runPrelude(): boolean {
+    const digest = this.#prelude && this.#runSteps(this.#prelude);
+    if (digest === undefined) return this.#prelude === undefined;
+    this.#prelude = undefined;
+    this.#endPrelude(digest);
+    return true;
+  }
+
+  #endPrelude(digest: number): void {
+    this.#mix(digest);
+    if (this.#emptyStoreBytes[0] < 0) return;
+    const hasResized = (this.#machine.store?.storeBytes() ?? 0) !== this.#emptyStoreBytes[0];
+    if (digest !== 0 || hasResized) this.fruitfulBatches += 1;
+  }
+
+  /** Returns the result of `steps`, or undefined if the slice ends first. Their time is charged to `workMs`. */
+  #runSteps(steps: Generator<void, number>, workMs?: Float64Array): number | undefined {
+    const slice = this.#slice;
+    for (let count = 1; ; count++) {
+      const { done, value } = steps.next();
+      if (done === true || count % (slice?.stride ?? 1) === 0) slice?.charge(workMs);
+      if (done === true) return value;
+      if (this.#mustPause) return undefined;
+    }
+  }
+
+  get #mustPause(): boolean {
+    return this.#slice?.isOver === true;
+  }
+
+  /** The account of the local lane that has sent the commands of the session at `place`, if there is one. */
+  #workMsOf(place: number): Float64Array | undefined {
+    return this.#sessions.replies(place).owner?.workMs;
   }
 
   /** Adds the digest of timers or of a migration to the reply digest. 0 leaves it as an earlier release has it. */
@@ -317,17 +416,21 @@ export class Applier {
     batch.rules = this.version.level;
     batch.logTimeMs = logTimeMs;
     batch.count = 0;
+    command.steps = undefined;
+    this.#next = 0;
   }
 
   /**
    * Applies the records of a batch. Consecutive commands are collected and passed to the state machine together, either
-   * when the collection is full or before a record of another type, such as one that opens a session.
+   * when the collection is full or before a record of another type, such as one that opens a session. Returns
+   * false if the slice ends first.
    */
-  #applyRecords(words: Int32Array, from: number, end: number): void {
+  #applyRecords(words: Int32Array, end: number): boolean {
     const batch = this.#batch;
     const extraPuts = this.#machine.store?.extraPuts() ?? 0;
-    let at = this.#applyRuns(from, end);
-    while (at < end) {
+    this.#applyGathered();
+    let at = this.#applyRuns(this.#at, end);
+    while (at < end && !this.#mustPause) {
       const word = at >> 2;
       const size = words[word];
       assert(size >= RECORD_HEADER_BYTES && size <= end - at, 'a record must lie inside its batch');
@@ -337,15 +440,20 @@ export class Applier {
         const next = this.#gather(words, at, end);
         at = next === at ? at + align(size, RECORD_ALIGNMENT) : next;
         if (batch.isFull || this.#runs !== undefined) this.#applyGathered();
+      } else if (type !== TYPE_PADDING && batch.count > 0) {
+        this.#applyGathered();
+        continue;
       } else {
         if (type !== TYPE_PADDING) this.#applyControl(words, word, type, size);
         at += align(size, RECORD_ALIGNMENT);
       }
       at = this.#applyRuns(at, end);
     }
-    this.#applyGathered();
+    if (!this.#mustPause) this.#applyGathered();
     // Each put of a pack counts as the command that it would have been alone.
     this.commands += (this.#machine.store?.extraPuts() ?? 0) - extraPuts;
+    this.#at = at;
+    return at >= end && batch.count === 0;
   }
 
   /**
@@ -355,12 +463,13 @@ export class Applier {
   #applyRuns(from: number, end: number): number {
     const runs = this.version.isInstalled ? this.#runs : undefined;
     let at = from;
-    while (runs !== undefined && at < end) {
+    while (runs !== undefined && at < end && !this.#mustPause) {
       this.#memory.run ??= new ReplyRun();
       const next = runs.apply(this.#batch, this.#memory.run, at, end, this.digest);
       this.digest = runs.digest;
       this.commands += runs.commands;
       if (next === at) break;
+      if (runs.commands > 0) this.#slice?.charge(this.#workMsOf(runs.firstPlace));
       at = next;
     }
     return at;
@@ -391,10 +500,11 @@ export class Applier {
   #applyGathered(): void {
     const batch = this.#batch;
     if (batch.count === 0) return;
-    if (this.#machine.applyBatch === undefined) this.#applyEach();
-    else this.#applyBatch();
+    if (this.#machine.applyBatch !== undefined) this.#applyBatch();
+    else if (!this.#applyEach()) return;
     this.commands += batch.count;
     batch.count = 0;
+    this.#next = 0;
   }
 
   #applyBatch(): void {
@@ -428,32 +538,44 @@ export class Applier {
       firstWord = word;
     }
     this.digest = digest;
+    this.#slice?.charge(this.#workMsOf(places[0]));
   }
 
-  #applyEach(): void {
+  /** Applies the gathered commands from `#next` on, and returns false if the slice ends before the last one. */
+  #applyEach(): boolean {
     const { count, offsets, lengths, sessions, numbers, places, words } = this.#batch;
-    if (this.#machine.prefetch !== undefined && count > 1) {
+    if (this.#machine.prefetch !== undefined && count > 1 && this.#next === 0) {
       for (let i = 0; i < count; i++) this.#payloads[i] = offsets[i] >> 2;
       this.#machine.prefetch(words, this.#payloads, count);
     }
     const command = this.#command;
-    for (let i = 0; i < count; i++) {
+    const slice = this.#slice;
+    for (let i = this.#next; i < count; i++) {
       command.offset = offsets[i];
       command.length = lengths[i];
       command.session = sessions[i];
       command.number = numbers[i];
-      this.#applyOne(command, places[i]);
+      command.takesSteps = slice !== undefined;
+      if (!this.#applyOne(command, places[i])) return false;
+      this.#next = i + 1;
+      if (slice === undefined || (this.#next < count && this.#next % slice.stride !== 0)) continue;
+      if (slice.charge(this.#workMsOf(places[i]))) break;
     }
+    return this.#next === count;
   }
 
-  #applyOne(command: HostedCommand, place: number): void {
+  /** Returns false if the command delivers messages, and the slice ends before the last one. */
+  #applyOne(command: HostedCommand, place: number): boolean {
     heartbeat.beat();
     const reply = this.#reply;
     reply.length = 0;
     reply.digestedLength = 0;
     reply.writesDigest = 0;
     try {
-      this.#machine.apply(command, reply);
+      if (command.steps === undefined) this.#machine.apply(command, reply);
+      if (command.steps !== undefined && this.#runSteps(command.steps, this.#workMsOf(place)) === undefined)
+        return false;
+      command.steps = undefined;
     } catch (cause) {
       const { bytes, offset, length } = command;
       const hex = Buffer.from(bytes.slice(offset, offset + Math.min(length, DETAIL_LENGTH_MAX))).toString('hex');
@@ -470,6 +592,7 @@ export class Applier {
       reply.digestedLength || length,
       (command.number | 0) ^ command.session ^ (status << 24) ^ reply.writesDigest,
     );
+    return true;
   }
 
   /**
@@ -485,9 +608,11 @@ export class Applier {
   #migrate({ steps, record }: { steps: Generator<void, number>; record: Uint8Array }, mayPause: boolean): boolean {
     const end = mayPause ? performance.now() + MIGRATION_STEP_MS : Number.POSITIVE_INFINITY;
     longCall.onChange(true);
+    this.#slice?.begin();
     try {
       let step = steps.next();
       while (step.done !== true && performance.now() < end) step = steps.next();
+      this.#slice?.charge();
       if (step.done !== true) return false;
       assert(step.value !== undefined, 'a migration that has failed must not be continued');
       this.#mix(step.value);
@@ -504,7 +629,6 @@ export class Applier {
   }
 
   #applyControl(words: Int32Array, word: number, type: number, size: number): void {
-    this.#applyGathered();
     assert(size >= COMMAND_HEADER_BYTES, 'a session record must have a complete header');
     if (type === TYPE_OPEN_SESSION) {
       assert(size >= COMMAND_HEADER_BYTES + NONCE_BYTES, 'a record that opens a session must contain a nonce');
@@ -537,7 +661,7 @@ export class Applier {
    */
   image(): Iterator<Uint8Array> {
     assert(!this.isRestoring, 'V6: a snapshot must not be taken during a restore');
-    assert(!this.isMigrating, 'a snapshot must not be taken during a migration');
+    assert(!this.isMidSlot, 'a snapshot must not be taken in the middle of a slot');
     const scanner = this.version.isInstalled ? this.scanner : undefined;
     return scanner === undefined ? this.#freeze() : scanner.image(() => this.#freeze());
   }
@@ -584,6 +708,7 @@ export class Applier {
   *restore(image: Iterator<Uint8Array>): Generator<void> {
     this.isRestoring = true;
     this.#migration = undefined;
+    this.isPaused = false;
     this.scanner?.cancel();
     this.#digests.clear();
     const { value, done } = image.next();
@@ -648,6 +773,7 @@ export class Applier {
     reply.length = 0;
     try {
       if (this.isMigrating) throw new Error('The replica is migrating its state.');
+      if (this.isPaused) throw new Error('The replica has stopped in the middle of a slot.');
       this.#machine.query(query, reply);
       const fits = isLength(reply.length, reply.capacity);
       this.queryStatus = fits ? REPLY_OK : REPLY_TOO_LARGE;

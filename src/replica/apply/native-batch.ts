@@ -6,6 +6,7 @@
  * @hot
  */
 
+import { BATCH_COMMANDS_MAX } from '../../base/limits.ts';
 import type { GatheredCommands, ReplyRun } from '../../machine/command-batch.ts';
 import type { HostedMachine } from '../../machine/hosted-machine.ts';
 import { NativeMachine } from '../../machine/native-machine.ts';
@@ -26,6 +27,8 @@ const RUN_WORDS = 3;
  * groups of a thread can share the buffer, because it is read right after each call into the addon.
  */
 const runs = new Int32Array(RUN_WORDS * RUNS_MAX);
+/** With space for only one batch's runs, the addon returns after each batch of commands, and the slot can pause. */
+const runsOfOneBatch = runs.subarray(0, RUN_WORDS * BATCH_COMMANDS_MAX); // reason: created once
 const NO_MARK = new Uint8Array(0);
 
 /**
@@ -42,6 +45,7 @@ export class NativeBatch {
   readonly #machine: NativeMachine;
   readonly #mark: Uint8Array;
   readonly #sessions: SessionTable;
+  readonly #runs: Int32Array;
   /**
    * The array of session ids that was last registered with the addon. The session table replaces this array when it
    * grows, and the new array must then be registered.
@@ -51,16 +55,26 @@ export class NativeBatch {
   commands = 0;
 
   /** Creates a NativeBatch if `machine` is native or wraps a native machine. Returns undefined otherwise. */
-  static of(machine: HostedMachine & Partial<Around>, sessions: SessionTable): NativeBatch | undefined {
+  static of(
+    machine: HostedMachine & Partial<Around>,
+    sessions: SessionTable,
+    mayPause = false,
+  ): NativeBatch | undefined {
     if (machine instanceof NativeMachine) return new NativeBatch(machine, sessions);
     if (!(machine.own instanceof NativeMachine)) return undefined;
-    return new NativeBatch(machine.own, sessions, machine.mark);
+    return new NativeBatch(machine.own, sessions, machine.mark, mayPause);
   }
 
-  constructor(machine: NativeMachine, sessions: SessionTable, mark: Uint8Array = NO_MARK) {
+  constructor(machine: NativeMachine, sessions: SessionTable, mark: Uint8Array = NO_MARK, mayPause = false) {
+    this.#runs = mayPause ? runsOfOneBatch : runs;
     this.#machine = machine;
     this.#mark = mark;
     this.#sessions = sessions;
+  }
+
+  /** The session index of the first command that the last call of `apply` applied. */
+  get firstPlace(): number {
+    return runs[0];
   }
 
   /** The digest of all state machine replies so far, as the addon updated it in the last call of `apply`. */
@@ -74,7 +88,7 @@ export class NativeBatch {
    */
   apply(batch: GatheredCommands, replies: ReplyRun, from: number, end: number, digest: number): number {
     const { ids, last } = this.#sessions;
-    if (ids !== this.#boundIds) this.#machine.bindSessions(ids, last, runs, this.#mark);
+    if (ids !== this.#boundIds) this.#machine.bindSessions(ids, last, this.#runs, this.#mark);
     this.#boundIds = ids;
     const next = this.#machine.applyRuns(batch, replies, from, end, digest);
     const count = RUN_WORDS * this.#machine.runs;

@@ -48,6 +48,8 @@ const WANTED = 3;
 export interface ReplyOwner {
   /** The lowest request number whose reply the client has not received. */
   readonly wantedNumber: number;
+  /** The applier adds the time that the session's commands take to element 0. */
+  readonly workMs?: Float64Array;
   /**
    * Called before `store` evicts a reply that the client has not received, so that the reply can be copied and
    * delivered later.

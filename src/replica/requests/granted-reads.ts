@@ -62,7 +62,7 @@ export class GrantedReads implements GrantReaders {
   onApplied(): void {
     const { appliedWatermark, applier, replica } = this.#driver;
     if (!this.#isKv || !replica.grant.hasAsked || appliedWatermark === this.#described) return;
-    if (!replica.state.hasState || applier.isRestoring || applier.isMigrating) return;
+    if (!replica.state.hasState || applier.isRestoring || applier.isMidSlot) return;
     this.#described = appliedWatermark;
     this.#marker.describe(applier, appliedWatermark);
   }

@@ -61,6 +61,7 @@ export class LaneServer implements ReplyOwner {
    * which the event loop wakes separately.
    */
   doorbell: Doorbell | undefined;
+  readonly workMs = new Float64Array(1);
   readonly #runBytesMax: number;
   readonly #next = new Float64Array(1);
   /** The group's applied watermark. It is sent to the client along with its replies. */

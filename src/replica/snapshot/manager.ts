@@ -378,7 +378,7 @@ export class SnapshotManager {
     this.#awaitsPermit = false;
     if (!isDue && !this.#isAsked) return;
     const isReceiving = this.receiver.isBusy && !this.receiver.isSilent;
-    if (this.writer.isBusy || isReceiving || replica.state.lacksImage) return;
+    if (this.writer.isBusy || isReceiving || replica.state.lacksImage || this.driver.applier.isMidSlot) return;
     // Just after startup, the slots that follow the last snapshot are not applied yet, so a new snapshot would look
     // unnecessary. Wait for them to be applied instead of skipping the snapshot.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;

@@ -113,7 +113,7 @@ export class SnapshotWriter {
   begin(isIdle = false): boolean {
     const watermark = this.#driver.appliedWatermark;
     const { snapshotWatermark } = this.#driver.replica.state;
-    if (this.isBusy || watermark === 0 || this.#driver.applier.isMigrating) return false;
+    if (this.isBusy || watermark === 0 || this.#driver.applier.isMidSlot) return false;
     if (watermark <= snapshotWatermark) {
       if (isIdle) return false;
       this.#idleAt = -1;

@@ -99,12 +99,18 @@ export class ControlHandler {
         this.#measure(message.phase);
         break;
       case 'track':
-        this.#track(message);
+        this.#betweenSlots(message.groupId, () => this.#track(message));
         break;
       case 'inspect':
-        this.#inspect(message.requestId, message.groupId, message.query);
+        this.#betweenSlots(message.groupId, () => this.#inspect(message.requestId, message.groupId, message.query));
         break;
     }
+  }
+
+  #betweenSlots(groupId: number, task: () => void): void {
+    const group = this.#worker.host.group(groupId);
+    if (group?.driver.applier.isPaused === true && group.isRunning) group.afterSlot(task);
+    else task();
   }
 
   #transfer({ groupId, memberIndex, last }: Extract<ControlMessage, { kind: 'transfer' }>): void {
@@ -146,7 +152,7 @@ export class ControlHandler {
     let shard: TrackedShard | undefined;
     if (driver !== undefined) {
       const { applier, appliedWatermark: applied, border } = driver;
-      const isWhole = !applier.isRestoring && !applier.isMigrating && !driver.replica.state.lacksImage;
+      const isWhole = !applier.isRestoring && !applier.isMidSlot && !driver.replica.state.lacksImage;
       if (isFinal) applier.beforeFinalSnapshot();
       const changes = wantsChanges && isWhole ? applier.changes() : undefined;
       if (bytesMax !== undefined) applier.trackChanges(isWhole ? bytesMax : 0);

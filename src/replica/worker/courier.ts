@@ -40,6 +40,7 @@ export class Courier {
   /** By target, the first pending message at a follower's last check. */
   #heads = new Map<number, number>();
   #ticks = 0;
+  #isTakeoverDue = false;
 
   constructor(parts: CourierParts) {
     this.#parts = parts;
@@ -55,7 +56,10 @@ export class Courier {
   work(): number {
     if (this.#unconfirmed !== undefined) return this.#handOver(this.#unconfirmed);
     const outbox = this.#outbox;
-    if (outbox.pending === 0 || outbox.sent === this.#seen || !this.#parts.driver.replica.isLeader) return 0;
+    const { applier, replica } = this.#parts.driver;
+    if (outbox.pending === 0 || applier.isMidSlot) return 0;
+    if (this.#isTakeoverDue) return this.#takeOver();
+    if (outbox.sent === this.#seen || !replica.isLeader) return 0;
     this.#seen = outbox.sent;
     return this.#collect(outbox.targets);
   }
@@ -77,20 +81,21 @@ export class Courier {
     this.#seen = -1;
     this.#ticks += 1;
     if (this.#unconfirmed !== undefined && this.#ticks % heartbeatTicks === 0) confirmation.askAgain();
-    if (this.#ticks % (TAKEOVER_TIMEOUTS * electionTimeoutTicks) === 0) this.#takeOver();
+    if (this.#ticks % (TAKEOVER_TIMEOUTS * electionTimeoutTicks) === 0) this.#isTakeoverDue = true;
   }
 
-  #takeOver(): void {
+  #takeOver(): number {
+    this.#isTakeoverDue = false;
     const before = this.#heads;
     this.#heads = new Map([...this.#outbox.targets].map((target) => [target, this.#outbox.firstPending(target)]));
     const stuck = [...this.#heads].filter(([target, first]) => before.get(target) === first);
-    if (this.#unconfirmed === undefined) this.#collect(stuck.map(([target]) => target));
+    return this.#collect(stuck.map(([target]) => target));
   }
 
   #collect(targets: Iterable<number>): number {
     const { driver, source, payloadBytesMax } = this.#parts;
     const { applier, replica } = driver;
-    if (applier.isRestoring || applier.isMigrating || !replica.state.configuration.isMember) return 0;
+    if (applier.isRestoring || !replica.state.configuration.isMember) return 0;
     const parcels: Parcel[] = [];
     for (const target of targets) {
       if (this.#busy.has(target)) continue;

@@ -49,6 +49,7 @@ import type { Transport } from '../../transport/transport.ts';
 import { Applier, MachineFailure } from '../apply/applier.ts';
 import { preloadName } from '../apply/preloaded-store.ts';
 import { SessionTable } from '../apply/session-table.ts';
+import { SLICE_MS, TimeSlice } from '../apply/time-slice.ts';
 import { DivergenceError } from '../group/divergence-guard.ts';
 import { GroupDriver } from '../group/driver.ts';
 import { ForkError, forkWarning } from '../group/history-guard.ts';
@@ -144,6 +145,8 @@ export interface SimulationPorts {
   onForwarding?(groupId: GroupId, forwarding: Forwarding): void;
   /** If true, membership changes are allowed even if all replicas run in one process. */
   isReconfigurable?: boolean;
+  /** If true, slots pause when the simulated clock passes the end of a time slice. */
+  hasCosts?: boolean;
 }
 
 export interface GroupBuilderOptions {
@@ -178,12 +181,15 @@ export class GroupBuilder {
   readonly #post: Post;
   readonly progress: StartProgress;
   readonly #replyMemory: ReplyMemory;
+  readonly #slice: TimeSlice;
   #sibling: GroupDriver | undefined;
   readonly #turn: SnapshotThrottle;
   readonly #checksum: Crc;
   readonly #addon: MachineBinding | undefined;
   readonly #stages: StageTimer | undefined;
   readonly #simulation: SimulationPorts;
+  /** Undefined outside a simulation. */
+  readonly #hasCosts: boolean | undefined;
   readonly #hasOwnHeap: boolean;
   #publishIds = 0;
   #volume: VolumeSpace | undefined;
@@ -212,10 +218,13 @@ export class GroupBuilder {
     const { data, clock } = options;
     this.#data = data;
     this.#clock = clock;
+    // Each WAL's scheduler uses the slice once per iteration.
+    this.#slice = new TimeSlice(clock, SLICE_MS / data.logs.length);
     this.#gauge = new MemoryGauge(data.clientDoorbell);
     this.#stages = data.tuning.timeStages === false ? undefined : new StageTimer(clock, new StageTimes(data.block));
     this.#turn = new SnapshotThrottle(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
     this.#simulation = options.simulation ?? {};
+    this.#hasCosts = options.simulation && options.simulation.hasCosts === true;
     this.#hasOwnHeap = !isMainThread && options.simulation === undefined;
     this.#checksum = options.checksum;
     this.#addon = options.addon;
@@ -245,6 +254,8 @@ export class GroupBuilder {
     status.measure = this.#meter(group, machine);
     status.onFork = (nodeId) => this.#post({ kind: 'warning', message: forkWarning(groupId, nodeId) });
     const marks = KeyMarks.of(group.status);
+    // The kv machine alone never pauses, because callers read it on their own threads between slots.
+    const slice = (this.#hasCosts ?? machine.user !== undefined) ? this.#slice : undefined;
     const driver = new GroupDriver({
       groupId,
       configuration: firstConfiguration(data),
@@ -270,7 +281,7 @@ export class GroupBuilder {
       sibling: this.#sibling?.replica,
       transport: this.#transport,
       bulk: this.#bulk,
-      applier: new Applier(machine, sessions, this.#replyMemory),
+      applier: new Applier(machine, sessions, this.#replyMemory, slice),
       observer: observerOf?.(groupId, status) ?? status,
     });
     if (marks !== undefined) driver.grantReaders = new GrantedReads(driver, marks, data.machine === 'kv');

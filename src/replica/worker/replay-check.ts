@@ -128,6 +128,7 @@ export function* verifyReplay(driver: GroupDriver, onStep: () => void): Generato
   const check = new ReplayCheck(groupId, checkpoints, appliedWatermark, replica.commitWatermark, REMEDY);
   for (let watermark = check.next; watermark !== undefined; watermark = check.next) {
     while (driver.appliedWatermark < watermark) {
+      driver.applier.slice?.reset();
       if (driver.applyChosen(1) === 0) return;
       onStep();
       yield;

@@ -180,7 +180,7 @@ test('a long migration pauses between keys and at a yield, and hides its partial
     pauses += 1;
     assert.equal([isLong, replica.applier.version.active], [false, 1]);
     assert.throws(() => replica.read('a'));
-    assert.throws(() => replica.applier.image(), /during a migration/);
+    assert.throws(() => replica.applier.image(), /in the middle of a slot/);
   };
   replica.switchTo(2, { onPause });
   longCall.onChange = () => {};

@@ -1,0 +1,76 @@
+/**
+ * Bounds the time for which one iteration of a worker runs a user's machine, so that the worker keeps voting and sending
+ * heartbeats whatever the work costs. The worker's groups share one slice, and take turns once it is spent.
+ *
+ *   reset ─▶ begin ─▶ call, charge ─▶ call, charge ─▶ isOver: the slot or the batch of queries pauses
+ * @hot
+ */
+
+/** The length of a slice. It is a small part of the election timeout, and long enough to make a pause cheap. */
+export const SLICE_MS = 10;
+/** After a step that took less than this, the clock is read only once in CHEAP_CALLS calls of the machine. */
+const CHEAP_MS = 0.1;
+const CHEAP_CALLS = 4;
+
+/** `read` writes monotonic milliseconds to `ms[0]`. */
+export interface SliceClock {
+  readonly ms: Float64Array;
+  read(): void;
+}
+
+const END = 0;
+const MARK = 1;
+
+export class TimeSlice {
+  /** True once the caller must pause. */
+  isOver = false;
+  /** True once any caller has had to pause in this iteration. Further groups then wait for the next one. */
+  isSpent = false;
+  /** The number of calls of the machine that may share one `charge`. */
+  stride = 1;
+  /** The time for which this worker has run its machines since it started. */
+  readonly usedMs = new Float64Array(1);
+  readonly #clock: SliceClock;
+  readonly #lengthMs: number;
+  readonly #ms = new Float64Array(2);
+
+  constructor(clock: SliceClock, lengthMs = SLICE_MS) {
+    this.#clock = clock;
+    this.#lengthMs = lengthMs;
+  }
+
+  /** Starts an iteration. The slice starts with its first work, so an idle iteration does not read the clock. */
+  reset(): void {
+    this.isSpent = false;
+    this.renew();
+  }
+
+  /** Gives the current group another slice, but no further group its turn. */
+  renew(): void {
+    this.isOver = false;
+    this.#ms[END] = 0;
+  }
+
+  /** Must precede a series of calls. The first of them runs even if the slice has ended, so each series progresses. */
+  begin(): void {
+    const ms = this.#ms;
+    this.#clock.read();
+    this.isOver = false;
+    ms[MARK] = this.#clock.ms[0];
+    if (ms[END] === 0) ms[END] = ms[MARK] + this.#lengthMs;
+  }
+
+  /** Adds the time since `begin` or the last charge to `workMs[0]`, and returns true if the caller must pause. */
+  charge(workMs?: Float64Array): boolean {
+    const ms = this.#ms;
+    this.#clock.read();
+    const elapsedMs = this.#clock.ms[0] - ms[MARK];
+    ms[MARK] = this.#clock.ms[0];
+    this.usedMs[0] += elapsedMs;
+    if (workMs !== undefined) workMs[0] += elapsedMs;
+    this.stride = elapsedMs < CHEAP_MS ? CHEAP_CALLS : 1;
+    this.isOver = ms[MARK] >= ms[END];
+    this.isSpent ||= this.isOver;
+    return this.isOver;
+  }
+}
