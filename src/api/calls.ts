@@ -68,6 +68,15 @@ export class PromiseReceiver<Value> implements Receiver<Resolve<Value>> {
   }
 }
 
+/**
+ * The internal option of a command that needs no place in call order, such as a renewal. Under overload, it overtakes
+ * the calls that wait. It is registered, because a bundler may load a second copy of this module.
+ */
+export const URGENT = Symbol.for('synod.urgent');
+
+export const isUrgent = (options: object | null | undefined): boolean =>
+  options !== undefined && options !== null && URGENT in options;
+
 let lastResolve: unknown;
 
 function captureResolve(resolve: unknown): void {

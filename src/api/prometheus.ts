@@ -48,6 +48,7 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'shard.preferred': { type: 'gauge', help: 'replica or node that should lead' },
   'shard.failed': { type: 'gauge', help: '1 = the shard has stopped here' },
   'shard.refusal': { type: 'gauge', help: 'the label gives the reason why commands are currently rejected' },
+  'shard.refusedCalls': { type: 'counter', help: 'calls of this process that were not sent because of overload' },
   'shard.ballot': { type: 'gauge', help: 'the ballot of the current leader' },
   'shard.commitWatermark': { type: 'gauge', help: 'all slots below this one are known to be chosen' },
   'shard.appliedWatermark': { type: 'gauge', help: 'all slots below this one are applied' },

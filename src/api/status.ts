@@ -143,6 +143,8 @@ export interface ShardStatus {
   isForked?: boolean;
   /** Why the shard currently rejects commands, although it serves reads. */
   refusal: string | undefined;
+  /** The calls of this process's threads that were not sent because the shard was overloaded. */
+  refusedCalls?: number;
   /** The state of the shard on each replica. */
   replicas: ReplicaStatus[];
 }
@@ -272,6 +274,8 @@ export interface NodeShardStatus extends Omit<ReplicaStatus, 'replica' | 'error'
   isForked?: boolean;
   /** Why this node currently rejects the shard's commands, although it serves reads. */
   refusal: string | undefined;
+  /** The calls of this process's threads that were not sent because the shard was overloaded. */
+  refusedCalls?: number;
 }
 
 /** The connection from this node to another member. */

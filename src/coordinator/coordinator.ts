@@ -28,6 +28,7 @@ import { publishHandle } from './calls/lifecycle-events.ts';
 import { growthTest } from './calls/state-full.ts';
 import { type ThreadInit, ThreadPorts } from './calls/thread-ports.ts';
 import { MemoryLimit } from './memory-limit.ts';
+import { OverloadReport } from './overload-report.ts';
 import { Peers, type PeersHost, type PeersParts } from './peers.ts';
 import { Relay } from './relay.ts';
 import { Reporter } from './reporter.ts';
@@ -85,6 +86,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
   /** Carries the calls of this thread. */
   readonly calls: Dispatcher;
   readonly reporter: Reporter;
+  readonly overload = new OverloadReport((text) => this.reporter.warn(text));
   readonly workers: Supervisor;
   readonly peers: Peers | undefined;
   readonly rollout: MachineRollout | undefined;
@@ -131,13 +133,18 @@ export class Coordinator implements DispatcherHost, PeersHost {
     this.workers = parts.makeWorkers(this);
     const id = topology.nodeIds[topology.hosted[0]];
     this.memoryLimit = new MemoryLimit(router.memory, { id, others, send, warn, isFull: () => router.isFull });
-    this.relay = new Relay({ send: (shard, command) => this.calls.sendInternal(shard, command), warn });
+    this.relay = new Relay({
+      send: (shard, command) => this.calls.sendInternal(shard, command),
+      messageUs: (shard) => Math.max(...topology.hosted.map((_, replica) => router.statusOf(shard, replica).messageUs)),
+      warn,
+    });
     router.onFull = () => this.memoryLimit.onFull();
     this.#threads = new ThreadPorts(
       {
         announce: (opened) => this.#announce(opened),
         withdraw: (laneId, group) => this.withdrawLane(laneId, group),
         endSession: (group, nonce) => lanes.endSession(group, nonce),
+        onRefused: (shard, count, bottleneck) => this.onRefused(shard, count, bottleneck),
       },
       clientDoorbell,
     );
@@ -191,6 +198,10 @@ export class Coordinator implements DispatcherHost, PeersHost {
     const lostMajority = this.peers && describeLostMajority(this.peers.view);
     const causes = [seen, this.#crashes.recent(this.calls.workerOf(shard))];
     return lostMajority ?? (causes.filter((cause) => cause !== undefined).join(' ') || undefined);
+  }
+
+  onRefused(shard: number, count: number, bottleneck: number): void {
+    this.overload.note(shard, count, bottleneck);
   }
 
   slot(replica: number, group: GroupId): WorkerSlot {
@@ -340,7 +351,14 @@ export class Coordinator implements DispatcherHost, PeersHost {
   get statusParts(): StatusParts {
     const { topology, calls, workers, rollout } = this;
     const { durability } = this.config;
-    return { durability, topology, router: calls.router, slots: workers.slots, states: rollout?.states };
+    return {
+      durability,
+      topology,
+      router: calls.router,
+      slots: workers.slots,
+      states: rollout?.states,
+      overload: this.overload,
+    };
   }
 
   /** Returns the status of an in-process cluster. `peers.status()` returns that of a node. */

@@ -22,9 +22,14 @@ const PAUSE_MS_MAX = 250;
 /** A channel is reported once its oldest message has waited this long. Failovers and backups take less. */
 const WARNING_MS = 10_000;
 
+/** The parcels in flight hold about this much work together, which is how long other calls may wait behind them. */
+const PARCELS_US = 500_000;
+
 export interface RelayPorts {
   /** Proposes a command that no caller may send, and resolves with its reply. */
   send(shard: number, command: Uint8Array): Promise<Uint8Array>;
+  /** Returns the recent time that `shard` took to apply one message, in microseconds, or 0 if that is negligible. */
+  messageUs?(shard: number): number;
   warn(text: string): void;
 }
 
@@ -56,6 +61,8 @@ export class Relay {
   readonly #startMs = Date.now();
   readonly #timers = new Set<NodeJS.Timeout>();
   readonly #running = new Set<Promise<void>>();
+  /** The recent peak of the number of parcels in flight. */
+  #parcels = 1;
   #isStopped = false;
 
   constructor(ports: RelayPorts) {
@@ -70,6 +77,7 @@ export class Relay {
       const running: Promise<void> = this.#attempt(channel, parcel)
         .catch((error: Error): Attempt => ({ hasMoved: false, obstacle: error.message }))
         .then((attempt) => {
+          this.#parcels = Math.max(this.#running.size, 0.95 * this.#parcels);
           this.#running.delete(running);
           this.#timers.delete(unanswered);
           clearTimeout(unanswered);
@@ -135,7 +143,10 @@ export class Relay {
 
   #finish(sender: Sender, channel: Channel, { hasMoved, obstacle }: Attempt): void {
     const { source: groupId, target } = channel;
-    const release = (): void => sender.post({ kind: 'relayed', groupId, target, isStalled: obstacle !== undefined });
+    const messagesMax = Math.ceil(PARCELS_US / this.#parcels / (this.#ports.messageUs?.(target) ?? 0));
+    const limit = hasMoved && { messagesMax };
+    const release = (): void =>
+      sender.post({ kind: 'relayed', groupId, target, isStalled: obstacle !== undefined, ...limit });
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_FIRST + channel.pausedMs);
     channel.pausedMs = hasMoved ? 0 : channel.pausedMs + pauseMs;
     if (hasMoved && channel.deferred === 0 && !channel.isReported) this.#channels.delete(`${groupId} ${target}`);

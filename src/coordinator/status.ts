@@ -29,6 +29,7 @@ import type { StageTimes } from '../rings/stage-times.ts';
 import type { StatusReader } from '../rings/status-block.ts';
 import { readLinkStatus } from '../transport/link-status.ts';
 import type { Router } from './calls/router.ts';
+import type { OverloadReport } from './overload-report.ts';
 import type { StateComparison } from './rollout/machine-state-comparison.ts';
 import type { WorkerSlot } from './workers/supervisor.ts';
 import { logsOfWorker, preferredMember, type Topology } from './workers/topology.ts';
@@ -42,6 +43,7 @@ export interface StatusParts {
   router: Router;
   slots: readonly WorkerSlot[];
   states?: Pick<StateComparison, 'describe'> | undefined;
+  overload?: Pick<OverloadReport, 'refusedCalls'>;
 }
 
 export function describeCluster(parts: StatusParts, shards: number): ClusterStatus {
@@ -56,6 +58,7 @@ export function describeCluster(parts: StatusParts, shards: number): ClusterStat
       error: router.failureOf(shard)?.message,
       ...mismatchesOf(parts, shard),
       refusal: router.describeRefusal(shard),
+      refusedCalls: parts.overload?.refusedCalls(shard) ?? 0,
       replicas: topology.hosted.map((replica) => describeReplica(router.statusOf(shard, replica), replica)),
     })),
     workers: describeWorkers(parts),
@@ -83,6 +86,7 @@ export function describeNode(
         error: router.failureOf(shard)?.message,
         ...mismatchesOf(parts, shard),
         refusal: router.describeRefusal(shard),
+        refusedCalls: parts.overload?.refusedCalls(shard) ?? 0,
         ...status,
       };
     }),

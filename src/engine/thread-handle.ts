@@ -95,6 +95,7 @@ function dispatcherOf(port: MessagePort, init: ThreadInit): Dispatcher {
         post({ kind: 'lane', lanes, isKept });
       },
       withdrawLane: (laneId) => post({ kind: 'closeLane', laneId }),
+      onRefused: (shard, count, bottleneck) => post({ kind: 'refused', shard, count, bottleneck }),
     },
   );
   calls.router.isInOtherThread = true;

@@ -137,7 +137,7 @@ export interface MessageSource {
     oldestMsTo(target: number): number;
     firstPending(target: number): number;
     /** Returns up to `limit` commands of about `bytesMax` bytes, which deliver the first messages to `target`. */
-    collect(target: number, bytesMax: number, limit: number): Uint8Array[];
+    collect(target: number, bytesMax: number, limit: number, messagesMax?: number): Uint8Array[];
   };
   readonly failed: number;
   readonly lost: number;

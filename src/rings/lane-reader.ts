@@ -56,6 +56,8 @@ import {
 import { dataCapacity } from './ring.ts';
 import { UNKNOWN_MS } from './stage-times.ts';
 
+const UNLIMITED = 1 << 30;
+
 export class LaneReader {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
@@ -85,6 +87,19 @@ export class LaneReader {
   awaitsReview = false;
   /** The number of this reader's last request for a review. */
   reviewTicket = 0;
+  /**
+   * What `take` may still find, by the lane's window (replica/requests/lane-window). While both are positive it finds at
+   * least one record.
+   */
+  callsLeft = UNLIMITED;
+  bytesLeft = UNLIMITED;
+  /** One more than the highest request number taken since reading last began at the oldest request, or 0. */
+  readonly takenEnd = new Float64Array(1);
+  /** The bytes taken since then. The window lowers it as requests complete. */
+  takenBytes = 0;
+  /** The number of records that `take` found, and the same as `takenEnd` for them. */
+  private runCount = 0;
+  private readonly runNumberEnd = new Float64Array(1);
   /** The size of the fence record while it is in flight, and otherwise 0. */
   private fenceBytes = 0;
   private readonly mask: number;
@@ -168,7 +183,7 @@ export class LaneReader {
     this.runEnd = this.cursor;
     this.settled = this.cursor;
     this.active = serial !== 0 && serial === leadershipSerial && replica === replicaIndex;
-    this.fenceBytes = 0;
+    this.forgetTaken();
     this.awaitsReview = false;
     if (this.session !== 0) this.askForReview();
     return this.active;
@@ -199,9 +214,9 @@ export class LaneReader {
     if (this.isFencing) return this.takeFence();
     if (this.awaitsReview)
       this.awaitsReview = ((Atomics.load(this.words, LANE_REVIEW_PASSED_WORD) - this.reviewTicket) | 0) < 0;
-    if (this.isPaused || this.awaitsReview) return false;
+    if (this.isPaused || this.awaitsReview || this.callsLeft <= 0 || this.bytesLeft <= 0) return false;
     this.withdrawn = Atomics.load(this.words, LANE_WITHDRAWN_WORD);
-    return (this.withdrawn & 1) === 0 && this.find(maxBytes);
+    return (this.withdrawn & 1) === 0 && this.find(Math.min(maxBytes, this.bytesLeft), this.callsLeft);
   }
 
   private takeFence(): boolean {
@@ -210,7 +225,7 @@ export class LaneReader {
     return this.runSize > 0;
   }
 
-  private find(maxBytes: number): boolean {
+  private find(maxBytes: number, maxCount: number): boolean {
     assert(maxBytes > 0, 'the size limit of a run must be positive');
     this.runSize = 0;
     const distance = this.available();
@@ -225,10 +240,7 @@ export class LaneReader {
     const remaining = distance - padding;
     const place = start & this.mask;
     const toEnd = this.capacity - place;
-    // If all unread bytes fit in `maxBytes` and do not wrap around the ring, take them all. They are known to be whole
-    // records, so the record sizes need not be read.
-    const single = remaining <= maxBytes && remaining <= toEnd;
-    const size = single ? remaining : this.walk(place, Math.min(remaining, toEnd), maxBytes);
+    const size = this.walk(place, Math.min(remaining, toEnd), maxBytes, maxCount);
     if (size <= 0) return this.rejectInvalid();
     this.runOffset = LANE_DATA_BYTES + place;
     this.runSize = size;
@@ -255,8 +267,18 @@ export class LaneReader {
       return false;
     }
     this.cursor = this.runEnd;
+    this.callsLeft -= this.runCount;
+    this.bytesLeft -= this.runSize;
+    this.takenBytes = (this.takenBytes + this.runSize) | 0;
+    this.takenEnd[0] = Math.max(this.takenEnd[0], this.runNumberEnd[0]);
     this.runSize = 0;
     return true;
+  }
+
+  private forgetTaken(): void {
+    this.fenceBytes = 0;
+    this.takenEnd[0] = 0;
+    this.takenBytes = 0;
   }
 
   /**
@@ -298,7 +320,7 @@ export class LaneReader {
    * `confirm`.
    */
   skipBelow(number: number): void {
-    while (this.find(1)) {
+    while (this.find(1, 1)) {
       const word = this.runOffset >> 2;
       const high = this.words[word + RECORD_TYPE_WORD] & COMMAND_NUMBER_HIGH_MASK;
       if (this.isClose(word) || fromWords(this.words[word + COMMAND_NUMBER_LOW_WORD], high) >= number) break;
@@ -345,7 +367,7 @@ export class LaneReader {
     this.cursor = this.settled;
     this.runEnd = this.settled;
     this.runSize = 0;
-    this.fenceBytes = 0;
+    this.forgetTaken();
     this.askForReview();
   }
 
@@ -369,22 +391,31 @@ export class LaneReader {
 
   /**
    * Returns the total size of the whole records in the `limit` bytes from ring offset `place`. The size is at most
-   * `maxBytes`, unless the first record alone is larger. A result below 1 means that the ring's contents are invalid.
+   * `maxBytes`, unless the first record alone is larger, and they are at most `maxCount`. A result below 1 means that the
+   * ring's contents are invalid.
    */
-  private walk(place: number, limit: number, maxBytes: number): number {
+  private walk(place: number, limit: number, maxBytes: number, maxCount: number): number {
     let run = 0;
-    while (run < limit && run < maxBytes) {
+    let count = 0;
+    let last = 0;
+    while (run < limit && run < maxBytes && count < maxCount) {
       const word = (LANE_DATA_BYTES + place + run) >> 2;
       const size = this.words[word];
       // The client may be overwriting these bytes, so `size` can be garbage and must be checked. A size that passes
       // still fits after it is rounded up, because `place` and `limit` are aligned.
       if (size < RECORD_HEADER_BYTES || size > limit - run) return -1;
-      if (this.words[word + 1] >>> RECORD_TYPE_SHIFT === TYPE_PADDING) return run;
+      if (this.words[word + 1] >>> RECORD_TYPE_SHIFT === TYPE_PADDING) break;
       if (size < COMMAND_HEADER_BYTES) return -1;
       const length = align(size, RECORD_ALIGNMENT);
       if (run > 0 && run + length > maxBytes) break;
       run += length;
+      count += 1;
+      last = word;
     }
+    // A record without a request number has 0 there.
+    const high = this.words[last + RECORD_TYPE_WORD] & COMMAND_NUMBER_HIGH_MASK;
+    this.runNumberEnd[0] = fromWords(this.words[last + COMMAND_NUMBER_LOW_WORD], high) + 1;
+    this.runCount = count;
     return run;
   }
 

@@ -54,6 +54,8 @@ import {
   LANE_TAIL_WORD,
   LANE_TAKEN_WORD,
   LANE_UPGRADE_WORD,
+  LANE_WINDOW_BYTES_WORD,
+  LANE_WINDOW_CALLS_WORD,
   LANE_WITHDRAWN_WORD,
   LANE_WRITES,
   RECORD_ALIGNMENT,
@@ -100,6 +102,8 @@ export function createLane(
   const lane = ringMemory(LANE_DATA_BYTES + capacity, isShortLived);
   const words = new Int32Array(lane);
   words[LANE_KIND_WORD] = kind;
+  words[LANE_WINDOW_CALLS_WORD] = SESSION_INFLIGHT_MAX;
+  words[LANE_WINDOW_BYTES_WORD] = capacity;
   words[LANE_NONCE_WORD] = lowWord(nonce);
   words[LANE_NONCE_WORD + 1] = highWord(nonce);
   words[LANE_ATTEMPT_WORD] = lowWord(attempt);
@@ -142,6 +146,9 @@ export class LaneWriter {
   private readonly ends = new Int32Array(SESSION_INFLIGHT_MAX);
   /** The number of records in the ring that open, resume or close the session. They have no request number. */
   private unnumbered = 0;
+  /** The end position and the size of the last padding. */
+  private paddingEnd = 0;
+  private paddingBytes = 0;
   /** True between `beginFence` and `endFence`. */
   isFencing = false;
 
@@ -175,6 +182,28 @@ export class LaneWriter {
   /** The number of published commands that are unanswered. */
   get inFlight(): number {
     return this.numbers[NEXT] - this.numbers[OLDEST];
+  }
+
+  /** The size of the requests that are claimed or unanswered. */
+  get usedBytes(): number {
+    const isPadded = ((this.paddingEnd - this.oldest) | 0) > 0 && ((this.cursor - this.paddingEnd) | 0) > 0;
+    return ((this.cursor - this.oldest) | 0) - (isPadded ? this.paddingBytes : 0);
+  }
+
+  /** True if the worker would leave a further request in the lane for now (replica/requests/lane-window). */
+  get isWindowFull(): boolean {
+    const { words } = this;
+    return (
+      this.inFlight + this.claimed >= words[LANE_WINDOW_CALLS_WORD] || this.usedBytes >= words[LANE_WINDOW_BYTES_WORD]
+    );
+  }
+
+  /** The number of further requests of this size that the lane has space for. */
+  roomFor(payloadBytes: number): number {
+    const fitting = Math.floor(
+      (this.capacity - this.usedBytes) / align(COMMAND_HEADER_BYTES + payloadBytes, RECORD_ALIGNMENT),
+    );
+    return Math.min(fitting, SESSION_INFLIGHT_MAX - this.inFlight - this.claimed);
   }
 
   /**
@@ -461,6 +490,8 @@ export class LaneWriter {
       this.words[word] = padding;
       this.words[word + 1] = TYPE_PADDING << RECORD_TYPE_SHIFT;
       this.cursor = (this.cursor + padding) | 0;
+      this.paddingEnd = this.cursor;
+      this.paddingBytes = padding;
     }
     const offset = LANE_DATA_BYTES + (this.cursor & this.mask);
     this.cursor = (this.cursor + length) | 0;

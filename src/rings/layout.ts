@@ -107,6 +107,8 @@ export const BATCH_HEADER_BYTES = 16;
  *        LANE_REVIEWS    client: 1 if it reviews its commands before they are sent late (coordinator/calls/lane-client)
  *        LANE_REVIEW_ASKED         workers: counts their requests for a review
  *        LANE_REVIEW_PASSED        client: the last of those requests that it has approved
+ *        LANE_WINDOW_CALLS, _BYTES   worker: how much it lets be in flight (replica/requests/lane-window)
+ *        LANE_LATENCY_MS, LANE_BOTTLENECK   worker: the recent time from taking a call to its reply, and what it waits for
  *        LANE_FENCE      client: a RESUME_SESSION record
  *   384  DATA            capacity bytes of command records
  */
@@ -137,6 +139,14 @@ export const LANE_LEASE_INDEX_WORD = 2 * LINE_WORDS + 15;
 export const LANE_REVIEWS_WORD = 2 * LINE_WORDS + 17;
 export const LANE_REVIEW_ASKED_WORD = 2 * LINE_WORDS + 18;
 export const LANE_REVIEW_PASSED_WORD = 2 * LINE_WORDS + 19;
+export const LANE_WINDOW_CALLS_WORD = 2 * LINE_WORDS + 20;
+export const LANE_WINDOW_BYTES_WORD = 2 * LINE_WORDS + 21;
+export const LANE_LATENCY_MS_WORD = 2 * LINE_WORDS + 22;
+export const LANE_BOTTLENECK_WORD = 2 * LINE_WORDS + 23;
+/** Neither this worker's machines nor its disk: a link, another member, or the processors. */
+export const BOTTLENECK_PEERS = 0;
+export const BOTTLENECK_MACHINE = 1;
+export const BOTTLENECK_DISK = 2;
 export const LANE_FENCE_WORD = 2 * LINE_WORDS + 24;
 export const LANE_FENCE_BYTES = 32;
 export const STAMP_ASKED = 1;
@@ -389,6 +399,8 @@ export const STATUS_MESSAGES_OLDEST_WORD = STATUS_KEYS_WORD + 16;
 export const STATUS_MESSAGES_FAILED_WORD = STATUS_KEYS_WORD + 18;
 export const STATUS_MESSAGES_LOST_WORD = STATUS_KEYS_WORD + 20;
 export const STATUS_MESSAGES_ORPHANED_WORD = STATUS_KEYS_WORD + 22;
+/** The recent time that one delivered message took to apply, in microseconds. */
+export const STATUS_MESSAGE_US_WORD = STATUS_KEYS_WORD + 24;
 export const REUSES_FOR_KEYS = 1;
 export const REUSES_ALWAYS = 2;
 export const STATUS_WORDS = STATUS_KEYS_WORD + LINE_WORDS;

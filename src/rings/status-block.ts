@@ -41,6 +41,7 @@ import {
   STATUS_LOG_BYTES_WORD,
   STATUS_LOG_KEPT_WORD,
   STATUS_LOG_STATE_WORD,
+  STATUS_MESSAGE_US_WORD,
   STATUS_MESSAGES_FAILED_WORD,
   STATUS_MESSAGES_LOST_WORD,
   STATUS_MESSAGES_OLDEST_WORD,
@@ -175,6 +176,10 @@ export class StatusWriter {
     storeNumber(words, STATUS_MESSAGES_ORPHANED_WORD, storable(figures.orphaned));
   }
 
+  setMessageUs(us: number): void {
+    this.words[STATUS_MESSAGE_US_WORD] = us;
+  }
+
   setLog(flushes: number, bytes: number): void {
     storeNumber(this.words, STATUS_FLUSHES_WORD, flushes);
     storeNumber(this.words, STATUS_LOG_BYTES_WORD, bytes);
@@ -301,6 +306,10 @@ export class StatusReader {
     const outbox = { pending: load(STATUS_MESSAGES_PENDING_WORD), oldestMs: load(STATUS_MESSAGES_OLDEST_WORD) }; // reason: as above
     const failed = load(STATUS_MESSAGES_FAILED_WORD);
     return { outbox, failed, lost: load(STATUS_MESSAGES_LOST_WORD), orphaned: load(STATUS_MESSAGES_ORPHANED_WORD) }; // reason: as above
+  }
+
+  get messageUs(): number {
+    return this.words[STATUS_MESSAGE_US_WORD];
   }
 
   /** Undefined unless read grants are on. */

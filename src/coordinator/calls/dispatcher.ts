@@ -103,6 +103,8 @@ export interface DispatcherHost {
   versionRefusalOf?(command: Uint8Array): SynodError | undefined;
   /** Explains why calls to `shard` time out. `seen` is the cause that the dispatcher knows, if any. */
   timeoutCause?(shard: number, seen: string | undefined): string | undefined;
+  /** Reports calls that were refused because of overload. `bottleneck` is one of BOTTLENECK_*. */
+  onRefused?(shard: number, count: number, bottleneck: number): void;
   onLeader?(change: EngineEvents['leader'][0]): void;
   onGroupError?(shard: number, replica: number, error: SynodError): void;
 }
@@ -319,6 +321,7 @@ export class Dispatcher implements LaneHost, SessionHost {
     };
     const proposals = new Proposals(lane, this.config.timeoutMs, this.config.waitersMax, refusal);
     proposals.timeoutCause = () => this.#timeoutCause(lane.shard);
+    proposals.onRefused = (count, bottleneck) => this.host.onRefused?.(lane.shard, count, bottleneck);
     proposals.onUse = () => {
       this.#polled.add(proposals);
       this.completionLoop.useShortInterval();

@@ -2,6 +2,8 @@
 import { readRefusal } from '../../api/refusals.ts';
 import { SynodError } from '../../base/errors.ts';
 import {
+  BOTTLENECK_DISK,
+  BOTTLENECK_MACHINE,
   REPLY_EVICTED,
   REPLY_NO_CALENDAR,
   REPLY_NO_SPACE,
@@ -66,6 +68,20 @@ export function resharded(what: 'lane' | 'session'): SynodError {
   return new SynodError(
     'ERR_SYNOD_SESSION_EXPIRED',
     `The ${what} has ended, because the cluster has paused for resharding. Its unanswered commands may or may not have taken effect. Open it again.`,
+  );
+}
+
+/** Returns a sentence that names what limits an overloaded shard. */
+export function describeBottleneck(bottleneck: number): string {
+  if (bottleneck === BOTTLENECK_MACHINE) return "Its worker is saturated by the machine's commands, queries or timers.";
+  if (bottleneck === BOTTLENECK_DISK) return 'The disk of its log is saturated.';
+  return 'A link to its other replicas, their disks or the processors are saturated.';
+}
+
+export function overloaded(shard: number, bottleneck: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    `The call was not sent, because shard ${shard} is overloaded and would not have answered in time. ${describeBottleneck(bottleneck)} Retry it later, send fewer calls, or raise the timeout.`,
   );
 }
 

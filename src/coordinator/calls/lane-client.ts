@@ -228,11 +228,11 @@ export class LaneClient {
   }
 
   /**
-   * Takes back the commands that no worker has read yet, so that they have no effect. `onCommand` is called for each of
+   * Takes back the requests that no worker has read yet, so that they have no effect. `onCommand` is called for each of
    * them, oldest first.
    */
   withdraw(onCommand: (offset: number, length: number) => void): void {
-    if (!this.isOpen || this.isReads || this.#isEnding || this.endStatus !== 0 || !this.writer.hasUntaken) return;
+    if (!this.isOpen || this.#isEnding || this.endStatus !== 0 || !this.writer.hasUntaken) return;
     this.writer.withdraw(onCommand);
   }
 

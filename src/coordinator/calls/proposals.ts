@@ -8,16 +8,20 @@
  *
  * Before a worker sends commands late, the calls that have timed out, were aborted or lost their connection are taken
  * out of the lane (lane-client.ts).
+ *
+ * Under overload, the worker leaves the calls beyond its window in the lane (replica/requests/lane-window.ts), which costs
+ * a burst nothing. If one of them nears its deadline or is aborted, or an urgent call arrives, they move to the wait queue.
+ * The lane is then *metered*: it gets only what the worker takes at once, and a call that would be late is refused unsent.
  */
 
-import { BYTES_RECEIVER, copyBytes, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
+import { BYTES_RECEIVER, copyBytes, isUrgent, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isCalendarUpgrade } from '../../machine/kv/protocol/calendar-upgrade.ts';
-import { REPLY_OK, REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
+import { LANE_BOTTLENECK_WORD, LANE_LATENCY_MS_WORD, REPLY_OK, REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { AbortableCall } from './abortable-call.ts';
-import { expired, replyError, sessionsFull } from './errors.ts';
+import { expired, overloaded, replyError, sessionsFull } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
 import { DEFAULT_DEADLINE, type PendingCall, PendingCalls } from './pending-calls.ts';
 import { validateCallOptions, validatePayload } from './validate.ts';
@@ -43,6 +47,13 @@ const PUBLISH_BYTES = 1 << 18;
  * call times out. Each attempt scans all waiting commands, so repeating it for every timeout would be too slow.
  */
 const WITHDRAW_PAUSE_MS = 25;
+/**
+ * A call that has had to wait is sent only if it has this many recent latencies left. Otherwise the oldest call would
+ * always enter the log just before its deadline, and none would succeed.
+ */
+const LATENCIES_LEFT_MIN = 2;
+/** A caller that has only stopped sending looks as if it were gone, so its calls are dropped only after this long. */
+const GONE_AFTER_MS = 1000;
 const NEVER = Number.POSITIVE_INFINITY;
 /** Used to schedule microtasks. This is cheaper than `queueMicrotask`, which creates an async resource. */
 const RESOLVED = Promise.resolve();
@@ -64,6 +75,8 @@ export class Proposals {
   /** Returns a sentence that explains why calls time out, if the cause is known. */
   timeoutCause: () => string | undefined = () => undefined;
   onUse: () => void = () => {};
+  /** Called with the number of calls that were refused because of overload, and with one of BOTTLENECK_*. */
+  onRefused: (count: number, bottleneck: number) => void = () => {};
   readonly #pending = new PendingCalls();
   /**
    * Calls that wait for space in the lane, oldest first. A call with an abort signal is keyed by its `AbortableCall`,
@@ -71,6 +84,13 @@ export class Proposals {
    */
   #queue = new Map<object, QueuedCall>();
   #nextDeadline = NEVER;
+  /** True from a withdrawal under overload until the queue is empty. */
+  #isMetered = false;
+  #meteredAt = 0;
+  /** The earliest time at which the calls in the lane are next checked for a near deadline. */
+  #nextCheck = 0;
+  /** The calls that were refused because of overload and that `onRefused` has not been told of. */
+  #refused = 0;
   #claimed = 0;
   #claimedCalls = 0;
   #claimedBytes = 0;
@@ -98,6 +118,7 @@ export class Proposals {
     else failAll([this.#pending.remove(number)], replyError(status, this.lane.isReads, bytes, offset, length));
   };
   readonly #onAbort = (call: AbortableCall): void => {
+    this.#meter();
     const isHarmless = this.#queue.delete(call) || this.lane.isReads;
     call.fail(undefined, isHarmless ? aborted() : unknown('was aborted'));
   };
@@ -188,8 +209,25 @@ export class Proposals {
     const deadline = timeout === undefined ? DEFAULT_DEADLINE : this.#deadlineIn(timeout);
     const target = signal === undefined ? receiver : new AbortableCall(receiver, context, signal, this.#onAbort);
     this.#use();
-    if (this.#queue.size === 0 && this.#write(bytes)) this.#register(target, context, deadline);
+    if (isUrgent(options)) this.#meter();
+    const mayEnter = this.#isMetered ? isUrgent(options) : this.#queue.size === 0;
+    if (mayEnter && this.#write(bytes)) this.#register(target, context, deadline);
+    else if (mayEnter && this.#isMetered) this.#waitFirst(() => this.#wait(bytes, target, context, deadline));
     else this.#wait(bytes, target, context, deadline);
+  }
+
+  /** If calls wait for the worker's window, moves them from the lane to the queue. */
+  #meter(): void {
+    if (this.#isMetered || this.keepsNumbers || !this.lane.writer.isWindowFull) return;
+    if (this.#claimed > 0) this.#flush();
+    this.#withdraw();
+  }
+
+  /** Queues the calls that `enqueue` adds ahead of those that wait. */
+  #waitFirst(enqueue: () => void): void {
+    const later = this.#takeQueue();
+    enqueue();
+    for (const call of later) this.#enqueue(call);
   }
 
   #validate(bytes: Uint8Array): SynodError | undefined {
@@ -217,7 +255,9 @@ export class Proposals {
   }
 
   #wait(bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown, given: number): void {
-    if (this.#queue.size >= this.#queueMax) {
+    // The calls that wait in place of the lane's free space do not count.
+    if (this.#queue.size >= this.#queueMax + (this.#isMetered ? this.lane.writer.roomFor(bytes.length) : 0)) {
+      this.#refused += 1;
       receiver.fail(context, full(this.#queueMax));
       return;
     }
@@ -268,7 +308,27 @@ export class Proposals {
     if (this.#nextDeadline < NEVER) this.#expire();
     if (this.lane.isFenced || this.lane.isReviewDue) this.#review();
     const isQuiet = work === 0 && this.lane.inFlight > 0;
-    return isQuiet || this.#queue.size > 0 ? work + this.#serveQueue() : work;
+    const served = isQuiet || this.#queue.size > 0 ? this.#serveQueue() : 0;
+    this.#isMetered &&= this.#queue.size > 0;
+    if (this.#refused > 0) this.#reportRefused();
+    return work + served;
+  }
+
+  #reportRefused(): void {
+    if (this.timeoutCause() === undefined) this.onRefused(this.#refused, this.lane.words[LANE_BOTTLENECK_WORD]);
+    this.#refused = 0;
+  }
+
+  /** The least time that a call which has had to wait must have left. */
+  get #marginMs(): number {
+    return LATENCIES_LEFT_MIN * this.lane.words[LANE_LATENCY_MS_WORD];
+  }
+
+  /** Returns the error for `count` queued calls whose time is up. An outage fills the window too, but has a known cause. */
+  #refuseLate(count: number, cause: string | undefined): SynodError {
+    if (!this.#isMetered || cause !== undefined) return notTaken(this.shard, cause);
+    this.#refused += count;
+    return overloaded(this.shard, this.lane.words[LANE_BOTTLENECK_WORD]);
   }
 
   /** Answers a worker that is about to send commands late, or ends the fence that an earlier review began. */
@@ -311,13 +371,24 @@ export class Proposals {
 
   /**
    * Moves calls from the wait queue into the lane's shared memory for as long as they fit. A call is refused if the state
-   * has filled up while it waited. Returns the number of calls handled.
+   * has filled up while it waited, or if the lane is metered and the call has too little time left. Returns the number of calls handled.
    */
   #admit(): number {
     let handled = 0;
     const refused: [QueuedCall, SynodError][] = [];
+    const late: QueuedCall[] = [];
+    const now = performance.now();
+    const soonest = this.#isMetered ? now + this.#marginMs : 0;
+    const dropsGone = this.#isMetered && now - this.#meteredAt > GONE_AFTER_MS;
     for (const [key, call] of this.#queue) {
-      const refusal = this.#refusal(call.bytes);
+      if (call.deadline < soonest) {
+        this.#queue.delete(key);
+        late.push(call);
+        continue;
+      }
+      if (this.#isMetered && this.lane.writer.isWindowFull) break;
+      const isGone = dropsGone && call.receiver.isGone?.(call.context) === true;
+      const refusal = isGone ? aborted() : this.#refusal(call.bytes);
       if (refusal === undefined && !this.#write(call.bytes)) break;
       this.#queue.delete(key);
       if (refusal === undefined) this.#register(call.receiver, call.context, call.deadline);
@@ -325,7 +396,8 @@ export class Proposals {
       handled += 1;
     }
     for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
-    return handled;
+    if (late.length > 0) failAll(late, this.#refuseLate(late.length, this.timeoutCause()));
+    return handled + late.length;
   }
 
   #takeQueue(): QueuedCall[] {
@@ -340,7 +412,11 @@ export class Proposals {
    */
   #withdraw(): boolean {
     if (this.#claimed > 0 || this.keepsNumbers) return false;
-    return this.#requeue((onCommand) => this.lane.withdraw(onCommand));
+    const isOverloaded = this.lane.writer.isWindowFull;
+    const hasWithdrawn = this.#requeue((onCommand) => this.lane.withdraw(onCommand));
+    if (!this.#isMetered) this.#meteredAt = performance.now();
+    this.#isMetered ||= isOverloaded && this.#queue.size > 0;
+    return hasWithdrawn;
   }
 
   /** Queues the commands that `takeBack` removes from the end of the lane, and returns whether there were any. */
@@ -349,9 +425,9 @@ export class Proposals {
     takeBack((offset, length) => commands.push(copyBytes(this.lane.memory, offset, length)));
     if (commands.length === 0) return false;
     const first = this.lane.lastNumber + 1;
-    const later = this.#takeQueue();
-    for (const [i, bytes] of commands.entries()) this.#enqueue({ ...this.#pending.remove(first + i), bytes });
-    for (const call of later) this.#enqueue(call);
+    this.#waitFirst(() => {
+      for (const [i, bytes] of commands.entries()) this.#enqueue({ ...this.#pending.remove(first + i), bytes });
+    });
     return true;
   }
 
@@ -361,6 +437,7 @@ export class Proposals {
    */
   #expire(): void {
     const now = performance.now();
+    if (!this.#isMetered && now + this.#marginMs >= this.#nextDeadline) this.#meterIfLate(now);
     if (now < this.#nextDeadline) return;
     const earliest = this.#withdraw() ? now + WITHDRAW_PAUSE_MS : 0;
     const published = this.#pending.removeExpired(this.lane.writer.oldestNumber, now);
@@ -375,7 +452,14 @@ export class Proposals {
     const cause = this.timeoutCause();
     const timedOut = this.lane.isReads ? unanswered : unconfirmed;
     for (const call of published) call.receiver.fail(call.context, timedOut(this.shard, cause));
-    for (const call of queued) call.receiver.fail(call.context, notTaken(this.shard, cause));
+    if (queued.length > 0) failAll(queued, this.#refuseLate(queued.length, cause));
+  }
+
+  /** `#nextDeadline` may be that of a call which has been answered, so the calls themselves are checked. */
+  #meterIfLate(now: number): void {
+    if (now < this.#nextCheck || !this.lane.writer.isWindowFull) return;
+    this.#nextCheck = now + WITHDRAW_PAUSE_MS;
+    if (this.#pending.nextDeadline <= now + this.#marginMs) this.#meter();
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
  * Manages the message ports that connect the thread that opened the engine to the application's other threads. Those
- * threads use their ports only to open and close lanes (shared-memory channels to shards). If a thread exits without
+ * threads use their ports only to open and close lanes (shared-memory channels to shards) and to report overload. If a thread exits without
  * closing its lanes, this module removes them from the workers and ends their sessions.
  *
  *   port() ─▶ ThreadInit ─▶ openPort ─▶ lanes, announced here ─▶ … ─▶ close ─▶ the port closes
@@ -47,12 +47,16 @@ export type FromThread =
    * A thread reports that it has opened or closed a lane. The `lanes` array describes a single lane, with one entry per
    * local replica.
    */
-  { kind: 'lane'; lanes: LaneData[]; isKept: boolean } | { kind: 'closeLane'; laneId: number } | { kind: 'resumed' };
+  | { kind: 'lane'; lanes: LaneData[]; isKept: boolean }
+  | { kind: 'closeLane'; laneId: number }
+  | { kind: 'resumed' }
+  | { kind: 'refused'; shard: GroupId; count: number; bottleneck: number };
 
 interface ThreadHost {
   announce(lanes: readonly LaneData[]): void;
   withdraw(laneId: number, group: GroupId): void;
   endSession(group: GroupId, nonce: number): void;
+  onRefused?(shard: GroupId, count: number, bottleneck: number): void;
 }
 
 /** The lanes (shared-memory channels to shards) that one application thread has open, by lane id. */
@@ -180,6 +184,7 @@ export class ThreadPorts {
     const { lanes } = thread;
     if (message.kind === 'resumed') thread.resumes -= 1;
     else if (this.#isEvicted || thread.resumes > 0) return;
+    else if (message.kind === 'refused') this.#host.onRefused?.(message.shard, message.count, message.bottleneck);
     else if (message.kind === 'lane') {
       lanes.set((message.lanes[0] as LaneData).laneId, message);
       this.#host.announce(message.lanes);

@@ -220,18 +220,19 @@ export class Outbox {
   }
 
   /**
-   * Returns up to `limit` commands that deliver the first pending messages to `target`. Each has at most `bytesMax`
+   * Returns up to `limit` commands that deliver the first `messagesMax` pending messages to `target`. Each has at most `bytesMax`
    * bytes, unless its only message needs more. If all are deferred, one command asks for the target's report.
    */
-  collect(target: number, bytesMax: number, limit: number): Uint8Array[] {
+  collect(target: number, bytesMax: number, limit: number, messagesMax = Number.POSITIVE_INFINITY): Uint8Array[] {
     const { trimmed, deferred, dates, sizes } = this.#channelTo(target);
     if (sizes.length === 0 && deferred.count > 0)
       return [encodeOperation(OP_DELIVER, [this.#shard, target, trimmed.number + 1, FIRST_PENDING])];
     const commands: Uint8Array[] = [];
-    for (let first = 0, end = 0; first < sizes.length && commands.length < limit; first = end) {
+    const count = Math.min(sizes.length, messagesMax);
+    for (let first = 0, end = 0; first < count && commands.length < limit; first = end) {
       let length = DELIVER_HEADER_BYTES;
       do length += 4 + align(sizes[end++], 4);
-      while (end < sizes.length && length + 4 + align(sizes[end], 4) <= bytesMax);
+      while (end < count && length + 4 + align(sizes[end], 4) <= bytesMax);
       const number = trimmed.number + first + 1;
       const command = new Uint8Array(length);
       const previousMs = first === 0 ? FIRST_PENDING : dates[first - 1];

@@ -125,6 +125,8 @@ export class Applier {
   calendarEnd: Slot = 0;
   /** Counts the empty batches that removed a key or ran a timer. It is not part of the state. */
   fruitfulBatches = 0;
+  /** The recent time that one delivered message took, in microseconds. It is not part of the state. */
+  messageUs = 0;
   /** True while a snapshot is being restored, during which the machine accepts neither commands nor queries. */
   isRestoring = false;
   /** True once the snapshot at close has been requested. A timer that fired after it would have to be replayed. */
@@ -368,12 +370,16 @@ export class Applier {
 
   /** Returns the result of `steps`, or undefined if the slice ends first. Their time is charged to `workMs`. */
   #runSteps(steps: Generator<void, number>, workMs?: Float64Array): number | undefined {
-    const slice = this.#slice;
+    const slice = this.#slice as TimeSlice;
+    const usedMs = slice.usedMs[0];
     for (let count = 1; ; count++) {
       const { done, value } = steps.next();
-      if (done === true || count % (slice?.stride ?? 1) === 0) slice?.charge(workMs);
-      if (done === true) return value;
-      if (this.#mustPause) return undefined;
+      if (done === true || count % slice.stride === 0) slice.charge(workMs);
+      if (done !== true && !slice.isOver) continue;
+      const finished = done === true ? count - 1 : count;
+      if (steps !== this.#prelude && finished > 0)
+        this.messageUs = ((1000 * (slice.usedMs[0] - usedMs)) / finished) | 0;
+      return done === true ? value : undefined;
     }
   }
 

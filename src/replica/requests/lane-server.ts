@@ -38,6 +38,7 @@ import {
 import { RingProducer } from '../../rings/ring.ts';
 import type { ReplyOwner, ReplyStore } from '../apply/reply-store.ts';
 import type { SessionTable } from '../apply/session-table.ts';
+import { LaneWindow, type WindowSurroundings } from './lane-window.ts';
 import { ReplyOverflow } from './reply-overflow.ts';
 
 /**
@@ -61,7 +62,9 @@ export class LaneServer implements ReplyOwner {
    * which the event loop wakes separately.
    */
   doorbell: Doorbell | undefined;
-  readonly workMs = new Float64Array(1);
+  readonly workMs: Float64Array;
+  readonly #window: LaneWindow;
+  readonly #doneEnd = new Float64Array(1);
   readonly #runBytesMax: number;
   readonly #next = new Float64Array(1);
   /** The group's applied watermark. It is sent to the client along with its replies. */
@@ -82,6 +85,8 @@ export class LaneServer implements ReplyOwner {
     this.laneId = laneId;
     this.#canRewind = canRewind;
     this.reader = new LaneReader(lane);
+    this.#window = new LaneWindow(this.reader);
+    this.workMs = this.#window.workMs;
     this.completions = new RingProducer(completions, RECORD_ALIGNMENT, true);
     this.#runBytesMax = Math.min(RUN_BYTES_MAX, this.completions.capacity >>> 2);
     this.isReads = this.reader.kind !== LANE_WRITES;
@@ -114,10 +119,34 @@ export class LaneServer implements ReplyOwner {
     this.completions.publish();
     this.#markedChange = this.reader.adoptedChange;
     this.#next[0] = this.reader.routedNumber;
+    this.#window.restart();
     this.#isAnnounced = false;
     this.#hasEnded = false;
     this.#pauseForHeld();
     return true;
+  }
+
+  /**
+   * Sets how much may be taken from the lane in this iteration. A command leaves the window once it is applied, so a
+   * client that is slow to take its replies does not shrink it. `sessions` is undefined in the middle of a slot.
+   */
+  updateWindow(sessions: SessionTable | undefined, around: WindowSurroundings, isShut: boolean): void {
+    if (!this.isActive) return;
+    this.#doneEnd[0] = this.#next[0];
+    const index = sessions === undefined || this.isReads ? -1 : sessions.lookup(this.reader.session);
+    if (index >= 0) this.#doneEnd[0] = (sessions as SessionTable).last[index] + 1;
+    this.#window.update(this.#doneEnd, around, isShut && !this.isReads);
+  }
+
+  /** Notes the answers to queries in the record at `offset` of the completion ring. */
+  noteAnswers(offset: number): void {
+    const { words } = this.completions;
+    const word = offset >> 2;
+    const first = fromWords(
+      words[word + RUN_FIRST_LOW_WORD],
+      words[word + RECORD_TYPE_WORD] & COMMAND_NUMBER_HIGH_MASK,
+    );
+    this.#next[0] = first + words[word + RUN_COUNT_WORD];
   }
 
   /**
@@ -212,7 +241,7 @@ export class LaneServer implements ReplyOwner {
    */
   keep(store: ReplyStore): void {
     this.#held.settle(this.wantedNumber);
-    this.#held.take(store, this.#runBytesMax);
+    this.#held.take(store, this.#runBytesMax, this.isActive);
     this.#pauseForHeld();
   }
 

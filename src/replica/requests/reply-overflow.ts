@@ -12,9 +12,12 @@ import type { ReplyStore } from '../apply/reply-store.ts';
 
 /**
  * The maximum total size of the undelivered replies that are saved from eviction for one client. No new commands are
- * read from the client while such replies exist, so the limit only has to cover the commands in flight.
+ * read from the client while such replies exist, so the limit only has to cover the lane's window. That begins with 256
+ * commands, each of which may have a reply of 1 MiB, and grows only as far as replies can be written in its time.
  */
-const HELD_BYTES_MAX = 1 << 26;
+const HELD_BYTES_MAX = 1 << 30;
+/** The same at a replica that does not serve the lane, and needs the replies only after a failover. */
+const SPARE_BYTES_MAX = 1 << 26;
 
 export interface HeldRun {
   readonly first: number;
@@ -52,12 +55,13 @@ export class ReplyOverflow {
 
   /**
    * Saves a copy of about `bytesMax` bytes of the oldest replies in `store`, which are about to be evicted. Does
-   * nothing if those replies are already saved, if they do not directly follow the saved ones, or if HELD_BYTES_MAX has
+   * nothing if those replies are already saved, if they do not directly follow the saved ones, or if the limit has
    * been reached.
    */
-  take(store: ReplyStore, bytesMax: number): void {
+  take(store: ReplyStore, bytesMax: number, isServing = false): void {
     const number = store.oldestNumber;
-    if (this.#bytes >= HELD_BYTES_MAX || (this.end !== 0 && this.end !== number)) return;
+    if (this.#bytes >= (isServing ? HELD_BYTES_MAX : SPARE_BYTES_MAX) || (this.end !== 0 && this.end !== number))
+      return;
     const bytes = new Uint8Array(store.measure(number, bytesMax));
     const words = new Int32Array(bytes.buffer);
     const count = store.copy(number, bytes, words, 0, bytes.length);

@@ -81,7 +81,7 @@ export class ControlHandler {
         host.group(message.groupId)?.advanceLogTime(message.ms);
         break;
       case 'relayed':
-        host.group(message.groupId)?.courier?.onRelayed(message.target, message.isStalled);
+        host.group(message.groupId)?.courier?.onRelayed(message.target, message.isStalled, message.messagesMax);
         break;
       case 'hash':
         this.#requestHash(message.groupId);

@@ -15,13 +15,15 @@ import type { Parcel, WorkerMessage } from './protocol.ts';
 /** The size of a command that delivers messages, and the most such commands that one channel has in flight. */
 const COMMAND_BYTES = 1 << 16;
 const COMMANDS_PER_PARCEL = 16;
+/** The most messages in a parcel until the relay knows what they cost. */
+const FIRST_MESSAGES = 64;
 /** A follower takes over a channel that has not moved for this many election timeouts. */
 const TAKEOVER_TIMEOUTS = 4;
 
 export interface CourierParts {
   driver: GroupDriver;
   source: MessageSource;
-  status: Pick<StatusWriter, 'setMessages'>;
+  status: Pick<StatusWriter, 'setMessages' | 'setMessageUs'>;
   /** The largest command that the application thread can send. */
   payloadBytesMax: number;
   post(message: WorkerMessage): void;
@@ -41,6 +43,7 @@ export class Courier {
   #heads = new Map<number, number>();
   #ticks = 0;
   #isTakeoverDue = false;
+  #messagesMax = FIRST_MESSAGES;
 
   constructor(parts: CourierParts) {
     this.#parts = parts;
@@ -64,7 +67,8 @@ export class Courier {
     return this.#collect(outbox.targets);
   }
 
-  onRelayed(target: number, isStalled: boolean): void {
+  onRelayed(target: number, isStalled: boolean, messagesMax = this.#messagesMax): void {
+    this.#messagesMax = messagesMax;
     this.#busy.delete(target);
     if (isStalled) this.#stalled.add(target);
     else this.#stalled.delete(target);
@@ -74,6 +78,7 @@ export class Courier {
   tick(): void {
     const { driver, source, status } = this.#parts;
     status.setMessages(source);
+    status.setMessageUs(driver.applier.messageUs);
     if (!this.isWaiting) return;
     const { replica, confirmation } = driver;
     const { heartbeatTicks, electionTimeoutTicks } = replica.state.timing;
@@ -101,7 +106,7 @@ export class Courier {
       if (this.#busy.has(target)) continue;
       this.#busy.add(target);
       const limit = this.#stalled.has(target) ? 1 : COMMANDS_PER_PARCEL;
-      const commands = this.#outbox.collect(target, Math.min(COMMAND_BYTES, payloadBytesMax), limit);
+      const commands = this.#outbox.collect(target, Math.min(COMMAND_BYTES, payloadBytesMax), limit, this.#messagesMax);
       parcels.push({ target, commands, oldestMs: this.#outbox.oldestMsTo(target) });
     }
     if (parcels.length === 0) return 0;

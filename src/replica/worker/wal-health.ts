@@ -46,6 +46,8 @@ const PAUSES = 3;
 
 /** A write that takes this many ticks makes the WAL slow even on a follower, which cannot compare its disk with others. */
 export const STALLED_TICKS = 500;
+/** The time of a write of at most this size shows the disk's latency, and not its bandwidth. */
+const SMALL_WRITE_BYTES = 1 << 18;
 
 /**
  * Transfers the leadership of every group that this replica leads to the best successor. Quiesced groups are included
@@ -62,6 +64,10 @@ export function handOver(groups: readonly GroupRunner[], isUrgent: boolean): voi
 }
 
 export class WalHealthMonitor {
+  /** How long the last sampled write to the WAL took, and how long a small one takes. */
+  flushTicks = 0;
+  smallFlushTicks = 0;
+  #isSampleSmall = false;
   readonly #log: Wal;
   readonly #groups: readonly GroupRunner[];
   readonly #observer: LogObserver;
@@ -176,6 +182,9 @@ export class WalHealthMonitor {
     if (this.#sampleTick < 0) {
       if (log.durablePosition < log.appendedPosition) this.#beginSample();
     } else if (log.durablePosition >= this.#sample[0]) {
+      // The write may have ended just after the previous tick.
+      this.flushTicks = this.#tick - this.#sampleTick - 1;
+      if (this.#isSampleSmall || this.flushTicks < this.smallFlushTicks) this.smallFlushTicks = this.flushTicks;
       this.#sampleTick = -1;
     } else if (this.#tick - this.#sampleTick >= SLOW_LOG_TICKS && this.#isOutrun()) {
       this.#slowUntil = this.#tick + SLOW_LOG_PAUSE_TICKS;
@@ -189,6 +198,7 @@ export class WalHealthMonitor {
     // whose flushes begin at other moments would outrun them.
     const log = this.#log;
     this.#sample[0] = log.device.isSerial === true ? log.durablePosition + 1 : log.appendedPosition;
+    this.#isSampleSmall = log.appendedPosition - log.durablePosition <= SMALL_WRITE_BYTES;
     this.#sampledCount = this.#active.length;
     for (let i = 0; i < this.#sampledCount; i++) {
       this.#sampled[i] = this.#active[i];

@@ -1,0 +1,182 @@
+/**
+ * Limits the calls and bytes of one lane that its worker has taken and not yet applied or answered, so that a call waits
+ * in the log for about QUEUE_MS at most. The others stay in the lane, from which the client can still withdraw them
+ * (coordinator/calls/proposals.ts). One call at a time is timed, and each limit follows Little's law:
+ *
+ *   limit = amount in flight × target / latency          target = QUEUE_MS + 2 × the latency without load
+ *
+ * The limit of calls protects the machine, and that of bytes the links and disks. The worker decides, and not the client,
+ * so the pipeline stays full while the calling thread is busy.
+ * @hot
+ */
+import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
+import type { LaneReader } from '../../rings/lane-reader.ts';
+import {
+  BOTTLENECK_DISK,
+  BOTTLENECK_MACHINE,
+  BOTTLENECK_PEERS,
+  LANE_BOTTLENECK_WORD,
+  LANE_LATENCY_MS_WORD,
+  LANE_WINDOW_BYTES_WORD,
+  LANE_WINDOW_CALLS_WORD,
+} from '../../rings/layout.ts';
+
+export const QUEUE_MS = 200;
+/** A limit grows to at most this multiple of an amount that has been in flight. */
+const GROWTH_MAX = 4;
+/** A burst begins with this many calls, or with as many as took FIRST_WORK_MS recently if those are fewer. */
+export const FIRST_CALLS = 256;
+const FIRST_WORK_MS = 50;
+export const FIRST_BYTES = 1 << 16;
+/** However slow others make the shard, a lane keeps this much work and this many bytes in flight. */
+const WORK_MS_MIN = 2;
+export const BYTES_MIN = 1 << 14;
+const BYTES_MAX = 1 << 30;
+/**
+ * The next calls may cost more than the last, so a limit of calls that is hardly used starts over after this time, or
+ * after UNUSED_LATENCIES if that is longer. Growing again then costs about 1 % of the time.
+ */
+const UNUSED_MS = 250;
+const UNUSED_LATENCIES = 100;
+/** The cost of a call is an average over this much work or this many calls. */
+const RECENT_WORK_MS = 250;
+const RECENT_CALLS = 1024;
+/** A new lane counts as having had this many free calls, because the first real ones are slow until they are compiled. */
+const PRIOR_CALLS = 64;
+
+/** What the windows of a group need to know besides their lanes. */
+export interface WindowSurroundings {
+  /** Monotonic milliseconds. */
+  readonly clockMs: Float64Array;
+  /** The time for which the worker has run users' machines. It is undefined for the kv machine alone. */
+  readonly machineMs: Float64Array | undefined;
+  /** The time of a small write to the WAL and of the round trips of a call, in whole milliseconds. */
+  readonly idleLatencyMs: number;
+  /** The time of the most recently sampled write to the WAL, in whole milliseconds. */
+  readonly flushMs: number;
+}
+
+// Indexes into `#values`.
+const CALLS = 0;
+const BYTES = 1;
+/** One more than the number of the last call that was applied or answered, and of the last one that was taken. */
+const DONE_END = 2;
+const TAKEN_END = 3;
+/** The times of the last update, and of the last one that found the limit of calls in use. */
+const UPDATED_AT = 4;
+const USED_AT = 5;
+/** The timed call: one more than its number, or 0, then its start, and the amounts in flight and the machine time then. */
+const PROBE_END = 6;
+const PROBE_AT = 7;
+const PROBE_CALLS = 8;
+const PROBE_BYTES = 9;
+const PROBE_MACHINE_MS = 10;
+/** The recent calls whose time is in `workMs`. */
+const WORK_CALLS = 11;
+const LATENCY = 12;
+/** The least latency of a small amount while the machine was mostly idle, or 0. It covers the disks of other members. */
+const LEAST_LATENCY = 13;
+const BASE_LATENCY = 14;
+const FIELDS = 15;
+
+export class LaneWindow {
+  /** The time that the machine has spent on the lane's recent calls. The applier and the read queue add to it. */
+  readonly workMs = new Float64Array(1);
+  readonly #reader: LaneReader;
+  readonly #values = new Float64Array(FIELDS);
+
+  constructor(reader: LaneReader) {
+    this.#reader = reader;
+    this.#values[BYTES] = FIRST_BYTES;
+    this.restart();
+  }
+
+  /** Forgets the calls in flight and their cost, when this replica begins to serve the lane. */
+  restart(): void {
+    const values = this.#values;
+    values[DONE_END] = this.#reader.routedNumber;
+    values[TAKEN_END] = 0;
+    values[PROBE_END] = 0;
+    values[USED_AT] = Number.NEGATIVE_INFINITY;
+    values[WORK_CALLS] = PRIOR_CALLS;
+    this.workMs[0] = 0;
+  }
+
+  /**
+   * Sets what the reader may take in this iteration. `doneEnd[0]` is one more than the number of the last call that is
+   * applied or answered. While `isShut` is true the shard takes no commands, which the client must know.
+   */
+  update(doneEnd: Float64Array, around: WindowSurroundings, isShut: boolean): void {
+    const values = this.#values;
+    const reader = this.#reader;
+    const takenEnd = reader.takenEnd[0];
+    const before = Math.max(0, takenEnd - values[DONE_END]);
+    if (values[PROBE_END] === 0 && takenEnd > values[TAKEN_END] && before > 0) {
+      values[PROBE_END] = takenEnd;
+      values[PROBE_AT] = values[UPDATED_AT];
+      values[PROBE_CALLS] = before;
+      values[PROBE_BYTES] = reader.takenBytes;
+    }
+    values[TAKEN_END] = takenEnd;
+    values[UPDATED_AT] = around.clockMs[0];
+    if (2 * GROWTH_MAX * before >= values[CALLS] && before > 0) values[USED_AT] = values[UPDATED_AT];
+    if (doneEnd[0] > values[DONE_END]) {
+      values[WORK_CALLS] += doneEnd[0] - values[DONE_END];
+      values[DONE_END] = doneEnd[0];
+    }
+    const inFlight = Math.max(0, takenEnd - values[DONE_END]);
+    // The sizes of single calls are not kept, so each counts as an equal share.
+    if (inFlight < before || inFlight === 0) reader.takenBytes = ((reader.takenBytes * inFlight) / (before || 1)) | 0;
+    if (values[PROBE_END] !== 0 && values[PROBE_END] <= values[DONE_END]) this.#adapt(around);
+    if (values[PROBE_END] === 0) values[PROBE_MACHINE_MS] = around.machineMs?.[0] ?? 0;
+    if (values[UPDATED_AT] - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY]))
+      this.#startOver(around);
+    reader.callsLeft = (values[CALLS] - inFlight) | 0;
+    reader.bytesLeft = (values[BYTES] - reader.takenBytes) | 0;
+    this.#publish(LANE_WINDOW_CALLS_WORD, isShut ? 0 : values[CALLS] | 0);
+    // A lane that has no space must count as overloaded too.
+    this.#publish(LANE_WINDOW_BYTES_WORD, Math.min(values[BYTES], reader.capacity >>> 1) | 0);
+    if (isShut) this.#publish(LANE_BOTTLENECK_WORD, BOTTLENECK_MACHINE);
+  }
+
+  #startOver({ machineMs }: WindowSurroundings): void {
+    const values = this.#values;
+    const affordable = ((FIRST_WORK_MS + values[BASE_LATENCY]) * values[WORK_CALLS]) / this.workMs[0];
+    values[CALLS] = machineMs === undefined ? SESSION_INFLIGHT_MAX : Math.max(1, Math.min(FIRST_CALLS, affordable));
+  }
+
+  /** Sets both limits from the latency of the timed call. */
+  #adapt(around: WindowSurroundings): void {
+    const values = this.#values;
+    const ms = Math.max(values[UPDATED_AT] - values[PROBE_AT], 0.001);
+    const isMachine = 2 * ((around.machineMs?.[0] ?? 0) - values[PROBE_MACHINE_MS]) > ms;
+    values[PROBE_END] = 0;
+    if (!isMachine && values[PROBE_BYTES] <= 2 * BYTES_MIN)
+      values[LEAST_LATENCY] = Math.min(values[LEAST_LATENCY] || ms, ms);
+    values[BASE_LATENCY] = Math.max(values[LEAST_LATENCY], around.idleLatencyMs);
+    const share = (QUEUE_MS + 2 * values[BASE_LATENCY]) / ms;
+    const kept = Math.min(1, RECENT_WORK_MS / this.workMs[0], RECENT_CALLS / values[WORK_CALLS]);
+    this.workMs[0] *= kept;
+    values[WORK_CALLS] *= kept;
+    if (share >= 1) {
+      const growth = Math.min(share, GROWTH_MAX);
+      values[CALLS] = Math.min(Math.max(values[CALLS], growth * values[PROBE_CALLS]), SESSION_INFLIGHT_MAX);
+      values[BYTES] = Math.min(Math.max(values[BYTES], growth * values[PROBE_BYTES]), BYTES_MAX);
+    } else {
+      const callsMin = Math.max(1, (WORK_MS_MIN * values[WORK_CALLS]) / this.workMs[0]);
+      values[CALLS] = Math.min(values[CALLS], Math.max(share * values[PROBE_CALLS], callsMin));
+      values[BYTES] = Math.min(values[BYTES], Math.max(share * values[PROBE_BYTES], BYTES_MIN));
+    }
+    // A single stall must not make the client refuse the calls that have waited for its end.
+    values[LATENCY] = Math.max(0.8 * values[LATENCY], Math.min(ms, QUEUE_MS + 2 * values[LATENCY]));
+    this.#publish(LANE_LATENCY_MS_WORD, values[LATENCY] | 0);
+    const other = 2 * around.flushMs > ms ? BOTTLENECK_DISK : BOTTLENECK_PEERS;
+    if (4 * ms > QUEUE_MS) this.#publish(LANE_BOTTLENECK_WORD, isMachine ? BOTTLENECK_MACHINE : other);
+  }
+
+  /** An unchanged word is not written, so that its cache line stays shared with the client. */
+  #publish(word: number, value: number): void {
+    const { words } = this.#reader;
+    if (words[word] !== value) Atomics.store(words, word, value);
+  }
+}
