@@ -70,7 +70,7 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/requests/lane-server',
-    'this.#held.take(store, this.#runBytesMax);',
+    'this.#held.take(store, this.#runBytesMax, this.isActive);',
     '',
     'large replies are lost if they exceed the reply capacity of their session',
     ['unit/replica/requests/reply-overflow'],
