@@ -37,9 +37,7 @@ export function openWorkers(
   release: (ends: number[][]) => void,
 ): CoordinatorParts & { sharedThread: TaskThread | undefined } {
   const { config, topology, directories, memory, leading } = factory;
-  // The group workers, unless this thread runs the only one, and the threads for the transport and for snapshots.
-  const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology, factory.machine?.machine);
-  checkRoomForThreads((isOwnWorker ? 0 : topology.hosted.length * topology.workers) + 2);
+  checkRoomForThreads(threadsOf(factory));
   const load = loadNative(config.native);
   const { binding } = load;
   config.logger?.info({}, describeNative(load));
@@ -75,7 +73,7 @@ export function openWorkers(
         memory.workers.map((row) => row.map(({ block }) => block)),
         {
           entry: moduleUrl('workers/group-worker'),
-          ...{ sharedThread, spares: factory.spares, reloads: !KV_MACHINES.includes(config.machine) },
+          ...{ sharedThread, spares: factory.spares, reloads: !KV_MACHINES.includes(config.machine) && !runsWorkers },
           startupData: (replica, worker) =>
             factory.of(replica, worker, (place, group) => coordinator.lanesOf(place, group)),
           wakerOf: (block) => wakerOf(block, binding, runsWorkers),
@@ -118,6 +116,12 @@ export function openWorkers(
   };
 }
 
+/** Counts the group workers, unless this thread runs them, and the threads for the transport and for snapshots. */
+function threadsOf({ config, topology, machine }: WorkerDataFactory): number {
+  const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology, machine?.machine);
+  return (isOwnWorker || machine?.machine.given !== undefined ? 0 : topology.hosted.length * topology.workers) + 2;
+}
+
 function placementPorts(coordinator: Coordinator, linkStatus: SharedArrayBuffer): PlacementPorts {
   return {
     post: (replica, group, message) => coordinator.slot(replica, group).post(message),
@@ -143,7 +147,7 @@ function openPublisher({ config, directories }: WorkerDataFactory): SnapshotPubl
   return new SnapshotPublisher(config.native, keepsThread);
 }
 
-/** Returns the thread for a node's group worker and transport, or undefined if each task gets its own. */
+/** Returns the thread that a node's tasks or a test cluster's workers share, or undefined if each task gets its own. */
 function openSharedThread({
   config,
   topology,
@@ -152,6 +156,8 @@ function openSharedThread({
   machine,
   spares,
 }: WorkerDataFactory): TaskThread | undefined {
+  const given = machine?.machine.given;
+  if (given !== undefined) return new CallingThread({ given });
   if (!sharesThread(config, topology, machine?.machine)) return undefined;
   const [entry, options] = [moduleUrl('workers/group-worker'), { tasks: 2, heapBytes: memory.plan.heapBytes }];
   if (hostThread.onOpen === undefined) return spares?.take(entry, options) ?? new PoolThread(entry, options);

@@ -1,23 +1,24 @@
 /**
- * Turns a machine that is passed as a value into the URL of the file that defines it. Worker threads load that file, so
- * it must export this machine, and must not be part of the program that opens it.
+ * Turns a machine that is passed as a value into the URL of the module that defines it. Worker threads load that module,
+ * so it must export this machine, must not have changed since, and must not be part of the program that opens it.
  */
 import { realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { isAbsolute } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { SynodError } from '../base/errors.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { AnyMachine, Opened } from '../engine/typed-handle.ts';
-import { callersOf, type Origin, originOf } from '../machine/environment/origin.ts';
-import { readCode } from '../machine/environment/pinned-code.ts';
-import { exportsOf } from '../machine/hosting/load.ts';
+import { refuseOpenInWorker } from '../machine/environment/import-cycle.ts';
+import { callersOf, type Origin, originOf, urlOfScript } from '../machine/environment/origin.ts';
+import { type CodeFiles, changedFiles, codeChanged, readCode } from '../machine/environment/pinned-code.ts';
+import { exportsOf, type GivenMachine, overridingMachine } from '../machine/hosting/load.ts';
 
 /** `Options` whose `machine` may also be the imported machine `M`. */
 export type WithMachine<Options, M> = Omit<Options, 'machine'> & {
   /**
-   * The state machine: the result of `defineMachine`, imported from a file of its own, or the path or URL of its
-   * module. The default is `'kv'`, the built-in store.
+   * The state machine: a result of `defineMachine`, or the path or URL of its module. Except in a test cluster, the
+   * result must be imported from a file of its own. The default is `'kv'`, the built-in store.
    */
   machine?: string | URL | (M & (AnyMachine | { default: AnyMachine })) | undefined;
 };
@@ -31,47 +32,49 @@ export type WithMachine<Options, M> = Omit<Options, 'machine'> & {
  */
 export type MachineHandle<M> = Opened<Engine, M>;
 
-interface GivenMachine {
-  machine: AnyMachine;
-  origin: Origin;
-  url: string;
-}
-
 const OWN_FILE =
-  'Define the machine in a file of its own, make it the default export, and import it. In a bundled program, build ' +
-  'that file separately, and pass its path as machine.';
+  "Define the machine in a file of its own, and make it the default export. Import it, or pass that file's path as " +
+  'machine. In a bundled program, build that file separately, and pass the path of the result.';
 
 function refusal(cause: string, remedy = OWN_FILE): SynodError {
   return new SynodError('ERR_SYNOD_MACHINE_MODULE', `${cause}. ${remedy}`);
 }
 
-/**
- * Returns `options` with a URL in place of a machine, and `checkMachine`, which must resolve before a worker starts. Call
- * it before the first `await` of an open, while the caller is on the stack.
- */
-export function locateMachine<Options>(options: WithMachine<Options, unknown>): {
-  located: Options;
-  checkMachine(): Promise<void>;
-} {
-  const value = (options as { machine?: { default?: unknown } } | undefined)?.machine;
-  const machine = (originOf(value) === undefined ? value?.default : value) as AnyMachine;
-  const origin = originOf(machine);
-  if (origin === undefined) {
-    if (typeof value === 'object' && value !== null && !(value instanceof URL)) throw notDefined();
-    return { located: options as Options, checkMachine: async () => {} };
-  }
-  const file = fileOf(origin.script);
-  if (file === undefined)
-    throw refusal(
-      `The machine is defined in ${origin.script || 'evaluated code'}, which is not a file that workers can load`,
-    );
-  const url = origin.script.startsWith('file:') ? origin.script : pathToFileURL(file).href;
-  refuseApplication(file, url);
-  return {
-    located: { ...options, machine: url } as Options,
-    checkMachine: () => checkExport({ machine, origin, url }),
-  };
+/** Returns the result of `defineMachine` that `options` hold, alone or as the default export of a module. */
+export function machineValueOf(options: WithMachine<object, unknown> | undefined): AnyMachine | undefined {
+  const value = options?.machine as { default?: unknown } | undefined;
+  const machine = originOf(value) === undefined ? value?.default : value;
+  if (originOf(machine) !== undefined) return machine as AnyMachine;
+  if (typeof value === 'object' && value !== null && !(value instanceof URL)) throw notDefined();
+  return undefined;
 }
+
+/**
+ * Returns the URL from which workers load `machine`, or rejects with ERR_SYNOD_MACHINE_MODULE. Call it before the first
+ * `await` of an open, while the caller is on the stack.
+ */
+export async function locateMachine(machine: AnyMachine): Promise<string> {
+  const origin = originOf(machine) as Origin;
+  const code = codeOf(origin);
+  const refused = refusalToLoad(origin, code);
+  if (refused !== undefined) throw refused;
+  const url = urlOfScript(origin.script);
+  refuseOpenInWorker(url);
+  const [changed] = changedFiles(code);
+  if (changed !== undefined) throw codeChanged(changed);
+  await checkExport(machine, origin, url);
+  return url;
+}
+
+/** Prepares a machine for the calling thread. Only the threads of `openPort` need its module, if it has one. */
+export function giveMachine(machine: AnyMachine): GivenMachine {
+  const origin = originOf(machine) as Origin;
+  const code = codeOf(origin);
+  const files = origin.site !== '' && refusalToLoad(origin, code) === undefined ? code : { url: '', hashes: {} };
+  return { name: urlOfScript(origin.script) || 'the machine', machine, files, site: origin.site };
+}
+
+const codeOf = ({ code, script }: Origin): CodeFiles => code ?? readCode(urlOfScript(script));
 
 function notDefined(): SynodError {
   const text =
@@ -99,38 +102,44 @@ function entryFile(): string | undefined {
   }
 }
 
-function refuseApplication(file: string, url: string): void {
+/** Returns an error if another thread cannot import the machine's module, or would then run the program again. */
+function refusalToLoad({ script }: Origin, { hashes }: CodeFiles): SynodError | undefined {
+  const file = fileOf(script);
+  if (file === undefined)
+    return refusal(
+      `The machine is defined in ${script || 'evaluated code'}, which is not a file that workers can load`,
+    );
   const again = 'which each worker thread would run again';
   const entry = entryFile();
-  if (file === entry) throw refusal(`The machine is defined in ${file}, the program's entry or bundle, ${again}`);
-  const callers = callersOf(refuseApplication).map(fileOf);
-  if (callers.includes(file)) throw refusal(`The machine is defined in ${file}, the file that opens it, ${again}`);
-  const { hashes } = readCode(url);
+  if (file === entry) return refusal(`The machine is defined in ${file}, the program's entry or bundle, ${again}`);
+  const callers = callersOf(refusalToLoad).map(fileOf);
+  if (callers.includes(file)) return refusal(`The machine is defined in ${file}, the file that opens it, ${again}`);
   const imported = [entry, ...callers].find((path) => path !== undefined && path in hashes);
-  if (imported === undefined) return;
-  throw refusal(
+  if (imported === undefined) return undefined;
+  return refusal(
     `The machine of ${file} imports ${imported}, a part of the program that opens it, ${again}`,
     "Move what they share to a third file. If that file is safe to run again, pass the machine's path instead.",
   );
 }
 
-async function checkExport(given: GivenMachine): Promise<void> {
-  const exports = await exportsOf(given.url);
-  if (exports['default'] === given.machine) return;
-  const [match, ...others] = new Set(Object.values(exports).filter((value) => isSameDefinition(given, value)));
-  if (match !== undefined && match === exports['default'] && others.length === 0) return;
+async function checkExport(machine: AnyMachine, origin: Origin, url: string): Promise<void> {
+  const exports = await exportsOf(url);
+  const file = fileURLToPath(url);
+  if (exports['default'] !== machine && !isEvaluatedAgain(machine, origin, exports['default']))
+    throw refusal(`${file} defines the machine, but does not export it as its default or only machine`);
+  if (overridingMachine(exports, { groupId: 0, replicaIndex: 0 }) === undefined) return;
   throw refusal(
-    `${fileURLToPath(given.url)} defines the machine, but does not export it as its default or only machine`,
+    `${file} also exports a raw machine as createMachine, which workers would run instead`,
+    "Rename that export, or pass the module's path to run it.",
   );
 }
 
-/** True if `value` seems to be the given machine, evaluated again. Vitest, for one, evaluates its own copy of a module. */
-function isSameDefinition({ machine, origin }: GivenMachine, value: unknown): boolean {
+/** True if `value` is `machine` in another evaluation of its module. */
+function isEvaluatedAgain(machine: AnyMachine, origin: Origin, value: unknown): boolean {
   const other = originOf(value);
+  if (other === undefined || other.site !== origin.site || other.site === '') return false;
   // Node.js evaluates each URL only once.
-  if (other === undefined || (other.script === origin.script && other.script.startsWith('file:'))) return false;
+  if (other.script === origin.script && other.script.startsWith('file:')) return false;
   const { name, version } = (value as AnyMachine).definition;
-  return (
-    other.functions === origin.functions && name === machine.definition.name && version === machine.definition.version
-  );
+  return name === machine.definition.name && version === machine.definition.version;
 }

@@ -14,12 +14,12 @@ import { Cluster } from '../engine/cluster.ts';
 import { reshardDirectory } from '../engine/resharding/reshard-directory.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/environment/import-cycle.ts';
-import { definitionOf, type HostingOptions } from '../machine/hosting/load.ts';
+import { definitionOf } from '../machine/hosting/load.ts';
 import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { checkServers } from './check-servers.ts';
-import { locateMachine, type WithMachine } from './machine-option.ts';
+import { giveMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
 import { startClusterMonitor } from './start-monitor.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
 
@@ -38,26 +38,27 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  * await using cluster = await openCluster({ directory: './data', shards: 8, reshard: 'rolling' });
  */
 export function openCluster<M = unknown>(options: WithMachine<ClusterOptions, M> = {}): Promise<Opened<Cluster, M>> {
-  return openClusterWith<M>(options, {});
+  return openClusterWith<M>(options, false);
 }
 
-/** Opens a cluster whose workers make the additional checks of a test cluster. */
+/** A test cluster checks queries, and runs a machine that is passed as a value on the calling thread. */
 export async function openClusterWith<M>(
   options: WithMachine<ClusterOptions, M>,
-  checks: Pick<HostingOptions, 'checksQueries'>,
+  isForTests: boolean,
 ): Promise<Opened<Cluster, M>> {
-  const { located, checkMachine } = locateMachine<ClusterOptions>(options);
-  const config = pinDirectory(validateOptions(located));
+  const value = machineValueOf(options);
+  const given = isForTests && value !== undefined ? giveMachine(value) : undefined;
+  const located = value === undefined ? options : { ...options, machine: given?.name ?? (await locateMachine(value)) };
+  const config = pinDirectory(validateOptions(located as ClusterOptions));
   refuseOpenInWorker(config.machine);
-  await checkMachine();
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
   await checkServers(config);
   const cluster = await withStartProbes(config.monitorListen, async (probes) => {
     if (config.reshard) await reshardDirectory(config, startCluster, (text) => probes.show(text));
     probes.show('opening the data directory');
-    const machine = await prepareMachine(config, false);
-    Object.assign(machine.setup, checks);
+    const machine = await prepareMachine(config, false, given);
+    if (isForTests) machine.setup.checksQueries = true;
     const opened = new Cluster(await startCluster(config, machine, undefined, probes));
     return closeOnFailure(opened, async () => {
       await probes.close();
@@ -66,7 +67,7 @@ export async function openClusterWith<M>(
   });
   const disposable = disposableWarning(config);
   if (disposable !== undefined) cluster.coordinator.reporter.warn(disposable);
-  return typedHandle(cluster, await definitionOf(config.machine)) as Opened<Cluster, M>;
+  return typedHandle(cluster, given?.machine.definition ?? (await definitionOf(config.machine))) as Opened<Cluster, M>;
 }
 
 /**

@@ -3,6 +3,7 @@
  * Node.js. Their classes are the usual ones with other prototypes, so these functions treat both realms alike.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { runInNewContext } from 'node:vm';
 
 const IS_SANDBOXED = Object.getPrototypeOf(structuredClone({})) !== Object.prototype;
 
@@ -31,4 +32,12 @@ export function isDeepEqual(one: unknown, other: unknown): boolean {
   } catch {
     return false;
   }
+}
+
+let wallClock: (() => number) | undefined;
+
+/** Returns `Date.now` of a new realm, which no fake timer or spy of a test has replaced. */
+export function realWallClock(): () => number {
+  wallClock ??= runInNewContext('Date.now') as () => number;
+  return wallClock;
 }

@@ -5,12 +5,11 @@ import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.t
 import type { ClusterOptions } from '../config/index.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import type { Opened } from '../engine/typed-handle.ts';
-import { definitionOf } from '../machine/hosting/load.ts';
 import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 import { encodeSummary, readSummary } from '../machine/kv/protocol/message-commands.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
-import type { WithMachine } from '../open/machine-option.ts';
+import { machineValueOf, type WithMachine } from '../open/machine-option.ts';
 import { openClusterWith } from '../open/open-cluster.ts';
 
 /** The methods that `openTestCluster` adds to a cluster, to control its time and to wait for its messages. */
@@ -34,6 +33,8 @@ export interface TimeMachine {
 
 /**
  * Opens an in-memory cluster whose log time a test can advance. It reports a query that changes a plain state.
+ * A result of `defineMachine` runs on the calling thread, so it may be defined anywhere, and mocks, breakpoints and
+ * coverage reach it. A machine that is passed as a path runs on worker threads.
  *
  * @param options Those of `openCluster`. The default is one replica and one shard, and `durability` is always 'memory'.
  * @example
@@ -44,12 +45,11 @@ export interface TimeMachine {
 export async function openTestCluster<M = unknown>(
   options: WithMachine<ClusterOptions, M> = {},
 ): Promise<Opened<Cluster, M> & TimeMachine> {
-  const cluster = await openClusterWith<M>(
-    { replicas: 1, shards: 1, ...options, durability: 'memory' },
-    { checksQueries: true },
-  );
+  // A caller that spins would only delay a machine on its own thread.
+  const defaults = { replicas: 1, shards: 1, ...(machineValueOf(options) && { spinUs: 0 }) };
+  const cluster = await openClusterWith<M>({ ...defaults, ...options, durability: 'memory' }, true);
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
-  const definition = (await definitionOf((inBytes as Cluster).coordinator.config.machine)) as
+  const definition = (inBytes as Cluster).coordinator.parts.machine?.machine.definition as
     | { onTimer?: unknown; state?: unknown }
     | undefined;
   let advancedMs = 0;

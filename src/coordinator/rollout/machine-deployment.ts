@@ -18,7 +18,12 @@ import { SynodError } from '../../base/errors.ts';
 import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
 import { processTimeZone } from '../../machine/environment/time-zone.ts';
-import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/hosting/load.ts';
+import {
+  describeMachine,
+  type GivenMachine,
+  type HostingOptions,
+  type MachineDescription,
+} from '../../machine/hosting/load.ts';
 import { isAccessorProblem, VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import type { Agreement, MachineSetup } from '../../replica/worker/protocol.ts';
 import { DOUBT_NONE, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
@@ -42,8 +47,12 @@ import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
 const ANNOUNCED_KV_VERSION = 4;
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
-export async function prepareMachine(config: CommonConfig, isNode: boolean): Promise<MachineDeployment> {
-  return new MachineDeployment(config, await describeMachine(config.machine, config.machineOptions), isNode);
+export async function prepareMachine(
+  config: CommonConfig,
+  isNode: boolean,
+  given?: GivenMachine,
+): Promise<MachineDeployment> {
+  return new MachineDeployment(config, await describeMachine(config.machine, config.machineOptions, given), isNode);
 }
 
 export class MachineDeployment {

@@ -2,7 +2,7 @@
  * The threads on which supervised tasks run.
  *
  *   PoolThread      a worker thread that is replaced when it dies; it runs one task, or both tasks of a node
- *   CallingThread   the thread that opened the node; only `synod node` uses it, which is itself supervised
+ *   CallingThread   the opening thread, under `synod node`, which is itself supervised, and in a test cluster
  */
 
 import type { MessagePort, Worker } from 'node:worker_threads';
@@ -115,10 +115,17 @@ function terminateAll(threads: readonly Worker[]): Promise<void> {
 
 /** Its tasks need no terminating: while the supervisor runs, they do not, and they stop at their next iteration. */
 export class CallingThread implements TaskThread {
+  readonly #uncopied: object;
+
+  /** `uncopied` is added to the data of each task as it is. */
+  constructor(uncopied: object = {}) {
+    this.#uncopied = uncopied;
+  }
+
   join(): void {}
 
   async run(entry: URL, data: { control: MessagePort }, onProgress?: () => void): Promise<void> {
-    const copy = { ...structuredClone(data, { transfer: [data.control] }), onProgress };
+    const copy = { ...structuredClone(data, { transfer: [data.control] }), ...this.#uncopied, onProgress };
     const task = (await import(entry.href)) as { run(data: unknown): Promise<void> };
     await task.run(copy);
   }

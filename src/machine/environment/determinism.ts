@@ -3,8 +3,8 @@
  * and warns if the command asks `crypto` for random values. Those are not replaced, because they must be unpredictable.
  *
  * A thread of Synod replaces these globals before it imports the user's module, because libraries keep references to
- * them. The replacements behave as usual outside `apply`. In any other thread, as under `simulate`, they are in place
- * only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
+ * them. The replacements behave as usual outside `apply`. In any other thread, as under `simulate` and in a test
+ * cluster, they are in place only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
  * of this package than the worker does.
  */
 
@@ -13,7 +13,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { types } from 'node:util';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
-import { isProcessZone, type Replace, TimeZone } from './time-zone.ts';
+import { isProcessZone, type Replace, TimeZone, unfakedDate } from './time-zone.ts';
 
 interface Sources {
   /**
@@ -23,10 +23,12 @@ interface Sources {
   nowMs: number;
   /** Set while a command is applied. */
   random: (() => number) | undefined;
-  /** Reports a mistake in the machine's code. Only a thread of Synod has it. */
+  /** Reports a mistake in the machine's code. Only a worker has it. */
   readonly warn?: ((text: string) => void) | undefined;
   /** True while the worker has left the thread to Node's event loop (replica/worker/deferred-work). */
   isDeferred?: boolean;
+  /** True once a call of `crypto` has been reported. */
+  hasWarned?: boolean;
   uninstall?: () => void;
 }
 
@@ -49,22 +51,59 @@ export function refuseDeferred(sources: Sources, what: string): void {
 export function installEnvironment(timeZone: string | undefined, warn?: (text: string) => void): () => void {
   globals[SOURCES]?.uninstall?.();
   const sources: Sources = { nowMs: 0, random: undefined, warn, isDeferred: false };
-  const isForeign = timeZone !== undefined && !isProcessZone(timeZone);
-  const restore = replaceGlobals(sources, isForeign ? new TimeZone(timeZone) : undefined);
+  const restore = replaceGlobals(sources, emulationOf(timeZone));
+  if (warn !== undefined) syncBuiltinESMExports();
   globals[SOURCES] = sources;
   sources.uninstall = () => {
     if (globals[SOURCES] !== sources) return;
     delete globals[SOURCES];
     restore();
+    if (warn !== undefined) syncBuiltinESMExports();
   };
   return sources.uninstall;
 }
 
-/** The sources of an application's thread. Its globals are replaced only while `random` is set. */
-class BorrowedSources implements Sources {
+const emulationOf = (timeZone: string | undefined): TimeZone | undefined =>
+  timeZone === undefined || isProcessZone(timeZone) ? undefined : new TimeZone(timeZone);
+
+/**
+ * The sources of an application's thread. Its globals are replaced only while `random` is set. The named exports of
+ * `node:crypto` are not watched, because updating them would also publish a test's fakes in all built-in modules.
+ */
+export class BorrowedSources implements Sources {
   nowMs = 0;
+  isDeferred = false;
+  hasWarned = false;
+  readonly warn: Sources['warn'];
+  readonly #timeZone: string | undefined;
+  /** The emulation of the time zone, and the value of `TZ` for which it was chosen. A test may change that. */
+  #zone: { tz: string | undefined; emulation: TimeZone | undefined } | undefined;
   #random: Sources['random'];
   #restore: (() => void) | undefined;
+
+  constructor(timeZone?: string, warn?: Sources['warn']) {
+    this.#timeZone = timeZone;
+    this.warn = warn;
+  }
+
+  /** Returns the result of `create`. The machines that it creates use these sources. */
+  lendTo<Result>(create: () => Result): Result {
+    const before = globals[SOURCES];
+    globals[SOURCES] = this;
+    try {
+      return create();
+    } finally {
+      if (before === undefined) delete globals[SOURCES];
+      else globals[SOURCES] = before;
+    }
+  }
+
+  #emulation(): TimeZone | undefined {
+    if (this.#timeZone === undefined) return undefined;
+    const tz = process.env['TZ'];
+    if (this.#zone === undefined || this.#zone.tz !== tz) this.#zone = { tz, emulation: emulationOf(this.#timeZone) };
+    return this.#zone.emulation;
+  }
 
   get random(): Sources['random'] {
     return this.#random;
@@ -73,7 +112,7 @@ class BorrowedSources implements Sources {
   set random(random: Sources['random']) {
     this.#random = random;
     this.#restore?.();
-    this.#restore = random && replaceGlobals(this, undefined);
+    this.#restore = random && replaceGlobals(this, this.#emulation());
   }
 }
 
@@ -91,7 +130,8 @@ function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => voi
     originals.push([target, name, Reflect.get(target, name)]);
     Reflect.set(target, name, value);
   };
-  const [RealDate, realNow, realRandom] = [Date, Date.now, Math.random];
+  const RealDate = unfakedDate();
+  const [realNow, realRandom] = [RealDate.now, Math.random];
   const now = (): number => sources.nowMs || realNow();
   const argumentsOf = (args: unknown[]): unknown[] => {
     if (args.length === 0) return [now()];
@@ -117,7 +157,6 @@ function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => voi
   if (warn !== undefined) watchCrypto(replace, sources, warn);
   return () => {
     for (const [target, name, value] of originals) Reflect.set(target, name, value);
-    if (warn !== undefined) syncBuiltinESMExports();
   };
 }
 
@@ -151,13 +190,12 @@ const WEB_RANDOM = ['randomUUID', 'getRandomValues'];
 
 /** Warns, with a stack, the first time that a command calls one of the random functions of `crypto`. */
 function watchCrypto(replace: Replace, sources: Sources, warn: (text: string) => void): void {
-  let hasWarned = false;
   const watch = (target: object, name: string): void => {
     const original: unknown = Reflect.get(target, name);
     if (typeof original !== 'function') return;
     const apply = (...call: Parameters<typeof Reflect.apply>): unknown => {
-      if (sources.random !== undefined && !hasWarned) {
-        hasWarned = true;
+      if (sources.random !== undefined && sources.hasWarned !== true) {
+        sources.hasWarned = true;
         const site = {};
         withStacks(() => Error.captureStackTrace(site, apply));
         warn(
@@ -171,7 +209,6 @@ function watchCrypto(replace: Replace, sources: Sources, warn: (text: string) =>
   };
   for (const name of NODE_RANDOM) watch(nodeCrypto, name);
   for (const name of WEB_RANDOM) watch(Object.getPrototypeOf(nodeCrypto.webcrypto), name);
-  syncBuiltinESMExports();
 }
 
 /**

@@ -29,6 +29,8 @@ export function markWorkerThread(machine: string): void {
   if (!Object.hasOwn(BUILTIN_MACHINES, machine) && Object.isExtensible(thread)) thread[WORKER_MACHINE] = machine;
 }
 
+export const isWorkerThread = (): boolean => thread[WORKER_MACHINE] !== undefined;
+
 /** Throws ERR_SYNOD_MACHINE_MODULE if this thread is a worker of the machine that is to be opened. */
 export function refuseOpenInWorker(machine: string): void {
   if (thread[WORKER_MACHINE] === machine)

@@ -20,11 +20,15 @@ export interface CodeFiles {
 export interface PinnedCode extends CodeFiles {
   /** The machine's kind, name, version and codec, as the opening thread saw them. */
   identity: string;
+  /** Set if a test cluster runs a value: the site that the module's machine must have (origin.ts). */
+  site?: string;
 }
 
 /** It also matches in strings, which pins one more file. */
 const RELATIVE_IMPORT = /\b(?:from|import|import\(|require\()\s*['"](\.\.?\/[^'"\n]+)['"]/g;
 const TYPE_IMPORT = /^(?:import|export) type (?:\{[^{}]*\}|\w+|\* as \w+) from/gm;
+/** Matches a type that is written with `import`. A dynamic import differs, because it returns a promise. */
+const TYPE_REFERENCE = /\btypeof import\(|\bimport\([^()]*\)\.(?!then\b|catch\b|finally\b)/g;
 /**
  * JSDoc, whose types may come from any file, and the comments that begin a line. Others are hard to tell from strings.
  * JSDoc does not start within a line comment.
@@ -58,25 +62,42 @@ function fileOf(path: string): string | undefined {
   return found === undefined ? undefined : realpathSync(found);
 }
 
+/** Returns the files that the source file at `path` imports. */
+function importsOf(path: string, content: Buffer | undefined): string[] {
+  if (content === undefined || !SOURCE.test(path)) return [];
+  const code = content.toString().replace(COMMENT, '').replace(TYPE_IMPORT, '').replace(TYPE_REFERENCE, '');
+  return [...code.matchAll(RELATIVE_IMPORT)].flatMap(([, imported]) => fileOf(resolve(dirname(path), imported)) ?? []);
+}
+
+/** Returns the folder of Synod's own modules, or undefined if they are part of a program's bundle. */
+function ownFolder(): string | undefined {
+  try {
+    return fileURLToPath(new URL('../..', moduleUrl('src/machine/kv/builtin')));
+  } catch {
+    return undefined;
+  }
+}
+
 /** Hashes the files of the module at `href`. It finds none if that is not a file. */
 export function readCode(href: string): CodeFiles {
   const given = href.startsWith('file:') ? new URL(href) : undefined;
   if (given === undefined || !isFile(fileURLToPath(given))) return { url: href, hashes: {} };
   const entry = realpathSync(fileURLToPath(given));
-  const synod = fileURLToPath(new URL('../..', moduleUrl('src/machine/kv/builtin')));
+  const synod = ownFolder();
   const hashes: Record<string, string> = {};
   const paths = new Set([entry]);
   for (const path of paths) {
     const content = contentOf(path);
     hashes[path] = hashOf(content);
-    if (content === undefined || !SOURCE.test(path)) continue;
-    const code = content.toString().replace(COMMENT, '').replace(TYPE_IMPORT, '');
-    for (const [, imported] of code.matchAll(RELATIVE_IMPORT)) {
-      const file = fileOf(resolve(dirname(path), imported));
-      if (file !== undefined && !file.startsWith(synod)) paths.add(file);
-    }
+    for (const file of importsOf(path, content)) if (synod === undefined || !file.startsWith(synod)) paths.add(file);
   }
   return { url: pathToFileURL(entry).href + given.search + given.hash, hashes };
+}
+
+/** Returns a file that the module at `href` needs, and that imports this module in turn. */
+export function findImportCycle(href: string): string | undefined {
+  const [entry, ...others] = Object.keys(readCode(href).hashes);
+  return others.find((path) => importsOf(path, contentOf(path)).includes(entry));
 }
 
 /** Returns the paths of the files that differ from the recorded ones, in their order. */

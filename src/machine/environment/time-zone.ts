@@ -11,8 +11,15 @@ const OFFSET = /GMT(?:([+-])(\d+):(\d+)(?::(\d+))?)?$/;
 const ISO_DATE = /^([+-]\d\d)?\d{4}(-\d\d){0,2}$/;
 const HAS_ZONE = /(\d|\s)(Z|UTC?|GMT|[ECMP][SD]T)\b|:\d\d(\.\d+)?\s*([AP]M\s*)?[+-]\d/i;
 
+/** Fake timers replace the global `Date` by a function or subclass that creates real dates. */
+export function unfakedDate(): DateConstructor {
+  let prototype = Object.getPrototypeOf(new Date(0));
+  while (!Object.hasOwn(prototype, 'getUTCDay')) prototype = Object.getPrototypeOf(prototype);
+  return prototype.constructor;
+}
+
 /** A subclass of `Date` may override these, which the built-in methods ignore. */
-const { getTime, setTime } = Date.prototype;
+const { getTime, setTime } = unfakedDate().prototype;
 const COMMENT = /\([^()]*\)/g;
 
 type Method = (this: Date, ...args: unknown[]) => unknown;
@@ -68,8 +75,8 @@ export class TimeZone {
   readonly name: string;
   readonly #offsets: Intl.DateTimeFormat;
   readonly #names: Intl.DateTimeFormat;
-  readonly #Date = Date;
-  readonly #parse = Date.parse;
+  readonly #Date = unfakedDate();
+  readonly #parse = this.#Date.parse;
 
   constructor(recorded: string) {
     // A directory or backup may have recorded what `Intl` reported for a bare offset.

@@ -27,6 +27,7 @@ import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } 
 import type { HostedFactory, HostedMachine } from '../hosted-machine.ts';
 import type { OwnMachine } from './adapt-machine.ts';
 import { codecFormat } from './codec-format.ts';
+import { cycleRemedy, typeScriptRemedy } from './load-remedies.ts';
 
 type MachineFactory = MachineModule['createMachine'];
 
@@ -40,6 +41,18 @@ type LoadedModule = Partial<MachineModule> &
       stateProblem?(options: unknown): string | undefined;
     };
   };
+
+/** A result of `defineMachine` that runs on the thread that holds it, so that no module is loaded. */
+export interface GivenMachine {
+  /** What messages call it. */
+  name: string;
+  machine: { definition: unknown };
+  /** The module from which other threads can load it. The URL is '' if there is none. */
+  files: CodeFiles;
+  site: string;
+}
+
+const moduleOf = ({ machine }: GivenMachine): LoadedModule => ({ default: machine }) as LoadedModule;
 
 export interface HostingOptions {
   /** True if the cluster originally ran only the built-in kv machine, and the user's machine was added later. */
@@ -72,6 +85,7 @@ export interface MachineDescription {
   identity: MachineIdentity;
   /** Undefined for a built-in machine. */
   code?: PinnedCode | undefined;
+  given?: GivenMachine | undefined;
   /** The argument of `defineMachine`; undefined for other machines. */
   definition: CallerDefinition | undefined;
   codecName?: MachineStatus['codec'] | undefined;
@@ -82,11 +96,15 @@ export interface MachineDescription {
 }
 
 /** Loads a machine and returns the facts about it that the engine checks before it opens a data directory. */
-export async function describeMachine(path: string, machineOptions?: unknown): Promise<MachineDescription> {
-  const { module, files } = await importCurrent(path);
+export async function describeMachine(
+  path: string,
+  machineOptions?: unknown,
+  given?: GivenMachine,
+): Promise<MachineDescription> {
+  const { module, files } = given ? { module: moduleOf(given), files: given.files } : await importCurrent(path);
   const create = factoryOf(path, module);
   const identity = identityOf(path, module);
-  const code = files && { ...files, identity: JSON.stringify(identity) };
+  const code = files && { ...files, identity: JSON.stringify(identity), ...(given && { site: given.site }) };
   if (module.default?.stateProblem === undefined)
     return { identity, code, definition: undefined, isDistinctFromKv: false, stateProblem: undefined };
   const definition = module.default.definition as CallerDefinition;
@@ -95,7 +113,15 @@ export async function describeMachine(path: string, machineOptions?: unknown): P
       isDistinctFromKv?: boolean;
     };
     const { codecName, stateProblem } = module.default;
-    return { identity, code, definition, codecName, isDistinctFromKv, stateProblem: stateProblem(machineOptions) };
+    return {
+      identity,
+      code,
+      given,
+      definition,
+      codecName,
+      isDistinctFromKv,
+      stateProblem: stateProblem(machineOptions),
+    };
   } catch (cause) {
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `init() of ${path} threw: ${String(cause)}`, { cause });
   }
@@ -130,11 +156,26 @@ function factoryOf(name: string, module: LoadedModule): MachineFactory {
       `${name} is not a state machine. Export a function createMachine, or make the result of defineMachine the default export.`,
     );
   }
+  const defined = originOf(module.default) && module.default?.createMachine;
   return (options) => {
-    const machine = createMachine(options);
+    const machine = defined ? (overridingMachine(module, options) ?? defined(options)) : createMachine(options);
     checkMachine(name, machine);
     return machine;
   };
+}
+
+/**
+ * Returns the raw machine of a `createMachine` that is exported beside a default machine, over which it takes precedence.
+ * Returns undefined if that function is something else, such as the factory of the default export.
+ */
+export function overridingMachine(module: LoadedModule, options: MachineOptions): StateMachine | undefined {
+  if (module.createMachine === module.default?.createMachine) return undefined;
+  try {
+    const machine = module.createMachine?.(options);
+    return typeof machine?.apply === 'function' ? machine : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /**
@@ -144,8 +185,9 @@ function factoryOf(name: string, module: LoadedModule): MachineFactory {
 export async function loadHostedMachine(
   name: string,
   { beganAsKv = false, machineOptions, code, checksQueries = false }: HostingOptions = {},
+  given?: GivenMachine,
 ): Promise<HostedFactory> {
-  const module = await importModule(name, code);
+  const module = given === undefined ? await importModule(name, code) : moduleOf(given);
   const create = factoryOf(name, module);
   if (KV_MACHINES.includes(name)) return create as HostedFactory;
   // Import `KvSidecar` dynamically, as the built-in machines are imported, so that a worker does not load two copies of
@@ -188,12 +230,21 @@ const imported = new Map<string, Imported & { files: CodeFiles }>();
 /** Imports the code that the process has pinned, or else the code that is on disk now. */
 async function importModule(name: string, code?: PinnedCode): Promise<LoadedModule> {
   if (code === undefined) return (await importCurrent(name)).module;
+  if (code.url === '') throw notLoadable(name);
   refuseChanges(code);
   const { module } = await importCurrent(code.url);
+  if (code.site !== undefined && code.site !== originOf(module.default)?.site) throw notLoadable(name);
   refuseChanges(code);
   // The identity also covers what the hashes miss, such as a version that comes from a package.
   if (JSON.stringify(identityOf(name, module)) !== code.identity) throw codeChanged(name);
   return module;
+}
+
+function notLoadable(name: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_MACHINE_MODULE',
+    `openPort cannot load the test cluster's machine from ${name}. Make it the default export of a file of its own.`,
+  );
 }
 
 function refuseChanges(code: CodeFiles): void {
@@ -244,7 +295,7 @@ async function importUrl(name: string, url: string): Promise<LoadedModule> {
     return withOnlyMachine(unwrapDefault((await import(url)) as LoadedModule));
   } catch (cause) {
     if (cause instanceof SynodError) throw cause;
-    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${name} cannot be loaded: ${explain(name, url, cause)}`, {
+    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${name} cannot be loaded: ${explain(url, cause)}`, {
       cause,
     });
   }
@@ -254,7 +305,7 @@ async function importUrl(name: string, url: string): Promise<LoadedModule> {
 function unwrapDefault(module: LoadedModule): LoadedModule {
   const exports = module.default as LoadedModule | undefined;
   const isWrapped = (module.createMachine ?? exports?.createMachine) === undefined && exports?.default !== undefined;
-  return isWrapped ? exports : module;
+  return isWrapped || originOf(exports?.default) !== undefined ? (exports as LoadedModule) : module;
 }
 
 /** A module that has no default machine may export one result of `defineMachine` under any name. */
@@ -266,24 +317,20 @@ function withOnlyMachine(module: LoadedModule): LoadedModule {
   return only === undefined || others.length > 0 ? module : ({ ...module, default: only } as LoadedModule);
 }
 
-function explain(name: string, url: string, cause: unknown): string {
+function explain(url: string, cause: unknown): string {
   const isMissing =
     /NOT_FOUND|FILE_EXTENSION/.test(codeOf(cause)) && url.startsWith('file:') && !existsSync(new URL(url));
-  if (!isMissing) return `${String(cause)}${remedyOf(name, cause)}`;
+  if (!isMissing) return `${String(cause)}${remedyOf(url, cause)}`;
   return `the file ${fileURLToPath(url)} does not exist. Correct the path, or deploy the file beside your bundle.`;
 }
 
 const codeOf = (cause: unknown): string => (cause as NodeJS.ErrnoException | undefined)?.code ?? '';
 
-function remedyOf(name: string, cause: unknown): string {
-  const code = codeOf(cause);
-  if (['EMFILE', 'ENFILE'].includes(code)) return '. Too many files are open: raise the limit (ulimit -n, LimitNOFILE)';
-  const isLoaderError = cause instanceof SyntaxError || /FILE_EXTENSION|NOT_FOUND|TYPESCRIPT|TYPE_STRIPPING/.test(code);
-  if (!isLoaderError || !/\.[cm]?ts$/.test(name)) return '';
-  return (
-    '. Worker threads load a machine in TypeScript on Node.js 22.18 or later, under tsx or if its imports end in .ts. ' +
-    'Otherwise compile it and pass the result: npx esbuild machine.ts --bundle --packages=external --format=esm --outfile=machine.mjs'
-  );
+function remedyOf(url: string, cause: unknown): string {
+  if (['EMFILE', 'ENFILE'].includes(codeOf(cause)))
+    return '. Too many files are open: raise the limit (ulimit -n, LimitNOFILE)';
+  const remedy = typeScriptRemedy(url, cause) ?? cycleRemedy(url, cause);
+  return remedy === undefined ? '' : `. ${remedy}`;
 }
 
 function describeLibrary(name: string): LoadedModule {

@@ -7,12 +7,14 @@ import { isMainThread } from 'node:worker_threads';
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { finishSteps } from '../../base/steps.ts';
-import { installEnvironment } from '../../machine/environment/determinism.ts';
+import { BorrowedSources, installEnvironment } from '../../machine/environment/determinism.ts';
+import type { HostedFactory } from '../../machine/hosted-machine.ts';
 import { loadHostedMachine } from '../../machine/hosting/load.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
 import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
+import { realWallClock } from '../../platform/realm.ts';
 import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../rings/doorbell.ts';
 import { CLIENT_CHANGE_COUNTER_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../rings/layout.ts';
 import { LocalWaker } from '../../rings/local-waker.ts';
@@ -48,8 +50,8 @@ export interface BuiltWorker {
 }
 
 /** True if the worker runs a user's machine on a thread of Synod. */
-export function hostsUserCode({ machine }: WorkerData): boolean {
-  return !isMainThread && !Object.hasOwn(BUILTIN_MACHINES, machine);
+export function hostsUserCode({ machine, given }: WorkerData): boolean {
+  return !isMainThread && given === undefined && !Object.hasOwn(BUILTIN_MACHINES, machine);
 }
 
 /**
@@ -62,11 +64,7 @@ export async function buildWorker(
   onLoaded = (): void => {},
   addon?: NativeBinding,
 ): Promise<BuiltWorker> {
-  // Tests and simulators build workers in the main thread, whose globals are not ours.
-  if (data.machineSetup?.environment !== undefined && !isMainThread)
-    installEnvironment(data.machineSetup.environment.timeZone, (message) => post({ kind: 'warning', message }));
-  if (hostsUserCode(data)) watchLoggerThreads();
-  const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
+  const { createMachine, borrowed } = await loadInEnvironment(data, post);
   const binding = addon ?? loadNative(data.native).binding;
   onLoaded();
   const bulk = binding === undefined ? makePortableBulk(crc32c) : makeNativeBulk(binding);
@@ -86,6 +84,7 @@ export async function buildWorker(
     ringClient();
   };
   const clock = makeClock(binding, data.block);
+  if (borrowed !== undefined) clock.wallMs = realWallClock();
   const readClock = guarded(clock, data.lock);
   readClock();
   const builder = new GroupBuilder({
@@ -100,7 +99,8 @@ export async function buildWorker(
     checksum: snapshotChecksum(binding),
     addon: binding,
   });
-  const deferred = hostsUserCode(data) ? new DeferredWork(data.block, clock.ms, clock.read) : undefined;
+  const deferred =
+    hostsUserCode(data) || borrowed ? new DeferredWork(data.block, clock.ms, clock.read, borrowed) : undefined;
   const logs: OpenedLog[] = [];
   for (const [index, hosted] of data.logs.entries()) {
     const steps = openHostedLog(data, hosted, index, binding, builder, transport, post);
@@ -140,6 +140,25 @@ export async function buildWorker(
     },
     ...closers(data, host, logs),
   };
+}
+
+/** Loads the machine with its clock and random numbers. `borrowed` holds those if the thread belongs to a test. */
+async function loadInEnvironment(
+  data: WorkerData,
+  post: Post,
+): Promise<{ createMachine: HostedFactory; borrowed?: BorrowedSources }> {
+  const { machine, machineSetup, given } = data;
+  const environment = machineSetup?.environment;
+  const warn = (message: string): void => post({ kind: 'warning', message });
+  if (given !== undefined) {
+    const borrowed = new BorrowedSources(environment?.timeZone, warn);
+    const create = await loadHostedMachine(machine, machineSetup, given);
+    return { createMachine: (options) => borrowed.lendTo(() => create(options)), borrowed };
+  }
+  // Tests and simulators build workers in the main thread, whose globals are not ours.
+  if (environment !== undefined && !isMainThread) installEnvironment(environment.timeZone, warn);
+  if (hostsUserCode(data)) watchLoggerThreads();
+  return { createMachine: await loadHostedMachine(machine, machineSetup) };
 }
 
 function closers(data: WorkerData, host: Scheduler, logs: OpenedLog[]): Pick<BuiltWorker, 'abandon' | 'close'> {

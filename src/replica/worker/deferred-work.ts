@@ -9,7 +9,7 @@
  * and a stalled disk delays a single call only by milliseconds.
  */
 import { setTimeout as delay, setImmediate as nextPass } from 'node:timers/promises';
-import { deterministicSources } from '../../machine/environment/determinism.ts';
+import { type BorrowedSources, deterministicSources } from '../../machine/environment/determinism.ts';
 import { WORKER_HEARTBEAT_WORD } from '../../rings/layout.ts';
 import { flushLoggers, isLoggerBehind } from './logger-threads.ts';
 import type { Iterations } from './shared-loop.ts';
@@ -30,7 +30,8 @@ const hasWrites = (): boolean =>
 export class DeferredWork {
   /** True if file writes were left at the end of the last pause. The next slice then has only one step. */
   isBehind = false;
-  readonly #sources = deterministicSources();
+  readonly #sources: { isDeferred?: boolean };
+  readonly #hasWrites: () => boolean;
   readonly #words: Int32Array;
   readonly #clockMs: Float64Array;
   readonly #readClock: () => void;
@@ -39,7 +40,10 @@ export class DeferredWork {
   /** The time for file writes that earlier pauses were too short to give. */
   #owedMs = 0;
 
-  constructor(block: SharedArrayBuffer, clockMs: Float64Array, readClock: () => void) {
+  /** Pass `borrowed` on the thread of a test. Its file writes are not the machine's, so the worker does not wait for them. */
+  constructor(block: SharedArrayBuffer, clockMs: Float64Array, readClock: () => void, borrowed?: BorrowedSources) {
+    this.#sources = borrowed ?? deterministicSources();
+    this.#hasWrites = borrowed === undefined ? hasWrites : () => false;
     this.#words = new Int32Array(block);
     this.#beats = this.#words[WORKER_HEARTBEAT_WORD];
     this.#clockMs = clockMs;
@@ -83,7 +87,7 @@ export class DeferredWork {
       await nextPass();
       // The end of one write may start the next from an immediate that comes after ours.
       if (this.isBehind) await nextPass();
-      this.isBehind = hasWrites();
+      this.isBehind = this.#hasWrites();
       waitedMs = performance.now() - startMs;
     } while (this.isBehind && waitedMs < waitMs);
     this.#readClock();
@@ -127,7 +131,7 @@ export class DeferredWork {
         if (isPaused) return 1;
         const work = this.admit(turn);
         if (work === 0 || !this.isDue) return work;
-        isPaused = this.isBehind = hasWrites();
+        isPaused = this.isBehind = this.#hasWrites();
         if (isPaused) void this.pause().then(resume);
         else this.#beginSlice();
         return work;

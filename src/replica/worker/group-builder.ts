@@ -225,7 +225,7 @@ export class GroupBuilder {
     this.#turn = new SnapshotThrottle(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
     this.#simulation = options.simulation ?? {};
     this.#hasCosts = options.simulation && options.simulation.hasCosts === true;
-    this.#hasOwnHeap = !isMainThread && options.simulation === undefined;
+    this.#hasOwnHeap = !isMainThread && options.simulation === undefined && data.given === undefined;
     this.#checksum = options.checksum;
     this.#addon = options.addon;
     this.#replyMemory = options.replyMemory ?? makeReplyMemory();

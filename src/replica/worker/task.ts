@@ -51,10 +51,8 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     data.control.postMessage(message);
     if (message.kind === 'progress') data.onProgress?.();
   };
-  longCall.onChange = (isRunning) => void Atomics.store(words, WORKER_LONG_CALL_WORD, isRunning ? 1 : 0);
-  heartbeat.beat = () => {
-    words[WORKER_HEARTBEAT_WORD] = (words[WORKER_HEARTBEAT_WORD] + 1) | 0;
-  };
+  // The thread of a test has many workers. Their supervisor runs on it too, so it never sees one within an iteration.
+  if (data.given === undefined) showProgressIn(words);
   const isGuarded = hostsUserCode(data);
   if (isGuarded) {
     guardThread((message) => post({ kind: 'warning', message }));
@@ -98,6 +96,13 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     restoreOutput?.();
     data.control.close();
   }
+}
+
+function showProgressIn(words: Int32Array): void {
+  longCall.onChange = (isRunning) => void Atomics.store(words, WORKER_LONG_CALL_WORD, isRunning ? 1 : 0);
+  heartbeat.beat = () => {
+    words[WORKER_HEARTBEAT_WORD] = (words[WORKER_HEARTBEAT_WORD] + 1) | 0;
+  };
 }
 
 async function runInSlices(loop: WorkerLoop, deferred: DeferredWork): Promise<void> {

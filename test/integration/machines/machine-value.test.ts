@@ -1,11 +1,14 @@
 /** `machine` takes the imported machine, whose file the workers load. */
 import { spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { runInThisContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, defineMachine, type MachineHandle, openCluster, openNode } from '../../../src/index.ts';
+import { locateMachine } from '../../../src/open/machine-option.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 import { freePorts } from '../../support/node-process.ts';
@@ -16,8 +19,10 @@ const HEAD = `import { defineMachine, openCluster } from '${new URL('../../../sr
   const make = (answer) => defineMachine({ state: 'store', apply() {}, query: () => answer });`;
 
 const add = (tallies: MachineHandle<typeof tally>, amount: number): Promise<number> => tallies.propose('ann', amount);
-const failureOf = (open: Promise<unknown>): Promise<string> =>
-  open.then(
+const open = (machine: unknown) =>
+  openCluster({ machine: machine as typeof tally, durability: 'memory', replicas: 1, shards: 1 });
+const failureOf = (opening: Promise<unknown>): Promise<string> =>
+  opening.then(
     () => 'opened',
     (error) => `${error.code} ${error.message}`,
   );
@@ -59,7 +64,7 @@ test('a node takes the machine, and a test cluster takes its module', async () =
 test("a module's only machine may have any name", async () => {
   using modules = new MachineModules();
   const { only } = await import(write(modules, 'named.mjs', 'export const only = make(7);'));
-  await using cluster = await openTestCluster<typeof tally>({ machine: only });
+  await using cluster = await open(only);
   assert.is(await cluster.read('ann', null), 7);
 });
 
@@ -68,21 +73,92 @@ test('a machine that workers would not find, or would take for another one, is r
   const source = 'export default make(1); export const second = make(2), hidden = [make(3)]; export { make };';
   const module = await import(write(modules, 'several.mjs', source));
   for (const machine of [module.second, module.hidden[0], module.make(4)])
-    assert.match(
-      await failureOf(openTestCluster({ machine })),
-      /MACHINE_MODULE \S*several\.mjs defines.*file of its own/,
-    );
+    assert.match(await failureOf(open(machine)), /MACHINE_MODULE \S*several\.mjs defines.*file of its own/);
   // The only machine that this module exports has the same name, version and callers as the hidden one.
   const { hidden } = await import(
     write(modules, 'one.mjs', 'export default make(1); export const hidden = [make(2)];')
   );
-  assert.match(await failureOf(openTestCluster({ machine: hidden[0] })), /MACHINE_MODULE \S*one\.mjs defines/);
+  assert.match(await failureOf(open(hidden[0])), /MACHINE_MODULE \S*one\.mjs defines/);
   for (const machine of [{ ...tally }, tally.definition as never, import('./tally.ts') as never])
-    assert.match(await failureOf(openTestCluster({ machine })), /CONFIG .*not a result of defineMachine/);
+    assert.match(await failureOf(open(machine)), /CONFIG .*not a result of defineMachine/);
   const inline = { state: 'store', apply() {}, query() {} } as const;
-  assert.match(await failureOf(openTestCluster({ machine: defineMachine(inline) })), /MACHINE_MODULE .*machine-value/);
+  assert.match(await failureOf(open(defineMachine(inline))), /MACHINE_MODULE .*machine-value/);
   const evaluated = new Function('define', 'given', 'return define(given)')(defineMachine, inline);
-  assert.match(await failureOf(openTestCluster({ machine: evaluated })), /MACHINE_MODULE .*is not a file/);
+  assert.match(await failureOf(open(evaluated)), /MACHINE_MODULE .*is not a file/);
+});
+
+test('a machine may come from a helper, and its factory may be named createMachine', async () => {
+  using modules = new MachineModules();
+  write(modules, 'helper.mjs', 'export const entities = (answers) => answers.map((answer) => make(answer));');
+  const source = `import { entities } from './helper.mjs';
+    export const createMachine = (answer) => entities([answer])[0];
+    export default createMachine(3);`;
+  await using cluster = await open((await import(write(modules, 'helped.mjs', source))).default);
+  assert.is(await cluster.read('ann', null), 3);
+});
+
+test('a machine is refused if its module exports a raw machine too, which workers prefer', async () => {
+  using modules = new MachineModules();
+  const source = 'export default make(1); export const createMachine = (options) => make(2).createMachine(options);';
+  const url = write(modules, 'both.mjs', source);
+  assert.match(await failureOf(open((await import(url)).default)), /MACHINE_MODULE .*raw machine as createMachine/);
+  await using cluster = await open(url);
+  assert.is(await cluster.read('ann', null), 2);
+});
+
+/** Evaluates a module as Vitest does: in a wrapper, and under its path. */
+async function evaluateCopy({ root }: MachineModules, name: string): Promise<Record<string, typeof tally>> {
+  const filename = join(root, name);
+  const text = readFileSync(filename, 'utf8').replace(/^import.*/, '');
+  const body = text.replace('export default', 'exports.default =').replaceAll('export const ', 'exports.');
+  const exports = {};
+  await runInThisContext(`async (defineMachine, exports) => {${body}}`, { filename })(defineMachine, exports);
+  return exports;
+}
+
+test('in each further evaluation of a module, only the default of several equal machines is accepted', async () => {
+  using modules = new MachineModules();
+  const source =
+    'export const early = make(1); await 0; export default make(2); export const late = [3, 4].map(make)[0];';
+  const url = write(modules, 'copied.mjs', source);
+  for (let evaluation = 0; evaluation < 2; evaluation++) {
+    const copy = await evaluateCopy(modules, 'copied.mjs');
+    assert.is(await locateMachine(copy['default']), url);
+    for (const name of ['early', 'late'])
+      assert.match(await failureOf(locateMachine(copy[name])), /copied\.mjs defines/);
+  }
+});
+
+test('another machine of a CommonJS module is refused', async () => {
+  using modules = new MachineModules();
+  const file = join(modules.root, 'plans.cjs');
+  const source = `const make = (n) => globalThis.defineForTest({ state: 'store', apply() {}, query: () => n });
+    exports.plans = [1, 2].map(make); exports.default = exports.plans[0]; exports.createMachine = make;`;
+  writeFileSync(file, source);
+  Reflect.set(globalThis, 'defineForTest', defineMachine);
+  const { plans } = createRequire(file)(file);
+  assert.is(await locateMachine(plans[0]), pathToFileURL(file).href);
+  assert.match(await failureOf(locateMachine(plans[1])), /plans\.cjs defines/);
+  Reflect.deleteProperty(globalThis, 'defineForTest');
+});
+
+test('a machine is refused if one of its files has changed since the import, but not if it was only written again', async () => {
+  using modules = new MachineModules();
+  write(modules, 'limit.mjs', 'export const limit = 1;');
+  const url = write(modules, 'limited.mjs', "import { limit } from './limit.mjs'; export default make(limit);");
+  const { default: machine } = await import(url);
+  write(modules, 'limit.mjs', 'export const limit = 2;');
+  assert.match(await failureOf(open(machine)), /MACHINE_MODULE \S*limit\.mjs has changed.*Restart/);
+  write(modules, 'limit.mjs', 'export const limit = 1;');
+  assert.is(await locateMachine(machine), url);
+});
+
+test('an import cycle that only the workers enter at the machine is named', async () => {
+  using modules = new MachineModules();
+  write(modules, 'plan.mjs', "import './index.mjs'; export const plan = make(1);");
+  write(modules, 'registry.mjs', "import { plan } from './plan.mjs'; export const plans = [plan];");
+  const index = write(modules, 'index.mjs', "export * from './plan.mjs'; export * from './registry.mjs';");
+  assert.match(await failureOf(open((await import(index)).plan)), /MACHINE_MODULE .*import cycle with \S*index\.mjs/);
 });
 
 test('a machine that imports the file that opens it is refused', async () => {
@@ -101,10 +177,10 @@ test('a machine that imports the file that opens it is refused', async () => {
 
 test('the application never runs a second time', () => {
   using modules = new MachineModules();
-  const open = `export const open = (machine) =>
+  const opener = `export const open = (machine) =>
     openCluster({ machine, durability: 'memory' }).then((c) => c.close(), (error) => console.log(error.message));`;
-  write(modules, 'open.mjs', open);
-  write(modules, 'server.mjs', `${open} const machine = make(); export default machine; await open(machine);`);
+  write(modules, 'open.mjs', opener);
+  write(modules, 'server.mjs', `${opener} const machine = make(); export default machine; await open(machine);`);
   write(modules, 'cyclic.mjs', "import './app.js'; export default make();");
   const app = `import { open } from './open.mjs'; console.log('ran');
     const machine = make(); export default machine;

@@ -9,6 +9,7 @@ import { BUILTIN_MACHINES } from '../../../../src/api/state-machine.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { readCode } from '../../../../src/machine/environment/pinned-code.ts';
 import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../../src/machine/hosting/load.ts';
+import { typeScriptRemedy } from '../../../../src/machine/hosting/load-remedies.ts';
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 
@@ -129,7 +130,15 @@ test('running out of file descriptors produces an error that names the limit', a
 
 test('a machine in TypeScript that cannot be loaded names a setup that works', async () => {
   const error = await refusal(moduleOf('typed.ts', "import './missing.js';"));
-  assert.match(error.message, /Node\.js 22\.18 or later.*npx esbuild/);
+  assert.match(error.message, /Worker threads .*npx esbuild typed\.ts/);
+  const remedy = (code: string, features: object, file = 'a.ts') =>
+    String(typeScriptRemedy(`file:///app/${file}`, { code }, { version: 'v20.1.0', features }));
+  const strips = { typescript: 'strip' };
+  assert.match(remedy('ERR_UNKNOWN_FILE_EXTENSION', {}), /cannot load TypeScript on Node\.js v20\.1\.0.*22\.18/);
+  assert.match(remedy('ERR_MODULE_NOT_FOUND', strips), /must name its \.ts file.*tsx/);
+  assert.match(remedy('ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX', strips, 'a.mjs'), /parameter properties.*tsx/);
+  assert.match(remedy('ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING', strips), /from node_modules, so compile/);
+  assert.is(remedy('ERR_MODULE_NOT_FOUND', strips, 'a.mjs'), 'undefined');
 });
 
 test('a module that failed to load is loaded once it is corrected', async () => {
@@ -149,14 +158,15 @@ test('imports are found in any layout, except for those of types and comments', 
     "const g = (/** @type {import('./f.mjs').F} */ f) => f",
     "  // import './f.mjs'",
     "import type { F } from './f.mjs'",
+    "let f: import('./f.mjs').F, all: typeof import('./f.mjs'); import('./g.mjs').then(() => {})",
   ];
-  for (const name of 'abcdef') moduleOf(`${name}.mjs`, '');
+  for (const name of 'abcdefg') moduleOf(`${name}.mjs`, '');
   const { hashes } = readCode(pathToFileURL(moduleOf('layouts.ts', lines.join('\n'))).href);
   assert.equal(
     Object.keys(hashes)
       .slice(1)
       .map((path) => basename(path, '.mjs')),
-    [...'abcde'],
+    [...'abcdeg'],
   );
 });
 
