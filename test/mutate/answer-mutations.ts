@@ -40,4 +40,18 @@ export const ANSWER_MUTATIONS: readonly Mutation[] = [
     "a feed keeps its first watch's context",
     ANSWERS,
   ),
+  m(
+    'client/store/tag-changes',
+    'encodeKeyChanges(after, skip, ranges)',
+    'encodeKeyChanges(after, skip, ranges).fill(8, 1, 2)',
+    'large values wake idle subscriptions',
+    ANSWERS,
+  ),
+  m(
+    'machine/kv/history',
+    '(flags & KEY_FLAGS) !== KEY_FLAGS',
+    '(flags & KEY_FLAGS) === 0',
+    "an older client's query gets another reply",
+    ['unit/machine/kv/key-history.test'],
+  ),
 ];

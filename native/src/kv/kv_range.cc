@@ -49,9 +49,11 @@ void KvRange::query(const int32_t* words, int32_t length, double logTimeMs, Repl
 void KvRange::changes(const int32_t* words, Reply* reply) {
   const double after = numberAt(words + 2);
   head(reply, 0, false, kPageHeaderBytes);
-  if (after < records_.history.floor) reply->words[0] = kNotFound;
-  else if ((words[0] & 0xff) == kChangesOp) records_.history.readFiltered(words, reply);
-  else records_.history.read(after, words[1], reply);
+  const bool isFiltered = (words[0] & 0xff) == kChangesOp;
+  const KvHistory& history = records_.history.sourceOf(isFiltered ? words[0] >> 8 : 0, after, records_.revision);
+  if (after < history.floor) reply->words[0] = kNotFound;
+  else if (isFiltered) history.readFiltered(words, reply);
+  else history.read(after, words[1], reply);
   writeNumber(reply->words + 2, records_.revision);
 }
 

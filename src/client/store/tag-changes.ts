@@ -9,7 +9,7 @@ import type { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { type ChangesAnswer, readChanges } from '../../machine/kv/protocol/decode.ts';
-import { encodeChanges } from '../../machine/kv/protocol/encode.ts';
+import { encodeKeyChanges } from '../../machine/kv/protocol/encode.ts';
 import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
 import type { FeedCursor } from './cursor.ts';
 import type { KeyRange } from './keyspace.ts';
@@ -72,7 +72,7 @@ export function readTagChanges(
   tags: TagFilter,
 ): Promise<ChangesAnswer> {
   const read = (ranges: readonly KeyRange[]): Promise<ChangesAnswer> =>
-    calls.query(route, () => encodeChanges(after, skip, ranges, true), tags.decode, READ_OPTIONS);
+    calls.query(route, () => encodeKeyChanges(after, skip, ranges), tags.decode, READ_OPTIONS);
   // The bounds may not fit a low `payloadBytesMax`.
   return read(coverOf(index, calls.isRemote)).catch((error: SynodError) =>
     error.code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE' ? read([ALL_TAGS]) : Promise.reject(error),

@@ -4,6 +4,9 @@
  * to positions, so that a reader's starting point is found by binary search. machine/kv/protocol/layout describes the
  * format of a change.
  *
+ * A few large values fill the ring, but subscriptions need only keys. From their first query on, a replica therefore keeps
+ * a second history without values. It is not replicated state: no snapshot has it, and only such queries read it.
+ *
  *   words   … | dropped | change | change | change |      positions only grow; the index is the position modulo the capacity
  *                       head                       tail
  * @hot
@@ -15,6 +18,7 @@ import { fromWords, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { compareKeys } from './block.ts';
 import {
+  CHANGES_FROM_KEYS,
   ENTRY_HEADER_BYTES,
   HISTORY_BYTES_MAX,
   PAGE_HEADER_BYTES,
@@ -23,6 +27,9 @@ import {
 } from './protocol/layout.ts';
 
 const WORDS_MAX = HISTORY_BYTES_MAX / 4;
+/** It holds about 25,000 changes with keys of usual length. */
+const KEY_WORDS_MAX = WORDS_MAX / 4;
+const KEY_FLAGS = RANGE_KEYS | CHANGES_FROM_KEYS;
 const WORDS_MIN = 1 << 10;
 const HEADER_WORDS = ENTRY_HEADER_BYTES / 4;
 /**
@@ -49,13 +56,23 @@ export class KvHistory {
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
   /** The revision of the newest change that is no longer in the history. All later changes are available. */
   floor: number;
+  readonly #wordsMax: number;
+  #keysOnly: KvHistory | undefined;
 
-  constructor(floor: number) {
+  constructor(floor: number, wordsMax = WORDS_MAX) {
     this.floor = floor;
+    this.#wordsMax = wordsMax;
   }
 
   get heldBytes(): number {
-    return this.#words.byteLength;
+    return this.#words.byteLength + (this.#keysOnly?.heldBytes ?? 0);
+  }
+
+  /** Returns the history that answers a CHANGES query with these flags. `revision` is the machine's latest one. */
+  sourceOf(flags: number, after: number, revision: number): KvHistory {
+    if ((flags & KEY_FLAGS) !== KEY_FLAGS) return this;
+    this.#keysOnly ??= new KvHistory(revision, KEY_WORDS_MAX); // reason: at most once in a machine's lifetime
+    return after < this.floor ? this.#keysOnly : this;
   }
 
   get bytes(): number {
@@ -72,6 +89,7 @@ export class KvHistory {
     valueAt: number,
     valueLength: number,
   ): void {
+    this.#keysOnly?.add(kind, revision, words, keyAt, keyLength, 0, 0);
     const keyWords = (keyLength + 3) >> 2;
     const valueWords = (valueLength + 3) >> 2;
     this.#reserve(HEADER_WORDS + keyWords + valueWords);
@@ -107,8 +125,8 @@ export class KvHistory {
 
   /** Makes space for `count` words by growing the ring or dropping the oldest changes. */
   #reserve(count: number): void {
-    assert(count <= WORDS_MAX, 'a change must fit in the history');
-    while (this.#tail - this.#head + count > WORDS_MAX) this.#forget();
+    assert(count <= this.#wordsMax, 'a change must fit in the history');
+    while (this.#tail - this.#head + count > this.#wordsMax) this.#forget();
     while (this.#tail - this.#head + count > this.#mask + 1) {
       // reason: the buffer doubles at most twelve times in a machine's lifetime
       const grown = new Int32Array(2 * (this.#mask + 1));

@@ -68,11 +68,13 @@ export class KvRange {
   }
 
   #changes(words: Int32Array, word: number, reply: Reply): void {
-    const { history, revision } = this.#records;
+    const { revision } = this.#records;
     const after = fromWords(words[word + 2], words[word + 3]);
+    const isFiltered = (words[word] & 0xff) === KV_CHANGES;
+    const history = this.#records.history?.sourceOf(isFiltered ? words[word] >>> 8 : 0, after, revision[0]);
     const isKnown = history !== undefined && after >= history.floor;
     this.#writeHead(reply, 0, false, PAGE_HEADER_BYTES);
-    if (isKnown && (words[word] & 0xff) === KV_CHANGES) history.readFiltered(words, word, reply);
+    if (isKnown && isFiltered) history.readFiltered(words, word, reply);
     else if (isKnown) history.read(after, words[word + 1], reply);
     else reply.words[reply.offset >> 2] = KV_NOT_FOUND;
     reply.words[(reply.offset >> 2) + 2] = revision[0];

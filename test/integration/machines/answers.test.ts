@@ -5,7 +5,7 @@ import { getEventListeners } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../src/client/index.ts';
-import { kv, openPort, type SynodError } from '../../../src/index.ts';
+import { defineMachine, kv, openPort, type SynodError } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { upgradeTo } from '../../../src/server/resp/upgrade.ts';
@@ -106,10 +106,33 @@ test('a subscription catches up after the history of its shard has been overwrit
   await using prices = all.cluster.subscribe('flooded', null);
   await prices.next();
   await bid('flooded', 1);
-  for (let n = 0; n < 6; n++) await kv(all.cluster).put('other{flooded}', 'x'.repeat(900_000));
+  // The long keys also overwrite the history that has no values.
+  const [store, key, text] = [kv(all.cluster), `${'other'.repeat(200)}{flooded}`, 'x'.repeat(4000)];
+  await Promise.all(Array.from({ length: 1100 }, () => store.put(key, text)));
   assert.is((await prices.next()).value, 1);
   const [{ value }] = await Promise.all([prices.next(), bid('flooded', 2)]);
   assert.is(value, 2);
+});
+
+test('large writes to other keys do not make a subscription read again', async () => {
+  let queries = 0;
+  const machine = defineMachine({
+    state: 'store',
+    apply: (state, size: number) => state.put('text', 'x'.repeat(size)),
+    query: (state) => ++queries && state.get<string>('text'),
+  });
+  await using cluster = await openTestCluster({ machine, timeoutMs: timeout });
+  await using texts = cluster.subscribe('idle', null);
+  await texts.next();
+  await Promise.all([texts.next(), cluster.propose('idle', 1)]);
+  for (let n = 0; n < 6; n++) await cluster.propose('busy', 900_000);
+  // This subscription starts later, so its change is seen after the idle one has caught up.
+  await using marks = cluster.subscribe('mark', null);
+  const changed = texts.next();
+  await marks.next();
+  await Promise.all([marks.next(), cluster.propose('mark', 1)]);
+  await cluster.propose('idle', 2);
+  assert.equal([(await changed).value, queries], ['xx', 5]);
 });
 
 test('among more subscriptions than a query has ranges, each gets its own changes', async () => {

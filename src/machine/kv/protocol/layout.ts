@@ -102,6 +102,8 @@
  *   RUN         See machine/kv/protocol/run.
  *   CHANGES     13 | FLAGS << 8, SKIP, AFTER ×2, RANGES, then for each range FROM_LENGTH, TO_LENGTH, from, to. The reply
  *               is that of HISTORY, with one more word before each key: index in its revision << 1 | 1 if it is the last.
+ *               The flag 8 omits the values. With the flag 16 too, the reply may reach further back than the history
+ *               (machine/kv/history). Earlier releases ignore that flag.
  *   INFO        14, 0. Reply: STATUS | version | last revision ×2 | log time ×2
  *   IMAGE       Version 4. The two zero words of the first chunk hold the calendar time minus the log time: low, high.
  *
@@ -263,6 +265,7 @@ export const KV_REPLY_EVICTED = 10;
 export const KV_EXPIRED = 11;
 
 export const RANGE_KEYS = 8;
+export const CHANGES_FROM_KEYS = 16;
 
 /**
  * The largest lease id. A key attached to a lease stores the negated id, from -2 down to -LEASE_ID_MAX, in its expiry
