@@ -193,7 +193,7 @@ export class NativeChecksum implements Checksum {
   attach(bytes: Uint8Array): void {
     assert(bytes.byteOffset === 0, 'an attached view must start at offset 0 of its buffer');
     assert(
-      bytes.buffer instanceof SharedArrayBuffer,
+      bytes.buffer[Symbol.toStringTag] === 'SharedArrayBuffer',
       'only shared memory can be attached, because other buffers may move',
     );
     if (this.#ids.has(bytes.buffer)) return;

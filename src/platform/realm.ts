@@ -2,7 +2,7 @@
  * Jest runs a program in a realm of its own, but `structuredClone` and `response.json()` return values of the realm of
  * Node.js. Their classes are the usual ones with other prototypes, so these functions treat both realms alike.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { isDeepStrictEqual, types } from 'node:util';
 import { runInNewContext } from 'node:vm';
 
 const IS_SANDBOXED = Object.getPrototypeOf(structuredClone({})) !== Object.prototype;
@@ -33,6 +33,10 @@ export function isDeepEqual(one: unknown, other: unknown): boolean {
     return false;
   }
 }
+
+/** Like `instanceof Error`, which in a sandbox is false for the errors of Node.js's own modules. */
+export const isError = (value: unknown): value is Error =>
+  value instanceof Error || (IS_SANDBOXED && types.isNativeError(value));
 
 let wallClock: (() => number) | undefined;
 

@@ -11,6 +11,7 @@ import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { machineValueOf, type WithMachine } from '../open/machine-option.ts';
 import { openClusterWith } from '../open/open-cluster.ts';
+import { realWallClock } from '../platform/realm.ts';
 
 /** The methods that `openTestCluster` adds to a cluster, to control its time and to wait for its messages. */
 export interface TimeMachine {
@@ -52,10 +53,13 @@ export async function openTestCluster<M = unknown>(
   const definition = (inBytes as Cluster).coordinator.parts.machine?.machine.definition as
     | { onTimer?: unknown; state?: unknown }
     | undefined;
+  const realNow = realWallClock();
   let advancedMs = 0;
   const advance = async (ms: number): Promise<void> => {
     // A date timer needs the calendar of the keys to stay ahead. Without timers, that calendar returns to the real time.
-    const keysNow = (): number => Date.now() + (definition?.onTimer === undefined ? 0 : advancedMs);
+    // A test may have derived its keys' dates from a faked date that is ahead.
+    const keysNow = (): number =>
+      Math.max(realNow(), Date.now()) + (definition?.onTimer === undefined ? 0 : advancedMs);
     await onEachShard(inBytes as Cluster, (calls, key) => setCalendar(calls, key, keysNow()));
     const { shards } = await (inBytes as Cluster).routing;
     await Promise.all(Array.from({ length: shards }, (_, shard) => (inBytes as Cluster).advanceLogTime(shard, ms)));
@@ -65,7 +69,7 @@ export async function openTestCluster<M = unknown>(
       await setCalendar(calls, key, keysNow());
     });
   };
-  const now = (): number => Date.now() + advancedMs;
+  const now = (): number => realNow() + advancedMs;
   const delivered = async (): Promise<void> => {
     if (definition?.state === 'store') await awaitDelivery(inBytes as Cluster);
   };

@@ -5,6 +5,7 @@ import { refuseJsonLoss } from '../../api/json-loss.ts';
 import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/refusals.ts';
 import type { Reply } from '../../api/state-machine.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
+import { isError } from '../../platform/realm.ts';
 
 /** The reply to a command that has no handler. Replicas compare their replies, so this text must never change. */
 export const UNKNOWN_TYPE = "The machine has no handler for the call's type.";
@@ -12,7 +13,7 @@ const REJECTION_LENGTH_MAX = 4096;
 const CODE_LENGTH_MAX = 256;
 
 export function messageOf(error: unknown): string {
-  const message = error instanceof Error ? String(error.message) : typeof error === 'string' ? error : inspect(error);
+  const message = isError(error) ? String(error.message) : typeof error === 'string' ? error : inspect(error);
   return message.slice(0, REJECTION_LENGTH_MAX);
 }
 
@@ -58,7 +59,7 @@ export function queryRefusal(error: unknown, codec: Codec<unknown>): unknown {
   try {
     const details = detailsOf(error, codec);
     if (details === undefined) return error;
-    const message = error instanceof Error ? String(error.message) : String(error);
+    const message = isError(error) ? String(error.message) : String(error);
     return Object.assign(new Error(message, { cause: error }), { [QUERY_DETAILS]: details });
   } catch {
     // Any value can be thrown, also one that cannot be converted to a string.

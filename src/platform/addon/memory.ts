@@ -6,6 +6,7 @@
  * A buffer is attached on first use. The addon does not keep it alive, so closed lanes and connections are freed.
  * @hot
  */
+import { types } from 'node:util';
 import { assert } from '../../base/assert.ts';
 import type { Waker } from '../../rings/doorbell.ts';
 import { type BulkCopy, equalBytes } from '../memory/bulk-copy.ts';
@@ -151,7 +152,7 @@ class NativeBulk implements BulkCopy {
   #idOf(buffer: ArrayBufferLike): number {
     const known = this.#ids.get(buffer);
     if (known !== undefined) return known;
-    assert(buffer instanceof SharedArrayBuffer, 'only shared memory can be attached, because other buffers may move');
+    assert(types.isSharedArrayBuffer(buffer), 'only shared memory can be attached, because other buffers may move');
     const id = this.#binding.attach(new Uint8Array(buffer, 0, buffer.byteLength), true);
     assert(id >= 0, 'the addon must accept shared memory');
     this.#ids.set(buffer, id);

@@ -1,5 +1,6 @@
 /** Converts whatever a machine threw into text for the caller. */
 import { QUERY_DETAILS } from '../../api/refusals.ts';
+import { isError } from '../../platform/realm.ts';
 
 /**
  * Writes the message of `error` to `target` as UTF-8, truncated to at most `capacity` bytes. The code and data of
@@ -20,7 +21,7 @@ export function encodeMessage(error: unknown, target: Uint8Array, capacity: numb
  */
 export function messageOf(error: unknown): string {
   try {
-    return error instanceof Error ? String(error.message) : String(error);
+    return isError(error) ? String(error.message) : String(error);
   } catch {
     return 'the thrown value has no message';
   }

@@ -24,6 +24,7 @@
  * JOIN (KIND 5) pads the front to FRONT_BYTES. The blocks after it have the watermark 0, and their chain starts at a
  * random seed. Its payload is that seed, and the index, seed and offset (two words) of the first block of the edits.
  */
+import { types } from 'node:util';
 import { assert } from '../../base/assert.ts';
 import { align, fromWords, highWord, lowWord } from '../../base/bits.ts';
 import type { ChecksumBinding } from '../../base/crc32c.ts';
@@ -562,7 +563,7 @@ export function snapshotChecksum(binding: ChecksumBinding | undefined): Crc {
   const native = new NativeChecksum(binding);
   let seen: Uint8Array | undefined;
   return (bytes, offset, length, seed) => {
-    if (bytes !== seen && bytes.byteOffset === 0 && bytes.buffer instanceof SharedArrayBuffer) native.attach(bytes);
+    if (bytes !== seen && bytes.byteOffset === 0 && types.isSharedArrayBuffer(bytes.buffer)) native.attach(bytes);
     seen = bytes;
     return native.crc32c(bytes, offset, length, seed);
   };

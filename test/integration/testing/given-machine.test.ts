@@ -76,6 +76,25 @@ test("the machine's date is the real time plus all advances, whatever a test has
   }
 });
 
+test('advance fires the timers of a date, and now() is real, under a faked date', async () => {
+  const machine = defineMachine({
+    state: 'store',
+    apply: (_state, ms: number, { setTimer }) => setTimer('alarm', new Date(Date.now() + ms)),
+    onTimer: (state) => state.put('rang', true),
+    query: (state) => state.get('rang'),
+  });
+  const realMs = Date.now();
+  await using cluster = await openTestCluster({ machine });
+  mock.timers.enable({ apis: ['Date'], now: 5 });
+  try {
+    await cluster.propose('ann', DAY_MS);
+    await cluster.advance(DAY_MS);
+    assert.equal([await cluster.read('ann', null), cluster.now() >= realMs + DAY_MS], [true, true]);
+  } finally {
+    mock.timers.reset();
+  }
+});
+
 test('the machine keeps the time zone of the open', async () => {
   const { TZ } = process.env;
   try {

@@ -7,5 +7,7 @@ export const countBy = (step) =>
     query: (state) => state.get('n'),
   });
 
+export const byTens = countBy(10);
+
 // biome-ignore lint/style/noDefaultExport: reason: a machine is the default export of its module
 export default countBy(1);

@@ -1,5 +1,5 @@
 /**
- * `npm run verify -- hosts [DIRECTORY]`: runs the README's example, from the packed tarball, under the tools that host
+ * `npm run verify -- hosts [DIRECTORY]`: runs the README's example and tests of machines, from the packed tarball, under the tools that host
  * a Node.js program. They are installed from this folder's package.json into a scratch project. Pass a directory to
  * keep that project between runs.
  */
@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack, ROOT, readmeExample, run, Steps, webpackSettings, withFolder } from '../installed/kit.ts';
+import { runsOf, writeTypeScript } from './typescript.ts';
 
 const EXAMPLE = readmeExample();
 
@@ -20,6 +21,7 @@ function prepare(project: string): void {
   const { dependencies } = JSON.parse(readFileSync(join(synod, 'package.json'), 'utf8'));
   for (const name of Object.keys(dependencies))
     cpSync(join(ROOT, 'node_modules', name), join(synod, 'node_modules', name), { recursive: true });
+  writeTypeScript(project);
   writeFileSync(join(project, 'example.mjs'), EXAMPLE);
   writeFileSync(join(project, 'webpack-settings.mjs'), `export default { ${webpackSettings()} };\n`);
 }
@@ -41,6 +43,29 @@ function checkHosts(project: string): void {
   );
   steps.check('a machine is passed as a value under Vitest', () =>
     node('node_modules/vitest/vitest.mjs', 'run', 'machine-value.vitest'),
+  );
+  const vitest = (...args: string[]): string =>
+    node('node_modules/vitest/vitest.mjs', 'run', '--testTimeout=120000', ...args);
+  for (const pool of ['forks', 'threads'])
+    steps.check(`coverage and a mock reach a machine in TypeScript under Vitest, with ${pool}`, () => {
+      vitest('shop/', `--pool=${pool}`, '--coverage', '--coverage.reporter=json', '--coverage.include=shop/shop.ts');
+      assert.ok(runsOf(project, "state.put('order'") > 0);
+      assert.equal(runsOf(project, "return 'never'"), 0);
+    });
+  steps.check("the tutorial's tests pass as TypeScript under Vitest", () =>
+    assert.match(vitest('tutorial/', '--reporter=json'), /"numPassedTests":3,/),
+  );
+  steps.check('a mock reaches a machine in TypeScript under Jest', () =>
+    node(
+      '--experimental-vm-modules',
+      'node_modules/jest/bin/jest.js',
+      '-c',
+      'shop/jest.config.json',
+      '--testTimeout=120000',
+    ),
+  );
+  steps.check('a machine in TypeScript runs under node --test with tsx', () =>
+    assert.match(node('--import', 'tsx', '--test', '--test-reporter=tap', 'shop/shop.node.ts'), /^# pass 3$/m),
   );
   for (const library of ['zone.js', 'bluebird', 'sinon', 'sinon-without-ticks'])
     for (const when of ['before', 'after'])

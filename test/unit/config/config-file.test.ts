@@ -140,7 +140,10 @@ test('quoted numbers and booleans, and no-break spaces in values, give the same 
 
 test('a file cannot bootstrap with a quoted boolean either', async () => {
   await read('boot.yaml', 'bootstrap: "true"');
-  assert.match(await loadNodeConfig({ file: join(home, 'boot.yaml') }).then(String, String), 'expected false in a file');
+  assert.match(
+    await loadNodeConfig({ file: join(home, 'boot.yaml') }).then(String, String),
+    'expected false in a file',
+  );
 });
 
 test('a no-break space beside a key is named, unless the file fails for another reason', async () => {
