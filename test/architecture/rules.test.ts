@@ -76,6 +76,11 @@ test('a test for a promise that depends on the global Promise is reported', () =
   separates(rules.sourceViolations, 'src/api/calls.ts', ['if (a instanceof Promise) b();'], ['if (isPromise(a)) b();']);
 });
 
+test('a listener that binds its address by itself is reported', () => {
+  const direct = ['server.listen({ host, port });', 'this.#server.listen(options);'];
+  separates(rules.sourceViolations, 'workers/a.ts', direct, ['await bindServer(server, address);']);
+});
+
 test('a second reader of the Outbox is reported', () => {
   const text = "import { Outbox } from '../../paxos/outbox.ts';";
   assert.is(outboxViolations(parse('src/replica/apply/applier.ts', text)).length, 1);

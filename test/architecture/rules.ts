@@ -44,6 +44,8 @@ const SEAL_BANS: readonly Ban[] = [
   ],
 ];
 
+const BIND_BAN: Ban = [/[sS]erver\.listen\(/, 'listen with bindServer, so that an address means the same on all ports'];
+
 const RING_BANS: readonly Ban[] = [[/\bcommit\w*\(/i, '"commit" means Paxos only: rings publish']];
 
 const TEST_BANS: readonly Ban[] = [[/setTimeout\((?:r|res|resolve|done|settle)\b/, 'do not sleep: wait for the event']];
@@ -65,6 +67,7 @@ export const textViolations = (file: SourceFile): string[] => banned(file, file.
 export function sourceViolations(file: SourceFile): string[] {
   const bans = [...SOURCE_BANS, RETIRED_NOUN];
   if (!file.path.startsWith('src/paxos/')) bans.push(...SEAL_BANS);
+  if (file.path !== 'src/api/bind-server.ts') bans.push(BIND_BAN);
   if (/^src\/(?:rings\/(?:.*ring|lane-)|replica\/requests\/)/.test(file.path)) bans.push(...RING_BANS);
   return banned(file, file.codeLines, bans);
 }

@@ -9,6 +9,7 @@
  * A link registers all its memory when it is opened, so that a lack of lockable memory shows before frames are switched.
  */
 import { createHash } from 'node:crypto';
+import { isLoopback } from '../../api/loopback.ts';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES, UPGRADE_RETRY_MS_MAX } from '../../base/limits.ts';
 import {
   type FabricStatus,
@@ -16,7 +17,6 @@ import {
   NATIVE_LINK_UP,
   type NativeBinding,
 } from '../../platform/addon/binding.ts';
-import { isLoopback } from '../connection/peer-socket.ts';
 import { STREAM_BULK, STREAM_CONTROL } from '../transport.ts';
 import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts';
 import { RegionIds } from './mailbox-channel.ts';

@@ -7,9 +7,9 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
+import { isLoopback } from '../../api/loopback.ts';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES } from '../../base/limits.ts';
 import type { NativeBinding, SharedMailbox } from '../../platform/addon/binding.ts';
-import { isLoopback } from '../connection/peer-socket.ts';
 import { STREAM_CONTROL } from '../transport.ts';
 import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts';
 import { RegionIds } from './mailbox-channel.ts';

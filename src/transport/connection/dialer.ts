@@ -6,10 +6,11 @@ import type { LookupAddress } from 'node:dns';
 import { connect as connectPlain, type LookupFunction, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import type { Reason } from '../../api/link-reasons.ts';
+import { isLoopback } from '../../api/loopback.ts';
 import { socketLookup } from '../../api/name-lookup.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { namesNode, nodeName } from '../tls/identity.ts';
-import { describeError, isLoopback, type PeerSocket, reasonOfError } from './peer-socket.ts';
+import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
 /** The part of a node's certificates that a connection needs. It can be copied to another thread. */
 export type Credentials = Pick<TlsCertificates, 'options' | 'clusterName'>;

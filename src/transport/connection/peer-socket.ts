@@ -14,8 +14,6 @@ export interface PeerSocket {
   isNode(nodeId: number): boolean;
 }
 
-export { isLoopback } from '../../api/loopback.ts';
-
 /** Matches the error codes of TLS and of OpenSSL's certificate verification. */
 const CERTIFICATE_CODES =
   /^ERR_(?:SSL|TLS)|CERT|SELF_SIGNED|UNABLE_TO_|CRL|SIGNATURE|^INVALID_|PATH_LENGTH|HOSTNAME_MISMATCH|UNSPECIFIED/;
