@@ -67,7 +67,7 @@ export async function openNode<M = unknown>(options: WithMachine<NodeOptions, M>
   const node = await withStartProbes(config.monitorListen, async (probes) => {
     const material = await loadNodeTls(config);
     const opened = await openWithLayout(located, config, material, probes);
-    return closeOnFailure(opened, () => serve(opened, probes));
+    return closeOnFailure(opened, () => serve(opened, probes, material));
   });
   return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;
 }
@@ -133,12 +133,12 @@ async function openWithLayout(
 }
 
 /** Opens the servers for clients and for monitoring, and warns of doubtful settings. */
-async function serve(node: Node, probes: StartProbes): Promise<void> {
+async function serve(node: Node, probes: StartProbes, material: TlsCertificates | undefined): Promise<void> {
   const { config } = node.peers;
   const warn = (text: string | undefined): void => {
     if (text !== undefined) node.peers.warn(text);
   };
-  node.endpoint = await openNodeEndpoint(node, config, warn);
+  node.endpoint = await openNodeEndpoint(node, config, warn, material?.files);
   void hiddenWarning(config).then(warn);
   warn(movedWarning(config.members, node.status().members));
   warn(disposableWarning(config));
