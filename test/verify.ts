@@ -62,6 +62,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'runs the same concurrent programs on an earlier build and on this one',
     command: ['integration/compatibility/compare-main.js'],
   },
+  setups: {
+    summary: 'runs ordinary deployments on earlier builds and on this one',
+    command: ['integration/compatibility/setups-main.js'],
+  },
   events: {
     summary: 'resumes an EventSource over 16,384 shards; needs nginx and 8 GiB',
     command: ['integration/client/remote-events.test.js'],

@@ -4,15 +4,17 @@
  *
  *   three old nodes ─▶ load ─▶ for each: stop, start this build, wait until it serves ─▶ check all keys on all nodes
  *
- * One node returns to the earlier build before the last is upgraded. Afterwards, that build must be refused.
+ * One node returns to the earlier build before the last is upgraded. Afterwards, that build must be refused if it has
+ * older rules, and must otherwise still serve every key.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { LATEST_RULES } from '../../../src/base/rules.ts';
 import { type Client, kv, openClient } from '../../../src/client/index.ts';
 import { HttpClient } from '../../../src/client/remote/http-client.ts';
 import { sidecarPrefix } from '../../../src/machine/kv/protocol/layout.ts';
@@ -84,13 +86,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
     });
     nodes[id - 1] = child;
   };
-  const stop = async (id: number): Promise<void> => {
-    const child = nodes[id - 1] as ChildProcess;
-    if (child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, 'exit');
-    child.kill('SIGTERM');
-    await gone;
-  };
+  const stop = (id: number): Promise<void> => terminate(nodes[id - 1]);
   for (const id of IDS) start(id, earlier);
   await using _nodes = { [Symbol.asyncDispose]: async () => void (await Promise.all(IDS.map(stop))) };
   for (const url of urls) await served(url);
@@ -125,6 +121,13 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const id = machine === undefined ? 1 : 3;
   await stop(id);
   start(id, earlier);
+  const report = { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults };
+  if (await hasLatestRules(earlier)) {
+    await served(urls[id - 1]);
+    lost.push(...(await missingAt(urls[id - 1], load.acknowledged, mark)));
+    onStep(`node ${id} has returned to the earlier build after the upgrade, because the rules are the same`);
+    return report;
+  }
   await until(() => nodes[id - 1].exitCode !== null && said.some((line) => line.includes('node.json has format')));
   rmSync(join(directory, `${id}`), { recursive: true });
   start(id, earlier, '--lost-replicas=rejoin');
@@ -132,7 +135,19 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
     said.some((line) => line.startsWith(`node ${by}:`) && line.includes('upgrade that node'));
   await until(() => IDS.every((by) => by === id || hasRefused(by)));
   onStep('the earlier build is refused at its start, and with an empty directory at the handshake');
-  return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults };
+  return report;
+}
+
+async function terminate(child: ChildProcess): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null) return;
+  const gone = once(child, 'exit');
+  child.kill('SIGTERM');
+  await gone;
+}
+
+async function hasLatestRules(program: string): Promise<boolean> {
+  const rules = join(program, '../../base/rules.js');
+  return existsSync(rules) && (await import(pathToFileURL(rules).href)).LATEST_RULES === LATEST_RULES;
 }
 
 /**
