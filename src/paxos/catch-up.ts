@@ -11,7 +11,7 @@
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
-import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../base/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX, TICK_MS } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
 import { FetchPace } from './fetch-pace.ts';
 import { FETCH_SLOTS_MAX, FetchWindow, STUCK_TICKS } from './fetch-window.ts';
@@ -49,6 +49,8 @@ export class CatchUp {
   readonly #heardTick = new Float64Array(MEMBERS_MAX).fill(-1);
   #progressTick: Tick = 0;
   #progressCommit: Slot = 0;
+  /** The last tick at which this replica's watermark moved, or no member was known to be ahead. */
+  #levelTick: Tick = 0;
   /**
    * `#asked` is the member that the last FETCH was sent to. `#askTick` is the tick at which fetching began, or -1 while
    * nothing is being fetched.
@@ -157,6 +159,7 @@ export class CatchUp {
    *
    * ensures K8: a request covers a bounded number of slots between this replica's watermark and the peer's
    * ensures K9: no member is asked again before every other member that is ahead has been asked
+   * ensures K13: a first request waits for the backlog of the leader's link, and a repeated one for that of its source
    */
   onTick(): void {
     const state = this.#state;
@@ -165,6 +168,7 @@ export class CatchUp {
     if (state.commitWatermark !== this.#progressCommit) {
       this.#progressCommit = state.commitWatermark;
       this.#progressTick = state.tick;
+      this.#levelTick = state.tick;
       // Stop fetching if all requested slots have meanwhile been learned, for example through the leader's ACCEPT
       // messages.
       if (state.commitWatermark >= this.#askedEnd && this.#pace.allowance > 0) this.#askTick = -1;
@@ -172,9 +176,32 @@ export class CatchUp {
     }
     const isAsking = this.#askTick >= 0;
     const since = isAsking && this.#askTick > this.#progressTick ? this.#askTick : this.#progressTick;
-    if (state.tick - since < (isAsking ? this.#fetchWindow.patience : STUCK_TICKS)) return;
+    if (!isAsking && this.#awaitsAccept()) return;
+    if (state.tick - since < (isAsking ? this.#patience : STUCK_TICKS)) return;
     if (isAsking) this.#fetchWindow.lost();
     this.#begin(isAsking);
+  }
+
+  /**
+   * The retry timeout. A large value begins to arrive after one round trip, and its backlog shows after another. The
+   * backlog counts twice, because it grows no faster than the wait and is reported late.
+   */
+  get #patience(): number {
+    const least = STUCK_TICKS + 2 * this.#roundTripTicks(this.#asked);
+    return Math.max(least, this.#fetchWindow.patience) + 2 * this.#state.backlogTicks[this.#asked];
+  }
+
+  #roundTripTicks(member: MemberIndex): number {
+    const { roundTripsUs, timing } = this.#state;
+    return Math.round(roundTripsUs[member] / (1000 * (timing.tickMs ?? TICK_MS)));
+  }
+
+  /** True if the missing values may still be in the leader's link, where a heartbeat with their commit overtakes them. */
+  #awaitsAccept(): boolean {
+    const { tick, leaderHint, backlogTicks } = this.#state;
+    if (this.#source(false) < 0) this.#levelTick = tick;
+    if (leaderHint < 0 || backlogTicks[leaderHint] === 0) return false;
+    return tick - this.#levelTick < STUCK_TICKS + 2 * backlogTicks[leaderHint] + this.#roundTripTicks(leaderHint);
   }
 
   /** Renews the allowance of a replica that is far behind, and sends the requests that were waiting for it. */

@@ -89,12 +89,12 @@ export class Election {
 
   /**
    * Returns a randomized election timeout in ticks. The preferred leader gets only a quarter of the random jitter, so
-   * it tends to campaign first. A member whose WAL is full or slow waits one extra election timeout.
+   * it tends to campaign first. A member whose WAL is full or slow, or that lags in applying, waits one extra election timeout.
    */
   #timeout(): number {
     const timing = this.#state.timing;
     const jitter = this.#prng.range(0, timing.electionJitterTicks);
-    const patience = this.#state.isBurdened ? timing.electionTimeoutTicks : 0;
+    const patience = this.#state.isBurdened || this.#state.isLagging ? timing.electionTimeoutTicks : 0;
     return patience + timing.electionTimeoutTicks + (this.#isPreferred ? jitter >> 2 : jitter);
   }
 

@@ -79,7 +79,7 @@ export class FollowerHeartbeat {
     const words = state.outbox.words;
     words[at + M_BALLOT] = ballot;
     words[at + HEARTBEAT_ROUND] = message[HEARTBEAT_ROUND];
-    const isBurdened = state.isBurdened || !state.mayLead || !state.hasState || state.isMigrating;
+    const isBurdened = state.isBurdened || !state.mayLead || !state.hasState || state.isMigrating || state.isLagging;
     const rests = this.#quiescence.onHeartbeat(message);
     words[at + HEARTBEAT_REPLY_FLAGS] =
       REPLY_STAMP * stamp + (isBurdened ? REPLY_BURDENED : 0) + (rests ? REPLY_QUIESCED : 0);

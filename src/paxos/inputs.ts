@@ -5,6 +5,7 @@
  *   membership ──── setEpochStatus ──────────────────────────────▶ whether the replica may vote or lead
  *   application ─── setLeaderPolicy, setPayload, setBurdened ────▶ whether it wants to lead
  *   links, guards ─ setRoundTrip, setDistrusted ─────────────────▶ whether it uses vote notices
+ *   links ───────── setLink, onUnsent ───────────────────────────▶ when it repeats a request
  *   state machine ─ loseImage, beginRestore, endRestore, … ──────▶ whether it can apply, and what it serves
  *
  * No input emits an action, so the outbox need not be drained afterwards.
@@ -72,7 +73,7 @@ export class Inputs {
   /**
    * Reports whether the replica's log is full or slow, or its node is closing.
    *
-   * ensures N5: while the replica is burdened or migrating, its heartbeat replies ask not to be made leader
+   * ensures N5: while the replica is burdened, migrating or lagging, its heartbeat replies ask not to be made leader
    */
   setBurdened(isBurdened: boolean): void {
     this.#state.isBurdened = isBurdened;
@@ -81,6 +82,27 @@ export class Inputs {
   /** Reports whether the machine is migrating its state (contract N5). */
   setMigrating(isMigrating: boolean): void {
     this.#state.isMigrating = isMigrating;
+  }
+
+  /** Reports whether chosen slots wait long to be applied (contract N5). */
+  setLagging(isLagging: boolean): void {
+    this.#state.isLagging = isLagging;
+  }
+
+  /** Reports the state of the link to `member`, as `linkSerials` and `backlogTicks` describe it. It affects only timing. */
+  setLink(member: MemberIndex, serial: number, backlogTicks: number): void {
+    this.#state.linkSerials[member] = serial;
+    this.#state.backlogTicks[member] = backlogTicks;
+  }
+
+  /**
+   * Reports that the ACCEPT for `slot` found no room in the link to `member`.
+   *
+   * ensures N11: while the slot is open, the leader's next tick with that link up sends it again
+   */
+  onUnsent(member: MemberIndex, slot: Slot): void {
+    const { window } = this.#state;
+    if (window.contains(slot)) window.resendTo[window.index(slot)] |= 1 << member;
   }
 
   /** Reports that no applied slot from `end` on switches the machine's version (contract K12). */

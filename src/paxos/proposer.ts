@@ -42,6 +42,7 @@ import {
 import { ROLE, ROLE_NOW, ROLE_SERIAL, VALUE_NOOP, VALUE_RECORDED, VALUE_STAGED } from './outbox.ts';
 import { PromiseTracker } from './promise-tracker.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from './replica-state.ts';
+import { Retransmitter } from './retransmitter.ts';
 import { PROPOSAL_AWAITED, PROPOSAL_CHOSEN, PROPOSAL_NONE, PROPOSAL_OPEN } from './slot-window.ts';
 
 export class Proposer {
@@ -97,12 +98,14 @@ export class Proposer {
   /** The ticks that the current campaign may take beyond its timeout, because disks are slow (election.ts). */
   graceTicks = 0;
   readonly #ledger: PromiseTracker;
+  readonly retransmitter: Retransmitter;
 
   constructor(state: ReplicaState, acceptor: Acceptor, learner: Learner) {
     this.#state = state;
     this.#acceptor = acceptor;
     this.#learner = learner;
     this.#ledger = new PromiseTracker(state);
+    this.retransmitter = new Retransmitter(state);
   }
 
   /**
@@ -110,6 +113,7 @@ export class Proposer {
    * again, and the leader must be neither ending the epoch nor transferring leadership.
    */
   get isOpen(): boolean {
+    if (this.#state.isTransferring) return false;
     return this.#state.role === LEADER && this.awaitedValues === 0 && !this.hasProposedStop && !this.#state.isLeaving;
   }
 
@@ -216,6 +220,7 @@ export class Proposer {
     state.heardVoted = 0;
     this.#movedTick = state.tick;
     this.#ownVoteCursor = state.commitWatermark;
+    this.retransmitter.begin();
     this.#setRole(LEADER);
     // The new leader must also propose a value for slots that it left unfinished in an earlier leadership, while it was
     // still fetching their values. Such a slot may lie above all slots reported in this phase 1, and then gets a no-op.
@@ -283,6 +288,7 @@ export class Proposer {
     this.awaitedValues -= 1;
     this.#movedTick = state.tick;
     this.#proposeAt(slot, message[M_VALUE_LENGTH], message[M_VALUE_CRC], VALUE_STAGED);
+    this.retransmitter.onOutOfOrder(state.configuration.peers);
   }
 
   /**
@@ -356,6 +362,8 @@ export class Proposer {
     assert(window.proposal[i] !== PROPOSAL_OPEN, 'a slot must be proposed only once per ballot');
     window.proposal[i] = PROPOSAL_OPEN;
     window.acceptedMembers[i] = 0;
+    window.resendTo[i] = 0;
+    window.sentTick[i] = state.tick;
     sendAccept(state, this.ballot, slot, state.configuration.peers);
   }
 
@@ -371,8 +379,9 @@ export class Proposer {
     const bit = 1 << (message[M_FROM] as MemberIndex);
     assert(bit !== state.selfBit, "a leader's own vote must be counted when it is durable, not from a message");
     let slot = message[M_SLOT] as Slot;
-    if (slot < window.base) slot = window.base;
     const end = (message[ACCEPTED_END] as Slot) < window.nextSlot ? (message[ACCEPTED_END] as Slot) : window.nextSlot;
+    this.retransmitter.onVotes(message[M_FROM] as MemberIndex, slot, end);
+    if (slot < window.base) slot = window.base;
     for (; slot < end; slot++) this.#count(slot, bit);
     this.#learner.maybeAdvance();
   }
@@ -470,17 +479,44 @@ export class Proposer {
 
   /**
    * Resends unanswered messages. Steps down if the campaign, or the fetching of values to propose again, has made no
-   * progress for an election timeout.
+   * progress for an election timeout. The time that such a value waits in a link does not count.
    *
    * ensures P16: at most RETRY_SLOTS slots are resent per tick, and only to members whose vote is missing
    */
   onTick(): void {
     const { tick, timing, role, timeoutFactor } = this.#state;
-    const graceTicks = role === CANDIDATE ? this.graceTicks : 0;
+    const graceTicks = role === CANDIDATE ? this.graceTicks : this.#awaitedBacklog;
     const isLate = tick - this.#movedTick - graceTicks > timing.electionTimeoutTicks * timeoutFactor;
-    if (role === LEADER) sendAgain(this.#state, this.ballot);
+    if (role === LEADER) this.#sendAgain();
     if (isLate && (role === CANDIDATE || this.awaitedValues > 0)) this.stepDown();
     else if (role === CANDIDATE && tick - this.#prepareTick >= timing.retryTicks * timeoutFactor) this.#sendPrepare();
+  }
+
+  /** The longest backlog among the links over which an awaited value may be arriving. */
+  get #awaitedBacklog(): number {
+    return this.awaitedValues === 0 ? 0 : this.#state.longestBacklog(this.promisedMembers);
+  }
+
+  /** Repeats FETCH_VOTE for the values that are overdue, and ACCEPT to the members that have lost it. */
+  #sendAgain(): void {
+    const state = this.#state;
+    const { window } = state;
+    const linked = this.retransmitter.markLost();
+    const fetchTicks = this.awaitedValues === 0 ? 0 : this.retransmitter.leastTicks + this.#awaitedBacklog;
+    let sent = 0;
+    for (let slot = window.base; slot < window.nextSlot && sent < RETRY_SLOTS; slot++) {
+      const i = window.index(slot);
+      const to = window.resendTo[i] & linked & ~window.acceptedMembers[i];
+      if (window.proposal[i] === PROPOSAL_AWAITED && state.tick - window.sentTick[i] >= fetchTicks) {
+        sendFetchVote(state, this.ballot, slot);
+        sent += 1;
+      } else if (window.proposal[i] === PROPOSAL_OPEN && to !== 0) {
+        window.resendTo[i] &= ~to;
+        this.retransmitter.onOutOfOrder(to);
+        sendAccept(state, this.ballot, slot, to);
+        sent += 1;
+      }
+    }
   }
 
   #setRole(role: number): void {
@@ -527,7 +563,6 @@ export function sendFetchVote(state: ReplicaState, ballot: Ballot, slot: Slot): 
 export function sendAccept(state: ReplicaState, ballot: Ballot, slot: Slot, to: number): void {
   const window = state.window;
   const i = window.index(slot);
-  window.sentTick[i] = state.tick;
   if (to === 0) return;
   const at = state.send(ACCEPT, to, 0);
   const words = state.outbox.words;
@@ -536,27 +571,4 @@ export function sendAccept(state: ReplicaState, ballot: Ballot, slot: Slot, to: 
   words[at + M_COMMIT] = state.commitWatermark;
   words[at + M_VALUE_LENGTH] = window.valueLength[i];
   words[at + M_VALUE_CRC] = window.valueCrc[i];
-}
-
-/**
- * Resends a leader's overdue requests: FETCH_VOTE for values that it is still fetching, and ACCEPT to members whose
- * vote is missing. Nothing is overdue within two round trips to a quorum, or a far link would carry every value twice.
- */
-export function sendAgain(state: ReplicaState, ballot: Ballot): void {
-  const window = state.window;
-  const { retryTicks, tickMs } = state.timing;
-  const farTicks = tickMs === undefined ? 0 : Math.ceil((2 * state.quorumRoundTripUs) / (1000 * tickMs));
-  const overdueTicks = Math.max(retryTicks, farTicks);
-  let sent = 0;
-  for (let slot = window.base; slot < window.nextSlot && sent < RETRY_SLOTS; slot++) {
-    const i = window.index(slot);
-    if (state.tick - window.sentTick[i] < overdueTicks) continue;
-    if (window.proposal[i] === PROPOSAL_AWAITED) {
-      sendFetchVote(state, ballot, slot);
-      sent += 1;
-    } else if (window.proposal[i] === PROPOSAL_OPEN) {
-      sendAccept(state, ballot, slot, state.configuration.peers & ~window.acceptedMembers[i]);
-      sent += 1;
-    }
-  }
 }

@@ -120,6 +120,10 @@ export class ReplicaState {
   noticeMembers = 0;
   /** The least recent round trip to each member in microseconds, or 0 if it is unknown. [inputs] */
   readonly roundTripsUs = new Int32Array(MEMBERS_MAX);
+  /** For each member, a number that changes whenever its link reconnects, or 0 while the link is down. [inputs] */
+  readonly linkSerials: number[] = new Array<number>(MEMBERS_MAX).fill(1);
+  /** For each member, the ticks for which values have recently waited in its link, in either direction. [inputs] */
+  readonly backlogTicks: number[] = new Array<number>(MEMBERS_MAX).fill(0);
   /** The mask of the members whose log or replies may differ from this replica's (rules T20, T22). [inputs] */
   distrusted = 0;
 
@@ -166,6 +170,10 @@ export class ReplicaState {
   isRestoring = false;
   /** True while the state is being migrated, which would delay this replica's replies as a leader. [inputs] */
   isMigrating = false;
+  /** True while chosen slots wait long to be applied, which would also delay its replies as a leader. [inputs] */
+  isLagging = false;
+  /** True while this leader proposes nothing, so that its successor can take over. [transfer] */
+  isTransferring = false;
   /** True if this replica's log is full or slow, so that another member should lead. It is only a hint. [inputs] */
   isBurdened = false;
   /**
@@ -326,6 +334,14 @@ export class ReplicaState {
       roundTripUs = roundTripsUs[nearest];
     }
     return roundTripUs;
+  }
+
+  /** Returns the longest backlog among the links to the mask `members`. */
+  longestBacklog(members: number): number {
+    let ticks = 0;
+    for (let m = 0; members >>> m !== 0; m++)
+      if (((members >>> m) & 1) === 1 && this.backlogTicks[m] > ticks) ticks = this.backlogTicks[m];
+    return ticks;
   }
 
   /** Returns true if this replica and `member` are an accept quorum by themselves. */

@@ -65,6 +65,7 @@ import { Recovery } from './recovery.ts';
 import { Rejoin } from './rejoin.ts';
 import { FOLLOWER, LEADER, type ReplicaOptions, ReplicaState } from './replica-state.ts';
 import type { ReplicaView } from './replica-view.ts';
+import { Transfer } from './transfer.ts';
 import { VoteNotices } from './vote-notices.ts';
 
 export class Replica {
@@ -92,9 +93,7 @@ export class Replica {
   readonly preferredLeader: PreferredLeader;
   readonly quiescence: Quiescence;
   #serialSeen = 0;
-  /** The member to which this leader transfers leadership once its read grants have ended, or -1. */
-  #successor: MemberIndex = -1;
-  #appointsSuccessor = false;
+  readonly #transfer: Transfer;
 
   constructor(options: ReplicaOptions) {
     const { configuration, timing, sameValue, outbox, sibling, prng, lease: terms = NO_LEASE } = options;
@@ -113,6 +112,7 @@ export class Replica {
     this.#leaderHeartbeat = new LeaderHeartbeat(this.#state, new Lease(this.#state, terms));
     this.#election = new Election(this.#state, this.#proposer, this.#leaderHeartbeat, this.leasePromise, prng);
     this.catchUp = new CatchUp(this.#state);
+    this.#transfer = new Transfer(this.#state, this.#leaderHeartbeat, this.catchUp);
     this.#rejoin = new Rejoin(this.#state, this.#acceptor, prng.fork('rejoin'));
     this.grant = new GrantHolder(this.#state, terms);
     this.#issuer = new GrantIssuer(this.#state, terms, this.#leaderHeartbeat.lease);
@@ -291,8 +291,10 @@ export class Replica {
 
   #onAccepted(message: Float64Array): void {
     this.#noteCommit(message);
-    if (this.isLeader && message[M_BALLOT] === this.#proposer.ballot)
+    if (this.isLeader && message[M_BALLOT] === this.#proposer.ballot) {
       this.#leaderHeartbeat.onContact(message[M_FROM] as MemberIndex);
+      this.#transfer.onAccepted(message);
+    }
     this.#proposer.onAccepted(message);
     this.#fetchLostVotes(message);
   }
@@ -325,6 +327,7 @@ export class Replica {
     this.#noteCommit(message);
     if (!this.isLeader || message[M_BALLOT] !== this.#proposer.ballot) return;
     this.#leaderHeartbeat.onAnswer(message);
+    this.#proposer.retransmitter.onHeartbeatReply(message);
     this.quiescence.onReply(message);
     this.reads.onConfirmed(this.#leaderHeartbeat.confirmedRound);
     this.#fetchLostVotes(message);
@@ -374,11 +377,11 @@ export class Replica {
     this.reads.announce();
     if (state.role !== LEADER) return;
     if (state.leadershipSerial !== this.#serialSeen) this.#beginLeadership();
-    if (this.#successor >= 0 && state.holders === 0) this.#handOver(this.#successor, this.#appointsSuccessor);
+    if (this.#transfer.successor >= 0) this.#advanceTransfer();
   }
 
   #beginLeadership(): void {
-    this.#successor = -1;
+    this.#transfer.reset();
     this.#serialSeen = this.#state.leadershipSerial;
     this.#leaderHeartbeat.reset();
     if (this.#proposer.hasProposedStop) this.#leaderHeartbeat.endReads();
@@ -410,8 +413,7 @@ export class Replica {
     this.catchUp.onTick();
     this.reads.onTick();
     this.notices.onTick();
-    const successor = this.isLeader ? this.preferredLeader.onTick() : -1;
-    if (successor >= 0) this.#transfer(successor, false);
+    if (this.isLeader) this.#tickTransfer();
     this.#afterStep();
     // If this tick made a quiesced follower send a message, the follower has lost its leader. It wakes up, so that the
     // election runs at normal speed.
@@ -533,34 +535,56 @@ export class Replica {
     return this.reads.request(mode);
   }
 
-  /** Gives up the lease (S21) and asks `member`, which should be caught up, to campaign at once. */
+  /** Asks `member` to campaign as soon as it holds every slot (transfer.ts), and gives up the lease then (S21). */
   transfer(member: MemberIndex, isAppointed = false): void {
     assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.quiescence.recordActivity();
-    this.#handOver(member, isAppointed);
+    if (this.isLeader && member !== this.#state.configuration.self) {
+      this.#requestTransfer(member, isAppointed);
+      this.#advanceTransfer();
+    } else if (this.#state.isLeaving) this.#election.promised();
   }
 
-  #handOver(member: MemberIndex, isAppointed: boolean): void {
-    if (this.isLeader && !this.#transfer(member, isAppointed)) return;
-    if (this.#state.isLeaving) this.#election.promised();
+  /** A group does not quiesce during a transfer, because its paused writes would not wake it. */
+  #tickTransfer(): void {
+    if (this.#transfer.onTick()) {
+      this.quiescence.recordActivity();
+      return;
+    }
+    const successor = this.preferredLeader.onTick();
+    if (successor >= 0) this.#requestTransfer(successor, false);
+  }
+
+  /** Names the successor, and recalls the read grants. */
+  #requestTransfer(member: MemberIndex, isAppointed: boolean): void {
+    this.#transfer.request(member, isAppointed);
+    this.notices.onTransfer();
+    if (this.#state.holders !== 0) this.#recallGrants();
+  }
+
+  #recallGrants(): void {
+    this.#leaderHeartbeat.lease.revoke();
+    this.#election.heartbeat();
   }
 
   /**
-   * Sends TRANSFER, or recalls the read grants and returns false.
+   * Sends TRANSFER if it is due.
    *
    * ensures F6: TRANSFER, which frees the acceptors from the lease, waits until each grant is returned or has expired
    */
-  #transfer(member: MemberIndex, isAppointed: boolean): boolean {
+  #advanceTransfer(): void {
     const state = this.#state;
-    const mustRecall = state.holders !== 0 && member !== state.configuration.self;
-    this.#successor = mustRecall ? member : -1;
+    const transfer = this.#transfer;
+    if (!transfer.review()) return;
+    if (state.holders !== 0) {
+      // A grant may have been issued since the request.
+      if (this.#leaderHeartbeat.lease.askedMs !== 0) this.#recallGrants();
+      return;
+    }
     this.notices.onTransfer();
-    if (mustRecall) {
-      this.#appointsSuccessor = isAppointed;
-      this.#leaderHeartbeat.lease.revoke();
-      this.#election.heartbeat();
-    } else this.#leaderHeartbeat.transfer(this.#proposer.ballot, member, isAppointed);
-    return !mustRecall;
+    this.#leaderHeartbeat.transfer(this.#proposer.ballot, transfer.successor, transfer.isAppointed);
+    transfer.onSent();
+    if (state.isLeaving) this.#election.promised();
   }
 
   /** The number of times that a holder of a read grant has stalled this replica's writes. */

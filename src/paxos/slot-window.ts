@@ -3,11 +3,12 @@
  * structure of arrays indexed by slot & MASK. The fixed size bounds the only state in Paxos that could grow (I16).
  *
  *   acceptor   voteBallot, value (length, crc), voteSequence, learned
- *   proposer   proposal state, accepted members, tick of the last send; in phase 1, the highest reported vote
+ *   proposer   proposal state, accepted members, tick of the send, members to resend to;
+ *              in phase 1, the highest reported vote
  * @hot
  */
 import { assert } from '../base/assert.ts';
-import { ACCEPTOR_WINDOW_SLOTS } from '../base/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../base/limits.ts';
 import type { Slot } from '../base/types.ts';
 
 /** This leader has not proposed anything for the slot. */
@@ -24,6 +25,7 @@ export const PROPOSAL_CHOSEN = 3;
 
 const SLOTS = ACCEPTOR_WINDOW_SLOTS;
 const MASK = SLOTS - 1;
+assert(MEMBERS_MAX <= 16, 'a mask of members must fit in `resendTo`');
 
 export class SlotWindow {
   #base: Slot = 0;
@@ -43,7 +45,10 @@ export class SlotWindow {
 
   readonly proposal = new Uint8Array(SLOTS);
   readonly acceptedMembers = new Int32Array(SLOTS);
+  /** The tick of the slot's first ACCEPT, or of its last FETCH_VOTE. */
   readonly sentTick = new Float64Array(SLOTS);
+  /** The mask of the members whose ACCEPT was lost and must be sent again. */
+  readonly resendTo = new Uint16Array(SLOTS);
 
   readonly reportedBallot = new Float64Array(SLOTS);
   readonly reportedLength = new Int32Array(SLOTS);
@@ -129,6 +134,7 @@ export class SlotWindow {
     this.proposal[i] = PROPOSAL_NONE;
     this.acceptedMembers[i] = 0;
     this.sentTick[i] = 0;
+    this.resendTo[i] = 0;
     this.reportedBallot[i] = 0;
     this.reportedLength[i] = 0;
     this.reportedCrc[i] = 0;

@@ -48,6 +48,8 @@ export const STRANGERS_LINE = MEMBERS_MAX;
 const LINES = MEMBERS_MAX + 1;
 /** A link's distance is the least of this many pings, so that a busy host does not look far away. */
 export const ROUND_TRIP_SAMPLES = 32;
+/** The word of a link's line that holds its backlog in milliseconds (link/backlog-meter.ts). */
+export const LINK_BACKLOG_WORD = LINK_LEAST_RTT_WORD + 1;
 const UNMEASURED_US = 2 ** 31 - 1;
 
 const KIND_CODES: Record<ChannelKind, number> = {
@@ -106,6 +108,7 @@ export class LinkStatusWriter {
     this.#store(LINK_STATE_WORD, LINK_DOWN);
     this.#store(LINK_KIND_WORD, LINK_KIND_NONE);
     this.#store(LINK_LEAST_RTT_WORD, 0);
+    this.setBacklog(0);
     this.#roundTripsUs.fill(UNMEASURED_US);
   }
 
@@ -145,6 +148,14 @@ export class LinkStatusWriter {
     this.#roundTripsUs[this.#nextSample] = Math.min(Math.max(Math.round(microseconds), 1), UNMEASURED_US);
     this.#nextSample = (this.#nextSample + 1) % ROUND_TRIP_SAMPLES;
     this.#store(LINK_LEAST_RTT_WORD, Math.min(...this.#roundTripsUs));
+  }
+
+  get leastRoundTripUs(): number {
+    return Atomics.load(this.#words, this.#line + LINK_LEAST_RTT_WORD);
+  }
+
+  setBacklog(ms: number): void {
+    this.#store(LINK_BACKLOG_WORD, ms);
   }
 
   addOut(frames: number, bytes: number): void {

@@ -19,6 +19,7 @@ import type { MemberIndex } from '../base/types.ts';
 import { Doorbell, type Waker } from '../rings/doorbell.ts';
 import {
   LINE_WORDS,
+  LINK_CONNECTS_WORD,
   LINK_LEAST_RTT_WORD,
   LINK_STATE_WORD,
   LINK_UP,
@@ -26,6 +27,7 @@ import {
   WORKER_DOORBELL_WORD,
 } from '../rings/layout.ts';
 import { RingConsumer, RingProducer } from '../rings/ring.ts';
+import { LINK_BACKLOG_WORD } from './link-status.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;
@@ -91,9 +93,10 @@ class LinkEnds {
     return Atomics.load(this.status, this.stateWord) === LINK_UP;
   }
 
-  roundTripUs(): number {
+  /** Returns a word of the link's status, or 0 if that is not tracked. */
+  load(word: number): number {
     if (this.status === ALWAYS_UP) return 0;
-    return Atomics.load(this.status, this.stateWord - LINK_STATE_WORD + LINK_LEAST_RTT_WORD);
+    return Atomics.load(this.status, this.stateWord - LINK_STATE_WORD + word);
   }
 }
 
@@ -226,7 +229,16 @@ export class RingTransport implements Transport {
   }
 
   roundTripUs(member: MemberIndex): number {
-    return this.linkOfMember[member]?.roundTripUs() ?? 0;
+    return this.linkOfMember[member]?.load(LINK_LEAST_RTT_WORD) ?? 0;
+  }
+
+  linkSerial(member: MemberIndex): number {
+    const link = this.linkOfMember[member];
+    return link?.isUp() === true ? Math.max(1, link.load(LINK_CONNECTS_WORD)) : 0;
+  }
+
+  backlogMs(member: MemberIndex): number {
+    return this.linkOfMember[member]?.load(LINK_BACKLOG_WORD) ?? 0;
   }
 
   /** Returns how many frames for `member` were dropped because its link was missing, down or full. */

@@ -35,6 +35,10 @@ export interface Transport {
   tick?(): void;
   /** Returns the least recent round trip to `member` in microseconds, or 0 if it is unknown or in this process. */
   roundTripUs?(member: MemberIndex): number;
+  /** Returns a number that changes whenever the link to `member` reconnects, or 0 while it is down. */
+  linkSerial?(member: MemberIndex): number;
+  /** Returns how long values have recently waited in the link to `member` (link/backlog-meter.ts). */
+  backlogMs?(member: MemberIndex): number;
 }
 
 /**

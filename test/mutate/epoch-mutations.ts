@@ -52,8 +52,8 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/requests/forwarding',
-    'this.forwarder.rewind(laneServers);',
-    '',
+    'state.promisedBallot;\n        this.forwarder.rewind(laneServers);',
+    'state.promisedBallot;',
     'epoch: commands in void slots are never forwarded again (M24)',
     ['unit/replica/requests/forward', 'unit/replica/group/reconfiguration'],
   ),

@@ -119,7 +119,7 @@ export const GRANT_MUTATIONS: readonly Mutation[] = [
     'a holder ignores the recall of its grant',
     HOLDER,
   ),
-  m('paxos/replica', 'state.holders !== 0 && member', 'false && member', 'a transfer recalls no grant', ISSUER),
+  m('paxos/replica', 'if (state.holders !== 0)', 'if (false)', 'a transfer waits for no grant', ISSUER),
   m(
     'paxos/lease-grant',
     'allows(from, released) {\n        if (this.#state.holders !== 0)',

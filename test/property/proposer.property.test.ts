@@ -13,6 +13,7 @@ import { Learner } from '../../src/paxos/learner.ts';
 import { ACCEPTED, LEARNED, PROMISE, PROMISE_VOTE, REJECT, VOTE_VALUE } from '../../src/paxos/message.ts';
 import { Proposer } from '../../src/paxos/proposer.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from '../../src/paxos/replica-state.ts';
+import { RETRY_FACTOR_MAX } from '../../src/paxos/retransmitter.ts';
 import { command, followsModel } from '../support/commands.ts';
 import { type Action, drain, makeState, message, TIMING } from '../support/core.ts';
 
@@ -279,12 +280,12 @@ const stepDown = (): PlanCommand =>
     check(plan, real, 'P15');
   });
 
-/** Lets one retry timeout pass. Exactly the members that have not responded must be asked again. */
+/** Lets the longest retry timeout pass. Exactly the members that have not responded must be asked again. */
 const retry = (): PlanCommand =>
   command(
     'retry',
     (plan, real) => {
-      real.state.tick += TIMING.retryTicks;
+      real.state.tick += RETRY_FACTOR_MAX * TIMING.retryTicks;
       real.proposer.onTick();
       const sends = drain(real.state.outbox).filter(({ op }) => op === 'SEND');
       const wanted = [...plan.proposals].filter(([, { isChosen }]) => !isChosen).sort(([a], [b]) => a - b);

@@ -5,8 +5,10 @@
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
+import { HOLD_MS } from '../../src/transport/link/backlog-meter.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { FaultMix } from './faults.ts';
+import { TICK_MS } from './member-clock.ts';
 
 /** The size of the send buffer for one direction of a link. It holds about twenty of the simulator's batches. */
 const RING_BYTES = 1 << 16;
@@ -17,6 +19,9 @@ export class LinkWays {
   readonly #bytesPerTick: number;
   /** The number of bytes in the send buffer of each link direction. */
   readonly #waiting: Float64Array;
+  /** The longest recent wait of a bulk frame in each direction, and the tick until which it counts. */
+  readonly #peaks: { ticks: number; untilTick: number }[];
+  #tick = 0;
   readonly #counts: FaultCounts;
 
   constructor(count: number, prng: Prng, { distanceTicks, linkBytesPerTick }: FaultMix, counts: FaultCounts) {
@@ -25,6 +30,7 @@ export class LinkWays {
     this.#bytesPerTick = linkBytesPerTick;
     this.#ticks = Int32Array.from({ length: count * count }, () => prng.range(0, distanceTicks + 1));
     this.#waiting = new Float64Array(count * count);
+    this.#peaks = Array.from({ length: count * count }, () => ({ ticks: 0, untilTick: 0 }));
   }
 
   hasRoom(from: MemberIndex, to: MemberIndex, size: number): boolean {
@@ -44,7 +50,20 @@ export class LinkWays {
     if (ticks > 0) this.#counts.farFrame += 1;
     if (!isBulk) return ticks;
     this.#waiting[link] += size;
-    return this.#bytesPerTick === 0 ? ticks : ticks + Math.floor(this.#waiting[link] / this.#bytesPerTick);
+    if (this.#bytesPerTick === 0) return ticks;
+    const wait = Math.floor(this.#waiting[link] / this.#bytesPerTick);
+    if (wait >= this.#peak(link)) this.#peaks[link] = { ticks: wait, untilTick: this.#tick + wait + HOLD_MS / TICK_MS };
+    return ticks + wait;
+  }
+
+  /** Stands in for the transport's backlog meter, which the node simulator runs. */
+  backlogMs(one: MemberIndex, other: MemberIndex): number {
+    return TICK_MS * (this.#peak(one * this.#count + other) + this.#peak(other * this.#count + one));
+  }
+
+  #peak(link: number): number {
+    const { ticks, untilTick } = this.#peaks[link];
+    return this.#tick < untilTick ? ticks : Math.floor(this.#waiting[link] / (this.#bytesPerTick || Infinity));
   }
 
   /** Called when a member flushes its transport. If bandwidth is unlimited, its send buffers are emptied at once. */
@@ -53,6 +72,7 @@ export class LinkWays {
   }
 
   tick(): void {
+    this.#tick += 1;
     for (let link = 0; link < this.#waiting.length; link++)
       this.#waiting[link] = Math.max(0, this.#waiting[link] - this.#bytesPerTick);
   }

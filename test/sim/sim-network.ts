@@ -277,6 +277,11 @@ export class SimTransport implements Transport {
     return this.reportedRoundTripUs;
   }
 
+  backlogMs(place: MemberIndex): number {
+    const to = this.#at(place);
+    return this.#network.waiting(to) === Infinity ? 0 : this.#network.ways.backlogMs(this.#self, to);
+  }
+
   hasRoom(place: MemberIndex, size: number): boolean {
     const to = this.#at(place);
     return this.#network.waiting(to) < ROOM_FRAMES && this.#network.ways.hasRoom(this.#self, to, size);

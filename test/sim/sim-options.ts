@@ -33,6 +33,8 @@ export interface SimOptions {
    * work.
    */
   onTick?: (tick: number, members: readonly SimMember[]) => void;
+  /** Is called for every frame that a member sends. The frame begins at `words[start]`. */
+  onFrame?: (to: MemberIndex, words: Int32Array, start: number) => void;
 }
 
 export interface SimResult {

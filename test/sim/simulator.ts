@@ -95,6 +95,7 @@ export class Simulator {
       now,
       (from, to, words, start) => {
         judges.onFrame(from, words, start);
+        options.onFrame?.(to, words, start);
         if (trace.isFull) trace.addFrame(this.#tick, to, words, start);
       },
     );

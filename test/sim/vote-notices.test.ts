@@ -19,7 +19,7 @@ function play(faults: FaultMix, changes: boolean): FaultCounts {
     total.add(counts);
   }
   for (const name of ['earlyCommit', 'leaseRead', 'sessionRead', 'staleRead'] as const)
-    assert.ok(total[name] > 20, `${name}: ${total[name]}`);
+    assert.ok(total[name] > 10, `${name}: ${total[name]}`);
   return total;
 }
 

@@ -6,7 +6,8 @@
  *
  * If the leader changes or a command is not applied in time, the lane is sent again from its oldest command. Its client
  * first takes back the commands whose callers are gone (coordinator/calls/lane-client). The timeout adapts to the network:
- * a command needs four one-way trips, and that time is measured on lanes that were idle.
+ * a command needs four one-way trips, and that time is measured on lanes that were idle. The timeout also allows for the
+ * link's backlog, and does not run while the leader or this replica applies slowly, because the commands then only wait.
  * @hot
  */
 
@@ -35,6 +36,9 @@ import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { HistoryGuard } from '../group/history-guard.ts';
 import type { LaneServer } from './lane-server.ts';
+
+/** Slow applying delays a repetition by at most this long, because a command may have been lost all the same. */
+export const SLOW_APPLY_MS_MAX = 10_000;
 
 export interface ForwarderOptions {
   groupId: GroupId;
@@ -68,6 +72,8 @@ export class Forwarder {
   readonly #firstMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
   /** For each lane, the time since which its next run has waited for space in the link without a review, or -1. */
   readonly #blockedMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
+  /** The last time at which the leader or this replica was applying slowly. */
+  readonly #slowMs = new Float64Array(1);
   readonly #wait = new RetryTimeout(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
   /**
    * `sent` counts the FORWARD frames sent to the leader. `rewinds` counts how often a client's unanswered commands had
@@ -96,6 +102,11 @@ export class Forwarder {
     for (let i = 0; i < laneServers.length; i++) this.#rewindLane(laneServers[i] as LaneServer, i);
   }
 
+  /** Restarts the retry timeout of all lanes, because the leader or this replica is behind in applying. */
+  onSlowApply(): void {
+    this.#slowMs[0] = this.#clockMs[0];
+  }
+
   /**
    * Sends the local clients' waiting commands to `leader`, as far as flow control and the send buffer allow. Returns
    * the number of frames sent. `noticeBallot` asks for vote notices, unless it is 0.
@@ -107,7 +118,7 @@ export class Forwarder {
       const laneServer = laneServers[i] as LaneServer;
       if (!laneServer.isActive) continue;
       if (laneServer.reader.awaitsReview) this.#movedMs[i] = this.#clockMs[0];
-      else this.#watch(laneServer, i);
+      else this.#watch(laneServer, i, leader);
       while (laneServer.reader.outstandingRequestBytes < FORWARD_WINDOW_BYTES && this.#sendRun(laneServer, i, leader))
         sent += 1;
     }
@@ -119,7 +130,7 @@ export class Forwarder {
    * Checks one client's forwarded commands for progress. If the oldest has not completed within the retry timeout, all
    * of that client's unanswered commands are resent.
    */
-  #watch(laneServer: LaneServer, i: number): void {
+  #watch(laneServer: LaneServer, i: number, leader: MemberIndex): void {
     const now = this.#clockMs[0];
     const isIdle = laneServer.reader.outstanding === 0;
     if (isIdle || this.#next[i] !== laneServer.nextNumber) {
@@ -127,10 +138,17 @@ export class Forwarder {
       this.#firstMs[i] = isIdle ? now : -1;
       this.#next[i] = laneServer.nextNumber;
       this.#movedMs[i] = now;
-    } else if (now - this.#movedMs[i] >= this.#wait.time) {
+    } else if (now - this.#movedMs[i] >= this.#wait.time && !this.#mayBeWaiting(i, leader)) {
       this.#wait.lost();
       this.#rewindLane(laneServer, i);
     }
+  }
+
+  /** True if an overdue lane's commands may be waiting in the link, in the leader's queue, or to be applied. */
+  #mayBeWaiting(i: number, leader: MemberIndex): boolean {
+    const since = Math.max(this.#movedMs[i], Math.min(this.#slowMs[0], this.#movedMs[i] + SLOW_APPLY_MS_MAX));
+    // A command crosses the link twice: in its FORWARD, and in the leader's ACCEPT.
+    return this.#clockMs[0] - since < this.#wait.time + 2 * (this.#transport.backlogMs?.(leader) ?? 0);
   }
 
   #rewindLane(laneServer: LaneServer, i: number): void {

@@ -49,6 +49,7 @@ export class Forwarding {
   /** The promised ballot at the last leader change, and the commit watermark that was last announced to followers. */
   readonly #served = new Float64Array(2);
   #leader: MemberIndex = -1;
+  #linkSerial = 0;
   #wasLeader = false;
   /**
    * True if followers have forwarded commands and may not have been told yet that those commands are chosen. The
@@ -105,6 +106,7 @@ export class Forwarding {
     if (isLeader) for (let i = 0; i < this.sources.length; i++) (this.sources[i] as ForwardQueue).clear();
     this.#wasLeader = isLeader;
     this.#leader = leader;
+    this.#linkSerial = leader < 0 ? 0 : state.linkSerials[leader];
     this.#served[BALLOT] = state.promisedBallot;
     this.forwarder.rewind(laneServers);
   }
@@ -112,7 +114,13 @@ export class Forwarding {
   /** Forwards the local clients' commands to the leader, if a leader is known. Returns the number of frames sent. */
   follow(laneServers: readonly LaneServer[]): number {
     if (this.#leader < 0) return 0;
-    return this.forwarder.forward(laneServers, this.#leader, this.#driver.replica.notices.requestBallot);
+    const { replica, isApplyingSlowly } = this.#driver;
+    const linkSerial = replica.state.linkSerials[this.#leader];
+    // The connection that has ended may have lost some commands.
+    if (linkSerial !== this.#linkSerial && linkSerial !== 0) this.forwarder.rewind(laneServers);
+    this.#linkSerial = linkSerial;
+    if (isApplyingSlowly) this.forwarder.onSlowApply();
+    return this.forwarder.forward(laneServers, this.#leader, replica.notices.requestBallot);
   }
 
   /**

@@ -137,7 +137,13 @@ export class SnapshotReceiver {
    */
   get isSilent(): boolean {
     const receiving = this.#receiving;
-    return receiving !== undefined && !receiving.isPublishing && this.#tick - receiving.heardTick >= SILENT_TICKS;
+    if (receiving === undefined || receiving.isPublishing) return false;
+    return this.#ticksSince(receiving.heardTick, receiving.from) >= SILENT_TICKS;
+  }
+
+  /** Returns the ticks since `tick`, less those for which a part may have waited in the link to `member`. */
+  #ticksSince(tick: Tick, member: MemberIndex): number {
+    return this.#tick - tick - this.#options.driver.replica.state.backlogTicks[member];
   }
 
   /** The bytes received and the total size of the current transfer; both 0 if there is none. */
@@ -266,7 +272,7 @@ export class SnapshotReceiver {
       return 0;
     }
     if (receiving.parts >= SNAPSHOT_REPORT_PARTS) this.#requestNext(receiving, FETCH_ON);
-    else if (this.#tick - Math.max(receiving.heardTick, receiving.askedTick) >= this.#wait.time) {
+    else if (this.#ticksSince(Math.max(receiving.heardTick, receiving.askedTick), receiving.from) >= this.#wait.time) {
       this.#wait.lost();
       this.#requestNext(receiving, FETCH_FROM);
     } else return 0;

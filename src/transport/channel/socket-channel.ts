@@ -57,6 +57,8 @@ export interface SocketEvents extends ChannelEvents {
   onRoundTrip(microseconds: number): void;
   /** Called when the channel was full and can now accept data for sending again. */
   onRoom(): void;
+  /** Called with the size of each burst that is sent, and of each chunk that is read. */
+  onTraffic?: ((bytes: number) => void) | undefined;
 }
 
 export interface SocketChannelOptions {
@@ -142,6 +144,7 @@ export class SocketChannel implements Channel {
     assert(size > 0 && size <= burstBytesMax(this.#lane), 'a burst must be within its size limits');
     assert(!this.#isClosed, 'a closed channel must not be used to send');
     this.#bytesInFlight += size;
+    this.#events.onTraffic?.(size);
     if (size <= COPIED_BYTES_MAX[this.kind] && !this.#isCorked) {
       this.#sendCopy(bytes, offset, size);
       return;
@@ -178,7 +181,14 @@ export class SocketChannel implements Channel {
     const maySkip = this.#wasPinged && this.#pings > FIRST_PINGS;
     this.#pingsSkipped = maySkip && this.#pingsSkipped < PINGS_SKIPPED_MAX ? this.#pingsSkipped + 1 : 0;
     this.#wasPinged = false;
-    if (this.#pingsSkipped === 0 && this.#hasBurstRoom()) this.#writeSmall(BURST_PING, clockStamp(this.#now()));
+    if (this.#pingsSkipped === 0) this.pingNow();
+  }
+
+  /** Sends a ping, and returns true, unless too many socket writes are unfinished. */
+  pingNow(): boolean {
+    if (!this.#hasBurstRoom()) return false;
+    this.#writeSmall(BURST_PING, clockStamp(this.#now()));
+    return true;
   }
 
   /** Returns the milliseconds since the last received byte, or 0 while this end has paused reading. */
@@ -295,6 +305,7 @@ export class SocketChannel implements Channel {
   readonly #onData = (chunk: Uint8Array): boolean => {
     if (this.#isClosed) return true;
     this.#heardMs = this.#now();
+    this.#events.onTraffic?.(chunk.length);
     if (this.#rest !== undefined) {
       // Delivery is stalled and the socket is paused, but it had already read this chunk. Keep the chunk until
       // `resume`.

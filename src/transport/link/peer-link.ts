@@ -18,6 +18,7 @@ import { SocketChannel } from '../channel/socket-channel.ts';
 import type { PeerSocket } from '../connection/peer-socket.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
 import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
+import { BacklogMeter } from './backlog-meter.ts';
 import { FrameRouter, type RouterWorker, UNSOUND } from './frame-router.ts';
 import { StreamSender } from './stream-sender.ts';
 
@@ -92,6 +93,7 @@ export class PeerLink {
   readonly #ports: PeerLinkPorts;
   readonly #senders: readonly [StreamSender, StreamSender];
   readonly #router: FrameRouter;
+  readonly #backlog: BacklogMeter;
   #connection: Connection | undefined = undefined;
   #fast: ChannelPair | undefined = undefined;
   #upgrades: Upgrade[] = [];
@@ -113,6 +115,15 @@ export class PeerLink {
         status,
       ),
     ];
+    const bulk = this.#senders[STREAM_BULK];
+    this.#backlog = new BacklogMeter({
+      now: ports.now,
+      mark: () => bulk.mark(),
+      ping: () => bulk.hasSentMarked && this.#connection?.sockets[STREAM_BULK].pingNow() === true,
+      silentMs: (nowMs) => Math.min(...(this.#connection?.sockets ?? []).map((socket) => socket.silentMs(nowMs))),
+      leastRoundTripMs: () => status.leastRoundTripUs / 1000,
+      publish: (ms) => status.setBacklog(ms),
+    });
     this.#router = new FrameRouter(workers, {
       peer: ports.memberIndex,
       shards: ports.shards,
@@ -152,6 +163,8 @@ export class PeerLink {
     this.#connection = connection;
     this.#ports.status.setUp(line.kind, linkNumber);
     this.#ports.onUp(line.kind);
+    // The first retry timeouts need the round trip.
+    connection.sockets[STREAM_CONTROL].pingNow();
     this.#beginUpgrades(connection);
     this.#ports.wake();
   }
@@ -245,7 +258,11 @@ export class PeerLink {
       events: {
         ...events,
         onNote: (bytes) => this.#onNote(bytes),
-        onRoundTrip: (microseconds) => this.#ports.status.setRoundTrip(lane === STREAM_CONTROL, microseconds),
+        onRoundTrip: (microseconds) => {
+          this.#ports.status.setRoundTrip(lane === STREAM_CONTROL, microseconds);
+          if (lane === STREAM_BULK) this.#backlog.onRoundTrip(microseconds);
+        },
+        onTraffic: lane === STREAM_BULK ? (bytes) => this.#backlog.onTraffic(bytes) : undefined,
         onRoom: () => this.#ports.wake(),
         onClosed: (reason, detail) => this.#onSocketClosed(channel.it as SocketChannel, reason, detail),
       },
@@ -293,6 +310,7 @@ export class PeerLink {
       this.#sender(lane).lose(other);
     }
     this.#stalled.clear();
+    this.#backlog.reset();
     this.#discard();
     const isViolation = !detail.startsWith('said by') && isHostileBurst(reason);
     this.#ports.onDown(reason, detail, isViolation, connection.address);

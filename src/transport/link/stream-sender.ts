@@ -11,6 +11,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { BURST_BYTES_TARGET, FRAME_ALIGNMENT } from '../../base/limits.ts';
+import { RING_HEAD_WORD, RING_TAIL_WORD } from '../../rings/layout.ts';
 import { RangeConsumer } from '../../rings/ring-range.ts';
 import type { Channel } from '../channel/channel.ts';
 
@@ -27,6 +28,8 @@ export interface PumpMeter {
 export class StreamSender {
   readonly #rings: readonly RangeConsumer[];
   readonly #meter: PumpMeter;
+  /** The control words of each ring, and its tail at the last `mark`. */
+  readonly #marks: readonly { words: Int32Array; tail: number }[];
   readonly #flights: Flight[] = [];
   #channel: Channel | undefined = undefined;
   #turn = 0;
@@ -34,6 +37,7 @@ export class StreamSender {
   constructor(rings: readonly SharedArrayBuffer[], meter: PumpMeter) {
     this.#rings = rings.map((ring) => new RangeConsumer(ring, FRAME_ALIGNMENT));
     this.#meter = meter;
+    this.#marks = rings.map((ring) => ({ words: new Int32Array(ring), tail: 0 }));
   }
 
   /** The memory of the rings from which frames are sent. */
@@ -111,6 +115,18 @@ export class StreamSender {
     let frames = 0;
     for (const ring of this.#rings) frames += ring.discard();
     return frames;
+  }
+
+  /** Notes the frames that are in the rings now. */
+  mark(): void {
+    for (const mark of this.#marks) mark.tail = Atomics.load(mark.words, RING_TAIL_WORD);
+  }
+
+  /** True if a channel has taken all frames that were in the rings at the last `mark`. */
+  get hasSentMarked(): boolean {
+    return this.#marks.every(
+      ({ words, tail }, i) => this.#rings[i].isEmpty() || ((Atomics.load(words, RING_HEAD_WORD) - tail) | 0) >= 0,
+    );
   }
 
   hasWaiting(): boolean {

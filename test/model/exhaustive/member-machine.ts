@@ -67,7 +67,10 @@ const JUMP_TICKS = 6;
  * Classes and fields that the core never reads in a scenario without time jumps. They are ignored when states are
  * compared.
  */
-const UNREAD_WITHOUT_TIME = ['CatchUp', 'LeaderHeartbeat', 'Election', 'Rejoin', 'leaderHint', 'sentTick'];
+const UNREAD_WITHOUT_TIME = [
+  ...['CatchUp', 'LeaderHeartbeat', 'Election', 'Rejoin', 'leaderHint', 'sentTick'],
+  ...['Retransmitter', 'resendTo', 'Transfer'],
+];
 /**
  * Proposer fields that are ignored when the states of a follower are compared, because the next campaign resets them.
  * The number of the last attempt is not reset, so it is not listed.
@@ -75,7 +78,7 @@ const UNREAD_WITHOUT_TIME = ['CatchUp', 'LeaderHeartbeat', 'Election', 'Rejoin',
 const UNREAD_BY_FOLLOWER = [
   ...['ballot', 'promisedMembers', 'recoveryEnd', 'awaitedValues', '_ownVoteCursor', '_prepareTick', '_movedTick'],
   ...['PromiseTracker', 'proposal', 'acceptedMembers', 'sentTick', 'reportedBallot', 'reportedLength', 'reportedCrc'],
-  ...['reportedHolders', 'reportedMembers', 'VoteNotices', 'noticeMembers'],
+  ...['reportedHolders', 'reportedMembers', 'VoteNotices', 'noticeMembers', 'Retransmitter', 'resendTo', 'Transfer'],
 ];
 /** Fields that only a later campaign reads. They are ignored once a member has no campaigns left. */
 const UNREAD_WITHOUT_CAMPAIGN = ['seenBallot', '_attempt'];

@@ -1,4 +1,4 @@
-/** TCP between simulated hosts: ordered bytes with latency, refused connections, resets and partitions. */
+/** TCP between simulated hosts: ordered bytes with latency and bandwidth, refused connections, resets and partitions. */
 import { EventEmitter } from 'node:events';
 import type { Server } from 'node:http';
 import { Duplex } from 'node:stream';
@@ -6,6 +6,8 @@ import { systemError } from './disk.ts';
 import type { Resource, Thread, World } from './world.ts';
 
 const ADDRESS = '127.0.0.1';
+/** A slow socket delivers a large write in parts of this size. */
+const SEGMENT_BYTES = 1 << 14;
 
 export class Network {
   readonly world: World;
@@ -17,6 +19,10 @@ export class Network {
   latencyMs = 1;
   /** The rate in bytes per millisecond at which each socket of a slow host sends. */
   readonly slow = new Map<number, number>();
+  /** The same for each socket that sends to such a host. */
+  readonly slowTo = new Map<number, number>();
+  /** The bytes that have been sent to each host. */
+  readonly received = new Map<number, number>();
   /** When the last of all bytes that have been sent arrives. The backlog of a slow link outlasts its slowness. */
   drainedMs = 0;
   /** The sockets that have carried HTTP. */
@@ -229,14 +235,25 @@ class SimSocket extends Duplex implements Resource {
   /** `null` ends the stream. After a partition has swallowed some bytes, no later ones arrive. */
   #send(bytes: Buffer | null): void {
     const { peer } = this;
-    const { world } = this.#network;
+    const { slow, slowTo, received } = this.#network;
     if (peer === undefined) return;
     const isCut = this.#network.isCut(this.thread, peer.thread);
     if (isCut || bytes === null) this.peer = undefined;
     if (isCut) return;
+    const { host } = peer.thread.process;
+    const rate = Math.min(slow.get(this.thread.process.host) ?? Infinity, slowTo.get(host) ?? Infinity);
+    received.set(host, (received.get(host) ?? 0) + (bytes?.length ?? 0));
+    if (bytes === null || rate === Infinity) this.#carry(peer, bytes, rate);
+    else
+      for (let at = 0; at < bytes.length; at += SEGMENT_BYTES)
+        this.#carry(peer, bytes.subarray(at, at + SEGMENT_BYTES), rate);
+  }
+
+  #carry(peer: SimSocket, bytes: Buffer | null, rate: number): void {
+    const { world } = this.#network;
     // The small gap keeps rounding from reordering two arrivals.
     this.#lastArrival = Math.max(this.#lastArrival + 1e-6, world.now + this.#network.latency());
-    this.#lastArrival += (bytes?.length ?? 0) / (this.#network.slow.get(this.thread.process.host) ?? Infinity);
+    this.#lastArrival += (bytes?.length ?? 0) / rate;
     this.#network.drainedMs = Math.max(this.#network.drainedMs, this.#lastArrival);
     world.schedule(peer.thread, this.#lastArrival - world.now, () => peer.destroyed || peer.push(bytes));
   }

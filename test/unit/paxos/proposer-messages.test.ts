@@ -35,15 +35,14 @@ test('the value of a vote is requested from the other members that hold it', () 
   assert.is(window.sentTick[window.index(4)], 12);
 });
 
-test('ACCEPT is sent without waiting (S1), and with no recipient left only the time is recorded', () => {
+test('ACCEPT is sent without waiting (S1), and not at all without a recipient', () => {
   const state = makeState();
   const { window } = state;
   const i = window.index(2);
   window.valueLength[i] = 8;
-  state.tick = 3;
   state.lastSequence = 5;
   sendAccept(state, BALLOT, 2, 0);
-  assert.equal([drain(state.outbox).length, window.sentTick[i]], [0, 3]);
+  assert.equal(drain(state.outbox), []);
   sendAccept(state, BALLOT, 2, 0b10);
   const [accept] = drain(state.outbox);
   assert.equal([accept?.kind, accept?.to, accept?.slot, accept?.length, accept?.sequence], ['ACCEPT', 0b10, 2, 8, 0]);

@@ -263,6 +263,7 @@ test('P27: a new leader first commits the slots that it recovered', () => {
   group.propose();
   group.settle(noVotes);
   group.take();
+  group.replicas[0].inputs.setBurdened(true);
   group.act(0, (replica) => replica.transfer(1));
   group.settle(noVotes);
   group.forward(2, 1).propose(1);

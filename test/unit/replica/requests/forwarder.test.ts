@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FORWARD_RETRY_MS_MAX, TICK_MS } from '../../../../src/base/limits.ts';
+import { SLOW_APPLY_MS_MAX } from '../../../../src/replica/requests/forwarder.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
@@ -133,6 +134,55 @@ test('a lost frame delays the command but does not lose it', () => {
   client.poll();
   assert.equal(listOf(cluster, 0), [1, 2]);
   assert.is(client.replies.length, 2);
+});
+
+/** Makes member 0 lose the FORWARD frames that it gets, and returns their count. */
+function loseForwards(cluster: InThreadCluster): { frames: number } {
+  const count = { frames: 0 };
+  cluster.members[0].driver.onForward = () => void (count.frames += 1);
+  return count;
+}
+
+for (const [who, slow] of Object.entries({ 'the leader': 0, 'the follower': 1 }))
+  test(`commands are not repeated while ${who} is behind in applying, up to a limit`, () => {
+    const cluster = nodes();
+    const [client, other] = [opened(cluster, 1), opened(cluster, 2, 8)];
+    cluster.members[slow].driver.applyChosen = () => 0;
+    other.put(1);
+    cluster.settle();
+    const lost = loseForwards(cluster);
+    client.put(2);
+    cluster.ticks(SLOW_APPLY_MS_MAX / TICK_MS);
+    assert.equal([lost.frames, cluster.leader(), cluster.members[slow].driver.replica.state.isLagging], [1, 0, true]);
+    cluster.ticks(50);
+    assert.is(lost.frames, 2);
+  });
+
+test('commands wait for the backlog of their link, but are repeated at once over a new one', () => {
+  const cluster = nodes();
+  const client = opened(cluster, 1);
+  const { transport } = cluster.members[1];
+  const lost = loseForwards(cluster);
+  transport.backlogMs = () => 400;
+  client.put(1);
+  cluster.ticks(90);
+  assert.is(lost.frames, 1);
+  transport.linkSerial = () => 2;
+  cluster.ticks(1);
+  assert.is(lost.frames, 2);
+});
+
+test('a command whose ACCEPT found no room is chosen in the next tick', () => {
+  const cluster = nodes();
+  const client = opened(cluster, 1);
+  const { transport } = cluster.members[0];
+  const { claim } = transport;
+  transport.claim = () => -1;
+  client.put(1);
+  cluster.settle();
+  transport.claim = claim;
+  cluster.ticks(1);
+  assert.equal(listOf(cluster, 0), [1]);
 });
 
 test('a command that arrives twice is applied once', () => {

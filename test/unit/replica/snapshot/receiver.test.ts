@@ -397,4 +397,17 @@ test('a snapshot whose state was converted beyond the code is fetched only once,
   assert.equal([replica.commitWatermark, medium.list()], [12, [12]]);
 });
 
+test('no part is requested again while it may be waiting in the link', () => {
+  const { kit, receiver, asked, offer } = make();
+  const state = stateOf(kit.driver.replica);
+  const requestsAfter = (ticks: number): number => {
+    state.tick += ticks;
+    receiver.work();
+    return asked.length;
+  };
+  kit.driver.replica.inputs.setLink(1, 1, 300);
+  offer();
+  assert.equal([requestsAfter(300), receiver.isSilent, requestsAfter(64)], [1, false, 2]);
+});
+
 test.run();
