@@ -45,7 +45,7 @@ export const portableBulk: BulkCopy = {
   equal: equalBytes,
 };
 
-const volatileDevice: WalDevice = {
+export const volatileDevice: WalDevice = {
   name: 'memory',
   durable: false,
   submit: () => true,

@@ -187,4 +187,18 @@ test('a stalled write makes the log of a follower slow until it completes', () =
   assert.equal(states, [LOG_SLOW, LOG_HEALTHY]);
 });
 
+test('only a small write shows that the disk has become slow, because a large one may be limited by its bandwidth', () => {
+  const { log, watch, ticks } = make();
+  const write = (bytes: number, duration: number): number[] => {
+    log.appendedPosition += bytes;
+    ticks(duration + 1);
+    log.durablePosition = log.appendedPosition;
+    ticks(1);
+    return [watch.flushTicks, watch.smallFlushTicks];
+  };
+  assert.equal(write(1 << 20, 30), [30, 0]);
+  assert.equal(write(4096, 20), [20, 20]);
+  assert.equal(write(1 << 20, 5), [5, 5]);
+});
+
 test.run();

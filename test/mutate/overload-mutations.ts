@@ -1,0 +1,101 @@
+/** Mutations of the time slices, the lanes' windows and the refusal of late calls. */
+import { type Mutation, m } from './mutation.ts';
+
+const APPLIER = 'replica/apply/applier';
+const RUNNER = 'replica/worker/group-runner';
+const WINDOW = 'replica/requests/lane-window';
+const PROPOSALS = 'coordinator/calls/proposals';
+const SLICES = ['unit/replica/apply/time-slice'];
+const PAUSES = ['property/paused-slots'];
+const CALLS = ['unit/coordinator/calls/overload'];
+const WINDOWS = ['unit/replica/requests/lane-window'];
+const COURIER = ['unit/replica/worker/courier'];
+
+export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
+  m('replica/apply/time-slice', 'ms[MARK] >= ms[END]', 'false', 'overload: a slice never ends', SLICES),
+  m(RUNNER, 'applier.slice?.isSpent !== true', 'true', 'overload: every busy shard prolongs an iteration', SLICES),
+  m(
+    'replica/worker/scheduler',
+    'this.#firstToExecute = i + 1',
+    'void 0',
+    'overload: a busy shard starves the others',
+    SLICES,
+  ),
+  m(RUNNER, 'this.#firstToRead = i + 1;', '', 'overload: a busy lane of queries starves the others', SLICES),
+  m(
+    'replica/requests/read-queue',
+    'isTimed && slice.charge',
+    'false && slice.charge',
+    'overload: queries never pause',
+    SLICES,
+  ),
+  m('machine/hosted-machine', 'call.takesSteps !== true', 'true', 'overload: timers and messages never pause', PAUSES),
+  m(
+    'machine/messages/messaging',
+    'new Uint8Array(payload)',
+    'payload',
+    'overload: a paused delivery reads a value that has moved',
+    PAUSES,
+  ),
+  m(APPLIER, 'this.#at += offset - this.#offset;', '', 'overload: a paused slot continues at its old address', PAUSES),
+  m(APPLIER, 'this.commands = commands;', '', 'overload: a paused slot shows in the count of commands', PAUSES),
+  m(RUNNER, ' && !applier.isPaused;', ';', 'overload: the commands of a paused slot are answered', SLICES),
+  m(
+    'replica/worker/control-handler',
+    'group.afterSlot(task)',
+    'task()',
+    'overload: a paused slot is inspected',
+    SLICES,
+  ),
+  m('replica/snapshot/manager', ' || this.driver.applier.isMidSlot', '', 'overload: a paused slot cancels a snapshot', [
+    'unit/replica/snapshot/manager',
+  ]),
+  m('replica/worker/courier', ' || applier.isMidSlot', '', 'overload: the messages of a paused slot leave', COURIER),
+  m('replica/group/driver', 'wasPaused || ', '', 'overload: replies wait for the slots after theirs', SLICES),
+  m(RUNNER, 'takesCommands && !this.#isBehind', 'takesCommands', 'overload: a lagging leader takes commands', SLICES),
+  m(
+    WINDOW,
+    'reader.callsLeft = (values[CALLS] - inFlight) | 0;',
+    'reader.callsLeft = 1e6;',
+    'overload: calls have no window',
+    CALLS,
+  ),
+  m(WINDOW, 'share >= 1', 'true', 'overload: a window never shrinks', WINDOWS),
+  m(
+    WINDOW,
+    'Math.max(values[LEAST_LATENCY], around.idleLatencyMs)',
+    'values[LEAST_LATENCY]',
+    'overload: a slow disk shrinks the window',
+    WINDOWS,
+  ),
+  m(PROPOSALS, 'call.deadline < soonest', 'false', 'overload: a call is sent just before its deadline', CALLS),
+  m(
+    PROPOSALS,
+    'this.#isMetered && this.lane.writer.isWindowFull',
+    'false',
+    'overload: a metered lane takes every call',
+    CALLS,
+  ),
+  m(
+    PROPOSALS,
+    'this.#isMetered ? isUrgent(options)',
+    'this.#isMetered ? false',
+    'overload: an urgent command waits',
+    CALLS,
+  ),
+  m(
+    'client/store/keep-alive',
+    'urgent({ timeout: this.ttlMs })',
+    '{ timeout: this.ttlMs }',
+    'overload: a renewal is not urgent',
+    ['unit/client/store/keep-alive'],
+  ),
+  m('replica/worker/courier', ', limit, this.#messagesMax)', ', limit)', 'overload: a parcel has no window', COURIER),
+  m(
+    'replica/requests/reply-overflow',
+    'isServing ? HELD_BYTES_MAX',
+    'false ? HELD_BYTES_MAX',
+    'overload: a first burst loses large replies',
+    CALLS,
+  ),
+];
