@@ -2,6 +2,8 @@
 import { type Mutation, m } from './mutation.ts';
 
 const PROGRESS = ['unit/client/remote/progress.test'];
+const OVERLOAD = ['unit/client/remote/overload.test'];
+const [WINDOW, WRITES] = ['client/remote/request-window', 'client/remote/write-queue'];
 const HTTP = ['unit/client/remote/http-client.test'];
 const BUDGET = ['unit/server/http/loop-budget.test'];
 const [LINK, POOL] = ['client/remote/link', 'client/remote/node-pool'];
@@ -22,7 +24,29 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m('server/resp/run-connection', '!this.hasInput', 'true', 'load: a slow upload counts as silence', PROGRESS),
   m('server/resp/connection', ' && this.#stallBytes < PROGRESS_BYTES', '', 'load: a node ends a slow upload', PROGRESS),
   m('server/resp/waiting-runs', 'notice.send(tag);', '', 'load: a run behind other clients is copied', PROGRESS),
-  m('server/resp/waiting-runs', '!isServed || ', '', 'load: a node that serves nothing reports progress', PROGRESS),
+  m(
+    'server/resp/run-connection',
+    'waiting.delete(run);',
+    'waiting.delete(run), waiting.onServed();',
+    'load: a node that serves nothing reports progress',
+    PROGRESS,
+  ),
   m('client/remote/http-client', 'uploadMs > NOTICE_MS', 'false', 'load: an upload over HTTP is copied', HTTP),
   m('client/remote/http-client', 'signal?.onProgress?.();', '', 'load: a download over HTTP is copied', HTTP),
+  m(WINDOW, 'leftMs < neededMs', 'false', 'load: a call is sent just before its deadline', OVERLOAD),
+  m(WINDOW, 'leftMs < batch.timeoutMs / 2', 'false', 'load: a client never recovers from an outage', OVERLOAD),
+  m(WINDOW, 'Math.min(ms, slow.ms)', 'this.#baseMs', 'load: a slower disk closes the window', OVERLOAD),
+  m(
+    WINDOW,
+    'Math.max(Math.min(rounds[0], rounds[1]),',
+    'Math.max(ms,',
+    'load: one slow answer refuses calls',
+    OVERLOAD,
+  ),
+  m(WINDOW, 'this.#hasServedDuring(batch) ?', 'true ?', 'load: an outage is reported as overload', OVERLOAD),
+  m(WRITES, 'this.#groupWindow.size)', 'Infinity)', 'load: groups of commands have no window', OVERLOAD),
+  m(WRITES, 'this.#openRunBytes >= this.#runWindow.size', 'false', 'load: runs have no window', OVERLOAD),
+  m(WRITES, 'this.#groupWindow.isLoaded', 'false', 'load: a command is executed long after its deadline', OVERLOAD),
+  m('client/remote/read-queue', 'this.#inFlight < this.#window.size', 'true', 'load: reads have no window', OVERLOAD),
+  m(POOL, "error.message.includes('overload')", 'false', 'load: a refused call is sent to the other nodes', OVERLOAD),
 ];

@@ -77,6 +77,7 @@ export class VirtualService implements AsyncDisposable {
   readonly calls: Call[] = [];
   /** Returns an error with which the node refuses the call, or 'silence'. */
   intercept: (call: Call) => Error | 'silence' | undefined = () => undefined;
+  connections = 0;
   #freeAtMs = 0;
   readonly #working: { dueMs: number; finish(): void }[] = [];
   readonly #real = { upgrade: HttpClient.prototype.upgrade, attempt: HttpClient.prototype.attempt };
@@ -99,6 +100,7 @@ export class VirtualService implements AsyncDisposable {
   }
 
   dial(id: number): Socket {
+    this.connections += 1;
     const near: Socket = socketOn(this.uplink, () => far);
     const far: Socket = socketOn(this.downlink, () => near);
     this.servers[id - 1].add(new RunConnection(this.servers[id - 1], far, undefined));

@@ -1,7 +1,8 @@
 /**
  * A handle on a cluster that runs in other processes. It uses the nodes' client endpoints and does not load the engine.
  *
- *   call ─▶ WriteOrder ─▶ Batcher ─▶ WriteQueue ─▶ RunWriter ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
+ *   write ─▶ WriteOrder ─▶ Batcher ─▶ WriteQueue ─▶ RunWriter ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
+ *   read ────────────────▶ Batcher ─▶ ReadQueue ───────────────▶ Transport
  *
  * kv commands are sent in runs: numbered batches that the kv machine applies at most once.
  */
@@ -9,7 +10,7 @@ import { listOf, proposeMany } from '../../api/batch.ts';
 import { BYTES_RECEIVER, callCommand, callQuery, type Receiver, type Sender } from '../../api/calls.ts';
 import { type Limits, optionsWithin, timedOutUnsent } from '../../api/deadline.ts';
 import type { CommandOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
-import { RUN_MODES } from '../../api/resp-runs.ts';
+import { RUN_MODES, type RunMode } from '../../api/resp-runs.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import type { AnyReply, MachineCalls, SubscribeCall, SubscribeOptions, Subscription } from '../../api/typed-calls.ts';
@@ -37,6 +38,7 @@ import {
 import { HttpClient } from './http-client.ts';
 import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
+import { ReadQueue } from './read-queue.ts';
 import { withMark } from './run-writer.ts';
 import type { ClientTls } from './tls-options.ts';
 import { type Result, remaining, type Target, Transport } from './transport.ts';
@@ -87,7 +89,8 @@ export class Client implements ByteHost, AsyncDisposable {
   readonly #batcher = new Batcher((batch) => this.#sendBatch(batch));
   readonly #order = new WriteOrder();
   readonly #targets: Target[] = [];
-  readonly #queues = new WeakMap<Target, WriteQueue>();
+  /** The queues of each shard, by mode. */
+  readonly #queues = new WeakMap<Target, Partial<Record<RunMode, WriteQueue | ReadQueue>>>();
   /** Sends raw commands, whose key is checked. */
   readonly #checked: Pick<Sender, 'sendCommand'> = {
     sendCommand: (key, command, to, context, options) => this.#enqueue(key, command, 'raw', to, context, options),
@@ -254,16 +257,14 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   #sendBatch(batch: Batch): void {
-    const { target, mode, payloads } = batch;
-    if (mode === 'write') {
-      const queue = this.#queues.get(target) ?? new WriteQueue(this.#transport, target, this.#settle);
-      this.#queues.set(target, queue);
-      queue.add(batch);
-      return;
-    }
-    void this.#transport.read(target, mode, payloads, batch).then((results) => {
-      for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
-    });
+    const { target, mode } = batch;
+    const queues = this.#queues.get(target) ?? {};
+    this.#queues.set(target, queues);
+    queues[mode] ??=
+      mode === 'write'
+        ? new WriteQueue(this.#transport, target, this.#settle)
+        : new ReadQueue(this.#transport, this.#settle);
+    queues[mode].add(batch);
   }
 
   readonly #settle = (batch: Batch, i: number, result: Result): void => {

@@ -368,6 +368,12 @@ class PoolCall<T> {
       this.#awaitDeadline();
       return;
     }
+    // Every replica applies the shard's commands, and the little time that is left would only yield an unknown outcome.
+    if (error.code === 'ERR_SYNOD_TIMEOUT' && error.message.includes('overload')) {
+      if (this.#attempts.size === 0) this.end(error);
+      else this.#awaitDeadline();
+      return;
+    }
     const isUnknown = error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
     if (isUnknown) this.#unknown = error;
     const isNodeFailure = isUnknown || error.retryable === true || 'isHandshake' in error;

@@ -1,11 +1,13 @@
 /**
  * Sends a client's writes to one shard so that they apply in call order. Runs overlap if the shard can enforce their
  * order. Anything else waits until the earlier writes have ended, and the batches that wait are then sent together.
+ * A window limits the bytes of the runs in flight, and another the commands of such a group.
  */
 import { abortedUnsent, type Limits, onLimit, timedOutUnsent } from '../../api/deadline.ts';
 import { RUN_RECORDS_MAX } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
 import { BATCH_BYTES_MAX, type Batch } from './batcher.ts';
+import { isServed, RequestWindow } from './request-window.ts';
 import { RunWriter } from './run-writer.ts';
 import type { Result, Target, Transport } from './transport.ts';
 
@@ -13,18 +15,25 @@ import type { Result, Target, Transport } from './transport.ts';
 const DEADLINE_SLACK = 1 / 20;
 /** The most bytes of commands that are sent as one request outside a run. */
 const GROUP_BYTES_MAX = 1 << 19;
+/** A group carries the latest deadline of its batches. Under load, they may differ by this fraction of a timeout. */
+const GROUP_SLACK = 1 / 4;
+/** The first window for runs. */
+const RUN_BYTES_FIRST = 1 << 17;
 
 interface Waiting {
   batch: Batch;
-  /** The index of the first command that has no result yet. */
+  /** The commands [next, end) of the batch have no result yet. */
   next: number;
+  end: number;
+  /** True if it could not be sent at once. */
+  isHeld: boolean;
   /** The number of attempts in flight that carry its commands, plus one for each that ended without an answer. */
   doubts: number;
   lastError?: SynodError;
   cancelGuard?: (() => void) | undefined;
 }
 
-const isOpen = ({ batch, next }: Waiting): boolean => next < batch.payloads.length;
+const isOpen = ({ next, end }: Waiting): boolean => next < end;
 const isUnknown = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
 const isMisrouted = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_CROSS_SHARD';
 
@@ -42,7 +51,10 @@ export class WriteQueue {
   /** The index of the first entry of `#waiting` that has not been sent. */
   #head = 0;
   #openRuns = 0;
+  #openRunBytes = 0;
   #hasOpenGroup = false;
+  readonly #runWindow = new RequestWindow(RUN_BYTES_FIRST, BATCH_BYTES_MAX);
+  readonly #groupWindow = new RequestWindow(RUN_RECORDS_MAX, 1);
 
   /** `settle` receives the result of each command. */
   constructor(transport: Transport, target: Target, settle: (batch: Batch, index: number, result: Result) => void) {
@@ -53,10 +65,20 @@ export class WriteQueue {
   }
 
   add(batch: Batch): void {
-    const entry: Waiting = { batch, next: 0, doubts: 0 };
+    const entry: Waiting = { batch, next: 0, end: batch.payloads.length, isHeld: false, doubts: 0 };
     this.#waiting.push(entry);
     this.#advance();
-    if (this.#head < this.#waiting.length) this.#guard(entry);
+    if (this.#head === this.#waiting.length || this.#waiting.at(-1) !== entry) return;
+    entry.isHeld = true;
+    this.#guard(entry);
+  }
+
+  #windowOf({ delivery }: Batch): RequestWindow {
+    return delivery === 'run' ? this.#runWindow : this.#groupWindow;
+  }
+
+  #isTooLate({ batch, isHeld, doubts }: Waiting): boolean {
+    return isHeld && doubts === 0 && this.#windowOf(batch).isTooLate(batch);
   }
 
   /** Ends the batch at its own deadline or signal, while it waits or is part of a request with other limits. */
@@ -66,8 +88,10 @@ export class WriteQueue {
       const unknown = entry.doubts > 0 && new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause: error });
       this.#fail(entry, unknown || (error.code === 'ERR_SYNOD_TIMEOUT' && entry.lastError) || error);
     };
-    if (entry.batch.signal?.aborted) giveUp(abortedUnsent());
-    else entry.cancelGuard ??= onLimit(entry.batch, giveUp);
+    const { batch } = entry;
+    const late = (): SynodError => (entry.doubts > 0 ? timedOutUnsent() : this.#windowOf(batch).refusalOf(batch));
+    if (batch.signal?.aborted) giveUp(abortedUnsent());
+    else if (isOpen(entry)) entry.cancelGuard ??= onLimit(batch, giveUp, late);
   }
 
   #unguard(entry: Waiting): void {
@@ -91,6 +115,8 @@ export class WriteQueue {
       const isRun = first.batch.delivery === 'run';
       if (!isOpen(first)) this.#head += 1;
       else if (this.#openRuns > 0 && !(isRun && this.#runs.canOverlap)) break;
+      else if (this.#openRunBytes >= this.#runWindow.size) break;
+      else if (this.#isTooLate(first)) this.#fail(first, this.#windowOf(first.batch).refusalOf(first.batch));
       else void (isRun ? this.#sendRun(this.#take(BATCH_BYTES_MAX)) : this.#sendGroup(this.#take(GROUP_BYTES_MAX)));
     }
     if (2 * this.#head < this.#waiting.length) return;
@@ -103,22 +129,37 @@ export class WriteQueue {
     const taken = [this.#waiting[this.#head++]];
     const first = taken[0].batch;
     const now = performance.now();
-    let [count, bytes] = [first.payloads.length, first.bytes];
-    for (; this.#head < this.#waiting.length; this.#head++) {
+    const isRun = first.delivery === 'run';
+    const countMax = isRun ? RUN_RECORDS_MAX : Math.min(RUN_RECORDS_MAX, this.#groupWindow.size);
+    let [count, bytes] = [taken[0].end - taken[0].next, first.bytes];
+    for (; this.#head < this.#waiting.length && count < countMax; this.#head++) {
       const entry = this.#waiting[this.#head];
       const { batch } = entry;
       if (!isOpen(entry)) continue;
       // An expired batch would be applied under the deadline of another.
-      if (batch.deadline <= now || first.deadline <= now) break;
-      count += batch.payloads.length;
+      if (batch.deadline <= now || first.deadline <= now || this.#isTooLate(entry)) break;
       bytes += batch.bytes;
-      if (batch.delivery !== first.delivery || count > RUN_RECORDS_MAX || bytes > bytesMax) break;
+      if (batch.delivery !== first.delivery || bytes > bytesMax) break;
+      if (isRun && count + batch.payloads.length > countMax) break;
       // Without a pipeline each run costs a round trip, so it takes batches with any limits.
       const needsOwnRun = this.#runs.isPipelined && !hasLimitsOf(batch, first);
-      if (first.delivery === 'run' ? needsOwnRun : this.#transport.protocol === 'http') break;
+      if (isRun ? needsOwnRun : this.#transport.protocol === 'http') break;
+      // The node would execute the commands whose deadline is much earlier after their callers have given up.
+      const slackMs = GROUP_SLACK * Math.min(batch.timeoutMs, first.timeoutMs);
+      if (!isRun && this.#groupWindow.isLoaded && Math.abs(batch.deadline - first.deadline) > slackMs) break;
+      count += entry.end - entry.next;
       taken.push(entry);
     }
+    if (count > countMax) this.#split(taken[taken.length - 1], count - countMax);
     return taken;
+  }
+
+  /** Returns the last `count` commands of the entry that was just taken to the head of the queue. */
+  #split(entry: Waiting, count: number): void {
+    const rest: Waiting = { ...entry, next: entry.end - count, isHeld: true, cancelGuard: undefined };
+    entry.end = rest.next;
+    this.#waiting[--this.#head] = rest;
+    if (!rest.batch.signal?.aborted) this.#guard(rest);
   }
 
   /** Returns the limits of the entries' request. An entry with narrower limits ends by its own guard. */
@@ -143,9 +184,15 @@ export class WriteQueue {
     const entries = taken.filter(isOpen);
     for (const entry of entries) entry.doubts += 1;
     const commands = entries.length === 1 ? entries[0].batch.payloads : entries.flatMap(({ batch }) => batch.payloads);
+    const bytes = commands.reduce((sum, { length }) => sum + length, 0);
     this.#openRuns += 1;
+    this.#openRunBytes += bytes;
+    const [amount, sentAtMs] = [this.#openRunBytes, performance.now()];
     const results = await this.#runs.write(commands, limits);
     this.#openRuns -= 1;
+    this.#openRunBytes -= bytes;
+    if (results[0] instanceof Uint8Array) this.#runWindow.onAnswer(amount, sentAtMs, taken[0].batch.timeoutMs);
+    else this.#runWindow.onFailure(sentAtMs, limits.deadline);
     let at = 0;
     for (const entry of entries) {
       while (isOpen(entry)) this.#answer(entry, results[at + entry.next]);
@@ -156,7 +203,7 @@ export class WriteQueue {
 
   /** Sends commands that no run can hold. A node applies those of one request in order. */
   async #sendGroup(entries: Waiting[]): Promise<void> {
-    const { delivery } = entries[0].batch;
+    const { delivery, timeoutMs } = entries[0].batch;
     const limits = this.#shareLimits(entries);
     // A command that cannot be repeated stays with a silent node until its deadline. Later writes do not wait for that.
     let isOvertaken = false;
@@ -167,17 +214,28 @@ export class WriteQueue {
     };
     this.#hasOpenGroup = true;
     const kind = delivery === 'once' ? 'write' : 'idempotent';
+    const sentAtMs = performance.now();
+    const count = entries.reduce((sum, { next, end }) => sum + end - next, 0);
+    let served = 0;
     await this.#transport
-      .attempts(this.#target, kind, limits, onStall, (send, countMax) =>
-        this.#attempt(entries, send, countMax, (result) => {
+      .attempts(this.#target, kind, limits, onStall, async (send, countMax) => {
+        const sendAndCount = async (commands: Uint8Array[]): Promise<Result[]> => {
+          const results = await send(commands);
+          for (const result of results) if (isServed(result)) served += 1;
+          return results;
+        };
+        await this.#attempt(entries, sendAndCount, countMax, (result) => {
           const isRepeatable = (result as SynodError).retryable === true || (kind !== 'write' && isUnknown(result));
           return isRepeatable && !isOvertaken;
-        }),
-      )
+        });
+      })
       .catch((error: SynodError) => {
+        if (served === 0 && this.#groupWindow.onFailure(sentAtMs, limits.deadline) && isUnknown(error))
+          this.#groupWindow.shrink(count);
         for (const entry of entries)
           this.#fail(entry, isMisrouted(error) && entry.doubts > 0 ? (despiteOtherCopy(error) as SynodError) : error);
       });
+    if (served > 0) this.#groupWindow.onAnswer(served, sentAtMs, timeoutMs);
     const left = entries.filter(isOpen);
     if (isOvertaken) for (const entry of left) this.#fail(entry, timedOutUnsent());
     else {
@@ -197,8 +255,7 @@ export class WriteQueue {
   ): Promise<void> {
     const sent: { entry: Waiting; index: number }[] = [];
     for (const entry of entries)
-      for (let index = entry.next; index < entry.batch.payloads.length && sent.length < countMax; index++)
-        sent.push({ entry, index });
+      for (let index = entry.next; index < entry.end && sent.length < countMax; index++) sent.push({ entry, index });
     if (sent.length === 0) return;
     const carried = new Set(sent.map(({ entry }) => entry));
     for (const entry of carried) entry.doubts += 1;

@@ -27,8 +27,6 @@ export class RunReplies {
   readonly count: number;
   /** The size of the replies that were added so far. */
   replyBytes = 0;
-  /** True once the shard has replied to a record. */
-  isServed = false;
   #buffer: Buffer;
   #at = HEAD_BYTES;
   #next = 0;

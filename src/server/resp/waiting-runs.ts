@@ -1,6 +1,6 @@
 /**
  * Tells clients that their runs are waiting for a busy shard. A client sends a copy to another node if its own is silent,
- * which would add to the load. The notice is sent only when the shard has just served another run of the same mode, so a
+ * which would add to the load. The notice is sent only when the shard has just served a call of the same mode, so a
  * node that is cut off or stuck stays silent.
  */
 import { NOTICE_BACKOFF, NOTICE_MS, RUN_MODES, type RunMode } from '../../api/resp-runs.ts';
@@ -15,16 +15,25 @@ interface Notice {
 export class WaitingRuns {
   readonly #runs = new Map<{ tag: number }, Notice>();
   #checkAtMs = 0;
+  #isCheckDue = false;
 
   add(run: { tag: number }, send: Notice['send']): void {
     const sinceMs = performance.now();
     this.#runs.set(run, { sinceMs, dueMs: sinceMs + NOTICE_MS, send });
   }
 
-  /** `isServed` is false if the run got only errors. */
-  end(run: { tag: number }, isServed: boolean): void {
+  delete(run: { tag: number }): void {
     this.#runs.delete(run);
-    if (!isServed || this.#runs.size === 0) return;
+  }
+
+  /** Notes a reply of the shard. Replies come in bursts, and each burst leads to one check. */
+  onServed(): void {
+    if (!this.#isCheckDue) process.nextTick(this.#check);
+    this.#isCheckDue = true;
+  }
+
+  readonly #check = (): void => {
+    this.#isCheckDue = false;
     const now = performance.now();
     if (now < this.#checkAtMs) return;
     this.#checkAtMs = now + NOTICE_MS / 2;
@@ -33,7 +42,7 @@ export class WaitingRuns {
       notice.dueMs = now + NOTICE_MS + NOTICE_BACKOFF * (now - notice.sinceMs);
       notice.send(tag);
     }
-  }
+  };
 }
 
 export class WaitingRunsByShard {

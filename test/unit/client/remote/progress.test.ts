@@ -26,12 +26,13 @@ test('a download crosses a narrow link once, and so does the small answer behind
   await service.settle(store.put('report', VALUE));
   service.downlink.bytesPerMs = 50;
   const [large] = await service.settle(Promise.all([store.get('report'), store.get('other', { timeout: 9000 })]));
-  assert.equal([large?.value.length, nodesOf(service)], [VALUE.length, [1]]);
+  assert.equal([large?.value.length, service.connections], [VALUE.length, 1]);
 });
 
 test('answers to earlier requests show progress, even if the node sends no notices', async () => {
   await using service = new VirtualService();
-  for (const server of service.servers) server.waitingRuns.of = () => ({ add() {}, end() {} }) as never;
+  for (const server of service.servers)
+    server.waitingRuns.of = () => ({ add() {}, delete() {}, onServed() {} }) as never;
   service.costMs = 100;
   await service.settle(Promise.all(range(20).map((i) => service.client.read('k', plain(i), { timeout: 9000 + i }))));
   assert.equal(nodesOf(service), [1]);

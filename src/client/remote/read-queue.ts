@@ -1,0 +1,64 @@
+/** Sends a client's reads of one shard and consistency level. Batches beyond the window wait in call order. */
+import { abortedUnsent, onLimit } from '../../api/deadline.ts';
+import type { SynodError } from '../../base/errors.ts';
+import type { Batch } from './batcher.ts';
+import { isServed, RequestWindow } from './request-window.ts';
+import type { Result, Transport } from './transport.ts';
+
+/** The first and the smallest window, in queries. */
+const QUERIES_FIRST = 4096;
+const QUERIES_MIN = 16;
+
+export class ReadQueue {
+  readonly #transport: Transport;
+  readonly #settle: (batch: Batch, index: number, result: Result) => void;
+  readonly #window = new RequestWindow(QUERIES_FIRST, QUERIES_MIN);
+  /** The waiting batches, oldest first, each with the function that cancels its timer. */
+  readonly #waiting = new Map<Batch, () => void>();
+  #inFlight = 0;
+
+  /** `settle` receives the result of each query. */
+  constructor(transport: Transport, settle: (batch: Batch, index: number, result: Result) => void) {
+    this.#transport = transport;
+    this.#settle = settle;
+  }
+
+  add(batch: Batch): void {
+    if (this.#waiting.size === 0 && this.#inFlight < this.#window.size) void this.#send(batch);
+    else if (batch.signal?.aborted) this.#fail(batch, abortedUnsent());
+    else {
+      const late = (): SynodError => this.#window.refusalOf(batch);
+      this.#waiting.set(
+        batch,
+        onLimit(batch, (error) => this.#fail(batch, error), late),
+      );
+    }
+  }
+
+  #fail(batch: Batch, error: SynodError): void {
+    this.#waiting.delete(batch);
+    for (let i = 0; i < batch.payloads.length; i++) this.#settle(batch, i, error);
+  }
+
+  async #send(batch: Batch): Promise<void> {
+    const { target, mode, payloads } = batch;
+    this.#inFlight += payloads.length;
+    const [amount, sentAtMs] = [this.#inFlight, performance.now()];
+    const results = await this.#transport.read(target, mode, payloads, batch);
+    this.#inFlight -= payloads.length;
+    if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch.timeoutMs);
+    else this.#window.onFailure(sentAtMs, batch.deadline);
+    for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
+    if (this.#waiting.size > 0) this.#advance();
+  }
+
+  #advance(): void {
+    for (const [batch, cancelGuard] of this.#waiting) {
+      if (this.#inFlight >= this.#window.size) return;
+      cancelGuard();
+      this.#waiting.delete(batch);
+      if (this.#window.isTooLate(batch)) this.#fail(batch, this.#window.refusalOf(batch));
+      else void this.#send(batch);
+    }
+  }
+}

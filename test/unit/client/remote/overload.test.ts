@@ -1,0 +1,144 @@
+/** Beyond the capacity of a shard or link, a client's calls wait in order and are refused unsent. Time is virtual. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { overloadedUnsent } from '../../../../src/client/remote/request-window.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+
+const test = suite('client/remote: overload');
+const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
+const outcomeOf = (call: Promise<unknown>): Promise<string> =>
+  call.then(
+    () => 'ok',
+    ({ code, message }: SynodError) => (/not sent because of overload/.test(message) ? `refused ${code}` : code),
+  );
+const REFUSED = 'refused ERR_SYNOD_TIMEOUT';
+
+/** Makes `count` calls every 50 ms for `ms`, and returns their outcomes. */
+async function offer(service: VirtualService, count: number, ms: number, call: (n: number) => Promise<unknown>) {
+  const calls: Promise<string>[] = [];
+  for (let at = 0; at < ms; at += 50) {
+    for (let i = 0; i < count; i++) calls.push(outcomeOf(call(calls.length)));
+    await service.time.pass(50);
+  }
+  return service.settle(Promise.all(calls));
+}
+
+/** Checks the second half of the outcomes of 8 s, in which `capacity` calls could be served. */
+function assertGoodput(outcomes: string[], capacity: number): void {
+  const steady = outcomes.slice(outcomes.length / 2);
+  const served = steady.filter((outcome) => outcome === 'ok').length;
+  assert.equal([...new Set(steady)].sort(), ['ok', REFUSED]);
+  assert.ok(served >= 0.7 * capacity, `${served} of ${capacity}`);
+}
+
+for (const [name, payload] of [
+  ['with', withId],
+  ['without', plain],
+] as const)
+  test(`at ten times the capacity, commands ${name} an id are served in order, and the refused ones are not sent`, async () => {
+    await using service = new VirtualService();
+    const { client } = service;
+    await service.settle(client.propose('k', payload(0)));
+    service.costMs = 20;
+    const outcomes = await offer(service, 25, 8000, (n) => client.propose('k', payload(n), { timeout: 1000 }));
+    assertGoodput(outcomes, 200);
+    const sent = service.calls.map(({ n }) => n as number).filter((n) => n >= outcomes.length / 2);
+    assert.equal(
+      sent,
+      range(outcomes.length).filter((n) => n >= outcomes.length / 2 && outcomes[n] === 'ok'),
+    );
+  });
+
+test('at twice the capacity, queries are served or refused unsent', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.read('k', plain(0)));
+  service.costMs = 10;
+  assertGoodput(await offer(service, 10, 8000, (n) => client.read('k', plain(n), { timeout: 1000 })), 400);
+});
+
+test('at twice the capacity of a link, puts are served or refused unsent', async () => {
+  await using service = new VirtualService();
+  const store = kv(service.client);
+  await service.settle(store.put('k', ''));
+  service.uplink.bytesPerMs = 200;
+  assertGoodput(await offer(service, 2, 8000, () => store.put('k', 'x'.repeat(10_000), { timeout: 1000 })), 80);
+});
+
+test('a burst that fits its timeout completes whole, and a first burst of cheap commands is one request', async () => {
+  await using service = new VirtualService();
+  const { client, servers } = service;
+  const burst = (count: number) => service.settle(Promise.all(range(count).map((n) => client.propose('k', withId(n)))));
+  await service.settle(client.read('k', plain(0)));
+  const { requests } = servers[0];
+  await burst(200);
+  assert.ok(servers[0].requests <= requests + 2, 'the run, and a look for the leader');
+  service.costMs = 8;
+  await burst(1000);
+});
+
+test('under load, a command does not get the much later deadline of its neighbor', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  const propose = (n: number, timeout: number) => client.propose('k', withId(n), { timeout });
+  await service.settle(propose(0, 9000));
+  service.costMs = 150;
+  for (let i = 0; i < 2; i++) await service.settle(propose(0, 9000));
+  await service.settle(Promise.all([propose(0, 9000), propose(1, 2000), propose(2, 60_000)]));
+  assert.ok(service.calls.some(({ n, options }) => n === 1 && (options.timeout as number) < 2000));
+});
+
+test('a shard that has become slower to answer keeps its throughput', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.propose('k', withId(0)));
+  service.delayMs = 300;
+  const outcomes = await offer(service, 10, 4000, (n) => client.propose('k', withId(n), { timeout: 1000 }));
+  assert.equal([...new Set(outcomes)], ['ok']);
+});
+
+test('one slow answer, as in a failover, refuses no call that waited behind it', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.propose('k', withId(0)));
+  service.intercept = ({ n }) => void Object.assign(service, { delayMs: n === 1 ? 350 : 0 });
+  const calls = [1, 2].map((n) => outcomeOf(client.propose('k', withId(n), { timeout: 700 - 100 * n })));
+  assert.equal(await service.settle(Promise.all(calls)), ['ok', 'ok']);
+});
+
+test('after an outage, a steady stream of commands is served again', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.propose('k', withId(0)));
+  service.delayMs = 60;
+  service.intercept = () => (service.time.nowMs < 2000 ? 'silence' : undefined);
+  const outcomes = await offer(service, 5, 6000, (n) => client.propose('k', withId(n), { timeout: 1000 }));
+  assert.equal([...new Set(outcomes.slice(-200))], ['ok']);
+});
+
+test('a call that waits during an outage is not said to be refused because of overload', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.propose('k', withId(0)));
+  await service.time.pass(10);
+  service.intercept = () => 'silence';
+  const calls = [2000, 1000].map((timeout) => outcomeOf(client.propose('k', withId(1), { timeout })));
+  assert.equal(await service.settle(Promise.all(calls)), ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_TIMEOUT']);
+});
+
+test("a node's refusal for overload ends the call, whereas its other timeouts lead to the next node", async () => {
+  for (const [error, expected] of [
+    [overloadedUnsent(0), REFUSED],
+    [new SynodError('ERR_SYNOD_TIMEOUT', 'No replica took it.'), 'ok'],
+  ] as const) {
+    await using service = new VirtualService();
+    const { client } = service;
+    service.intercept = ({ node }) => (node === 1 ? error : undefined);
+    const calls = [client.propose('k', withId(0)), client.read('k', plain(0))].map(outcomeOf);
+    assert.equal(await service.settle(Promise.all(calls)), [expected, expected]);
+  }
+});
+
+test.run();
