@@ -11,7 +11,7 @@ import { SUITE_LIST } from './suites/list.ts';
 const VARIANTS = [
   ...['put-many-64', 'put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'],
   ...['catch-up-slow-reads', 'catch-up-one-process', 'written-10m', 'client-4096', 'lane-rdma-shm'],
-  'pipeline-60ms',
+  ...['pipeline-60ms', 'costly-queries'],
 ];
 /** With its start, warm-up and peers, an average case takes this many times as long as it measures. */
 const CASE_TIMES = 5;
@@ -35,7 +35,7 @@ export async function planOf(settings: Settings): Promise<Step[]> {
       `no case of ${suites.length > 3 ? 'any suite' : suites.join(' or ')} contains '${only}'; ${hint}`,
     );
   }
-  // The default run has one of the page's three plots. These cases give the other two.
+  // The default run has the page's first plot, and these cases give the next two. The overload suite takes too long.
   if (settings.html !== undefined && only === '' && suites.join() === HEADLINE) {
     steps.push(...(await stepsOf('calls', settings, (name) => name === 'latency')));
     steps.push(...(await stepsOf('shards', settings, (name) => name.startsWith('shards-'))));

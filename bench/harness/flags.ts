@@ -24,6 +24,7 @@ export const SUITES = [
   'service',
   'workloads',
   'distance',
+  'overload',
   ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'nodes'] as const),
   ...([
     'shards',

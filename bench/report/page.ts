@@ -1,4 +1,4 @@
-/** Writes the page of `--html`: three plots and the table in one file, with Chart.js inlined so that it works offline. */
+/** Writes the page of `--html`: the plots and the table in one file, with Chart.js inlined so that it works offline. */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';

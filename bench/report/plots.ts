@@ -1,4 +1,4 @@
-/** Turns the rows of a run into the Chart.js configurations of the page's three plots. */
+/** Turns the rows of a run into the Chart.js configurations of the page's plots. */
 
 import { HEADLINE } from '../harness/flags.ts';
 import type { Row } from '../harness/row.ts';
@@ -15,16 +15,18 @@ export interface Plot {
 }
 
 const [BLUE, ORANGE, GREEN, GREY] = ['#0072b2', '#d55e00', '#009e73', '#6b7480'];
+const PURPLE = '#cc79a7';
 const HEIGHT = 340;
 
 /** Returns the index of the plot that a case belongs to, or -1. */
 export function plotOf(suite: string, name: string): number {
   const isCurve = suite === 'calls' && name === 'latency';
-  return [suite === HEADLINE, isCurve, suite === 'shards' && name.startsWith('shards-')].indexOf(true);
+  const isSweep = suite === 'shards' && name.startsWith('shards-');
+  return [suite === HEADLINE, isCurve, isSweep, suite === 'overload'].indexOf(true);
 }
 
 export function plotsOf(rows: readonly Row[]): Plot[] {
-  return [headline, latency, shards].map((plot, index) =>
+  return [headline, latency, shards, overload].map((plot, index) =>
     plot(rows.filter((row) => row.ok && plotOf(row.suite, row.case) === index)),
   );
 }
@@ -104,5 +106,36 @@ function shards(rows: readonly Row[]): Plot {
     command: 'shards --only shards-',
     height: HEIGHT,
     config: rows.length === 0 ? undefined : chart('bar', { labels, datasets }, options),
+  };
+}
+
+function overload(rows: readonly Row[]): Plot {
+  const curve = (row: Row, prefix: string): { x: number; y: number }[] =>
+    Object.keys(row).flatMap((field) => {
+      const percent = new RegExp(`^${prefix}(\\d+)Goodput$`).exec(field)?.[1];
+      return percent === undefined ? [] : { x: Number(percent) / 100, y: Number(row[field]) };
+    });
+  const datasets = rows
+    .flatMap((row, index) => {
+      const color = colored([BLUE, ORANGE, GREEN, PURPLE][index] ?? GREY);
+      const style = { ...color, pointStyle: ['circle', 'triangle', 'rectRot', 'rect'][index] };
+      return [
+        { label: row.case, data: curve(row, 'at'), ...style },
+        { label: `${row.case}, base build`, data: curve(row, 'baseAt'), borderDash: [6, 4], ...style },
+      ];
+    })
+    .filter(({ data }) => data.length > 0);
+  const scales = {
+    x: axis('offered load, as a multiple of the capacity', { min: 0 }),
+    y: axis('goodput, as a share of the capacity', { min: 0 }),
+  };
+  return {
+    title: 'Goodput against offered load',
+    about:
+      'Calls arrive at a fixed rate, each with a timeout of one second. The ideal curve rises to 1 and stays there.',
+    command: 'overload',
+    height: HEIGHT,
+    config:
+      datasets.length === 0 ? undefined : chart('scatter', { datasets }, { showLine: true, pointRadius: 5, scales }),
   };
 }

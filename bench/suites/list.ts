@@ -32,6 +32,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'round trips per call and the rate of a full pipeline, with 2 and 60 ms between three nodes, beside etcd',
     steps: async (...args) => (await import('./distance/distance.bench.ts')).distanceSteps(...args),
   },
+  overload: {
+    about: 'goodput against offered load on three nodes, from half to ten times their capacity',
+    cases: async () => (await import('./overload/overload.bench.ts')).overloadCases(),
+  },
   calls: {
     about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
     cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),

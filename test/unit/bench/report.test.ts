@@ -85,10 +85,20 @@ test('a saved run is read back, also as a shell redirected it, and any other fil
 test('each plot takes its figures from its own cases', () => {
   const curve = row({ suite: 'calls', case: 'latency', at10PerSecond: 70, at10P50Us: 1000, at10P99Us: 3000 });
   const rows = [row({ cRaftPerSecond: 300 }), curve, row({ suite: 'shards', case: 'shards-4', opsPerSecond: 9 })];
+  rows.push(
+    row({ suite: 'overload', case: 'costly-commands', at50Goodput: 0.5, at200Goodput: 0.9, baseAt200Goodput: 0 }),
+  );
   const points = plotsOf(rows).map(({ config }) =>
     JSON.parse(JSON.stringify(config)).data.datasets.map(({ data }: { data: unknown }) => data),
   );
-  assert.equal(points, [[[1000], [300], [2000]], [[{ x: 70, y: 1 }], [{ x: 70, y: 3 }]], [[9]]]);
+  const goodput = [
+    [
+      { x: 0.5, y: 0.5 },
+      { x: 2, y: 0.9 },
+    ],
+    [{ x: 2, y: 0 }],
+  ];
+  assert.equal(points, [[[1000], [300], [2000]], [[{ x: 70, y: 1 }], [{ x: 70, y: 3 }]], [[9]], goodput]);
 });
 
 test("the page loads nothing else, and a user's text stays text", () => {
@@ -96,7 +106,7 @@ test("the page loads nothing else, and a user's text stays text", () => {
   const page = pageOf([row({ setup: name })], [name]);
   assert.not.match(page, /<\/script><b>|<script src|sourceMappingURL/);
   assert.is(page.match(/<canvas id/g)?.length, 1);
-  assert.is(page.match(/did not measure/g)?.length, 2);
+  assert.is(page.match(/did not measure/g)?.length, 3);
 });
 
 test.run();

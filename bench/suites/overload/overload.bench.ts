@@ -1,0 +1,97 @@
+/**
+ * Goodput against offered load, on three node processes with default settings. A case first measures the capacity with
+ * callers that wait for their answers. Calls then arrive at fixed multiples of it, whatever their outcome.
+ *
+ *   at<percent>Goodput    the calls that succeed, as a share of the capacity
+ *   at<percent>Unknown    the share of the calls whose outcome is unknown
+ *   at<percent>Offered    the multiple that was reached, which is lower if the callers ran out of CPU time
+ */
+import { freePorts } from '../../../test/support/node-process.ts';
+import type { BenchCase, Context } from '../../harness/harness.ts';
+import type { Figures } from '../../harness/row.ts';
+import { startInstance } from '../../loads/instance-process.ts';
+import { type Closers, closing, distsOf } from '../calls/setup.ts';
+import type { Call, MemberPlan, Request, Tasks } from './member.ts';
+
+const MEMBER = new URL('./member.js', import.meta.url);
+const NODES = 3;
+const COST_MS = 2;
+const TIMEOUT_MS = 1000;
+const PERCENTS = [50, 100, 200, 1000];
+const SMOKE_PERCENTS = [200];
+/** Each load lasts this multiple of `--seconds`, so that its second half begins well after the first timeouts. */
+const LOAD_TIMES = 3;
+
+interface Load {
+  call: Call;
+  /** The indexes of the processes that call. The one after the nodes has a remote client. */
+  callers: number[];
+  /** The calls in flight per process that reach the capacity. */
+  inFlight: number;
+}
+
+const LOADS: Readonly<Record<string, Load>> = {
+  'costly-commands': { call: 'command', callers: [0, 1], inFlight: 32 },
+  'costly-queries': { call: 'query', callers: [0, 1], inFlight: 32 },
+  'costly-remote': { call: 'command', callers: [NODES], inFlight: 64 },
+  'small-puts': { call: 'put', callers: [0, 1], inFlight: 2048 },
+};
+
+export function overloadCases(): BenchCase[] {
+  return Object.entries(LOADS).map(([name, load]) => ({
+    suite: 'overload',
+    name,
+    async run(context) {
+      const { settings } = context;
+      const [own, base] = distsOf(settings);
+      const figures = await closing((stack) => measure(load, own, context, stack));
+      if (settings.base === '') return figures;
+      const others = Object.entries(await closing((stack) => measure(load, base, context, stack)));
+      for (const [field, value] of others)
+        if (/^(at\d|opsPerSecond|loadsWith)/.test(field))
+          figures[`base${field[0].toUpperCase()}${field.slice(1)}`.replace('Ops', '')] = value;
+      return figures;
+    },
+  }));
+}
+
+async function measure(load: Load, dist: URL, { settings, scratch }: Context, stack: Closers): Promise<Figures> {
+  const { call, callers, inFlight } = load;
+  const free = await freePorts(2 * NODES);
+  const given = (['shards', 'workers', 'durability'] as const).filter((name) => settings.given.includes(name));
+  const shared = {
+    ...{ dist: dist.href, call, ports: free.slice(0, NODES), clientPorts: free.slice(NODES), costMs: COST_MS },
+    options: { ...Object.fromEntries(given.map((name) => [name, settings[name]])), ...settings.options },
+    valueBytes: settings.payload,
+  };
+  const members = await Promise.all(
+    Array.from({ length: Math.max(NODES, ...callers.map((index) => index + 1)) }, (_, index) => {
+      const plan: MemberPlan = { ...shared, index, directory: scratch() };
+      return startInstance<Request, [unknown]>(MEMBER, plan, stack);
+    }),
+  );
+  const ask = <Task extends keyof Tasks>(task: Task, ...args: Parameters<Tasks[Task]>) =>
+    Promise.all(
+      callers.map(async (index) => (await members[index]([task, ...args]))[0] as Awaited<ReturnType<Tasks[Task]>>),
+    );
+  const ballots = async (): Promise<unknown> => (await members[NODES - 1](['ballots']))[0];
+  const sum = (values: number[]): number => values.reduce((total, value) => total + value, 0);
+
+  const ms = 1000 * settings.seconds;
+  await ask('recover');
+  if (!settings.smoke) await ask('saturate', inFlight, ms);
+  const capacity = sum(await ask('saturate', inFlight, ms));
+  const figures: Figures = { operation: 'calls', opsPerSecond: capacity, replicas: NODES };
+  let elections = 0;
+  for (const percent of settings.smoke ? SMOKE_PERCENTS : PERCENTS) {
+    const before = await ballots();
+    const rates = await ask('offer', (capacity * percent) / 100 / callers.length, LOAD_TIMES * ms, TIMEOUT_MS);
+    await ask('recover');
+    const offered = sum(rates.map((one) => one.offered));
+    figures[`at${percent}Offered`] = offered / capacity;
+    figures[`at${percent}Goodput`] = sum(rates.map((one) => one.served)) / capacity;
+    figures[`at${percent}Unknown`] = sum(rates.map((one) => one.unknown)) / offered;
+    if ((await ballots()) !== before) elections += 1;
+  }
+  return { ...figures, loadsWithElections: elections };
+}
