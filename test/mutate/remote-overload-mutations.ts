@@ -49,4 +49,16 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(WRITES, 'this.#groupWindow.isLoaded', 'false', 'load: a command is executed long after its deadline', OVERLOAD),
   m('client/remote/read-queue', 'this.#inFlight < this.#window.size', 'true', 'load: reads have no window', OVERLOAD),
   m(POOL, "error.message.includes('overload')", 'false', 'load: a refused call is sent to the other nodes', OVERLOAD),
+  m('client/remote/client', 'isUrgent(options)', 'false', "load: a renewal waits behind its holder's calls", OVERLOAD),
+  m(POOL, 'this.#request.isUrgent', 'false', 'load: a renewal waits long for a silent node', OVERLOAD),
+  m(
+    'server/resp/run-connection',
+    'isRenewal(payload, routing.isKvBeside)',
+    'false',
+    'load: a renewal waits at its node',
+    OVERLOAD,
+  ),
+  m('server/http/routes', 'isUrgent && ', 'false && ', 'load: a renewal over HTTP waits at its node', [
+    'unit/client/remote/write-queue.test',
+  ]),
 ];

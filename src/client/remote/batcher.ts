@@ -28,10 +28,10 @@ export const BATCH_BYTES_MAX = 1 << 15;
 const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_TAKE, ITEM_APPEND, ITEM_STAMP];
 
 /**
- * How a call is sent: as a kv command inside a run, as it is and repeatedly (a query, or a command that has an id), or
- * as it is and to one node only.
+ * How a call is sent: as a kv command inside a run, as it is and repeatedly (a query, or a command that has an id), as
+ * it is and to one node only, or repeatedly and ahead of the writes that wait (a renewal).
  */
-export type Delivery = 'run' | 'repeatable' | 'once';
+export type Delivery = 'run' | 'repeatable' | 'once' | 'urgent';
 
 export class Batch implements Limits {
   readonly target: Target;

@@ -7,7 +7,7 @@
  * kv commands are sent in runs: numbered batches that the kv machine applies at most once.
  */
 import { listOf, proposeMany } from '../../api/batch.ts';
-import { BYTES_RECEIVER, callCommand, callQuery, type Receiver, type Sender } from '../../api/calls.ts';
+import { BYTES_RECEIVER, callCommand, callQuery, isUrgent, type Receiver, type Sender } from '../../api/calls.ts';
 import { type Limits, optionsWithin, timedOutUnsent } from '../../api/deadline.ts';
 import type { CommandOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { RUN_MODES, type RunMode } from '../../api/resp-runs.ts';
@@ -231,7 +231,7 @@ export class Client implements ByteHost, AsyncDisposable {
       const moved = builtFor === undefined || builtFor === routing.shards ? undefined : kvPart(bytes, routing);
       if (moved !== undefined) checkReroute(moved, key, routing);
       const mode = kind === 'query' ? readMode(options?.consistency) : 'write';
-      const delivery = kind === 'query' ? 'repeatable' : deliveryOf(bytes, routing);
+      const delivery = kind === 'query' ? 'repeatable' : isUrgent(options) ? 'urgent' : deliveryOf(bytes, routing);
       const keyed = lacksKey(this.#transport.machine, bytes) ? withKey(key, bytes) : bytes;
       const payload = delivery === 'run' && routing.isKvBeside === true ? bytes.subarray(SIDECAR_PREFIX_BYTES) : keyed;
       const timeoutMs = checkTimeout(options?.timeout ?? this.timeoutMs);
@@ -258,6 +258,12 @@ export class Client implements ByteHost, AsyncDisposable {
 
   #sendBatch(batch: Batch): void {
     const { target, mode } = batch;
+    if (batch.delivery === 'urgent') {
+      void this.#transport.read(target, mode, batch.payloads, batch).then((results) => {
+        for (const [i, result] of results.entries()) this.#settle(batch, i, result);
+      });
+      return;
+    }
     const queues = this.#queues.get(target) ?? {};
     this.#queues.set(target, queues);
     queues[mode] ??=

@@ -103,6 +103,8 @@ export interface PoolRequest<T> {
    * to the delay after which a node counts as stalled.
    */
   holdMs?: number | undefined;
+  /** For a small request that must not wait long. It goes to the next node after STALL_MS, even if this one is only busy. */
+  isUrgent?: boolean | undefined;
   /** Called if the node is silent about a request of the kind `write`. */
   onStall?: (() => void) | undefined;
   /** Try each node at most once instead of retrying until the deadline. */
@@ -326,6 +328,7 @@ class PoolCall<T> {
       }
     };
     if (this.#pool.nodes.length === 1) this.#awaitDeadline();
+    else if (this.#request.isUrgent) this.#awaitStall(this.#next, STALL_MS);
     else this.#awaitStall(onStall, holdMs + this.#pool.stallMs);
     this.#request.send(node, attempt, this.#deadline - start).then(
       (value) => this.#onAnswer(node, value, performance.now() - start),

@@ -114,8 +114,8 @@ export class RequestWindow {
 export function overloadedUnsent(shard: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_TIMEOUT',
-    `The call was not sent because of overload: shard ${shard}, or the link to it, is busy with earlier calls. ` +
-      'Nothing was done. Send fewer calls, or raise the timeout.',
+    `The call was not sent, because shard ${shard} or the link to it is overloaded and would not have answered in time. ` +
+      'Retry it later, send fewer calls, or raise the timeout.',
   );
 }
 

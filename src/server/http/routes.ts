@@ -18,13 +18,16 @@
  *   POST /members?members=[&standbys=][&epoch=]        replaces the members; responds when the change is complete
  */
 import { pipeline } from 'node:stream/promises';
+import { URGENT } from '../../api/calls.ts';
 import { limitsOf, optionsWithin } from '../../api/deadline.ts';
 import type { ReadOptions } from '../../api/options.ts';
+import type { Routing } from '../../api/routing.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { proposeBytes } from '../../client/machine-call.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
+import { isRenewal } from '../../machine/kv/protocol/renewal.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import type { RequiredRole } from '../auth.ts';
 import { HttpError } from '../http-error.ts';
@@ -156,7 +159,8 @@ async function propose(exchange: HttpExchange, context: RouteContext): Promise<v
   checkShards(exchange, context);
   const command = admit(context.target, key, body, true);
   checkKey(context, key, command);
-  const options = { timeout, signal: exchange.signal };
+  const isUrgent = isRenewal(command, (context.target.routing as Routing).isKvBeside);
+  const options = { timeout, signal: exchange.signal, ...(isUrgent && { [URGENT]: true }) };
   // A body that `synod/client` has made for a command with an id is applied once already.
   const id = isRequest(body) ? '' : String(exchange.request.headers['idempotency-key'] ?? '');
   const reply =

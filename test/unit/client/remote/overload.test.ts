@@ -1,17 +1,19 @@
 /** Beyond the capacity of a shard or link, a client's calls wait in order and are refused unsent. Time is virtual. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { isUrgent } from '../../../../src/api/calls.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { lock } from '../../../../src/client/recipes/lock.ts';
 import { overloadedUnsent } from '../../../../src/client/remote/request-window.ts';
 import { kv } from '../../../../src/client/store/open.ts';
-import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+import { type Call, plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote: overload');
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 const outcomeOf = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => 'ok',
-    ({ code, message }: SynodError) => (/not sent because of overload/.test(message) ? `refused ${code}` : code),
+    ({ code, message }: SynodError) => (/not sent, because .* overloaded/.test(message) ? `refused ${code}` : code),
   );
 const REFUSED = 'refused ERR_SYNOD_TIMEOUT';
 
@@ -139,6 +141,34 @@ test("a node's refusal for overload ends the call, whereas its other timeouts le
     const calls = [client.propose('k', withId(0)), client.read('k', plain(0))].map(outcomeOf);
     assert.equal(await service.settle(Promise.all(calls)), [expected, expected]);
   }
+});
+
+test("a renewal overtakes its holder's waiting commands, and is the only call that the node treats as urgent", async () => {
+  await using service = new VirtualService();
+  const { client, calls } = service;
+  const held = await service.settle(lock(client, 'mine', { ttlMs: 2400 }));
+  await service.settle(kv(client).put('k', ''));
+  await service.settle(kv(client).touch('k', { ttlMs: 60_000 }));
+  assert.not.ok(calls.some(({ options }) => isUrgent(options)));
+  service.costMs = 2;
+  await service.settle(Promise.all(range(3000).map((n) => client.propose('k', withId(n)))));
+  assert.not.ok(held.signal.aborted);
+  assert.ok(calls.some(({ options }) => isUrgent(options)));
+  assert.ok(calls.every(({ n, options }) => n === undefined || !isUrgent(options)));
+  await service.settle(held.release());
+});
+
+test("a renewal leaves a silent node soon, although the client's other calls have been slow", async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  service.costMs = 900;
+  for (let i = 0; i < 16; i++) await service.settle(client.read('k', plain(0)));
+  const held = await service.settle(lock(client, 'mine', { ttlMs: 1800 }));
+  const { node: used } = service.calls.at(-1) as Call;
+  service.intercept = ({ node }) => (node === used ? 'silence' : undefined);
+  await service.time.pass(2500);
+  assert.not.ok(held.signal.aborted);
+  await service.settle(held.release());
 });
 
 test.run();

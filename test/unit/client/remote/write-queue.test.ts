@@ -3,7 +3,9 @@ import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { isUrgent } from '../../../../src/api/calls.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { lock } from '../../../../src/client/recipes/lock.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
@@ -35,7 +37,7 @@ for (const [protocol, options] of [
     const client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
     cleanups.push(() => Promise.all([client.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
     await kv(client).put('warm', '');
-    const intercept = (propose: (key: string, command: Uint8Array) => Promise<Uint8Array>): void => {
+    const intercept = (propose: (key: string, command: Uint8Array, options?: object) => Promise<Uint8Array>): void => {
       for (const { target } of nodes) target.propose = propose;
     };
     return { client, store: kv(client), intercept };
@@ -103,6 +105,22 @@ for (const [protocol, options] of [
       assert.is(await codeOf(store.put('c', '', { timeout: -5 })), 'ERR_SYNOD_TIMEOUT');
       await store.put('last', '');
       assert.equal(await store.getMany(['a', 'b', 'c']), [undefined, undefined, undefined]);
+    });
+
+  // The node's `propose` gets the option only over HTTP. overload.test.ts covers the pipelined protocol.
+  if (protocol === 'HTTP')
+    test('a renewal overtakes a write that is held up, is urgent at the node, and is repeated if its reply is lost', async () => {
+      const cluster = new KvCluster();
+      const { client, store, intercept } = await open(cluster);
+      const held = await lock(client, 'mine', { ttlMs: 900 });
+      let renewals = 0;
+      intercept(async (key, command, options) => {
+        if (isUrgent(options) && ++renewals === 1) throw lost();
+        await until(() => renewals >= 2);
+        return cluster.apply(key, command);
+      });
+      await store.put('key', '');
+      await held.release();
     });
 
   test('a large batch adds one listener to its signal', async () => {
