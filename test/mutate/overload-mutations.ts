@@ -38,7 +38,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     PAUSES,
   ),
   m(APPLIER, 'this.#at += offset - this.#offset;', '', 'overload: a paused slot continues at its old address', PAUSES),
-  m(APPLIER, 'this.commands = commands;', '', 'overload: a paused slot shows in the count of commands', PAUSES),
+  m(APPLIER, 'this.commands = commands;', '', 'overload: a paused slot shows in the count of commands', SLICES),
   m(RUNNER, ' && !applier.isPaused;', ';', 'overload: the commands of a paused slot are answered', SLICES),
   m(
     'replica/worker/control-handler',
