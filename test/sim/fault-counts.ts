@@ -27,6 +27,11 @@ const OUTCOMES: ReadonlySet<string> = new Set([
   'reconfiguration',
   'reusedPlace',
   'rest',
+  'pausedSlot',
+  'crashWhilePaused',
+  'roleWhilePaused',
+  'epochWhilePaused',
+  'restoreWhilePaused',
 ]);
 
 /** Counts how often each fault class was injected. A swarm of runs fails if some class never occurred. */
@@ -131,6 +136,13 @@ export class FaultCounts {
   reusedPlace = 0;
   /** The number of ticks in which a group was quiesced on a member. */
   rest = 0;
+  costlyCall = 0;
+  /** The iterations that began within a slot, and the crashes, changes of role or epoch, and restores that met one. */
+  pausedSlot = 0;
+  crashWhilePaused = 0;
+  roleWhilePaused = 0;
+  epochWhilePaused = 0;
+  restoreWhilePaused = 0;
 
   onLogState(state: number): void {
     if (state === LOG_FULL) this.logFull += 1;
@@ -140,7 +152,7 @@ export class FaultCounts {
 
   /** True for a counter that is only a statistic, and so may stay 0 in a whole swarm. */
   isReport(name: string): boolean {
-    return name === 'reconfiguration' || name === 'reusedPlace';
+    return ['reconfiguration', 'reusedPlace', 'epochWhilePaused', 'restoreWhilePaused'].includes(name);
   }
 
   /** The number of injected faults. Counters of the members' reactions are not included. */

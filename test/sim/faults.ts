@@ -113,6 +113,9 @@ export interface FaultMix {
   withdrawal: number;
   /** Chance that a client gives up on commands that take long, and drops them before they are sent again. */
   impatience: number;
+  /** Chance per command or query that it keeps its member busy for up to `costTicks`, so that slots pause. */
+  costly: number;
+  costTicks: number;
 }
 
 export const NO_FAULTS: FaultMix = {
@@ -169,6 +172,8 @@ export const NO_FAULTS: FaultMix = {
   poison: 0,
   withdrawal: 0,
   impatience: 0,
+  costly: 0,
+  costTicks: 0,
   distanceTicks: 0,
   linkBytesPerTick: 0,
   realTiming: 0,
@@ -228,6 +233,8 @@ export const MODERATE_FAULTS: FaultMix = {
   poison: 0.0005,
   withdrawal: 0.01,
   impatience: 0.15,
+  costly: 0,
+  costTicks: 0,
   distanceTicks: 8,
   linkBytesPerTick: 1 << 15,
   realTiming: 1,
@@ -249,6 +256,8 @@ export function drawFaults(prng: Prng): FaultMix {
   // A member that lost its state needs all others to rejoin, so only runs without disk damage can end with a minority
   // left down.
   if (prng.fork('sound media').chance(0.4)) Object.assign(mix, SOUND_MEDIA);
+  const costs = prng.fork('costs');
+  if (costs.chance(0.4)) Object.assign(mix, { costly: costs.pick([0.05, 0.3, 1]), costTicks: costs.pick([1, 2, 6]) });
   return mix;
 }
 

@@ -50,6 +50,8 @@ export class MemberClock implements WorkerClock {
   debt = 0;
   /** True if the member was paused after its last clock reading. */
   wasStopped = false;
+  /** The cost of the calls that have run but whose time has not passed yet (member-costs.ts). */
+  workMs = 0;
   readonly timing: Timing;
   readonly lease: LeaseTerms;
   #now: number;
@@ -66,9 +68,23 @@ export class MemberClock implements WorkerClock {
     return this.#now;
   }
 
+  /** True if the member's work fills the present tick, so that it neither reads frames nor ticks. */
+  get isBusy(): boolean {
+    return this.workMs >= TICK_MS;
+  }
+
   /** Stores the current time in `ms`. */
   read(): void {
     this.ms[0] = this.#now;
+  }
+
+  /** Runs `action` while the clock shows the time at which the member's work ends. */
+  afterWork<Result>(action: () => Result): Result {
+    const [now, reading] = [this.#now, this.ms[0]];
+    this.#now += this.workMs;
+    const result = action();
+    [this.#now, this.ms[0]] = [now, reading];
+    return result;
   }
 
   /**
@@ -83,6 +99,7 @@ export class MemberClock implements WorkerClock {
   /** Advances the clock by one virtual tick, scaled by its rate. */
   pass(): void {
     this.#now += TICK_MS * this.rate;
+    this.workMs = Math.max(0, this.workMs - TICK_MS);
   }
 
   /** Consumes one of the member's due ticks. Returns false if none is due. */

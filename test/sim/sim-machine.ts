@@ -47,6 +47,8 @@ export class SimMachine implements StateMachine {
   isPoisoned = false;
   /** Is told the log time of each batch, and the value of each command that is applied at that time. */
   onTime: (logTimeMs: number, value?: number) => void = () => {};
+  /** Is called for each command and query, to charge its cost. */
+  onCall: () => void = () => {};
   readonly #isMended: boolean;
 
   constructor(isMended = false) {
@@ -54,6 +56,7 @@ export class SimMachine implements StateMachine {
   }
 
   apply(command: Command, reply: Reply): void {
+    this.onCall();
     const word = command.offset >> 2;
     if (command.words[word] === POISON && !this.#isMended) {
       this.isPoisoned = true;
@@ -86,6 +89,7 @@ export class SimMachine implements StateMachine {
   }
 
   query(query: Command, reply: Reply): void {
+    this.onCall();
     this.#answer(reply, this.registers.get(query.words[query.offset >> 2]) ?? 0, REPLY_BYTES);
   }
 

@@ -25,6 +25,7 @@ import type { FaultCounts } from './fault-counts.ts';
 import { CrashPoints, PowerLoss } from './fault-crash-points.ts';
 import type { FaultMix } from './faults.ts';
 import { MemberClock } from './member-clock.ts';
+import { addCosts, countCrossings } from './member-costs.ts';
 import type { Life, LifeGroup, MemberEvents } from './member-events.ts';
 import { addLanes } from './member-lanes.ts';
 import { chunksOf, outboxOf } from './member-memory.ts';
@@ -177,6 +178,7 @@ export class SimMember {
       clients.some(({ home }) => home >= 0),
     );
     const { drivers } = assembly;
+    addCosts(machines, drivers, this.clock, this.#faults(), this.#prng.fork(`costs ${this.lives}`), this.#counts);
     this.disk.damage.isMisdirecting = false;
     this.#events.onStart(this.index);
     const { log } = openWal({
@@ -216,6 +218,8 @@ export class SimMember {
       (group, error) => this.#onStopped(group.groupId, error),
       { onState: (state) => this.#counts.onLogState(state), onFlush: () => {} },
     );
+    // The replay at a start is free, because `restartTicks` covers its time.
+    this.clock.workMs = 0;
     this.life = { device, host, groups: living, hasFailed: false };
     this.#requireWayBack(living);
     this.#rejoinedAt = -1;
@@ -251,6 +255,7 @@ export class SimMember {
       createMachine: (group) => machines[group],
       timing: { ...clock.timing, noticePauseMs: 0 },
       forwardQueueBytes: QUEUE_BYTES,
+      hasCosts: this.#faults().costly > 0,
       prngOf: (group) => this.#prng.fork(group === 0 ? `life ${lives}` : `life ${lives} of group ${group}`),
       outboxOf: (group) => outboxOf(index, group),
       observerOf: (group, status) => this.#observerOf(group, status, () => assembly.drivers[group]),
@@ -306,6 +311,7 @@ export class SimMember {
     this.life?.device.crash();
     this.snapshots.crash(this.life?.groups);
     for (const { driver, forwarding } of this.life?.groups ?? []) {
+      if (driver.applier.isPaused) this.#counts.crashWhilePaused += 1;
       this.#onWayBack[driver.groupId] = isOnWayBack(driver);
       this.#counts.forwardedRun += forwarding?.forwarder.sent ?? 0;
       this.#counts.forwardRewind += forwarding?.forwarder.rewinds ?? 0;
@@ -371,7 +377,9 @@ export class SimMember {
   /** Runs one iteration of the event loop, and returns the amount of work done. */
   turn(): number {
     const life = this.life as Life;
+    if (this.clock.isBusy) return 0;
     this.clock.beginTurn();
+    const endCrossings = countCrossings(life.groups, this.#counts);
     const work = this.#live(() => {
       life.device.advance();
       return this.points.passSnapshot(life.host.doWork());
@@ -381,6 +389,7 @@ export class SimMember {
       if (monotony.violation !== '') this.#events.onViolation(monotony.violation);
       if (machine.violation !== '') this.#events.onViolation(`member ${this.index}: ${machine.violation}`);
     }
+    endCrossings();
     this.snapshots.count(life.groups);
     if (this.isForgetful) this.#seeRejoined(life);
     return work;
@@ -408,6 +417,7 @@ export class SimMember {
 
   /** Advances virtual time by one tick, scaled by the rate of the member's clock. */
   passTick(): void {
+    if (this.clock.isBusy) return;
     this.clock.debt += this.clock.rate;
     const { device, host } = this.life as Life;
     while (this.life !== undefined && this.clock.takeTick()) {

@@ -21,6 +21,7 @@ import {
   walletOf,
 } from './bank.ts';
 import { type Account, type LedgerCommand, MIGRATION_FAILURE, releaseOf, VERSIONS } from './ledger.ts';
+import { work } from './work.ts';
 
 const release = releaseOf(import.meta.url);
 export const name = 'ledger';
@@ -70,6 +71,7 @@ const storeBacked = () =>
   defineMachine<LedgerCommand | BankCommand, string, Account | Wallet | null>({
     ...{ name, version, state: 'store' },
     apply(state, command, context) {
+      work.run();
       if (!('key' in command)) return applyToWallet(state, command, context);
       const { holds = 0, ttlMs = 1 } = command;
       for (let hold = 0; hold < holds; hold++) state.put(`~${hold}`, 1, { ttlMs });
@@ -77,13 +79,19 @@ const storeBacked = () =>
       state.put('account', account);
       return account;
     },
-    onTimer: (state, timer, context) =>
-      timer.name.startsWith(PAYMENT_TIMER)
-        ? payOnTimer(state, timer.value as Payment, context)
-        : state.put('account', fired(state.get('account') as Account, timer, context)),
-    onReturn: takeBack,
-    query: (state, query, context) =>
-      query === WALLET ? walletOf(state) : withActive(state.get('account'), context.version),
+    onTimer(state, timer, context) {
+      work.run();
+      if (timer.name.startsWith(PAYMENT_TIMER)) payOnTimer(state, timer.value as Payment, context);
+      else state.put('account', fired(state.get('account') as Account, timer, context));
+    },
+    onReturn(state, returned, context) {
+      work.run();
+      takeBack(state, returned, context);
+    },
+    query(state, query, context) {
+      work.run();
+      return query === WALLET ? walletOf(state) : withActive(state.get('account'), context.version);
+    },
     ...migrationOptions((state: StoreState, from, to) => {
       const account = state.get<Account>('account');
       if (account !== undefined) state.put('account', migrated(account, from, to));
@@ -96,14 +104,19 @@ const plain = () =>
   defineMachine<LedgerCommand, string, Account | null, Accounts>({
     ...{ name, version, init: () => new Map() },
     apply(accounts, command, context) {
+      work.run();
       accounts.set(command.key, applied(accounts.get(command.key), command, context));
       if (release.defect === 'changed state') accounts.set('~', accounts.get(command.key) as Account);
       return accounts.get(command.key) as Account;
     },
     onTimer(accounts, timer, context) {
+      work.run();
       accounts.set(context.key, fired(accounts.get(context.key) as Account, timer, context));
     },
-    query: (accounts, key, context) => withActive(accounts.get(key), context.version),
+    query(accounts, key, context) {
+      work.run();
+      return withActive(accounts.get(key), context.version);
+    },
     ...migrationOptions(
       (accounts: Accounts, from, to) => new Map([...accounts].map(([key, one]) => [key, migrated(one, from, to)])),
     ),
@@ -122,6 +135,7 @@ function raw(): StateMachine {
   let accounts = new Map<string, Account>();
   const read = ({ bytes, offset, length }: Command) => decode(bytes.subarray(offset, offset + length));
   const answer = (reply: Reply, account: Account | null): void => {
+    work.run();
     const bytes = encode(account);
     reply.bytes.set(bytes, reply.offset);
     reply.length = bytes.length;

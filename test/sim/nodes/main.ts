@@ -42,6 +42,7 @@ const FLAGS = [
   list('without', 'features, and episodes by name or number, to leave out', isPart),
   list('only', 'the episodes to draw from', (name) => Object.hasOwn(STORY_EPISODES, name)),
   flag('notices', 'three voters with forced vote notices in every story'),
+  flag('costs', 'a user machine whose calls take time in every story'),
   flag('processes', 'run on real processes'),
   flag('first', 'stop at the first violation'),
   flag('trace', "print the operator's steps and the nodes' logs"),
@@ -69,11 +70,12 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   const omitted = (values['without'] as string | undefined)?.split(',') ?? [];
   const only = (values['only'] as string | undefined)?.split(',');
   const notices = values['notices'] === true;
-  const options = { episodes, only, notices, without: omitted };
+  const costs = values['costs'] === true;
+  const options = { episodes, only, notices, costs, without: omitted };
   const totals = new Totals();
   const failures: NodesResult[] = [];
   const printReplay = (seed: number, without: readonly string[]): void => {
-    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${isReal ? ' --processes' : ''}`;
+    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${costs ? ' --costs' : ''}${isReal ? ' --processes' : ''}`;
     console.log(
       `  replay: npm run verify -- nodes --from ${seed} --seeds 1${episodes ? ` --episodes ${episodes}` : ''}${flags} --trace`,
     );
@@ -112,7 +114,12 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   }
   const { ran, missingPairs, mislistedPairs } = totals;
   const lacksPairs =
-    ran >= LONG_RUN_SEEDS && omitted.length === 0 && only === undefined && !notices && missingPairs.length > 0;
+    ran >= LONG_RUN_SEEDS &&
+    omitted.length === 0 &&
+    only === undefined &&
+    !notices &&
+    !costs &&
+    missingPairs.length > 0;
   if (lacksPairs) console.log(`These pairs never overlapped: ${missingPairs.join('; ')}`);
   if (mislistedPairs.length > 0) console.log(`These pairs are not impossible: ${mislistedPairs.join('; ')}`);
   console.log(`From seed ${from} at commit ${gitCommit()}, in ${Math.round(process.uptime())} s: ${totals.progress}`);

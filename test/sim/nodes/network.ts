@@ -140,6 +140,7 @@ export function simulateListener(server: Server, network: Network): Server {
     network.httpSockets.add(socket);
     server.emit('connection', socket);
   });
+  for (const event of ['listening', 'error']) listener.on(event, (...args) => server.emit(event, ...args));
   const busy = new WeakSet<object>();
   server.on('request', ({ socket }, response) => {
     busy.add(socket);

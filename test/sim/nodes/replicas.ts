@@ -22,6 +22,7 @@ import { GroupDriver } from '../../../src/replica/group/driver.ts';
 import { RECORD_ALIGNMENT } from '../../../src/rings/layout.ts';
 import { LogTimeChecker } from '../../support/log-time-checker.ts';
 import { suspects } from './bad-deployment.ts';
+import { withoutCosts } from './costs.ts';
 import type { Operator } from './operator.ts';
 
 /** The states are compared every `SLOTS_MIN` slots while an image has at most `SMALL_IMAGE_BYTES`. */
@@ -122,7 +123,7 @@ export class ReplicaOracle {
         const { commands } = this;
         const result = applyValue.apply(this, value);
         const oracle = ReplicaOracle.current;
-        if (oracle === undefined || driver?.applier !== this) return result;
+        if (oracle === undefined || driver?.applier !== this || this.isPaused) return result;
         // A migration may set a time to live, as a command may.
         const isSwitch = this.version.switchSlot === value[4];
         oracle.#checkTime(this, driver.groupId, value, this.commands > commands || isSwitch);
@@ -187,7 +188,7 @@ export class ReplicaOracle {
     const place = `slot ${slot} of shard ${shard}`;
     const text = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length).toString('latin1');
     const isFirst = this.#compare('values', `in ${place}`, text, host.id);
-    if (replica.copy !== undefined) applyValue.apply(replica.copy.applier, value);
+    withoutCosts(world, () => replica.copy && applyValue.apply(replica.copy.applier, value));
     if (replica.openImages > 0 || !applier.isComparable || applier.version.isBehind) return;
     // Work that is spread over several slots, such as expiry, is the hardest to continue after a restore.
     const isInterrupted = applier.dueMs <= applier.logTimeMs;

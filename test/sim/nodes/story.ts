@@ -11,6 +11,7 @@ import type { Prng } from '../../../src/base/prng.ts';
 import { BACKUP_EPISODES, restoreAll, takeBackup } from './backups.ts';
 import { BAD_DEPLOYMENT_EPISODES } from './bad-deployment.ts';
 import { Clients } from './clients.ts';
+import { PAUSED_SLOTS } from './cost-workload.ts';
 import { Coverage } from './coverage.ts';
 import { completeDeployment, DEPLOYMENT_EPISODES } from './deployments.ts';
 import { EPISODES } from './episodes.ts';
@@ -51,6 +52,9 @@ const GRANTS_SHARE = 0.5;
 
 /** The share of the stories with two or three voters that force vote notices. Others get them only on slow links. */
 const NOTICES_SHARE = 0.5;
+
+/** The share of the stories in which the calls of the user machine take time. */
+const COSTS_SHARE = 0.4;
 
 /** The settings for `workers`. A node has at most one worker per shard. */
 const WORKERS = [1, 2, 'per-group'] as const;
@@ -103,6 +107,7 @@ export const FEATURES: readonly string[] = [
     'standby',
     'mixed versions',
     'slow link',
+    PAUSED_SLOTS,
   ],
   ...Object.keys(STORY_EPISODES),
 ];
@@ -115,7 +120,7 @@ const DEPLOYMENTS = ['new version', 'added machine'];
 const IMPOSSIBLE: readonly (readonly string[])[] = [
   // A cluster has one machine, which takes no calls until it is added.
   ...MACHINES.map((machine) => [machine, ...MACHINES]),
-  ['added machine', 'machine calls', 'messages', 'timers', ...MACHINES],
+  ['added machine', 'machine calls', 'messages', 'timers', PAUSED_SLOTS, ...MACHINES],
   ['raw machine', 'timers'],
   ['messages', 'plain machine', 'raw machine'],
   // A deployment ends before the next one begins, and before resharding, which runs one version of the machine.
@@ -149,17 +154,19 @@ export function canOverlap(one: string, other: string): boolean {
 export interface StoryOptions {
   /** By default, the seed draws the number. */
   episodes?: number | undefined;
-  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants` and `notices`. */
+  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants`, `notices` and `costs`. */
   without?: readonly string[];
   /** The episodes to draw from, whenever one of them is possible. */
   only?: readonly string[] | undefined;
   /** If true, the story begins with three voters, and forces vote notices. */
   notices?: boolean;
+  /** If true, the story begins with a user machine, whose calls take time. */
+  costs?: boolean;
 }
 
 /** True if `StoryOptions.without` can name `part`. */
 export const isPart = (part: string): boolean =>
-  /^(\d+|overlaps|machine|messages|standbys|workers|grants|notices)$/.test(part) ||
+  /^(\d+|overlaps|machine|messages|standbys|workers|grants|notices|costs)$/.test(part) ||
   Object.hasOwn(SHARES, part) ||
   Object.hasOwn(STORY_EPISODES, part);
 
@@ -182,10 +189,12 @@ export class Story {
   readonly #without: readonly string[];
   readonly #only: readonly string[];
   readonly #forcesNotices: boolean;
+  readonly #forcesCosts: boolean;
 
   constructor(prng: Prng, options: StoryOptions) {
     const { episodes = prng.fork('length').pick(LENGTHS), without = [], only = [], notices = false } = options;
     this.#forcesNotices = notices;
+    this.#forcesCosts = options.costs === true;
     this.#only = only;
     this.#prng = prng;
     this.#episodes = episodes;
@@ -217,7 +226,8 @@ export class Story {
     const drawn = Object.keys(SHARES).filter((name) => prng.chance(SHARES[name]) && this.#uses(name));
     const features = new Set(['store', 'machine calls', ...drawn, ...(this.#uses('messages') ? ['messages'] : [])]);
     const [voters, standbys] = prng.pick(SHAPES.filter(([count]) => count === 3 || !this.#forcesNotices));
-    const kind = prng.pick<Release['kind'] | undefined>([undefined, undefined, 'store', ...MACHINE_KINDS]);
+    const drawnKind = prng.pick<Release['kind'] | undefined>([undefined, undefined, 'store', ...MACHINE_KINDS]);
+    const kind = this.#forcesCosts ? (drawnKind ?? 'store') : drawnKind;
     const isStoreLate = prng.chance(0.4);
     if (kind !== undefined && this.#uses('machine')) {
       operator.machine = urlOf({ kind, version: 1, defect: 'none' });
@@ -231,6 +241,8 @@ export class Story {
     const mayHaveNotices = (voters === 2 || voters === 3) && this.#prng.fork('notices').chance(NOTICES_SHARE);
     around.world.forcesNotices = (mayHaveNotices || this.#forcesNotices) && this.#uses('notices');
     if (around.world.forcesNotices) features.add('notices');
+    if ((this.#prng.fork('costs').chance(COSTS_SHARE) || this.#forcesCosts) && this.#uses('costs'))
+      features.add('costs');
     const stage = createStage(operator, this.coverage, features, this.#prng.fork('workloads'));
     const { workloads } = stage;
     this.closeClients = () => stage.clients.closeRemote();

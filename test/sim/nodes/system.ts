@@ -19,11 +19,13 @@ import { installEnvironment } from '../../../src/machine/environment/determinism
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
 import { RING_DATA_BYTES } from '../../../src/rings/layout.ts';
+import { costHooks } from './costs.ts';
 import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
 import { Network, SimServer, simulateListener } from './network.ts';
 import { noticeHooks } from './notice-workload.ts';
 import { ReplicaOracle } from './replicas.ts';
+import { slowDiskHooks } from './slow-disks.ts';
 import { SimPool, SimPort, Waits } from './threads.ts';
 import { type Process, SHORT_INTERVAL_MS, Timer, type World } from './world.ts';
 
@@ -105,6 +107,8 @@ export class System {
     });
     for (const [prototype, methods] of ReplicaOracle.hooks()) this.#replace(prototype, methods);
     for (const [prototype, methods] of noticeHooks(() => this.#run.world)) this.#replace(prototype, methods);
+    for (const [target, methods] of costHooks(() => this.#run.world)) this.#replace(target, methods);
+    this.#replace(...slowDiskHooks(() => this.#run.world));
     const onError = (error: unknown): void => this.#run.world.onError(error);
     for (const event of ['uncaughtException', 'unhandledRejection']) {
       process.on(event, onError);

@@ -5,7 +5,7 @@ import { SynodError } from '../../../src/base/errors.ts';
 import { AllocationMeter } from '../../../src/platform/allocation-meter.ts';
 import { buildWorker } from '../../../src/replica/worker/build.ts';
 import { ControlHandler } from '../../../src/replica/worker/control-handler.ts';
-import { WorkerLoop } from '../../../src/replica/worker/event-loop.ts';
+import { CLOCK_INDEX, WorkerLoop } from '../../../src/replica/worker/event-loop.ts';
 import type { WorkerData, WorkerMessage } from '../../../src/replica/worker/protocol.ts';
 import { run as runSharedWorker } from '../../../src/replica/worker/task.ts';
 import { KeyMarks } from '../../../src/rings/key-marks.ts';
@@ -28,6 +28,12 @@ function withLeases(data: WorkerData, world: World): WorkerData {
   if (status !== undefined && (world.forcesNotices || KeyMarks.of(status) !== undefined))
     data.tuning.countsSuspend = true;
   return data;
+}
+
+/** Notes that the running thread hosts this group worker. */
+function adopt({ current }: World, { shards, block }: WorkerData): void {
+  current.shards = shards;
+  current.clocks.push(new Float64Array(block, CLOCK_INDEX * 8, 1));
 }
 
 export class SimPort extends EventEmitter {
@@ -170,7 +176,7 @@ export class SimPool extends EventEmitter {
         world.schedule(parent, WAKE_MS, settle);
       };
       world.schedule(worker.thread, 1 + 30 * world.prng.float(), () => {
-        if (entry.includes('group-worker')) worker.thread.shards = data.shards;
+        if (entry.includes('group-worker')) adopt(world, data);
         const running = entry.includes('group-worker') ? runSharedWorker(data) : runTransportWorker(data as never);
         running.then(
           () => end(resolve),
@@ -275,7 +281,7 @@ class SimWorker extends EventEmitter implements Resource {
  * instead of blocking.
  */
 async function runGroupWorker(data: WorkerData, world: World, waits: Waits): Promise<void> {
-  world.current.shards = data.shards;
+  adopt(world, data);
   const words = new Int32Array(data.block);
   const control = data.control as MessagePort & SimPort;
   const post = (message: WorkerMessage): void => control.postMessage(message);
@@ -299,7 +305,7 @@ async function runGroupWorker(data: WorkerData, world: World, waits: Waits): Pro
         return;
       }
       let left = TURNS_MAX;
-      while (left > 0 && loop.turn() > 0) left -= 1;
+      while (left > 0 && loop.turn() > 0) left = world.current.busyUntil > world.now ? 0 : left - 1;
       sleeper.prepare();
       waits.wait(words, WORKER_DOORBELL_WORD, left === 0 ? WAKE_MS : tickMs, turns);
     };

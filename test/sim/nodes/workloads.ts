@@ -9,6 +9,7 @@ import type { Node } from '../../../src/engine/node.ts';
 import { BankWorkload } from './bank-workload.ts';
 import type { Clients } from './clients.ts';
 import { ContentionWorkload } from './contention-workload.ts';
+import { CostWorkload } from './cost-workload.ts';
 import { GrantWorkload } from './grant-workload.ts';
 import { type Host, Killed } from './host.ts';
 import { LedgerWorkload } from './ledger-workload.ts';
@@ -82,6 +83,7 @@ export class Workloads {
       'large values': new LargeValues(clients),
       grants: new GrantWorkload(clients),
       notices: new NoticeWorkload(clients),
+      costs: new CostWorkload(clients, prng.fork('costs'), this.ledger),
       'stale reads': new StaleReads(clients),
     };
     this.#all = Object.keys(byFeature).flatMap((name) => (clients.features.has(name) ? [byFeature[name]] : []));

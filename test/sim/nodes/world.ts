@@ -7,6 +7,7 @@
  * has to drop or delay its events.
  */
 import { Prng } from '../../../src/base/prng.ts';
+import type { GroupRunner } from '../../../src/replica/worker/group-runner.ts';
 import type { Disk } from './disk.ts';
 
 const realSetImmediate = setImmediate;
@@ -45,6 +46,10 @@ export class Thread {
   isBuilder = false;
   /** The events that became due while only this thread was blocked, in their order. */
   readonly blocked: SimEvent[] = [];
+  /** The time until which the thread's work keeps it from running further events (costs.ts). */
+  busyUntil = 0;
+  /** The last clock readings of the group workers that run on this thread. */
+  readonly clocks: Float64Array[] = [];
 
   constructor(process: Process) {
     this.process = process;
@@ -68,6 +73,8 @@ export class Process {
   beforeWrite: (() => void) | undefined;
   /** True if the next thread that is started on demand fails to load. */
   failsThreadStart = false;
+  /** The time that a write to a WAL takes to become durable (slow-disks.ts). */
+  flushMs = 0;
   /** Returns the time until which a thread of this process cannot run, while the others can. */
   blockedUntil: ((thread: Thread, now: number) => number) | undefined;
 
@@ -93,6 +100,10 @@ export class World {
   shortIntervalMs = 1;
   /** If true, every link counts as far, and no lease read or transfer pauses vote notices (notice-workload.ts). */
   forcesNotices = false;
+  /** Returns the cost of one call of a user's machine on the running thread, in milliseconds. */
+  costOf: ((nominalMs: number) => number) | undefined;
+  /** Is called on a worker's thread whenever an iteration leaves a slot of `group` paused. */
+  onPause: ((group: GroupRunner) => void) | undefined;
   /** The operator's latest wait, and the time by which the next one must begin. It ends a run in which a call hangs. */
   deadline = { wait: '', time: Infinity };
   readonly #heap: SimEvent[] = [];
@@ -119,6 +130,11 @@ export class World {
   /** Resolves after `ms`, on the calling thread. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.schedule(this.current, ms, resolve));
+  }
+
+  /** Keeps the running thread busy for `ms` more, once its present event has ended. */
+  spend(ms: number): void {
+    this.current.busyUntil = Math.max(this.current.busyUntil, this.now) + ms;
   }
 
   /** Stops a process as SIGSTOP does. */
@@ -191,7 +207,7 @@ export class World {
   /** Returns true if the event's thread is blocked. The event then runs when the block ends. */
   #holdBack(event: SimEvent): boolean {
     const { thread } = event;
-    const until = thread.process.blockedUntil?.(thread, event.time) ?? 0;
+    const until = Math.max(thread.busyUntil, thread.process.blockedUntil?.(thread, event.time) ?? 0);
     if (until <= event.time && thread.blocked.length === 0) return false;
     if (thread.blocked.push(event) > 1) return true;
     this.schedule(this.#operator, until - this.now, () => {
