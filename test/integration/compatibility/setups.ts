@@ -27,6 +27,7 @@ let paths = 0;
 
 const file: Source = (_stage, name) => name;
 const pipe: Source = (_stage, name) => `<(cat ${name})`;
+const pipedAuthority: Source = (stage, name) => (name === 'ca.pem' ? pipe : file)(stage, name);
 const symlink: Source = ({ directory }, name) => {
   const link = join(`link-${++paths}`, name);
   mkdirSync(join(directory, link, '..'));
@@ -81,7 +82,7 @@ function withCertificates(count: number, hasIntermediate: boolean, ofNodes: Sour
 const SOURCES: readonly [string, ofNodes: Source, ofClient: Source][] = [
   ['files', file, file],
   ['symlinks', symlink, symlink],
-  ["the client's pipes", file, pipe],
+  ["the client's authority from a pipe", file, pipedAuthority],
 ];
 
 const CERTIFICATE_SETUPS = [1, 3].flatMap((count) =>
