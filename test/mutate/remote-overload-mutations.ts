@@ -19,6 +19,13 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   ),
   m(POOL, 'leftMs > 0', 'false', 'load: a node that shows progress gets copies', PROGRESS),
   m(LINK, 'reader.partialTag > 0', 'false', 'load: a slow download counts as silence', PROGRESS),
+  m(
+    'client/store/own-changes',
+    'Math.max(READ_MS_MIN, ownMs)',
+    'READ_MS_MIN',
+    'load: a watch never gets a large change',
+    PROGRESS,
+  ),
   m(LINK, 'startsWithReply(body)', 'false', 'load: answers to earlier requests are no progress', PROGRESS),
   m(LINK, 'tag >= firstTag', 'true', 'load: later requests hide one that is stuck', PROGRESS),
   m('server/resp/run-connection', '!this.hasInput', 'true', 'load: a slow upload counts as silence', PROGRESS),

@@ -16,6 +16,7 @@ import { KvCluster } from './kv-cluster.ts';
 import { VirtualTimers } from './virtual-timers.ts';
 
 const TICK_MS = 10;
+const SETTLE_MS_MAX = 100_000;
 const MACHINE_BYTE = 0x77;
 const URLS = [1, 2, 3].map((port) => `http://127.0.0.1:${port}`);
 
@@ -114,7 +115,8 @@ export class VirtualService implements AsyncDisposable {
       isOver = true;
     };
     work.then(end, end);
-    while (!isOver) await this.time.pass(TICK_MS);
+    for (const endMs = this.time.nowMs + SETTLE_MS_MAX; !isOver; await this.time.pass(TICK_MS))
+      if (this.time.nowMs > endMs) throw new Error('The call did not end.');
     return work;
   }
 

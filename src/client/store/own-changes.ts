@@ -6,6 +6,7 @@
  * A remote client would then download other keys' values. It therefore reads only the keys first, and then the values
  * of those that it watches. It also leaves out the gaps between its watches in which it has seen other keys change.
  */
+import type { ReadOptions } from '../../api/options.ts';
 import type { ChangesAnswer, FilteredChange } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
@@ -17,8 +18,17 @@ import type { RangeIndex } from './range-index.ts';
 /** The most ranges of a query. An embedded handle downloads nothing, so it leaves less of the work to the shard. */
 const RANGES_MAX = { embedded: 16, remote: 64 };
 const BOUND_BYTES_MAX = 2048;
-/** A stale read is safe, because a replica applies only chosen commands. A lagging one returns no new changes. */
-export const READ_OPTIONS = { consistency: 'stale', timeout: 2000 } as const;
+const READ_MS_MIN = 2000;
+const READ_MS_MAX = 60_000;
+
+/**
+ * Returns the options for reading a page. A stale read is safe, because a replica applies only chosen commands, and a
+ * lagging one returns no new changes. A remote client allows its own timeout, since a large page may download slowly.
+ */
+export function pageOptions({ isRemote, host }: KvCalls): ReadOptions {
+  const ownMs = isRemote ? Math.min(host.timeoutMs ?? 0, READ_MS_MAX) : 0;
+  return { consistency: 'stale', timeout: Math.max(READ_MS_MIN, ownMs) };
+}
 
 export class OwnChanges {
   readonly #calls: KvCalls;
@@ -44,7 +54,7 @@ export class OwnChanges {
   }
 
   #query(place: FeedCursor, ranges: readonly KeyRange[], keysOnly = false): Promise<ChangesAnswer> {
-    return this.#calls.changes(this.#route, place, ranges, READ_OPTIONS, keysOnly);
+    return this.#calls.changes(this.#route, place, ranges, pageOptions(this.#calls), keysOnly);
   }
 
   /** Cuts as many gaps out of `all` as a query can describe, and forgets the other keys that were not needed for that. */

@@ -14,7 +14,7 @@ import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES } from '../../machine/kv/protocol
 import type { FeedCursor } from './cursor.ts';
 import type { KeyRange } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
-import { coverOf, READ_OPTIONS } from './own-changes.ts';
+import { coverOf, pageOptions } from './own-changes.ts';
 import { type IndexedRange, indexedRange, type RangeIndex } from './range-index.ts';
 
 const OPENING_BRACE = 0x7b;
@@ -72,7 +72,7 @@ export function readTagChanges(
   tags: TagFilter,
 ): Promise<ChangesAnswer> {
   const read = (ranges: readonly KeyRange[]): Promise<ChangesAnswer> =>
-    calls.query(route, () => encodeKeyChanges(after, skip, ranges), tags.decode, READ_OPTIONS);
+    calls.query(route, () => encodeKeyChanges(after, skip, ranges), tags.decode, pageOptions(calls));
   // The bounds may not fit a low `payloadBytesMax`.
   return read(coverOf(index, calls.isRemote)).catch((error: SynodError) =>
     error.code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE' ? read([ALL_TAGS]) : Promise.reject(error),

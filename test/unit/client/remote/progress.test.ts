@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/store/open.ts';
+import type { Watcher } from '../../../../src/client/store/watcher.ts';
 import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote: progress');
@@ -27,6 +28,20 @@ test('a download crosses a narrow link once, and so does the small answer behind
   service.downlink.bytesPerMs = 50;
   const [large] = await service.settle(Promise.all([store.get('report'), store.get('other', { timeout: 9000 })]));
   assert.equal([large?.value.length, service.connections], [VALUE.length, 1]);
+});
+
+test('a watch gets a change whose download takes seconds', async () => {
+  await using service = new VirtualService();
+  const store = kv(service.client);
+  await service.settle(store.put('report', ''));
+  const watch = store.watch('report');
+  await service.settle((watch as unknown as Watcher).started);
+  await service.settle(store.put('report', VALUE));
+  service.downlink.bytesPerMs = 50;
+  const changes = watch[Symbol.asyncIterator]();
+  const { value } = await service.settle(changes.next());
+  assert.is(value.value.length, VALUE.length);
+  await changes.return?.();
 });
 
 test('answers to earlier requests show progress, even if the node sends no notices', async () => {
