@@ -131,6 +131,8 @@ export class LaneWindow {
     if (values[PROBE_END] === 0) values[PROBE_MACHINE_MS] = around.machineMs?.[0] ?? 0;
     if (values[UPDATED_AT] - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY]))
       this.#startOver(around);
+    // The cost of the calls is known long before the timed one returns.
+    values[CALLS] = Math.min(values[CALLS], this.#callsIn(QUEUE_MS + 2 * values[BASE_LATENCY]));
     reader.callsLeft = (values[CALLS] - inFlight) | 0;
     reader.bytesLeft = (values[BYTES] - reader.takenBytes) | 0;
     this.#publish(LANE_WINDOW_CALLS_WORD, isShut ? 0 : values[CALLS] | 0);
@@ -141,8 +143,13 @@ export class LaneWindow {
 
   #startOver({ machineMs }: WindowSurroundings): void {
     const values = this.#values;
-    const affordable = ((FIRST_WORK_MS + values[BASE_LATENCY]) * values[WORK_CALLS]) / this.workMs[0];
-    values[CALLS] = machineMs === undefined ? SESSION_INFLIGHT_MAX : Math.max(1, Math.min(FIRST_CALLS, affordable));
+    const first = Math.min(FIRST_CALLS, this.#callsIn(FIRST_WORK_MS + values[BASE_LATENCY]));
+    values[CALLS] = machineMs === undefined ? SESSION_INFLIGHT_MAX : first;
+  }
+
+  /** The number of calls that take the machine `ms`, by their recent cost, but at least 1. */
+  #callsIn(ms: number): number {
+    return Math.max(1, (ms * this.#values[WORK_CALLS]) / this.workMs[0]);
   }
 
   /** Sets both limits from the latency of the timed call. */
@@ -163,8 +170,7 @@ export class LaneWindow {
       values[CALLS] = Math.min(Math.max(values[CALLS], growth * values[PROBE_CALLS]), SESSION_INFLIGHT_MAX);
       values[BYTES] = Math.min(Math.max(values[BYTES], growth * values[PROBE_BYTES]), BYTES_MAX);
     } else {
-      const callsMin = Math.max(1, (WORK_MS_MIN * values[WORK_CALLS]) / this.workMs[0]);
-      values[CALLS] = Math.min(values[CALLS], Math.max(share * values[PROBE_CALLS], callsMin));
+      values[CALLS] = Math.min(values[CALLS], Math.max(share * values[PROBE_CALLS], this.#callsIn(WORK_MS_MIN)));
       values[BYTES] = Math.min(values[BYTES], Math.max(share * values[PROBE_BYTES], BYTES_MIN));
     }
     // A single stall must not make the client refuse the calls that have waited for its end.
