@@ -13,6 +13,7 @@
  * spread every second, and the others drop that decision when it falls silent.
  */
 
+import { isLoopback } from '../../api/loopback.ts';
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import { isPromise } from '../../base/promises.ts';
 import { RULES_07, RULES_08 } from '../../base/rules.ts';
@@ -83,7 +84,7 @@ export class LeaderPlacement {
 
   /** `status` holds the shared-memory status of each local replica, indexed by replica and then by group. */
   constructor(
-    config: Pick<CommonConfig, 'shards' | 'canLead'>,
+    config: Pick<CommonConfig, 'shards' | 'canLead'> & { members?: readonly { host: string }[] },
     topology: Topology,
     status: readonly (readonly SharedArrayBuffer[])[],
     cores = usableCores(),
@@ -95,7 +96,9 @@ export class LeaderPlacement {
     this.#sent = status.map(() => []);
     const followsLoad = config.shards > 1 && topology.preferredNodes === undefined;
     this.#busy = followsLoad && !hasOneLeader(config.shards, topology) ? new BusyShards() : undefined;
-    this.#trial = followsLoad && cores >= topology.hosted.length ? new SpreadTrial() : undefined;
+    // Replicas that share too few cores gain nothing from another leader.
+    const sharing = config.members?.filter(({ host }) => isLoopback(host)).length ?? 0;
+    this.#trial = followsLoad && cores >= Math.max(topology.hosted.length, sharing) ? new SpreadTrial() : undefined;
     if (topology.isNode !== true || topology.preferredNodes !== undefined) return;
     this.#distances = new DistantVoters(topology, {
       roundTripUs: (member) => this.#ports?.roundTripUs(member) ?? 0,

@@ -1,4 +1,6 @@
 /** Where whole nodes place the leaders of their shards by default. */
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../../src/client/store/open.ts';
@@ -13,6 +15,15 @@ import { startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
 const test = suite('sim node placement');
+
+// The nodes have loopback addresses, so their leaders spread only if the host has a core for each.
+const { availableParallelism } = os;
+function setCores(count: () => number): void {
+  os.availableParallelism = count;
+  syncBuiltinESMExports();
+}
+test.before(() => setCores(() => 3));
+test.after(() => setCores(availableParallelism));
 
 /** Waits until node 3 reports these leaders, and checks that it serves. */
 type Expect = (leaders: string) => Promise<void>;

@@ -14,6 +14,7 @@ interface Options {
   shards?: number;
   hosted?: number[];
   cores?: number;
+  host?: string;
   /** The round trip to the other nodes. */
   roundTripUs?: number;
 }
@@ -22,7 +23,15 @@ const TOGETHER = [FIRST_FIT, FIRST_FIT, FIRST_FIT];
 const HEAVY = 1e8;
 
 /** By default this is the first of the nodes 10, 20 and 30. */
-function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8, roundTripUs = 0 }: Options = {}) {
+function make({
+  canLead,
+  preferredNodes,
+  shards = 3,
+  hosted = [0],
+  cores = 8,
+  roundTripUs = 0,
+  host = 'far',
+}: Options = {}) {
   const voters = [0, 1, 2];
   const block = createStatusBlock();
   const writer = new StatusWriter(block);
@@ -35,7 +44,12 @@ function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8, ro
     preferredNodes,
     isNode: hosted.length === 1,
   };
-  const placement = new LeaderPlacement({ shards, canLead }, topology, [[block]], cores);
+  const placement = new LeaderPlacement(
+    { shards, canLead, members: voters.map(() => ({ host })) },
+    topology,
+    [[block]],
+    cores,
+  );
   const posted: ControlMessage[] = [];
   const sent: [node: number, isSpread: boolean][] = [];
   const reported: number[] = [];
@@ -213,6 +227,13 @@ test('round trips go only to voters of release 0.8, and play no part with prefer
     run(1);
     assert.equal([reported, posted.length], preferredNodes === undefined ? [[10], 3] : [[], 0]);
   }
+});
+
+test('nodes on one host with fewer cores than nodes keep their leader under a heavy load', () => {
+  const run = (host: string, cores: number) => make({ host, cores }).run(8, HEAVY);
+  assert.equal(run('127.0.0.1', 2), TOGETHER);
+  assert.not.equal(run('127.0.0.1', 3), TOGETHER);
+  assert.not.equal(run('far', 2), TOGETHER);
 });
 
 test.run();
