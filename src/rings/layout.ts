@@ -518,6 +518,7 @@ export function logEndIndexOf(index: number): number {
  *   16 FRAMES_IN (2)    18 BYTES_IN (2)    20 BURSTS_IN (2)    22 DROPS_IN (2): unknown group, no space or malformed
  *   24 PROVIDER         while KIND is rdma: the libfabric provider, as an index into LINK_PROVIDERS
  *   25 LEAST_RTT_US     the least of the control stream's recent round-trip times; 0 while the link is down or unmeasured
+ *   26 BACKLOG          the time for which values have recently waited in the link, in ms (transport/link/backlog-meter)
  */
 export const LINK_STATE_WORD = 0;
 export const LINK_KIND_WORD = 1;
@@ -537,6 +538,7 @@ export const LINK_BURSTS_IN_WORD = 20;
 export const LINK_DROPS_IN_WORD = 22;
 export const LINK_PROVIDER_WORD = 24;
 export const LINK_LEAST_RTT_WORD = 25;
+export const LINK_BACKLOG_WORD = 26;
 export const LINK_PROVIDERS: readonly string[] = ['', 'verbs', 'efa', 'tcp', 'shm'];
 export const LINK_DOWN = 0;
 export const LINK_CONNECTING = 1;

@@ -14,6 +14,7 @@ import { loadNumber, storeNumber } from '../rings/counters.ts';
 import {
   LINE_BYTES,
   LINE_WORDS,
+  LINK_BACKLOG_WORD,
   LINK_BULK_RTT_WORD,
   LINK_BURSTS_IN_WORD,
   LINK_BURSTS_OUT_WORD,
@@ -48,8 +49,6 @@ export const STRANGERS_LINE = MEMBERS_MAX;
 const LINES = MEMBERS_MAX + 1;
 /** A link's distance is the least of this many pings, so that a busy host does not look far away. */
 export const ROUND_TRIP_SAMPLES = 32;
-/** The word of a link's line that holds its backlog in milliseconds (link/backlog-meter.ts). */
-export const LINK_BACKLOG_WORD = LINK_LEAST_RTT_WORD + 1;
 const UNMEASURED_US = 2 ** 31 - 1;
 
 const KIND_CODES: Record<ChannelKind, number> = {

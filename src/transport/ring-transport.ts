@@ -19,6 +19,7 @@ import type { MemberIndex } from '../base/types.ts';
 import { Doorbell, type Waker } from '../rings/doorbell.ts';
 import {
   LINE_WORDS,
+  LINK_BACKLOG_WORD,
   LINK_CONNECTS_WORD,
   LINK_LEAST_RTT_WORD,
   LINK_STATE_WORD,
@@ -27,7 +28,6 @@ import {
   WORKER_DOORBELL_WORD,
 } from '../rings/layout.ts';
 import { RingConsumer, RingProducer } from '../rings/ring.ts';
-import { LINK_BACKLOG_WORD } from './link-status.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;

@@ -1,7 +1,7 @@
 /** The only replica of some shards, whose machine's calls take virtual time, with callers on the same thread. */
 
 import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
-import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
+import { LOG_SEGMENT_BYTES, TICK_MS } from '../../src/base/limits.ts';
 import { LaneClient } from '../../src/coordinator/calls/lane-client.ts';
 import { Proposals } from '../../src/coordinator/calls/proposals.ts';
 import { makeVolatileControl } from '../../src/platform/memory/volatile-memory.ts';
@@ -60,6 +60,7 @@ export class CostlyWorker implements Disposable {
   readonly host: GroupScheduler;
   /** The longest iteration so far. */
   longestMs = 0;
+  #tickedMs = 0;
   readonly #callers: Proposals[] = [];
 
   constructor(shards = 1) {
@@ -110,6 +111,7 @@ export class CostlyWorker implements Disposable {
     this.host.doWork();
     this.longestMs = Math.max(this.longestMs, this.clockMs[0] - beganMs);
     this.clockMs[0] = Math.max(this.clockMs[0], beganMs + 1);
+    for (; this.#tickedMs + TICK_MS <= this.clockMs[0]; this.#tickedMs += TICK_MS) this.host.tick();
     for (const caller of this.#callers) caller.poll();
     await new Promise(process.nextTick);
   }

@@ -17,6 +17,11 @@ export class ApplyLag {
     return Math.max(this.#waitedTicks, this.#lastTicks);
   }
 
+  /** How long the timed watermark has waited, or 0 once `applied` has reached it. */
+  waitedTicks(applied: Slot): number {
+    return applied < this.#timedEnd ? this.#waitedTicks : 0;
+  }
+
   observe(tick: Tick, applied: Slot, commit: Slot): void {
     if (applied >= this.#timedEnd || applied >= commit) {
       this.#lastTicks = applied >= commit ? 0 : this.#waitedTicks;

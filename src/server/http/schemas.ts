@@ -34,7 +34,7 @@ const REPLICA_OPTIONAL = {
   readGrants: object({ isHeld: BOOLEAN, ...each('localReads holders stalls', INTEGER) }),
 };
 const SHARD = each('shard leader preferred', INTEGER);
-const SHARD_PROBLEMS = { ...each('error divergence refusal', STRING), isForked: BOOLEAN };
+const SHARD_PROBLEMS = { ...each('error divergence refusal', STRING), isForked: BOOLEAN, refusedCalls: INTEGER };
 const MEMORY = { ...each('usedBytes limitBytes', INTEGER), isFull: BOOLEAN };
 const ENGINE = {
   durability: STRING,
