@@ -2,9 +2,10 @@
  * Reuses the short byte arrays that hold a command's pending writes and timers, because creating a typed array costs
  * several times as much as filling it. The thread keeps one spare array of each length.
  */
+import { SMALL_JSON_BYTES } from '../../api/small-json.ts';
 import { encodeUtf8, isShortAscii, SHORT_LENGTH } from '../../base/utf8.ts';
 
-const spares = Array.from<Uint8Array | undefined>({ length: SHORT_LENGTH + 1 });
+const spares = Array.from<Uint8Array | undefined>({ length: SMALL_JSON_BYTES + 1 });
 
 function take(length: number): Uint8Array {
   const bytes = spares[length] ?? new Uint8Array(length);
@@ -15,9 +16,10 @@ function take(length: number): Uint8Array {
 /** Returns a copy of `source[from, to)`. */
 export function spareCopy(source: Uint8Array, from: number, to: number): Uint8Array {
   // A longer `Uint8Array` would be allocated outside the heap, which costs far more than a part of the `Buffer` pool.
-  if (to - from > SHORT_LENGTH) return Buffer.from(source.subarray(from, to));
+  if (to - from > SHORT_LENGTH && spares[to - from] === undefined) return Buffer.from(source.subarray(from, to));
   const copy = take(to - from);
-  for (let at = from; at < to; at++) copy[at - from] = source[at];
+  if (to - from === source.length && source.length > SHORT_LENGTH) copy.set(source);
+  else for (let at = from; at < to; at++) copy[at - from] = source[at];
   return copy;
 }
 
@@ -30,5 +32,5 @@ export function spareUtf8(text: string): Uint8Array {
 
 /** Offers an array for reuse. The caller must be its only user, and must not read it again. */
 export function recycle(bytes: Uint8Array): void {
-  if (bytes.length <= SHORT_LENGTH) spares[bytes.length] = bytes;
+  if (bytes.length <= SMALL_JSON_BYTES) spares[bytes.length] = bytes;
 }

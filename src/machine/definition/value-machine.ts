@@ -6,7 +6,7 @@
 import { types } from 'node:util';
 import { type Codec, json } from '../../api/codecs.ts';
 import { refuseJsonLoss } from '../../api/json-loss.ts';
-import { writeSmallJson } from '../../api/small-json.ts';
+import { INTEGER_BYTES_MAX, writeInteger, writeSmallJson } from '../../api/small-json.ts';
 import type { MachineOptions, Reply } from '../../api/state-machine.ts';
 import { encodeBriefly } from '../../api/structured-codec.ts';
 import { decodeAt, TYPED_OK, TYPED_UNDEFINED } from '../../api/typed-protocol.ts';
@@ -170,6 +170,15 @@ export abstract class ValueMachine {
   }
 
   protected answer(reply: Reply, value: unknown): void {
+    const isInteger = typeof value === 'number' && (value | 0) === value;
+    if (isInteger && this.codec.encode === json.encode && reply.capacity > INTEGER_BYTES_MAX) {
+      const { bytes, offset } = reply;
+      bytes[offset] = TYPED_OK;
+      reply.length = writeInteger(bytes, offset + 1, value) - offset;
+    } else this.#encodeAnswer(reply, value);
+  }
+
+  #encodeAnswer(reply: Reply, value: unknown): void {
     if (isPromise(value)) throw new TypeError('The machine returned a promise, but it must be synchronous.');
     // Letting the codec throw for it would cost more than the rest of the command.
     if (value === undefined && this.codec.encode === json.encode) {

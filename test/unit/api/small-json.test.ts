@@ -80,4 +80,50 @@ test('a string of any length is read, with and without bytes after it', () => {
   }
 });
 
+test('a decimal fraction is the same double as that of JSON.parse', () => {
+  const digits = fc.stringMatching(/^[0-9]{1,9}$/);
+  const check = (sign: string, whole: string, fraction: string): void => {
+    const text = `${sign}${Number(whole)}.${fraction}`;
+    const isShort = `${Number(whole)}${fraction}`.length <= 15;
+    assert.ok(Object.is(read(text), isShort ? JSON.parse(text) : NOT_SMALL), text);
+  };
+  fc.assert(fc.property(fc.constantFrom('', '-'), digits, digits, check), RUNS);
+  for (const text of ['1.', '.5', '-.5', '1.e1', '01.5', '+1', ' 1']) assert.is(read(text), NOT_SMALL);
+});
+
+test('objects with similar, odd and ever new names come back unchanged', () => {
+  const names = fc.oneof(
+    fc.constantFrom('', 'a', 'ab', 'abc', 'abd', 'type', '0', '7', '__proto__', 'toString', 'a"', 'n'.repeat(70)),
+    fc.stringMatching(/^[a-c]{1,9}$/),
+  );
+  const large = Buffer.alloc(1 << 16);
+  const values = fc.oneof(fc.integer(), names, fc.constant({ type: ['a'] }));
+  const check = (entries: [string, unknown][]): void => {
+    const text = JSON.stringify(Object.fromEntries(entries));
+    assert.is(write(Object.fromEntries(entries)) ?? text, text);
+    for (const value of [read(text), readSmallJson(large, 0, large.write(text))]) {
+      if (value === NOT_SMALL) continue;
+      deepStrictEqual(value, JSON.parse(text));
+      assert.is(JSON.stringify(value), text);
+    }
+  };
+  fc.assert(fc.property(fc.array(fc.tuple(names, values), { maxLength: 60, size: 'max' }), check), { numRuns: 500 });
+});
+
+test('a value of any length up to the limit is written, wherever its last name falls', () => {
+  for (let length = SMALL_JSON_BYTES - 40; length < SMALL_JSON_BYTES; length++) {
+    const value = { a: 'x'.repeat(length), abc: 1 };
+    const text = JSON.stringify(value);
+    assert.is(write(value), text.length <= SMALL_JSON_BYTES ? text : undefined);
+  }
+});
+
+test('beyond 192 bytes, a value in which JSON loses something is left to the check for that, as in release 0.8', () => {
+  for (const odd of [Object.assign([1], { total: Number.NaN }), { [Symbol.toStringTag]: 'Odd' }]) {
+    const padded = (length: number): unknown => [odd, 'x'.repeat(length - JSON.stringify([odd, '']).length)];
+    assert.is(write(padded(192))?.length, 192);
+    assert.is(write(padded(193)), undefined);
+  }
+});
+
 test.run();
