@@ -7,31 +7,31 @@ import { inspect } from 'node:util';
 import { writeSmallJson } from '../api/small-json.ts';
 import { StagingBuffer } from '../api/staging-buffer.ts';
 import { SynodError } from '../base/errors.ts';
-import { sha256Prefix } from '../machine/kv/protocol/encode.ts';
 import { ONCE_ID_BYTES } from '../machine/kv/protocol/layout.ts';
+import { sha256Prefix } from '../machine/kv/protocol/sha256.ts';
 
 export const IDS_KEPT_MS_DEFAULT = 86_400_000;
 
 const staging = new StagingBuffer();
 
 /** The stored form of the id of a write to the routing key `route`, in `to` if it is given. */
-export function hashWriteId(id: string, route: string, to?: Uint8Array): Uint8Array {
+export function hashWriteId(id: string, route: string, to: Uint8Array = new Uint8Array(ONCE_ID_BYTES)): Uint8Array {
   staging.begin();
   const end = staging.write(id, 0);
   staging.bytes[end] = 0;
-  return sha256Prefix(staging.view(end + 1 + staging.write(route, end + 1)), ONCE_ID_BYTES, to);
+  return sha256Prefix(staging.view(end + 1 + staging.write(route, end + 1)), to);
 }
 
 /** The stored form of the id of a machine's command. Its first byte is not valid UTF-8, so it is never a write's id. */
-export function hashCommandId(id: string, tag: string, to?: Uint8Array): Uint8Array {
+export function hashCommandId(id: string, tag: string, to: Uint8Array = new Uint8Array(ONCE_ID_BYTES)): Uint8Array {
   const small = writeSmallJson([id, tag], 1);
   if (small !== undefined) {
     small[0] = 0xff;
-    return sha256Prefix(small, ONCE_ID_BYTES, to);
+    return sha256Prefix(small, to);
   }
   staging.begin();
   staging.bytes[0] = 0xff;
-  return sha256Prefix(staging.view(1 + staging.write(JSON.stringify([id, tag]), 1)), ONCE_ID_BYTES, to);
+  return sha256Prefix(staging.view(1 + staging.write(JSON.stringify([id, tag]), 1)), to);
 }
 
 type Call = 'write' | 'command';
