@@ -12,6 +12,10 @@ type Shortcuts = 'applyBatch' | 'prefetch';
 
 export interface HostedMachine extends Required<Pick<StateMachine, Methods>>, Pick<StateMachine, Shortcuts> {
   apply(command: HostedCommand, reply: HostedReply): void;
+  /** Announces that `apply` is about to get the commands from `first` on, which then form a run (machine/kv/command-run). */
+  beginRun?(commands: CommandBatch, first: number): void;
+  /** Ends the run, possibly before its last command. Only then is the state complete. */
+  endRun?(): void;
   /** Undefined if the shard runs only the kv machine. */
   readonly user: UserMachine | undefined;
   /** Undefined while the shard has no kv state. It may change with any batch or restore. */

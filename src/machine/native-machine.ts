@@ -53,11 +53,20 @@ const NUMBERS = 13;
  */
 let single: { batch: GatheredCommands; replies: ReplyRun } | undefined;
 
+/** What the machine needs of its run (machine/kv/command-run). */
+interface BoundRun {
+  readonly bytes: Uint8Array;
+  flush(): void;
+  end(): void;
+}
+
 export class NativeMachine implements HostedMachine, HostedStore {
   readonly user = undefined;
   readonly store: HostedStore = this;
   /** Set only for the built-in kv machine. */
   setCalendar: HostedMachine['setCalendar'] = undefined;
+  /** Likewise. It returns the same run each time. */
+  openRun: (() => BoundRun) | undefined = undefined;
   readonly contract = 2;
   readonly #addon: MachineBinding;
   readonly #state: NativeMachineState;
@@ -70,7 +79,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
   #replies: Replies | undefined;
   /** The buffers of `bindPort`. */
   #port: { request: Command; reply: Reply } | undefined;
-
+  #run: BoundRun | undefined = undefined;
   /** The serial number of the most recent snapshot. */
   #image = 0;
   #keepsRoutes = false;
@@ -139,6 +148,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
   }
 
   applyBatch(batch: CommandBatch, replies: Replies): void {
+    this.#run?.end();
     if (batch !== this.#batch || replies !== this.#replies) this.#bind(batch, replies);
     this.#followRules(batch);
     this.#numbers[LOG_TIME] = batch.logTimeMs;
@@ -205,23 +215,39 @@ export class NativeMachine implements HostedMachine, HostedStore {
     return true;
   }
 
+  /** Registers the run for `readAhead` and `applyPending`. Only for the built-in kv machine. */
+  bindRun<Run extends BoundRun>(run: Run): Run {
+    this.#addon.machineBindRun(this.#state, run.bytes, this.#numbers);
+    this.#run = run;
+    return run;
+  }
+
+  readAhead(commands: Uint8Array, logTimeMs: number): boolean {
+    this.#numbers[LOG_TIME] = logTimeMs;
+    this.#addon.machineReadAhead(this.#state, commands);
+    return this.#numbers[PORT_LENGTH] === 1;
+  }
+
+  applyPending(logTimeMs: number): void {
+    this.#numbers[LOG_TIME] = logTimeMs;
+    this.#addon.machineApplyPending(this.#state);
+    this.#portResult('apply');
+  }
+
   /** Applies the request of `bindPort`. */
   applyPort(request: Command, reply: Reply): void {
+    this.#run?.end();
     this.#enterPort(request);
     this.#addon.machinePortApply(this.#state);
     reply.length = this.#portResult('apply');
   }
 
-  queryPort(request: Command, reply: Reply): void {
+  /** `isIndependent` promises that no pending write of the run changes the answer. */
+  queryPort(request: Command, reply: Reply, isIndependent = false): void {
+    if (!isIndependent) this.#run?.flush();
     this.#enterPort(request);
     this.#addon.machinePortQuery(this.#state);
     reply.length = this.#portResult('query');
-  }
-
-  /** Prefetches the entries of the keys that the request of `bindPort` lists (see `KvPort.prefetch`). */
-  prefetchPort(request: Command): void {
-    this.#enterPort(request);
-    this.#addon.machinePortPrefetch(this.#state);
   }
 
   #enterPort({ logTimeMs, length }: Command): void {
@@ -255,6 +281,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
   }
 
   query(query: Command, reply: Reply): void {
+    this.#run?.flush();
     const { bytes, offset, length, logTimeMs } = query;
     // reason: the engine's own reply buffers have offset 0, so only other callers allocate a subarray
     const target = reply.offset === 0 ? reply.bytes : reply.bytes.subarray(reply.offset);

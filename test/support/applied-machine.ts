@@ -10,6 +10,7 @@ import { Applier } from '../../src/replica/apply/applier.ts';
 import { ALLOWS_REQUESTS, stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
 import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import type { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_SWITCH } from '../../src/rings/layout.ts';
 import { BatchWriter } from './batch-writer.ts';
 import { runSteps } from './run-steps.ts';
@@ -34,6 +35,9 @@ export class AppliedMachine {
   writesDigests: (number | undefined)[] = [];
   /** The replies to the last batch. */
   replies: Uint8Array[] = [];
+  /** Called whenever a slot pauses. */
+  onPause = (): void => {};
+  readonly #slice: TimeSlice | undefined;
   readonly #batch = new BatchWriter();
   #sessions = new SessionTable();
   #slot = 0;
@@ -42,7 +46,13 @@ export class AppliedMachine {
   readonly #options: HostedOptions;
   readonly #identity: Omit<MachineIdentity, 'version'>;
 
-  constructor(machine: Defined, options: Partial<HostedOptions> = {}, identity: Partial<MachineIdentity> = {}) {
+  constructor(
+    machine: Defined,
+    options: Partial<HostedOptions> = {},
+    identity: Partial<MachineIdentity> = {},
+    slice?: TimeSlice,
+  ) {
+    this.#slice = slice;
     this.#identity = { kind: 'user', ...identity };
     this.#options = { groupId: 0, replicaIndex: 0, ...options };
     this.protocol = typedProtocol(machine.definition as CallerDefinition);
@@ -58,11 +68,13 @@ export class AppliedMachine {
     const apply = sidecar.apply.bind(sidecar);
     sidecar.apply = (command, reply) => {
       apply(command, reply);
+      // A stored reply keeps its padding, which would otherwise hold what another replica has left in the buffer.
+      reply.bytes.fill(0, reply.offset + reply.length, reply.offset + reply.length + 8);
       this.writesDigests.push(reply.writesDigest);
       this.replies.push(reply.bytes.slice(reply.offset, reply.offset + Math.min(reply.length, reply.capacity)));
     };
     this.#sessions = new SessionTable();
-    return new Applier(sidecar, this.#sessions, MEMORY);
+    return new Applier(sidecar, this.#sessions, MEMORY, this.#slice);
   }
 
   /** Replaces the machine with a new instance of `machine` that is restored from a snapshot. */
@@ -121,11 +133,12 @@ export class AppliedMachine {
     this.#applyBatch(batch, onPause);
   }
 
-  #applyBatch({ bytes, words, offset, length }: BatchWriter, onPause = (): void => {}): void {
+  #applyBatch({ bytes, words, offset, length }: BatchWriter, onPause = this.onPause): void {
     for (;;) {
       this.applier.applyValue(bytes, words, offset, length, this.#slot, true);
-      if (!this.applier.isMigrating) break;
+      if (!this.applier.isMidSlot) break;
       onPause();
+      this.#slice?.reset();
     }
     this.#slot += 1;
   }

@@ -132,6 +132,11 @@ bool KvItems::open(const int32_t* words, int32_t length, bool hasVersion3, bool 
   return next_ == end_;
 }
 
+void KvItems::openUnchecked(const int32_t* words) {
+  operations = words[2];
+  next_ = words + kHeaderBytes / 4;
+}
+
 void KvItems::next() {
   const int32_t* at = next_;
   kind = at[0] & (kGuard - 1);
@@ -209,6 +214,20 @@ bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Rep
   }
   writeHead(reply->words, failed > 0 ? kConflict : kOk, records_.revision);
   reply->words[1] = failed;
+  return !records_.isOutOfMemory;
+}
+
+bool KvAtomic::applyWrites(const int32_t* words, double logTimeMs) {
+  logTimeMs_ = logTimeMs;
+  hasChanged_ = false;
+  isQuery_ = false;
+  items_.openUnchecked(words);
+  for (int32_t i = 0; i < items_.operations && !records_.isOutOfMemory; i++) {
+    items_.next();
+    const int32_t block = find();
+    if (items_.kind == kPut) put(block, items_.value, items_.ttl);
+    else if (block != 0) remove(block, hash_);
+  }
   return !records_.isOutOfMemory;
 }
 

@@ -16,6 +16,7 @@ class KvItems {
   // Starts iterating over a command, and returns false if any part of it is malformed. `hasVersion3` allows the item
   // kinds that version 3 of the kv machine added, and `isQuery` forbids writes.
   bool open(const int32_t* words, int32_t length, bool hasVersion3, bool isQuery);
+  void openUnchecked(const int32_t* words);
   // True if the current item acts on a key range. Its `key` is then the start of the range, and its `value` the end.
   bool hasRange() const;
   void rewind() { next_ = start_; }
@@ -55,6 +56,10 @@ class KvAtomic {
 
   // Executes a transaction and writes its reply. Returns false if memory is exhausted.
   bool apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply, bool isQuery = false);
+
+  // Like `apply` without a reply, for a transaction of puts and deletes that the engine has encoded itself. It is not
+  // validated, and no key may be due.
+  bool applyWrites(const int32_t* words, double logTimeMs);
 
   // True if the last check of the most recent transaction failed.
   bool hasLastCheckFailed = false;

@@ -6,6 +6,7 @@
  *   release 0.1      no `contract`; `dueMs` and `elapse` count only if they look like the documented ones
  *   before 0.4       `defineMachine` has `isDistinctFromKv`, but no timers, and reads no extended payload
  *   release 0.6      it reads `hasCurrentRules`, defers no messages, and knows only its oldest message of all
+ *   before 0.9       a store-backed one joins no run, and its `prefetch` needs a call that the kv machine now lacks
  */
 
 import type { Command, StateMachine } from '../../api/state-machine.ts';
@@ -60,7 +61,7 @@ export function adaptMachine(own: OwnMachine, hasVersion: boolean, openKv: () =>
     typed: isTyped ? own : undefined,
     timed: own.contract === 2 || hasTimeMethods(own) ? own : undefined,
     declaring: own.contract === 2 ? own : undefined,
-    prefetching: own.prefetch === undefined ? undefined : own,
+    prefetching: own.prefetch === undefined || own.attachStore !== undefined ? undefined : own,
     plainState: own.plainState,
     usesCalendar: own.usesCalendar === true,
     isStoreBacked: own.attachStore !== undefined,

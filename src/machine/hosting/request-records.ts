@@ -25,11 +25,9 @@ import {
   ONCE_REPLY_BYTES_MAX,
   RESERVED_BYTES,
   ROUTED_ID,
-  SIDECAR_PREFIX_BYTES,
 } from '../kv/protocol/layout.ts';
 import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../kv/protocol/request.ts';
 import { reservedKey } from '../kv/protocol/reserved-keys.ts';
-import { isMarked } from '../kv/protocol/sidecar-mark.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
 
@@ -57,25 +55,6 @@ export function holdsRequest(command: HostedCommand): boolean {
   return keptMsOf(command) > 0 && keptMsOf(command) <= KEPT_MS_MAX;
 }
 
-/** True if the payload at `words[word]` looks like a request. Its length is not checked. */
-export function startsRequest(words: Int32Array, word: number): boolean {
-  return isMarked(words, word, SIDECAR_PREFIX_BYTES) && words[word + SIDECAR_PREFIX_BYTES / 4] === KV_REQUEST;
-}
-
-/** Prefetches the records that the requests among some payloads will look up. */
-export function prefetchRecords(port: KvPort, words: Int32Array, payloads: Int32Array, count: number): void {
-  const list = port.buffers.request.words;
-  let at = 0;
-  for (let i = 0; i < count; i++) {
-    if (!startsRequest(words, payloads[i])) continue;
-    const idWord = payloads[i] + (SIDECAR_PREFIX_BYTES + ID_AT) / 4;
-    list[at++] = key.length;
-    for (let word = 0; word < RESERVED_BYTES / 4; word++) list[at++] = key.words[word];
-    for (let word = 0; word < ONCE_ID_BYTES / 4; word++) list[at++] = words[idWord + word];
-  }
-  port.prefetch(4 * at);
-}
-
 /** Passes the request's command to `machine` if its id is new, and otherwise repeats the first reply. */
 export function applyRequest(
   port: KvPort,
@@ -87,7 +66,7 @@ export function applyRequest(
   const keptMs = keptMsOf(command);
   const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
   for (let i = 0; i < ONCE_ID_BYTES / 4; i++) key.words[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
-  const foundLength = port.read(key, logTimeMs);
+  const foundLength = port.run?.isNewId(command.bytes, offset + ID_AT) === true ? -1 : port.read(key, logTimeMs);
   if (foundLength >= 0) {
     const found = port.buffers.reply.bytes.subarray(KV_REPLY_BYTES, KV_REPLY_BYTES + foundLength);
     repeat(found, command.bytes.subarray(4 * fingerprintWord, 4 * fingerprintWord + FINGERPRINT_BYTES), reply);
@@ -127,7 +106,7 @@ export function applyRequest(
     (isKept ? 1 : 0) | ((digestedLength & 0xff) << 8) | (route === 0 ? 0 : 1 << 16);
   if (keptLength > LOOP_BYTES_MAX) request.bytes.set(reply.bytes.subarray(at, at + length), recordAt + headBytes);
   else for (let i = 0; i < keptLength; i++) request.bytes[recordAt + headBytes + i] = reply.bytes[at + i];
-  port.commit();
+  port.commitLater();
   finish(reply, KV_OK, isLength(length, capacity) ? length : reply.capacity, digestedLength);
 }
 

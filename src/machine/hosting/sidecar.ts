@@ -14,7 +14,7 @@
  * @hot
  */
 
-import type { MachineOptions, Replies, StateMachine } from '../../api/state-machine.ts';
+import type { CommandBatch, MachineOptions, Replies, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { RULES_06, RULES_07 } from '../../base/rules.ts';
 import { emptyCommand } from '../command-batch.ts';
@@ -33,12 +33,11 @@ import {
 import { createMachine as createKv } from '../kv/builtin.ts';
 import { kvImageChunks } from '../kv/image-chunks.ts';
 import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from '../kv/protocol/layout.ts';
-import { REQUEST_HEADER_BYTES } from '../kv/protocol/request.ts';
 import { isMark, isMarked, KV_OPCODES_END, skipMark } from '../kv/protocol/sidecar-mark.ts';
 import { KvPort } from '../kv-port.ts';
 import { Timers } from '../timers.ts';
 import { type AdaptedMachine, adaptMachine, type OwnMachine } from './adapt-machine.ts';
-import { applyRequest, holdsRequest, prefetchRecords, startsRequest } from './request-records.ts';
+import { applyRequest, holdsRequest } from './request-records.ts';
 import { stepsOf } from './restore-steps.ts';
 
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
@@ -262,17 +261,21 @@ export class KvSidecar implements HostedMachine, UserMachine {
     }
   }
 
-  /** Prefetches the records of ids, and calls `prefetch` of the user's machine with the commands that are for it. */
+  beginRun(commands: CommandBatch, first: number): void {
+    if (this.#kv !== undefined && this.#isInstalled) this.#openPort().run?.begin(commands, first, this.#isStoreBacked);
+  }
+
+  endRun(): void {
+    this.#port?.run?.end();
+  }
+
+  /** Calls `prefetch` of the user's machine with the commands that are for it. */
   prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
-    if (this.#port !== undefined) prefetchRecords(this.#port, words, payloads, count);
     const { prefetching } = this.#adapted;
     if (prefetching === undefined || !this.#isInstalled) return;
     let own = 0;
-    for (let i = 0; i < count; i++) {
-      const word = payloads[i];
-      if (!isMarked(words, word, SIDECAR_PREFIX_BYTES)) payloads[own++] = word;
-      else if (this.#isStoreBacked && startsRequest(words, word)) payloads[own++] = word + REQUEST_HEADER_BYTES / 4;
-    }
+    for (let i = 0; i < count; i++)
+      if (!isMarked(words, payloads[i], SIDECAR_PREFIX_BYTES)) payloads[own++] = payloads[i];
     if (own > 0) prefetching.prefetch?.(words, payloads, own);
   }
 

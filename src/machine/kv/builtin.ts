@@ -7,6 +7,7 @@ import type { MachineOptions, StateMachine } from '../../api/state-machine.ts';
 import { emptyCommand, emptyReply } from '../command-batch.ts';
 import type { HostedMachine } from '../hosted-machine.ts';
 import type { NativeMachine } from '../native-machine.ts';
+import { CommandRun } from './command-run.ts';
 import { KvMachine } from './machine.ts';
 import { readInfo } from './protocol/decode.ts';
 import { encodeAtomic, encodeInfo, item } from './protocol/encode.ts';
@@ -20,6 +21,8 @@ const REPLY_BYTES = 32;
 export function createMachine(options: MachineOptions): HostedMachine {
   const native = (options.openNative?.('kv') ?? '') as NativeMachine | string;
   if (typeof native === 'string') return new KvMachine();
+  let run: CommandRun | undefined;
+  native.openRun = () => (run ??= native.bindRun(new CommandRun(native)));
   native.setCalendar = (unixMs, logTimeMs) => {
     // Set the machine's wall-clock time only if it has been upgraded to kv protocol version 3. An earlier version
     // rejects the clock command as malformed, but would still remove expired keys while doing so. Replicas that run

@@ -65,10 +65,6 @@ export class StoreMachine extends ValueMachine implements StateMachine {
     this.messages.elapse(logTimeMs);
   }
 
-  prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
-    this.#transaction.prefetch(words, payloads, count);
-  }
-
   apply(command: HostedCommand, reply: HostedReply): void {
     reply.isRetryable = false;
     const operation = operationOf(command.bytes, command.offset, command.length);

@@ -3,6 +3,8 @@
  * key, which are stored under keys of the form `{routing key}name`.
  *
  *   get, list ─▶ pending writes, then a kv query        put, delete ─▶ pending writes ─ commit ─▶ one atomic kv command
+ *
+ * During a run (machine/kv/command-run), `get` takes what was read ahead, and `commit` leaves its command to the run.
  */
 
 import { inspect } from 'node:util';
@@ -19,6 +21,7 @@ import { isJsonCodec } from '../definition/builtin-codecs.ts';
 import { recycle } from '../definition/spare-bytes.ts';
 import type { ListOptions, PutOptions, StoreState, StoreView } from '../definition/store-state.ts';
 import { deterministicSources, refuseDeferred } from '../environment/determinism.ts';
+import { type CommandRun, KEY_LENGTH, KEY_WORD, MISSING, VALUE_AT, VALUE_LENGTH } from '../kv/command-run.ts';
 import { readAtomic, readInspection } from '../kv/protocol/decode.ts';
 import { encodeAtomic, encodeRange, item } from '../kv/protocol/encode.ts';
 import {
@@ -35,7 +38,6 @@ import {
 } from '../kv/protocol/layout.ts';
 import { KV_GET, KV_HEADER_BYTES, KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import { KvPort, writeBytes } from '../kv-port.ts';
-import { ReadPredictor } from './read-predictor.ts';
 import { compareNames, SortedNames } from './sorted-names.ts';
 import { storedJson } from './stored-json.ts';
 import { StoredRange } from './stored-range.ts';
@@ -72,10 +74,15 @@ interface Write {
   value: Content | undefined;
   /** 0 makes the key permanent, and TTL_KEPT keeps the expiry that is stored. */
   ttlMs: number;
+  /** `prepare` notes the name's cell in the run, where it has put the value, and the value's length or MISSING. */
+  cell: number;
+  valueAt: number;
+  valueLength: number;
 }
 
 export class StoreTransaction implements StoreState {
   readonly #port: KvPort;
+  readonly #run: CommandRun | undefined;
   readonly #codec: Codec<unknown>;
   readonly #sources = deterministicSources();
   readonly #isJson: boolean;
@@ -91,17 +98,21 @@ export class StoreTransaction implements StoreState {
   /** The names of the pending puts, and the reader of the stored entries. `list` creates both when it needs them. */
   #puts: SortedNames | undefined;
   #stored: StoredRange | undefined;
-  /** The first `#prefixLength` bytes hold the prefix of this transaction's keys: the routing key in braces. */
-  #prefix = new Uint8Array(32);
+  #routeCopy = new Uint8Array(32);
+  /** The routing key begins at `#route[#routeAt]`. In braces, it is the prefix of this transaction's keys. */
+  #route: Uint8Array = this.#routeCopy;
+  #routeAt = 0;
   #prefixLength = 0;
   #isWritable = false;
-  readonly #predictor = new ReadPredictor();
-  #awaitsFirstRead = false;
+  /** The offsets of the prepared transaction. It is in the run's buffer, or in the request if it starts at 0. */
+  #start = 0;
+  #end = 0;
   /** Set while a migration runs. Its writes are applied at once, so that their total size is not limited. */
   #migration: { keepsTtl: boolean; digest: number } | undefined;
 
   constructor(kv: StateMachine, codec: Codec<unknown>) {
     this.#port = new KvPort(kv);
+    this.#run = this.#port.run;
     this.#buffers = this.#port.buffers;
     this.#codec = codec;
     this.#isJson = isJsonCodec(codec);
@@ -109,21 +120,26 @@ export class StoreTransaction implements StoreState {
 
   /** Starts a transaction on the routing key in `bytes[from, to)`. */
   begin(bytes: Uint8Array, from: number, to: number, time: Pick<Command, 'logTimeMs'>, isWritable: boolean): void {
+    this.#route = bytes;
+    this.#routeAt = from;
     this.#prefixLength = to - from + 2;
-    if (this.#prefixLength > this.#prefix.length) this.#prefix = new Uint8Array(this.#prefixLength);
-    const prefix = this.#prefix;
-    prefix[0] = OPENING_BRACE;
-    for (let at = from; at < to; at++) prefix[1 + at - from] = bytes[at];
-    prefix[1 + to - from] = CLOSING_BRACE;
+    this.#run?.enter(bytes, from, to);
+    // The commands of a run stay in memory, whereas another caller may reuse `bytes`.
+    if (this.#run?.hasRoute !== true) this.#keepRoute();
     this.#isWritable = isWritable;
-    this.#awaitsFirstRead = isWritable;
     this.#buffers.request.logTimeMs = time.logTimeMs;
     this.#forgetWrites();
     if (isWritable) this.#port.requireVersion(KV_VERSION_NEEDED);
   }
 
-  prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
-    this.#predictor.prefetch(this.#port, words, payloads, count);
+  #keepRoute(): void {
+    const route = this.#route;
+    const length = this.#prefixLength - 2;
+    if (length > this.#routeCopy.length) this.#routeCopy = new Uint8Array(length);
+    const copy = this.#routeCopy;
+    for (let i = 0; i < length; i++) copy[i] = route[this.#routeAt + i];
+    this.#route = copy;
+    this.#routeAt = 0;
   }
 
   /** Must be called when the kv machine has been restored from a snapshot. */
@@ -133,6 +149,9 @@ export class StoreTransaction implements StoreState {
   }
 
   #forgetWrites(): void {
+    this.#stored = undefined;
+    this.#puts = undefined;
+    if (this.#count === 0) return;
     for (let i = 0; i < this.#count; i++) {
       const { value } = this.#writes[i];
       if (this.#isJson && typeof value === 'object') recycle(value);
@@ -140,8 +159,6 @@ export class StoreTransaction implements StoreState {
     if (this.#count > SEARCHED_WRITES_MAX) this.#writes.length = 0;
     this.#count = 0;
     this.#index = undefined;
-    this.#puts = undefined;
-    this.#stored = undefined;
   }
 
   /**
@@ -166,14 +183,21 @@ export class StoreTransaction implements StoreState {
     refuseDeferred(this.#sources, 'The state');
     const pending = this.#find(name);
     if (pending >= 0) return this.#decode(this.#writes[pending].value);
+    const run = this.#run;
+    const cell = run?.read(name) ?? 0;
+    if (run === undefined || cell === 0) return this.#read(name);
+    const at = run.words[cell + VALUE_AT];
+    const length = run.words[cell + VALUE_LENGTH];
+    return length === MISSING ? undefined : (decodeAt(this.#codec, run.bytes, at, at + length) as Value);
+  }
+
+  #read<Value>(name: string): Value | undefined {
     const { request, reply } = this.#buffers;
-    const keyLength = this.#writeKey(KV_HEADER_BYTES, name);
-    if (this.#awaitsFirstRead) this.#predictor.noteFirstRead(name);
-    this.#awaitsFirstRead = false;
+    const keyLength = this.#writeKey(request.bytes, KV_HEADER_BYTES, name);
     request.words[0] = KV_GET | (keyLength << 8);
     request.offset = 0;
     request.length = KV_HEADER_BYTES + align(keyLength, 4);
-    this.#port.query();
+    this.#port.query(this.#run?.isRouteApplied);
     return reply.words[0] === KV_OK
       ? (decodeAt(this.#codec, reply.bytes, KV_REPLY_BYTES, reply.length) as Value)
       : undefined;
@@ -236,7 +260,7 @@ export class StoreTransaction implements StoreState {
       at = this.#count++;
       this.#index?.set(name, at);
     }
-    if (at === writes.length) writes.push({ name, value, ttlMs });
+    if (at === writes.length) writes.push({ name, value, ttlMs, cell: 0, valueAt: 0, valueLength: 0 });
     writes[at].name = name;
     writes[at].value = value;
     this.#puts?.set(name, value !== undefined);
@@ -300,34 +324,46 @@ export class StoreTransaction implements StoreState {
    */
   prepare(): void {
     this.#isWritable = false;
-    const { request } = this.#buffers;
-    const { words, bytes } = request;
-    const writes = this.#writes;
-    let at = ATOMIC_HEADER_BYTES;
+    if (this.#count === 0) return;
+    const run = this.#run;
+    const start = run?.hasRoute === true ? run.nextWrite : 0;
+    const { words, bytes } = this.#bufferAt(start);
+    let at = start + ATOMIC_HEADER_BYTES;
     for (let i = 0; i < this.#count; i++) {
-      const { name, value, ttlMs } = writes[i];
-      const keyLength = this.#writeKey(at + ITEM_HEADER_BYTES, name);
-      const valueAt = at + ITEM_HEADER_BYTES + align(keyLength, 4);
+      const write = this.#writes[i];
+      const { name, value, ttlMs } = write;
+      const keyAt = at + ITEM_HEADER_BYTES;
+      const cell = start === 0 ? 0 : (run as CommandRun).cellOf(name);
+      const keyLength = cell === 0 ? this.#writeKey(bytes, keyAt, name) : copyKey(words, keyAt, cell);
+      const valueAt = keyAt + align(keyLength, 4);
       let end = typeof value === 'number' ? writeInteger(bytes, valueAt, value) : valueAt + (value?.length ?? 0);
-      if (end > WRITE_BYTES_MAX)
+      if (end - start > WRITE_BYTES_MAX)
         throw new RangeError(`The command writes more than ${WRITE_BYTES_MAX} bytes. Split it.`);
       if (typeof value === 'object') writeBytes(bytes, valueAt, value);
+      write.cell = cell;
+      write.valueAt = valueAt;
+      write.valueLength = value === undefined ? MISSING : end - valueAt;
       const word = at >> 2;
       words[word] = (value === undefined ? ITEM_DELETE : ITEM_PUT) | (keyLength << 8);
       words[word + 1] = end - valueAt;
       words[word + 2] = 0;
       words[word + 3] = 0;
       words[word + 4] = ttlMs;
-      words[word + 5] = highWord(ttlMs);
+      words[word + 5] = ttlMs === 0 ? 0 : highWord(ttlMs);
       while ((end & 3) !== 0) bytes[end++] = 0;
       at = end;
     }
-    words[0] = KV_ATOMIC;
-    words[1] = 0;
-    words[2] = this.#count;
-    words[3] = 0;
-    request.offset = 0;
-    request.length = at;
+    const head = start >> 2;
+    words[head] = KV_ATOMIC;
+    words[head + 1] = 0;
+    words[head + 2] = this.#count;
+    words[head + 3] = 0;
+    this.#start = start;
+    this.#end = at;
+  }
+
+  #bufferAt(start: number): Pick<Command, 'bytes' | 'words'> {
+    return start === 0 ? this.#buffers.request : (this.#run as CommandRun);
   }
 
   /**
@@ -336,18 +372,31 @@ export class StoreTransaction implements StoreState {
    */
   commit(ignoresOrder = false): number {
     if (this.#count === 0) return 0;
-    const { request, reply } = this.#buffers;
-    const { words, length } = request;
-    const digest = ignoresOrder && this.#count > 1 ? sumOfItems(words, length) : mixReply(0, words, 0, length, 0);
-    this.#port.apply();
+    const start = this.#start;
+    const length = this.#end - start;
+    const { words } = this.#bufferAt(start);
+    const digest =
+      ignoresOrder && this.#count > 1 ? sumOfItems(words, start, this.#end) : mixReply(0, words, start >> 2, length, 0);
+    if (start === 0) {
+      const { request } = this.#buffers;
+      request.offset = 0;
+      request.length = length;
+      this.#port.commit();
+    } else {
+      const run = this.#run as CommandRun;
+      run.defer(length);
+      for (let i = 0; i < this.#count; i++) {
+        const { cell, valueAt, valueLength } = this.#writes[i];
+        run.replace(cell, valueAt, valueLength);
+      }
+    }
     this.#forgetWrites();
-    if (reply.words[0] !== KV_OK)
-      throw new Error(`The kv machine answered a transaction with status ${reply.words[0]}.`);
     return digest;
   }
 
   #keyOf(name: string): Uint8Array {
-    return this.#buffers.request.bytes.slice(0, this.#writeKey(0, name));
+    const { bytes } = this.#buffers.request;
+    return bytes.slice(0, this.#writeKey(bytes, 0, name));
   }
 
   #decodeEntry(name: string, value: Content | undefined): unknown {
@@ -365,14 +414,15 @@ export class StoreTransaction implements StoreState {
   }
 
   /**
-   * Writes the full key `{routing key}name`, padded with zeros to a multiple of four bytes, into the request buffer at
-   * byte `at`. Returns the key's length without the padding.
+   * Writes the full key `{routing key}name`, padded with zeros to a multiple of four bytes, into `bytes` at
+   * `at`. Returns the key's length without the padding.
    */
-  #writeKey(at: number, name: string): number {
-    const { bytes } = this.#buffers.request;
-    const prefix = this.#prefix;
+  #writeKey(bytes: Uint8Array, at: number, name: string): number {
+    const route = this.#route;
     const nameAt = at + this.#prefixLength;
-    for (let to = at; to < nameAt; to++) bytes[to] = prefix[to - at];
+    bytes[at] = OPENING_BRACE;
+    for (let to = at + 1, from = this.#routeAt; to < nameAt - 1; to++) bytes[to] = route[from++];
+    bytes[nameAt - 1] = CLOSING_BRACE;
     let end = nameAt + writeName(bytes, nameAt, name);
     const length = end - at;
     if (length > KEY_BYTES_MAX)
@@ -382,10 +432,18 @@ export class StoreTransaction implements StoreState {
   }
 }
 
+/** Copies the key of a run's cell to the byte `at` of the run's buffer, and returns its length. */
+function copyKey(words: Int32Array, at: number, cell: number): number {
+  const from = words[cell + KEY_WORD];
+  const length = words[cell + KEY_LENGTH];
+  for (let i = 0; i < (length + 3) >> 2; i++) words[(at >> 2) + i] = words[from + i];
+  return length;
+}
+
 /** Adds up the checksums of the items of an encoded transaction. */
-function sumOfItems(words: Int32Array, length: number): number {
+function sumOfItems(words: Int32Array, start: number, end: number): number {
   let sum = 0;
-  for (let at = ATOMIC_HEADER_BYTES; at < length; ) {
+  for (let at = start + ATOMIC_HEADER_BYTES; at < end; ) {
     const size = ITEM_HEADER_BYTES + align(words[at >> 2] >> 8, 4) + align(words[(at >> 2) + 1], 4);
     // Without a further round, two names that exchange their values would too often give the same sum.
     const hash = Math.imul(mixReply(0, words, at >> 2, size, 0), 0xc2b2ae35);

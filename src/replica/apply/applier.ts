@@ -507,7 +507,7 @@ export class Applier {
     const batch = this.#batch;
     if (batch.count === 0) return;
     if (this.#machine.applyBatch !== undefined) this.#applyBatch();
-    else if (!this.#applyEach()) return;
+    else if (!this.#applyAsRun()) return;
     this.commands += batch.count;
     batch.count = 0;
     this.#next = 0;
@@ -545,6 +545,16 @@ export class Applier {
     }
     this.digest = digest;
     this.#slice?.charge(this.#workMsOf(places[0]));
+  }
+
+  /** The run also ends if the slot pauses or a command throws, because the thread's other shards come next. */
+  #applyAsRun(): boolean {
+    this.#machine.beginRun?.(this.#batch, this.#next);
+    try {
+      return this.#applyEach();
+    } finally {
+      this.#machine.endRun?.();
+    }
   }
 
   /** Applies the gathered commands from `#next` on, and returns false if the slice ends before the last one. */

@@ -1,0 +1,139 @@
+/**
+ * Runs (machine/kv/command-run) change no result. Random machines apply one log on the TypeScript kv machine, which has
+ * no runs, on the native one, and on the native one with slots that pause at random. The tests are skipped without the
+ * addon.
+ */
+import { deepStrictEqual } from 'node:assert';
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { LATEST_RULES } from '../../src/base/rules.ts';
+import { defineMachine } from '../../src/machine/define-machine.ts';
+import { encodeTrim, readOutcome } from '../../src/machine/kv/protocol/message-commands.ts';
+import { encodeRequest } from '../../src/machine/kv/protocol/request.ts';
+import { nativeOpener } from '../../src/machine/native-machine.ts';
+import { loadNative, type NativeBinding } from '../../src/platform/addon/binding.ts';
+import { BindingScope } from '../../src/platform/addon/scoped-binding.ts';
+import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
+import { AppliedMachine } from '../support/applied-machine.ts';
+import { effort } from '../support/effort.ts';
+import { codecsOf, definitionOf, historyAfter, payloadsOf, stories } from '../support/random-machines.ts';
+
+const { binding } = loadNative('auto');
+const test = suite('runs of commands');
+const withAddon = binding === undefined ? test.skip : test;
+
+type Defined = ConstructorParameters<typeof AppliedMachine>[0];
+
+function open(machine: Defined, addon?: NativeBinding, slice?: TimeSlice): AppliedMachine {
+  const options = { shards: 1, ...(addon && { openNative: nativeOpener(addon, 0, 0) }) };
+  return new AppliedMachine(machine, options, {}, slice);
+}
+
+const imageOf = ({ applier }: AppliedMachine): Buffer =>
+  Buffer.concat(Array.from({ [Symbol.iterator]: () => applier.image() }, (chunk) => chunk.slice()));
+
+/** A slice that ends after the numbers of clock readings in `gaps`, in turn. */
+function sliceOf(gaps: number[]): TimeSlice {
+  let [turn, left] = [0, gaps[0]];
+  const ms = Float64Array.of(1);
+  const read = (): void => {
+    ms[0] += 1;
+    if (--left > 0) return;
+    ms[0] += 1000;
+    left = gaps[++turn % gaps.length];
+  };
+  return new TimeSlice({ ms, read }, 1000);
+}
+
+const counter = defineMachine({
+  state: 'store',
+  apply(state, names: string[]) {
+    for (const name of names) state.put(name, (state.get<number>(name) ?? 0) + 1);
+  },
+  query: (state) => state.get('count'),
+});
+
+withAddon('replies, digests, changes and snapshots are the same with runs, wherever they end', () => {
+  const gaps = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 });
+  const property = fc.property(stories, gaps, (story, gaps) => {
+    const scope = new BindingScope(binding as NativeBinding);
+    const machine = defineMachine(definitionOf(codecsOf()[story.codec]) as never) as Defined;
+    const replicas = [open(machine), open(machine, scope.binding), open(machine, scope.binding, sliceOf(gaps))];
+    const neighbour = open(counter, scope.binding);
+    replicas[2].onPause = () => neighbour.propose('a', ['x']);
+    for (const replica of replicas) if (story.rules > 1) replica.raiseRules(story.rules);
+    let relayed: Uint8Array[] = [];
+    for (const batch of story.batches) {
+      for (const replica of replicas) replica.logTimeMs += batch.elapsedMs;
+      const payloads = payloadsOf(story, batch, replicas[0].logTimeMs);
+      const middle = payloads.length >> 1;
+      payloads.splice(middle, 0, ...relayed);
+      const [expected, whole] = replicas.map((replica) => replica.apply(...payloads));
+      deepStrictEqual(whole, expected);
+      const trims = relayed.map(() => readOutcome(expected[middle]));
+      const [changes, ...others] = replicas.map((replica) => {
+        for (const { cursor, deferred } of trims)
+          if (cursor !== undefined) replica.apply(encodeTrim(0, cursor, deferred));
+        const query = historyAfter(0);
+        const bytes = Uint8Array.of(...query, ...new Uint8Array(-query.length & 7));
+        replica.applier.query(bytes, new Int32Array(bytes.buffer), 0, query.length, 1 << 20);
+        return [
+          replica.applier.digest,
+          Buffer.from(replica.applier.queryBytes.subarray(0, replica.applier.queryLength)),
+        ];
+      });
+      for (const other of others) deepStrictEqual(other, changes);
+      relayed = replicas[0].machine.messages?.outbox.collect(0, 1 << 16, 1).map((command) => command.slice()) ?? [];
+      if (batch.restarts) replicas[1].restart(machine);
+    }
+    const [expected, ...images] = replicas.map(imageOf);
+    scope.release();
+    for (const image of images) assert.ok(image.equals(expected), 'the snapshots differ');
+  });
+  fc.assert(property, { numRuns: effort(40, 2000) });
+});
+
+/** Returns a replica that has learned which names its commands read, and the log of its calls to the addon. */
+function counted(): { replica: AppliedMachine; calls: string[]; command(key: string, ...names: string[]): Uint8Array } {
+  const calls: string[] = [];
+  const addon = { ...binding } as Record<string, (...args: unknown[]) => unknown>;
+  for (const name of ['ReadAhead', 'ApplyPending', 'PortQuery', 'PortApply']) {
+    const call = addon[`machine${name}`];
+    addon[`machine${name}`] = (...args) => calls.push(name) && call(...args);
+  }
+  const replica = open(counter, addon as unknown as NativeBinding);
+  replica.raiseRules(LATEST_RULES);
+  const command = (key: string, ...names: string[]): Uint8Array => replica.protocol.encodeCommand(key, names);
+  replica.apply(encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, command('k')));
+  replica.apply(...Array.from({ length: 64 }, () => command('k', 'count')));
+  calls.length = 0;
+  return { replica, calls, command };
+}
+
+withAddon('a group of commands with ids costs two calls, and so does a single command', () => {
+  const { replica, calls, command } = counted();
+  const withId = (n: number): Uint8Array =>
+    encodeRequest(new Uint8Array(16).fill(n), new Uint8Array(8), 1000, command(`k${n % 5}`, 'count')).slice();
+  replica.apply(...Array.from({ length: 64 }, (_, i) => withId(i + 1)));
+  replica.apply(command('k1', 'count'));
+  assert.equal(calls, ['ReadAhead', 'ApplyPending', 'ReadAhead', 'ApplyPending']);
+  assert.is(replica.read('k1'), 14);
+});
+
+withAddon('another name waits only for the writes under its own routing key', () => {
+  const { replica, calls, command } = counted();
+  replica.apply(command('a', 'rare'), command('b', 'rare'), command('a', 'rare'));
+  assert.equal(calls, ['ReadAhead', 'PortQuery', 'PortQuery', 'ApplyPending', 'PortQuery', 'ApplyPending']);
+});
+
+withAddon('the names follow a change of the workload', () => {
+  const { replica, calls, command } = counted();
+  for (let i = 0; i < 40; i++) {
+    calls.length = 0;
+    replica.apply(...Array.from({ length: 64 }, () => command('k', 'other')));
+  }
+  assert.equal(calls, ['ReadAhead', 'ApplyPending']);
+});
+
+test.run();
