@@ -3,6 +3,7 @@
  * build runs in the same process, and the measurements alternate.
  *
  *   ledger           4,096 callers transfer between 100,000 accounts, kept in a Map or in the kv store
+ *   number, object, five-keys   one command's work beside a Redis script and plain JavaScript (shapes.ts)
  *   timers           the ledger's time per command with 1,000,000 pending timers and with none; how late a timer fires
  *   messages         the CPU time and latency of a transfer between two shards, against a command on one key
  *   migration        the time to migrate 1,000,000 and 10,000,000 keys of a store-backed machine, and the elections caused
@@ -21,6 +22,7 @@ import type { Figures } from '../../harness/row.ts';
 import { sampleRate } from '../../harness/sampling.ts';
 import { PromiseLoad } from '../../loads/promise-load.ts';
 import { messages } from './messages.ts';
+import { compareShape, SHAPES } from './shapes.ts';
 
 const CALLERS = 4096;
 const ROUNDS = 5;
@@ -67,8 +69,12 @@ type Opened = Awaited<ReturnType<typeof openCluster<Machine<unknown, unknown, un
 type Window = (ms: number) => Promise<number>;
 
 export function machinesCases(): BenchCase[] {
+  const shapes = Object.entries(SHAPES).map(
+    ([name, shape]) => [name, (context: Context) => compareShape(shape, OWN, baseOf(context), context)] as const,
+  );
   const runs = {
     ledger,
+    ...Object.fromEntries(shapes),
     timers,
     messages,
     migration,
