@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import type { Overview } from '../../../src/api/overview.ts';
 import { lock } from '../../../src/client/recipes/index.ts';
 import { kv } from '../../../src/index.ts';
+import type { Job } from './costly-machine.ts';
 import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
 import type { Host } from './host.ts';
 import type { Operator } from './operator.ts';
@@ -185,6 +186,32 @@ for (const [kind, each] of [
       );
       expectAtLeast((count * COST_MS) / tookMs, 0.75, 'the share of the capacity');
       expectAtMost(slowestMs, BYSTANDER_MS_MAX, "the bystander's latency");
+    }));
+
+// Nodes of equal speed are busy at the same time, so none of them would notice that the leader is silent.
+const BURSTS: Record<string, (node: CostlyNode, all: Job[]) => Promise<unknown>> = {
+  commands: (node, all) => Promise.all(all.map((job) => node.propose(KEYS[0], job))),
+  queries: (node, all) => Promise.all(all.map((job) => node.read(KEYS[0], job))),
+  timers: (node, later) => node.propose(KEYS[0], { ms: 0, later }),
+  messages: (node, later) => node.propose(KEYS[0], { ms: 0, later, to: KEYS[1] }),
+};
+
+for (const [kind, send] of Object.entries(BURSTS))
+  test(`a leader keeps leading through ${kind} that keep it busy for longer than its followers`, () =>
+    onCostlyNodes(async (operator, hosts) => {
+      const { world } = operator.around;
+      const all = jobs(0, 50);
+      let count = 0;
+      world.costOf = (ms) => {
+        if (ms === 0 || world.current.process !== hosts[0].process) return 0;
+        count += 1;
+        return 6 * ms;
+      };
+      await undisturbed(operator, hosts, async () => {
+        await at(hosts[0], (node) => send(node, all));
+        await operator.until(`the leader has run all ${kind}`, () => count >= all.length);
+        await appliedAt(hosts[0]);
+      });
     }));
 
 test('an overloaded shard leaves another shard of its worker its turns', () =>

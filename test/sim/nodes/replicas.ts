@@ -165,6 +165,8 @@ export class ReplicaOracle {
   #checkTime(applier: Applier, shard: number, [bytes, , offset, length]: Value, hasCommands: boolean): void {
     const { world } = this.#operator.around;
     if (!this.#isAgreed || world.current.isDead || applier.term === 0) return;
+    // A tool that opens a restored backup has shards of the same numbers, but its own log time.
+    if (!this.#operator.members.some(({ process }) => process === world.current.process)) return;
     const checker = this.#logTimes.get(shard) ?? new LogTimeChecker(1, 2);
     this.#logTimes.set(shard, checker);
     checker.onSlot(applier.logTimeMs, world.now);
