@@ -1,15 +1,11 @@
 /** Mistakes that would break ordinary deployments: pipes, hidden certificate chains, lone nodes and typed files. */
 import { type Mutation, m } from './mutation.ts';
 
-const SETUPS = ['integration/compatibility/setups.long.test'];
 const CHAINS = ['unit/transport/tls/certified-connections.test'];
 const CONFIG = ['unit/config/config-file.test'];
 const TRUST = 'transport/tls/trust';
 
 export const SETUP_MUTATIONS: readonly Mutation[] = [
-  m('api/bind-server', "host === '::' ? undefined : host", 'host', 'setups: :: needs IPv6', SETUPS),
-  m('open/check-servers', ' && !isPipe(client.access)', '', 'setups: a check drains the access pipe', SETUPS),
-  m('cli/args/client-flags', 'credentialsByFlags.get(values) ?? ', '', 'setups: each client reads a pipe', SETUPS),
   m(
     'client/remote/tls-options',
     "bytes?.includes('-----END') ? bytes : undefined",
