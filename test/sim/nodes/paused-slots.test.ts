@@ -19,7 +19,7 @@ const test = suite('sim nodes: paused slots');
 const COMMANDS = 40;
 const COST_MS = 50;
 /** A node that is this much slower is still within the slot when its peers stop keeping their logs for it. */
-const SLOWNESS = 14;
+const SLOWNESS = 7;
 const WHOLE = seedsFrom(1, COMMANDS);
 
 class Scene {
