@@ -91,7 +91,8 @@ withAddon('replies, digests, changes and snapshots are the same with runs, where
     scope.release();
     for (const image of images) assert.ok(image.equals(expected), 'the snapshots differ');
   });
-  fc.assert(property, { numRuns: effort(40, 2000) });
+  // Shrinking a story takes minutes.
+  fc.assert(property, { numRuns: effort(40, 2000), endOnFailure: effort(true, false) });
 });
 
 /** Returns a replica that has learned which names its commands read, and the log of its calls to the addon. */
