@@ -15,8 +15,8 @@ import type { Process } from './world.ts';
 
 const test = suite('sim nodes: paused slots');
 
-/** The commands of the slot, which takes two seconds. */
-const COMMANDS = 40;
+/** The commands of the slot, which takes four seconds. */
+const COMMANDS = 80;
 const COST_MS = 50;
 /** A node that is this much slower is still within the slot when its peers stop keeping their logs for it. */
 const SLOWNESS = 7;
