@@ -101,6 +101,8 @@ export class WatchedMachines {
         // Derive the calendar time from log time, because the leader's real clock would make a run impossible to
         // reproduce from its seed.
         batch.calendarMs &&= START_MS + batch.logTimeMs;
+        // The checks follow each call, so it must not leave its handlers for later.
+        batch.takesSteps = false;
         watch(() => {
           const digest = machine.beginBatch(batch);
           if (machine.timerFailure !== undefined) throw new Error(machine.timerFailure);
@@ -137,6 +139,7 @@ export class WatchedMachines {
         watch(() => {
           const isRelayed = messages !== undefined && operationOf(command.bytes, command.offset, command.length) !== 0;
           const handled = messages?.handled;
+          command.takesSteps = false;
           machine.apply(command, reply);
           this.#compare(command.number, reply, declaredBy(module).version);
           compareEarly(command, `The states after command ${command.number}`, hash);
