@@ -38,7 +38,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'load: a node that serves nothing reports progress',
     PROGRESS,
   ),
-  m('client/remote/http-client', 'uploadMs > NOTICE_MS', 'false', 'load: an upload over HTTP is copied', HTTP),
+  m('client/remote/http-client', 'uploadMs > this.pool.stallMs', 'false', 'load: an upload over HTTP is copied', HTTP),
   m('client/remote/http-client', 'signal?.onProgress?.();', '', 'load: a download over HTTP is copied', HTTP),
   m(WINDOW, 'leftMs < neededMs', 'false', 'load: a call is sent just before its deadline', OVERLOAD),
   m(WINDOW, 'leftMs < batch.timeoutMs / 2', 'false', 'load: a client never recovers from an outage', OVERLOAD),

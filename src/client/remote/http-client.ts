@@ -9,7 +9,6 @@ import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../../api/cluster-id
 import { socketLookup } from '../../api/name-lookup.ts';
 import { type WireDetails, withWireDetails } from '../../api/refusals.ts';
 import { REFUSED_CERTIFICATE_HEADER } from '../../api/refused-certificate.ts';
-import { NOTICE_MS } from '../../api/resp-runs.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
 import { ClusterGuard } from './cluster-guard.ts';
 import { SLOW_BYTES_PER_MS } from './link-monitor.ts';
@@ -255,7 +254,8 @@ export class HttpClient {
         else reject(broken('closed the connection before it answered (if the port uses TLS, write https://)'));
       });
       const uploadMs = Math.min((body?.length ?? 0) / SLOW_BYTES_PER_MS, UPLOAD_SHARE * remainingMs);
-      if (uploadMs > NOTICE_MS) signal.onProgress?.(uploadMs);
+      // This replaces the usual wait. Their sum could pass the deadline, and the client would never leave a silent node.
+      if (uploadMs > this.pool.stallMs) signal.onProgress?.(uploadMs - this.pool.stallMs);
       request.end(body);
     });
   }

@@ -160,8 +160,10 @@ test('a large upload is announced as a quiet time, and each part of a response a
   };
   await post(BYTES, 9000);
   await post(new Uint8Array(32_000), 9000);
-  await post(new Uint8Array(32_000), 900);
-  assert.equal(reports, [0, 1000, 300]);
+  await post(new Uint8Array(32_000), 1500);
+  // The pool adds its 400 ms to each quiet time, so a call with a short timeout must get none.
+  await post(new Uint8Array(32_000), 500);
+  assert.equal(reports, [0, 600, 100]);
 });
 
 test.run();
