@@ -15,6 +15,8 @@ export class ReadQueue {
   readonly #window = new RequestWindow(QUERIES_FIRST, QUERIES_MIN);
   /** The waiting batches, oldest first, each with the function that cancels its timer. */
   readonly #waiting = new Map<Batch, () => void>();
+  /** Yields the oldest waiting batch. A new iterator would step over all deleted entries, at a quadratic cost. */
+  #oldest: Iterator<[Batch, () => void]> | undefined;
   #inFlight = 0;
 
   /** `settle` receives the result of each query. */
@@ -49,16 +51,19 @@ export class ReadQueue {
     if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch.timeoutMs);
     else this.#window.onFailure(sentAtMs, batch.deadline);
     for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
-    if (this.#waiting.size > 0) this.#advance();
+    this.#advance();
   }
 
   #advance(): void {
-    for (const [batch, cancelGuard] of this.#waiting) {
+    while (this.#waiting.size > 0) {
       if (this.#inFlight >= this.#window.size) return;
+      this.#oldest ??= this.#waiting.entries();
+      const [batch, cancelGuard] = this.#oldest.next().value;
       cancelGuard();
       this.#waiting.delete(batch);
       if (this.#window.isTooLate(batch)) this.#fail(batch, this.#window.refusalOf(batch));
       else void this.#send(batch);
     }
+    this.#oldest = undefined;
   }
 }
