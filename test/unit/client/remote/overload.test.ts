@@ -158,6 +158,32 @@ test("a renewal overtakes its holder's waiting commands, and is the only call th
   await service.settle(held.release());
 });
 
+test('a leased key whose write has waited behind a burst is renewed', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  const store = kv(client);
+  const lease = await service.settle(store.lease({ ttlMs: 1800 }));
+  service.costMs = 2;
+  await service.settle(
+    Promise.all([...range(1500).map((n) => client.propose('k', withId(n))), store.put('k', 'v', { lease })]),
+  );
+  await service.time.pass(4000);
+  assert.is((await service.settle(store.get('k')))?.value, 'v');
+  await service.settle(lease.release());
+});
+
+test('a release deletes a leased key whose write is still waiting behind a burst', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  const store = kv(client);
+  const lease = await service.settle(store.lease({ ttlMs: 1800 }));
+  service.costMs = 2;
+  const calls = [...range(1500).map((n) => client.propose('k', withId(n))), store.put('k', 'v', { lease })];
+  await service.time.pass(2600);
+  await service.settle(Promise.all([...calls, lease.release()]));
+  assert.is(await service.settle(store.get('k')), undefined);
+});
+
 test("a renewal leaves a silent node soon, although the client's other calls have been slow", async () => {
   await using service = new VirtualService();
   const { client } = service;
