@@ -171,7 +171,7 @@ export const FLAGS: readonly Flag[] = [
   flag(
     'base',
     '',
-    'a built checkout that the default run, service, workloads, distance, calls and machines alternate with',
+    'a built checkout that the default run, service, workloads, distance, calls, machines and overload compare with',
     {
       allowed: 'a path',
       parse: (text) => text,

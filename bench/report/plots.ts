@@ -112,16 +112,17 @@ function shards(rows: readonly Row[]): Plot {
 function overload(rows: readonly Row[]): Plot {
   const curve = (row: Row, prefix: string): { x: number; y: number }[] =>
     Object.keys(row).flatMap((field) => {
-      const percent = new RegExp(`^${prefix}(\\d+)Goodput$`).exec(field)?.[1];
-      return percent === undefined ? [] : { x: Number(percent) / 100, y: Number(row[field]) };
+      const at = new RegExp(`^(${prefix}\\d+)Goodput$`).exec(field)?.[1];
+      return at === undefined ? [] : { x: Number(row[`${at}Offered`]), y: Number(row[field]) };
     });
+  const dashed = { borderDash: [6, 4], backgroundColor: 'transparent' };
   const datasets = rows
     .flatMap((row, index) => {
       const color = colored([BLUE, ORANGE, GREEN, PURPLE][index] ?? GREY);
       const style = { ...color, pointStyle: ['circle', 'triangle', 'rectRot', 'rect'][index] };
       return [
         { label: row.case, data: curve(row, 'at'), ...style },
-        { label: `${row.case}, base build`, data: curve(row, 'baseAt'), borderDash: [6, 4], ...style },
+        { label: `${row.case}, base build`, data: curve(row, 'baseAt'), ...style, ...dashed },
       ];
     })
     .filter(({ data }) => data.length > 0);

@@ -85,16 +85,16 @@ test('a saved run is read back, also as a shell redirected it, and any other fil
 test('each plot takes its figures from its own cases', () => {
   const curve = row({ suite: 'calls', case: 'latency', at10PerSecond: 70, at10P50Us: 1000, at10P99Us: 3000 });
   const rows = [row({ cRaftPerSecond: 300 }), curve, row({ suite: 'shards', case: 'shards-4', opsPerSecond: 9 })];
-  rows.push(
-    row({ suite: 'overload', case: 'costly-commands', at50Goodput: 0.5, at200Goodput: 0.9, baseAt200Goodput: 0 }),
-  );
+  const offered = { at50Offered: 0.5, at200Offered: 1.4, baseAt200Offered: 2 };
+  const served = { at50Goodput: 0.5, at200Goodput: 0.9, baseAt200Goodput: 0 };
+  rows.push(row({ suite: 'overload', case: 'small-puts', ...offered, ...served }));
   const points = plotsOf(rows).map(({ config }) =>
     JSON.parse(JSON.stringify(config)).data.datasets.map(({ data }: { data: unknown }) => data),
   );
   const goodput = [
     [
       { x: 0.5, y: 0.5 },
-      { x: 2, y: 0.9 },
+      { x: 1.4, y: 0.9 },
     ],
     [{ x: 2, y: 0 }],
   ];
