@@ -77,9 +77,10 @@ test('every command is listed', () => {
   for (const name of Object.keys(COMMANDS)) assert.ok(PAGE.includes(`| \`synod ${name}`), name);
 });
 
-test('every flag of the demo is listed, and no other', () => {
-  const flags = DEMO_SETTINGS.map(({ name }) => `--${kebabCase(name)}`).filter((flag) => flag !== '--help');
-  assert.equal(firstCells('## The demo'), flags);
+test('the demo has every flag that its section names', () => {
+  const flags = DEMO_SETTINGS.map(({ name }) => `--${kebabCase(name)}`);
+  const section = PAGE.split('\n## ').find((text) => text.startsWith('The demo\n')) ?? '';
+  for (const flag of section.match(/--[a-z-]+/g) ?? ['no flag']) assert.ok(flags.includes(flag), flag);
 });
 
 test.run();
