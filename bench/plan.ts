@@ -49,7 +49,7 @@ async function stepsOf(suite: SuiteName, settings: Settings, isSelected: (name: 
   const stepOf = (one: BenchCase): Step => ({
     suite,
     names: [one.name],
-    seconds: START_SECONDS + CASE_TIMES * settings.seconds,
+    seconds: START_SECONDS + (one.times ?? CASE_TIMES) * settings.seconds,
     run: async (machine) => [await runCase(one, settings, machine)],
   });
   try {

@@ -28,6 +28,8 @@ export interface Context {
 export interface BenchCase {
   suite: string;
   name: string;
+  /** How long the case takes, as a multiple of `--seconds`, if that is unusually long. */
+  times?: number;
   run(context: Context): Promise<Figures>;
 }
 

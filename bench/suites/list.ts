@@ -34,7 +34,7 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
   },
   overload: {
     about: 'goodput against offered load on three nodes, from half to ten times their capacity',
-    cases: async () => (await import('./overload/overload.bench.ts')).overloadCases(),
+    cases: async (settings) => (await import('./overload/overload.bench.ts')).overloadCases(settings),
   },
   calls: {
     about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',

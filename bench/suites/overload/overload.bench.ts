@@ -37,10 +37,11 @@ const LOADS: Readonly<Record<string, Load>> = {
   'small-puts': { call: 'put', callers: [0, 1], inFlight: 2048 },
 };
 
-export function overloadCases(): BenchCase[] {
+export function overloadCases(planned: Context['settings']): BenchCase[] {
   return Object.entries(LOADS).map(([name, load]) => ({
     suite: 'overload',
     name,
+    times: (2 + LOAD_TIMES * PERCENTS.length) * (planned.base === '' ? 1 : 2),
     async run(context) {
       const { settings } = context;
       const [own, base] = distsOf(settings);
