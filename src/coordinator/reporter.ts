@@ -10,6 +10,8 @@ export class Reporter {
   isHeard: (event: Problem) => boolean = () => false;
   /** Unlike a listener for `progress`, this is called even while the recovery blocks this thread. */
   onRecovering: ((what: string, bytes: number, total: number) => void) | undefined;
+  /** Is appended to each report of a divergence. */
+  divergenceNote = '';
   readonly tell: <Name extends keyof EngineEvents>(event: Name, ...details: EngineEvents[Name]) => void;
   readonly #logger: Logger | undefined;
   readonly #processWarnings = new ProcessWarnings();
@@ -35,8 +37,9 @@ export class Reporter {
     this.#showIfUnheard(event, text, code);
   }
 
-  readonly divergence = (shard: number, text: string): void => {
+  readonly divergence = (shard: number, finding: string): void => {
     const code = 'ERR_SYNOD_NONDETERMINISTIC';
+    const text = finding + this.divergenceNote;
     this.error('warning', { shard, code }, text, code);
     this.tell('warning', text);
   };

@@ -5,6 +5,7 @@ import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.t
 import type { ClusterOptions } from '../config/index.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import type { Opened } from '../engine/typed-handle.ts';
+import { ON_TEST_THREAD } from '../machine/environment/mistakes.ts';
 import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 import { encodeSummary, readSummary } from '../machine/kv/protocol/message-commands.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
@@ -50,9 +51,13 @@ export async function openTestCluster<M = unknown>(
   const defaults = { replicas: 1, shards: 1, ...(machineValueOf(options) && { spinUs: 0 }) };
   const cluster = await openClusterWith<M>({ ...defaults, ...options, durability: 'memory' }, true);
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
-  const definition = (inBytes as Cluster).coordinator.parts.machine?.machine.definition as
-    | { onTimer?: unknown; state?: unknown }
-    | undefined;
+  const { coordinator } = inBytes as Cluster;
+  const machine = coordinator.parts.machine?.machine;
+  const definition = machine?.definition as { onTimer?: unknown; state?: unknown } | undefined;
+  if (machine?.given !== undefined) {
+    coordinator.calls.router.divergenceRemedy = ON_TEST_THREAD;
+    coordinator.reporter.divergenceNote = ` ${ON_TEST_THREAD}`;
+  }
   const realNow = realWallClock();
   let advancedMs = 0;
   const advance = async (ms: number): Promise<void> => {

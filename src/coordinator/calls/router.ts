@@ -108,6 +108,8 @@ export class Router {
   onFull: (() => void) | undefined;
   /** True in the handle of a port. Its thread may make a call before it has read that the engine is closing. */
   isInOtherThread = false;
+  /** Ends the errors about replicas that have diverged. */
+  divergenceRemedy = DIVERGENCE_RUNBOOK;
   readonly #groups: GroupView[];
   readonly #host: RouterHost;
   readonly #hosted: readonly MemberIndex[];
@@ -276,7 +278,7 @@ export class Router {
       const view = this.#groups[group];
       this.#checkErrors(group, view);
       if (!this.#isInDoubt(view)) view.doubt = undefined;
-      else view.doubt ??= this.#offerOthers(describeDoubt(group));
+      else view.doubt ??= this.#offerOthers(describeDoubt(group, this.divergenceRemedy));
       view.isStateFull = isAnyStateFull(view.statuses);
       changed += this.#isWhole ? this.#followLeader(group, view) : this.#routeLocally(group, view);
     }
@@ -362,7 +364,7 @@ export class Router {
       if (status.error === 0 || ((view.stopped >>> replica) & 1) === 1) continue;
       view.stopped |= 1 << replica;
       const member = this.#hosted[replica];
-      const error = this.#offerOthers(describeError(group, member, status));
+      const error = this.#offerOthers(describeError(group, member, status, this.divergenceRemedy));
       if (this.#isFatal(view, member, status)) view.failure = error;
       this.#host.onGroupError(group, member, error);
     }
@@ -415,16 +417,21 @@ function isAnyStateFull(statuses: readonly StatusReader[]): boolean {
 
 const DIVERGENCE_RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
 
-function describeDoubt(group: GroupId): SynodError {
+function describeDoubt(group: GroupId, remedy: string): SynodError {
   return new SynodError(
     'ERR_SYNOD_NONDETERMINISTIC',
     `The replicas of shard ${group} differ, and no majority agrees with this one, so it answers no calls. ` +
-      `Start all members. ${DIVERGENCE_RUNBOOK}`,
+      `Start all members. ${remedy}`,
   );
 }
 
 /** Converts the error code in a replica's shared-memory status to a `SynodError`. */
-export function describeError(group: GroupId, replica: MemberIndex, status: StatusReader): SynodError {
+export function describeError(
+  group: GroupId,
+  replica: MemberIndex,
+  status: StatusReader,
+  remedy = DIVERGENCE_RUNBOOK,
+): SynodError {
   const where = `shard ${group}, replica ${replica}, slot ${status.errorSlot}`;
   switch (status.error) {
     case GROUP_ERROR_MACHINE:
@@ -439,7 +446,7 @@ export function describeError(group: GroupId, replica: MemberIndex, status: Stat
         'ERR_SYNOD_NONDETERMINISTIC',
         `This replica has diverged: its results are not those of a majority (${culprit}), so it answers no reads ` +
           'and casts no votes. Its code, packages, locale or release of Node.js differ, or apply is not ' +
-          `deterministic. ${SEE_SAFE_CODE} ${DIVERGENCE_RUNBOOK}`,
+          `deterministic. ${SEE_SAFE_CODE} ${remedy}`,
       );
     }
     case GROUP_ERROR_FORKED:

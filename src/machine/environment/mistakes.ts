@@ -8,6 +8,11 @@ import { setStackLimit } from '../../base/stack-limit.ts';
 /** Ends the messages about code that is not deterministic. */
 export const SEE_SAFE_CODE = 'See "What is safe in apply" in src/docs/machines.md of the synod package.';
 
+/** Ends the messages about replicas that differ, if they all run one machine on the thread of a test. */
+export const ON_TEST_THREAD =
+  "In this test cluster, the replicas share the variables of the machine's modules, and a library that saved " +
+  "Math.random or Date.now at its import keeps the real one. To run it as in production, pass the machine's path.";
+
 /** The errors that JavaScript itself throws at faulty code. */
 const BUG_NAMES: readonly string[] = ['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError', 'URIError'];
 

@@ -123,6 +123,16 @@ test('bugs and random values from crypto are reported once, and the state is ref
   assert.is(warnings.filter((text) => text.includes('crypto.randomUUID()')).length, 1);
 });
 
+test('replicas that diverge on the calling thread name the path as the remedy', async () => {
+  const { random } = Math;
+  const errors: string[] = [];
+  const logger = { ...collectWarnings().logger, error: (_fields: unknown, text: string) => void errors.push(text) };
+  await using cluster = await openTestCluster({ machine: running(() => random()), replicas: 3, logger });
+  let failure = '';
+  while (failure === '') failure = await cluster.propose('ann', null).then(() => '', String);
+  for (const text of [failure, errors[0]]) assert.match(text, /saved Math\.random.*pass the machine's path/);
+});
+
 test('a restarted worker replays the log with the same machine, on the same thread', async () => {
   let calls = 0;
   const machine = running(() => ++calls && Math.random());
