@@ -9,7 +9,6 @@ import { fileURLToPath } from 'node:url';
 import { SynodError } from '../base/errors.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { AnyMachine, Opened } from '../engine/typed-handle.ts';
-import { refuseOpenInWorker } from '../machine/environment/import-cycle.ts';
 import { callersOf, type Origin, originOf, urlOfScript } from '../machine/environment/origin.ts';
 import { type CodeFiles, changedFiles, codeChanged, readCode } from '../machine/environment/pinned-code.ts';
 import { exportsOf, type GivenMachine, overridingMachine } from '../machine/hosting/load.ts';
@@ -50,20 +49,22 @@ export function machineValueOf(options: WithMachine<object, unknown> | undefined
 }
 
 /**
- * Returns the URL from which workers load `machine`, or rejects with ERR_SYNOD_MACHINE_MODULE. Call it before the first
- * `await` of an open, while the caller is on the stack.
+ * Returns the URL from which workers load `machine`, or throws ERR_SYNOD_MACHINE_MODULE. Call it before the first `await`
+ * of an open, while the caller is on the stack. `checkMachine` must then resolve before a worker starts.
  */
-export async function locateMachine(machine: AnyMachine): Promise<string> {
+export function locateMachine(machine: AnyMachine): string {
   const origin = originOf(machine) as Origin;
-  const code = codeOf(origin);
-  const refused = refusalToLoad(origin, code);
+  const refused = refusalToLoad(origin, codeOf(origin));
   if (refused !== undefined) throw refused;
-  const url = urlOfScript(origin.script);
-  refuseOpenInWorker(url);
-  const [changed] = changedFiles(code);
+  return urlOfScript(origin.script);
+}
+
+/** Rejects with ERR_SYNOD_MACHINE_MODULE if workers would find other code or another machine at its URL. */
+export async function checkMachine(machine: AnyMachine): Promise<void> {
+  const origin = originOf(machine) as Origin;
+  const [changed] = origin.code === undefined ? [] : changedFiles(origin.code);
   if (changed !== undefined) throw codeChanged(changed);
-  await checkExport(machine, origin, url);
-  return url;
+  await checkExport(machine, origin, urlOfScript(origin.script));
 }
 
 /** Prepares a machine for the calling thread. Only the threads of `openPort` need its module, if it has one. */

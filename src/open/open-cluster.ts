@@ -19,7 +19,7 @@ import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-
 import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { checkServers } from './check-servers.ts';
-import { giveMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
+import { checkMachine, giveMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
 import { startClusterMonitor } from './start-monitor.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
 
@@ -48,9 +48,10 @@ export async function openClusterWith<M>(
 ): Promise<Opened<Cluster, M>> {
   const value = machineValueOf(options);
   const given = isForTests && value !== undefined ? giveMachine(value) : undefined;
-  const located = value === undefined ? options : { ...options, machine: given?.name ?? (await locateMachine(value)) };
+  const located = value === undefined ? options : { ...options, machine: given?.name ?? locateMachine(value) };
   const config = pinDirectory(validateOptions(located as ClusterOptions));
   refuseOpenInWorker(config.machine);
+  if (value !== undefined && given === undefined) await checkMachine(value);
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
   await checkServers(config);

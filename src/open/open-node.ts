@@ -33,7 +33,7 @@ import { lockDirectory } from '../storage/datadir/lock.ts';
 import { isResharding } from '../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
 import { checkServers } from './check-servers.ts';
-import { locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
+import { checkMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
 import { startNodeMonitor } from './start-monitor.ts';
 import { type NodeStart, startNode } from './start-node.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
@@ -59,9 +59,10 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  */
 export async function openNode<M = unknown>(options: WithMachine<NodeOptions, M>): Promise<Opened<Node, M>> {
   const value = machineValueOf(options);
-  const located = (value === undefined ? options : { ...options, machine: await locateMachine(value) }) as NodeOptions;
+  const located = (value === undefined ? options : { ...options, machine: locateMachine(value) }) as NodeOptions;
   const config = pinNodePaths(validateNodeOptions(located));
   refuseOpenInWorker(config.machine);
+  if (value !== undefined) await checkMachine(value);
   await awaitDirectory(config);
   await checkServers(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {

@@ -20,7 +20,9 @@ export const HOSTING_MUTATIONS: readonly Mutation[] = [
   m(OPTION, 'file === entry', 'false', "hosting: workers load the program's entry", VALUE),
   m(OPTION, 'other.site !== origin.site', 'false', 'hosting: workers run another machine of the same file', VALUE),
   m(OPTION, 'changed !== undefined', 'false', 'hosting: workers run newer code than was imported', VALUE),
-  m(ORIGIN, ' && position <= last.position', '', 'hosting: a top-level await restarts the count of machines', VALUE),
+  m(ORIGIN, 'position <= last.position', 'true', 'hosting: a top-level await restarts the count of machines', VALUE),
+  m(ORIGIN, ' || isEdited(last.code)', '', 'hosting: an edited module is refused after its reload', VALUE),
+  m(ORIGIN, 'frame.isEval()', 'false', "hosting: a module that Vite's server has loaded is refused", VALUE),
   m(ORIGIN, 'definition.isPast = true;', '', "hosting: a module's second evaluation is refused", VALUE),
   m(BUILD, 'clock.wallMs = realWallClock();', ';', "hosting: a test's fake date becomes the calendar", GIVEN),
   m(

@@ -6,7 +6,7 @@ import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { setStackLimit } from '../../base/stack-limit.ts';
 import { isWorkerThread } from './import-cycle.ts';
-import { type CodeFiles, readCode } from './pinned-code.ts';
+import { type CodeFiles, changedFiles, readCode } from './pinned-code.ts';
 
 export interface Origin {
   /**
@@ -59,16 +59,21 @@ function isTopLevel(frame: NodeJS.CallSite, at: number, frames: readonly NodeJS.
   const line = (frame as { getEnclosingLineNumber?(): number | null }).getEnclosingLineNumber?.() ?? 1;
   // A module that awaits another's function, as a program's entry does, does not define what that function creates.
   if ((frame as { isAsync?(): boolean }).isAsync?.() === true && scriptOf(frame) !== scriptOf(frames[0])) return false;
-  return !frame.getFunctionName() && line <= 1 && scriptOf(frames[at + 1]) !== scriptOf(frame);
+  // Vite's server evaluates a module with the constructor of functions, where V8 calls each function without a name `eval`.
+  const isUnnamed = !frame.getFunctionName() || (frame.getFunctionName() === 'eval' && frame.isEval());
+  return isUnnamed && line <= 1 && scriptOf(frames[at + 1]) !== scriptOf(frame);
 }
 
 /** The last definition of each module. `isPast` is set once the code that made it has returned to the event loop. */
 const definitions = new Map<string, { ordinal: number; position: number; isPast: boolean; code: Origin['code'] }>();
 
+const isEdited = (code: Origin['code']): boolean => code !== undefined && changedFiles(code).length > 0;
+
 /** Counts a definition at `position` of a module's text. The count starts over when the module is evaluated again. */
 function countDefinition(script: string, position: number): Origin {
   const last = definitions.get(script);
-  const isFirst = last === undefined || (last.isPast && position <= last.position);
+  // An edit may have moved the first definition further down.
+  const isFirst = last === undefined || (last.isPast && (position <= last.position || isEdited(last.code)));
   const code = isFirst ? (isWorkerThread() ? undefined : readCode(urlOfScript(script))) : last.code;
   const definition = { ordinal: isFirst ? 0 : last.ordinal + 1, position, isPast: false, code };
   definitions.set(script, definition);

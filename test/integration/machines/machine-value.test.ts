@@ -1,6 +1,6 @@
 /** `machine` takes the imported machine, whose file the workers load. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -8,7 +8,7 @@ import { runInThisContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, defineMachine, type MachineHandle, openCluster, openNode } from '../../../src/index.ts';
-import { locateMachine } from '../../../src/open/machine-option.ts';
+import { checkMachine } from '../../../src/open/machine-option.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 import { freePorts } from '../../support/node-process.ts';
@@ -45,6 +45,17 @@ test('a directory opens with the imported machine and with its URL, and the call
   assert.is(await add(cluster, 3), 5);
   // Options without a type still give a handle that takes bytes.
   void (async (): Promise<Cluster> => openCluster(JSON.parse('{}')).then((opened) => opened));
+});
+
+test('a relative directory is resolved at the call, before the machine is checked', async () => {
+  using modules = new MachineModules();
+  using later = new MachineModules();
+  const cwd = process.cwd();
+  process.chdir(modules.root);
+  const opening = openCluster({ machine: tally, directory: 'data', durability: 'fs', replicas: 1, shards: 1 });
+  process.chdir(later.root);
+  await (await opening.finally(() => process.chdir(cwd))).close();
+  assert.equal([existsSync(modules.data), existsSync(later.data)], [true, false]);
 });
 
 test('a node takes the machine, and a test cluster takes its module', async () => {
@@ -106,13 +117,24 @@ test('a machine is refused if its module exports a raw machine too, which worker
   assert.is(await cluster.read('ann', null), 2);
 });
 
-/** Evaluates a module as Vitest does: in a wrapper, and under its path. */
-async function evaluateCopy({ root }: MachineModules, name: string): Promise<Record<string, typeof tally>> {
+/** The wrappers in which these tools evaluate a module under its path. */
+const WRAPPERS = {
+  vitest: (body: string, filename: string) =>
+    runInThisContext(`async (defineMachine, exports) => {${body}}`, { filename }),
+  vite: (body: string, filename: string) =>
+    Reflect.construct((async () => {}).constructor, ['defineMachine', 'exports', `${body}\n//# sourceURL=${filename}`]),
+};
+
+async function evaluateCopy(
+  { root }: MachineModules,
+  name: string,
+  wrap = WRAPPERS.vitest,
+): Promise<Record<string, typeof tally>> {
   const filename = join(root, name);
   const text = readFileSync(filename, 'utf8').replace(/^import.*/, '');
   const body = text.replace('export default', 'exports.default =').replaceAll('export const ', 'exports.');
   const exports = {};
-  await runInThisContext(`async (defineMachine, exports) => {${body}}`, { filename })(defineMachine, exports);
+  await wrap(body, filename)(defineMachine, exports);
   return exports;
 }
 
@@ -120,13 +142,22 @@ test('in each further evaluation of a module, only the default of several equal 
   using modules = new MachineModules();
   const source =
     'export const early = make(1); await 0; export default make(2); export const late = [3, 4].map(make)[0];';
-  const url = write(modules, 'copied.mjs', source);
-  for (let evaluation = 0; evaluation < 2; evaluation++) {
-    const copy = await evaluateCopy(modules, 'copied.mjs');
-    assert.is(await locateMachine(copy['default']), url);
+  write(modules, 'copied.mjs', source);
+  for (const wrap of [WRAPPERS.vitest, WRAPPERS.vitest, WRAPPERS.vite]) {
+    const copy = await evaluateCopy(modules, 'copied.mjs', wrap);
+    await checkMachine(copy['default']);
     for (const name of ['early', 'late'])
-      assert.match(await failureOf(locateMachine(copy[name])), /copied\.mjs defines/);
+      assert.match(await failureOf(checkMachine(copy[name])), /copied\.mjs defines/);
   }
+});
+
+test('a module may be evaluated again after an edit that moves its machine down', async () => {
+  using modules = new MachineModules();
+  write(modules, 'edited.mjs', 'export default make(1);');
+  const before = await evaluateCopy(modules, 'edited.mjs');
+  write(modules, 'edited.mjs', 'const answer = 2; export default make(answer);');
+  await checkMachine((await evaluateCopy(modules, 'edited.mjs'))['default']);
+  assert.match(await failureOf(checkMachine(before['default'])), /edited\.mjs has changed/);
 });
 
 test('another machine of a CommonJS module is refused', async () => {
@@ -137,8 +168,8 @@ test('another machine of a CommonJS module is refused', async () => {
   writeFileSync(file, source);
   Reflect.set(globalThis, 'defineForTest', defineMachine);
   const { plans } = createRequire(file)(file);
-  assert.is(await locateMachine(plans[0]), pathToFileURL(file).href);
-  assert.match(await failureOf(locateMachine(plans[1])), /plans\.cjs defines/);
+  await checkMachine(plans[0]);
+  assert.match(await failureOf(checkMachine(plans[1])), /plans\.cjs defines/);
   Reflect.deleteProperty(globalThis, 'defineForTest');
 });
 
@@ -150,7 +181,7 @@ test('a machine is refused if one of its files has changed since the import, but
   write(modules, 'limit.mjs', 'export const limit = 2;');
   assert.match(await failureOf(open(machine)), /MACHINE_MODULE \S*limit\.mjs has changed.*Restart/);
   write(modules, 'limit.mjs', 'export const limit = 1;');
-  assert.is(await locateMachine(machine), url);
+  await checkMachine(machine);
 });
 
 test('an import cycle that only the workers enter at the machine is named', async () => {
