@@ -2,7 +2,7 @@
 
 /** The no-break spaces that word processors and web pages insert: the usual, the figure and the narrow one. */
 const NO_BREAK = '[\u00a0\u2007\u202f]';
-export const NO_BREAK_SPACE = new RegExp(NO_BREAK);
+const NO_BREAK_SPACE = new RegExp(NO_BREAK);
 /** Matches a no-break space in the indentation, or on either side of a key's colon. */
 const NEAR_KEY = new RegExp(`^[ \\t-]*${NO_BREAK}|^[^#]*?(?:${NO_BREAK} *:|: *${NO_BREAK})`);
 const JSON_POSITION = /(?: in JSON)? at position (\d+).*/s;

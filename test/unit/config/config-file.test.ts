@@ -131,10 +131,10 @@ test('quoted numbers and booleans, and no-break spaces in values, give the same 
     ['shards: 8\u00a0', 'shards: 8'],
   ])
     assert.equal(await valuesOf(typed), await valuesOf(clean), typed);
-  const kept = await read('kept.yaml', 'cluster: "7"\nmachineOptions: { port: "1", title: "Note\u00a0: a" }\nid: "x"');
+  const kept = await read('kept.yaml', 'cluster: "7"\nmachineOptions: { port: "1", title: "Note\u00a0: a" }');
   assert.equal(
     [...kept.values()].map(({ value }) => value),
-    ['7', { port: '1', title: 'Note\u00a0: a' }, 'x'],
+    ['7', { port: '1', title: 'Note\u00a0: a' }],
   );
 });
 
@@ -147,7 +147,8 @@ test('a file cannot bootstrap with a quoted boolean either', async () => {
 });
 
 test('a no-break space beside a key is named, unless the file fails for another reason', async () => {
-  for (const text of ['shards:~8\ncluster: a', 'shards~: 8', 'shards:~8', '~~shards: 8', 'tls: { ca:~a.pem }']) {
+  const inValues = ['members: [{ id: 1, host:~a, port: 1 }]', 'tls: { ca:~a.pem }'];
+  for (const text of ['shards:~8\ncluster: a', 'shards~: 8', 'shards:~8', '~~shards: 8', ...inValues]) {
     const message = await refusal('space.yaml', `id: 1\n${text.replaceAll('~', '\u00a0')}\n`);
     assert.match(message, /^space.yaml:2: a no-break space is next to a key; replace it with an ordinary space$/, text);
   }
@@ -156,6 +157,7 @@ test('a no-break space beside a key is named, unless the file fails for another 
     /^space.json:2: a no-break.* 1 more line$/,
   );
   assert.match(await refusal('other.yaml', 'cluster: "a\u00a0: b"\nid: 1\nid: 2'), /^other.yaml:3: Map keys/);
+  assert.match(await refusal('other.yaml', 'directory: "a\u00a0: b"\nid: "x"'), /^id \(.*:2\): "x" is invalid/);
 });
 
 test('YAML aliases are rejected, so that a small file cannot expand', async () => {
@@ -169,8 +171,7 @@ test('a list or a scalar is rejected as a configuration', async () => {
 });
 
 test('a prototype in a file is an unknown key', async () => {
-  const layer = await read('proto.json', '{ "__proto__": { "shards": 9 } }');
-  assert.equal([...layer.keys()], ['__proto__']);
+  assert.match(await refusal('proto.json', '{ "__proto__": { "shards": 9 } }'), /^__proto__ .*: unknown option/);
   assert.is(({} as Record<string, unknown>)['shards'], undefined);
 });
 
