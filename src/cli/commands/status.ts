@@ -6,7 +6,7 @@ import { HttpClient } from '../../client/remote/http-client.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, clientOptionsOf, commandHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
 import { type FlagSetting, type FlagValues, numberIn, parseCall } from '../args/flags.ts';
-import { sentenceOf } from '../output/node-view.ts';
+import { summaryOf } from '../output/node-view.ts';
 import { Progress } from '../output/progress.ts';
 import { explainReadiness, explainUnverified } from '../output/readiness.ts';
 import { describeResharding } from '../output/resharding.ts';
@@ -69,7 +69,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
     const status = JSON.parse(text) as ClusterStatus | NodeStatus;
     const notes =
       'id' in status ? [explainUnverified(status), status.reshard && describeResharding(status.reshard)] : [];
-    console.log([await sentenceOf(client, status), ...notes, statusTable(status)].filter(Boolean).join('\n\n'));
+    console.log([await summaryOf(client, status), ...notes, statusTable(status)].filter(Boolean).join('\n\n'));
   }
   return EXIT_OK;
 }

@@ -9,6 +9,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { Monitor, type Observation } from '../../server/monitor/monitor.ts';
 import { observeOverview, observeStatus } from '../../server/monitor/observe.ts';
+import { REFUSED } from '../../server/monitor/refusal-remedies.ts';
 
 export interface NodeView {
   kind: Overview['kind'];
@@ -32,10 +33,11 @@ export function monitorOf(view: () => NodeView): Monitor {
   return new Monitor({ cluster: '', kind, self, canBreak: false, ...started, observe: () => view().observation });
 }
 
-/** Returns the one-line health summary, the same text that appears at the top of the dashboard. */
-export async function sentenceOf(client: HttpClient, status: ClusterStatus | NodeStatus): Promise<string> {
-  const { title, text } = (await overviewOf(client)) ?? monitorOf(() => viewOfStatus(status)).look(Date.now());
-  return `${title}. ${text}`;
+/** Returns the dashboard's one-line health summary, and a paragraph with the remedy for each member that is refused. */
+export async function summaryOf(client: HttpClient, status: ClusterStatus | NodeStatus): Promise<string> {
+  const health = (await overviewOf(client)) ?? monitorOf(() => viewOfStatus(status)).look(Date.now());
+  const refusals = health.problems.filter(({ what }) => what.endsWith(REFUSED));
+  return [`${health.title}. ${health.text}`, ...refusals.map(({ what, why }) => `${what}: ${why}`)].join('\n\n');
 }
 
 export async function jsonOf<Content>(client: HttpClient, path: string): Promise<Content> {

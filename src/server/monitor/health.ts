@@ -6,7 +6,7 @@
 import type { LogState, MemberOverview, Problem, Verdict } from '../../api/overview.ts';
 import { expiryProblems, fileProblems } from './credential-health.ts';
 import { describeFaults, joined, replicaProblems } from './faults.ts';
-import { findRemedy } from './refusal-remedies.ts';
+import { findRemedy, REFUSED } from './refusal-remedies.ts';
 
 export interface HealthInput {
   kind: 'node' | 'replica';
@@ -212,7 +212,7 @@ function problemsOf(member: MemberOverview): Problem[] {
   if (state === 'down' && member.refusal !== undefined) {
     const advice = [findRemedy(member.refusal) ?? [], 'The logs of both nodes have the details.'].flat().join(' ');
     const why = `The last handshake failed: ${member.refusal}. ${advice}`;
-    return [{ level: 'bad', since, what: `${name} cannot connect`, why, where, command: 'synod status' }];
+    return [{ level: 'bad', since, what: `${name} ${REFUSED}`, why, where, command: 'synod status' }];
   }
   if (state === 'down') {
     const why = 'No other member can reach it. Start it again, and it will catch up automatically.';

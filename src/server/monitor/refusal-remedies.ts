@@ -1,6 +1,9 @@
 /** What an operator should do about a member whose last connection ended for a given reason. */
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
 
+/** Follows a member's name in the problem that reports its refusal. */
+export const REFUSED = 'cannot connect';
+
 const CHECK_ADDRESS = 'Check its address in the members setting';
 const UPGRADE = 'Upgrade the older node, one release at a time.';
 
@@ -23,7 +26,7 @@ const REMEDIES: Readonly<Record<Reason, string | null>> = {
   shards: 'Give all nodes the same shards setting.',
   tooMany: 'Find the program that opens many connections to the peer port.',
   plainText: 'Set tls on all nodes, or set insecure on a trusted network.',
-  certificate: 'Renew or replace the certificate, and check tls.ca, tls.revoked and the clock on both nodes.',
+  certificate: 'Check that both nodes have tls, with a valid certificate, tls.ca and tls.revoked, and a correct clock.',
   keys: UPGRADE,
   wentBack: 'It reconnects as a member that has lost its state. If it has stopped, its log says how to start it.',
   runsElsewhere: 'Keep the process that has the latest data directory.',
