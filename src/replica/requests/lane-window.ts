@@ -88,18 +88,27 @@ export class LaneWindow {
   constructor(reader: LaneReader) {
     this.#reader = reader;
     this.#values[BYTES] = FIRST_BYTES;
+    this.#values[WORK_CALLS] = PRIOR_CALLS;
     this.restart();
   }
 
-  /** Forgets the calls in flight and their cost, when this replica begins to serve the lane. */
+  /** Forgets the calls in flight when the lane gets a new route. Their cost is kept, because a failover does not change it. */
   restart(): void {
     const values = this.#values;
-    values[DONE_END] = this.#reader.routedNumber;
+    const { routedNumber } = this.#reader;
+    // `workMs` includes the commands that were applied here while another replica served the lane.
+    if (this.workMs[0] > 0) values[WORK_CALLS] += Math.max(0, routedNumber - values[DONE_END]);
+    this.#fadeCost();
+    values[DONE_END] = routedNumber;
     values[TAKEN_END] = 0;
     values[PROBE_END] = 0;
     values[USED_AT] = Number.NEGATIVE_INFINITY;
-    values[WORK_CALLS] = PRIOR_CALLS;
-    this.workMs[0] = 0;
+  }
+
+  #fadeCost(): void {
+    const kept = Math.min(1, RECENT_WORK_MS / this.workMs[0], RECENT_CALLS / this.#values[WORK_CALLS]);
+    this.workMs[0] *= kept;
+    this.#values[WORK_CALLS] *= kept;
   }
 
   /**
@@ -162,9 +171,7 @@ export class LaneWindow {
       values[LEAST_LATENCY] = Math.min(values[LEAST_LATENCY] || ms, ms);
     values[BASE_LATENCY] = Math.max(values[LEAST_LATENCY], around.idleLatencyMs);
     const share = (QUEUE_MS + 2 * values[BASE_LATENCY]) / ms;
-    const kept = Math.min(1, RECENT_WORK_MS / this.workMs[0], RECENT_CALLS / values[WORK_CALLS]);
-    this.workMs[0] *= kept;
-    values[WORK_CALLS] *= kept;
+    this.#fadeCost();
     if (share >= 1) {
       const growth = Math.min(share, GROWTH_MAX);
       values[CALLS] = Math.min(Math.max(values[CALLS], growth * values[PROBE_CALLS]), SESSION_INFLIGHT_MAX);

@@ -65,6 +65,15 @@ test('a burst that fits its timeout completes in order, and another caller waits
   );
 });
 
+test('a lane that gets a new route, as after a failover, keeps the cost of its calls', async () => {
+  using worker = new CostlyWorker();
+  const caller = await worker.caller({ timeoutMs: 1000 });
+  await warmUp(worker, caller);
+  caller.lane.route(caller.lane.routedTo, caller.lane.routedSerial);
+  const outcomes = await worker.settle(range(500).map((id) => caller.propose(call(id, 5))));
+  assert.equal(new Set(outcomes.map(codeOf)), new Set(['ok', 'ERR_SYNOD_TIMEOUT']));
+});
+
 test('a first burst of 200 cheap commands shares one slot, and a large one needs no wait queue', async () => {
   using worker = new CostlyWorker();
   const caller = await worker.caller({ timeoutMs: 10_000, queueMax: 0 });
