@@ -60,6 +60,14 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'overload: calls have no window',
     CALLS,
   ),
+  m(WINDOW, 'extra = (WORK_MS_MIN *', 'extra = (0 *', 'overload: busy lanes keep unequal shares', CALLS),
+  m(
+    WINDOW,
+    'values[TAKEN_END] = 0;',
+    'values[TAKEN_END] = this.workMs[0] = 0;',
+    'overload: a new route forgets the cost',
+    CALLS,
+  ),
   m(WINDOW, 'share >= 1', 'true', 'overload: a window never shrinks', WINDOWS),
   m(
     WINDOW,

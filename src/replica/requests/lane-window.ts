@@ -28,7 +28,10 @@ const GROWTH_MAX = 4;
 export const FIRST_CALLS = 256;
 const FIRST_WORK_MS = 50;
 export const FIRST_BYTES = 1 << 16;
-/** However slow others make the shard, a lane keeps this much work and this many bytes in flight. */
+/**
+ * However slow others make the shard, a lane keeps this much work and this many bytes in flight. The work is added at
+ * each adaptation, so that busy lanes converge on equal shares.
+ */
 const WORK_MS_MIN = 2;
 export const BYTES_MIN = 1 << 14;
 const BYTES_MAX = 1 << 30;
@@ -172,14 +175,18 @@ export class LaneWindow {
     values[BASE_LATENCY] = Math.max(values[LEAST_LATENCY], around.idleLatencyMs);
     const share = (QUEUE_MS + 2 * values[BASE_LATENCY]) / ms;
     this.#fadeCost();
+    // A full window counts with its fraction of a call, or a small one could never grow.
+    const calls = Math.max(values[PROBE_CALLS], values[PROBE_CALLS] + 1 > values[CALLS] ? values[CALLS] : 0);
+    const extra = (WORK_MS_MIN * values[WORK_CALLS]) / this.workMs[0];
     if (share >= 1) {
       const growth = Math.min(share, GROWTH_MAX);
-      values[CALLS] = Math.min(Math.max(values[CALLS], growth * values[PROBE_CALLS]), SESSION_INFLIGHT_MAX);
+      values[CALLS] = Math.max(values[CALLS], Math.min(share * calls + extra, GROWTH_MAX * calls));
       values[BYTES] = Math.min(Math.max(values[BYTES], growth * values[PROBE_BYTES]), BYTES_MAX);
     } else {
-      values[CALLS] = Math.min(values[CALLS], Math.max(share * values[PROBE_CALLS], this.#callsIn(WORK_MS_MIN)));
+      values[CALLS] = Math.min(Math.min(values[CALLS], share * calls) + extra, GROWTH_MAX * values[CALLS]);
       values[BYTES] = Math.min(values[BYTES], Math.max(share * values[PROBE_BYTES], BYTES_MIN));
     }
+    values[CALLS] = Math.max(1, Math.min(values[CALLS], SESSION_INFLIGHT_MAX));
     // A single stall must not make the client refuse the calls that have waited for its end.
     values[LATENCY] = Math.max(0.8 * values[LATENCY], Math.min(ms, QUEUE_MS + 2 * values[LATENCY]));
     this.#publish(LANE_LATENCY_MS_WORD, values[LATENCY] | 0);

@@ -65,6 +65,19 @@ test('a burst that fits its timeout completes in order, and another caller waits
   );
 });
 
+test('a caller that comes late to a busy shard gets a fair share of it', async () => {
+  using worker = new CostlyWorker();
+  const callers = [await worker.caller(), await worker.caller()];
+  const { applied } = worker.machines[0];
+  for (const caller of callers) await warmUp(worker, caller);
+  for (const [id, caller] of callers.entries()) {
+    for (const _ of range(9000)) void caller.propose(call(id, 5));
+    await worker.until(() => applied.length > 1000 + 7000 * id);
+  }
+  const late = applied.slice(-2000).filter((id) => id === 1).length;
+  assert.ok(late > 800 && late < 1200, `the late caller got ${late} of 2000`);
+});
+
 test('a lane that gets a new route, as after a failover, keeps the cost of its calls', async () => {
   using worker = new CostlyWorker();
   const caller = await worker.caller({ timeoutMs: 1000 });
