@@ -4,13 +4,13 @@
  *
  *   flush: start writeback ─▶ verify the previous part ─▶ wait      …      publish: sync ─▶ verify the rest ─▶ rename
  */
-import { closeSync, fdatasyncSync, fsyncSync, openSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { dirname } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
 import { linuxPart, loadNative } from '../src/platform/addon/binding.ts';
-import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../src/platform/os.ts';
+import { renameOver } from '../src/platform/os.ts';
+import { syncDirectory, syncFile } from '../src/platform/sync-path.ts';
 import { openSnapshotFile, type PublishTask } from '../src/storage/snapshot/file-store.ts';
 import { type Crc, SnapshotVerifier, snapshotChecksum } from '../src/storage/snapshot/format.ts';
 import type { OpenSnapshot } from '../src/storage/snapshot/store.ts';
@@ -93,7 +93,7 @@ const GROWING_MAX = 8;
 function flushPart(task: Task): void {
   const binding = linuxPart(loadNative(task.native).binding);
   if (binding === undefined) {
-    flush(task.file, fdatasyncSync);
+    syncFile(task.file, 'fdatasyncSync');
     return;
   }
   check(binding.imageBegin(task.file, task.from, task.end), task);
@@ -122,14 +122,14 @@ function forget(file: string): void {
 function name(task: Task): void {
   const binding = linuxPart(loadNative(task.native).binding);
   if (binding !== undefined) check(binding.imageFlush(task.file, task.from, task.end, task.isUrgent), task);
-  flush(task.file, fsyncSync);
+  syncFile(task.file);
   verifyRest(task);
   renameOver(task.file, task.final);
   // Sync the snapshot's directory and its two ancestors, which may also be new. A file name is durable only if every
   // directory on its path is durable.
-  flush(task.directory, fsyncSync, DIRECTORY_FLUSH_FLAGS);
-  flush(dirname(task.directory), fsyncSync, DIRECTORY_FLUSH_FLAGS);
-  flush(dirname(dirname(task.directory)), fsyncSync, DIRECTORY_FLUSH_FLAGS);
+  syncDirectory(task.directory);
+  syncDirectory(dirname(task.directory));
+  syncDirectory(dirname(dirname(task.directory)));
 }
 
 let checksum: Crc | undefined;
@@ -137,18 +137,6 @@ let checksum: Crc | undefined;
 function checksumOf(native: Task['native']): Crc {
   checksum ??= snapshotChecksum(loadNative(native).binding);
   return checksum;
-}
-
-/**
- * Opens `path` and syncs it. By default the file is opened for writing, because Windows cannot sync a read-only handle.
- */
-function flush(path: string, sync: (file: number) => void, flags = 'r+'): void {
-  const file = openSync(path, flags);
-  try {
-    sync(file);
-  } finally {
-    closeSync(file);
-  }
 }
 
 /** Verifies the part of the file that has not been read back yet. */

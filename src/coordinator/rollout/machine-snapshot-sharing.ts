@@ -5,7 +5,8 @@
  */
 import { copyFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeDirectory, syncDirectory, syncFile } from '../../storage/datadir/files.ts';
+import { syncDirectory, syncFile } from '../../platform/sync-path.ts';
+import { makeDirectory } from '../../storage/datadir/files.ts';
 import { readDivergence } from '../../storage/snapshot/divergence-file.ts';
 import { listSnapshots, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 

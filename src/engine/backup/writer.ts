@@ -8,7 +8,8 @@ import { inspect } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
 import { dataFileMode } from '../../platform/private-files.ts';
-import { mintId, syncDirectory, unwritable } from '../../storage/datadir/files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
+import { mintId, unwritable } from '../../storage/datadir/files.ts';
 import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
 
 /** An unfinished file that has not been written for this long was left by a process that ended. */

@@ -5,7 +5,8 @@ import { SynodError } from '../../base/errors.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { explainAllocation } from '../../platform/address-space.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
-import { syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
+import { unwritable, writeWhole } from '../../storage/datadir/files.ts';
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snapshot/format.ts';
 

@@ -15,6 +15,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { reshardAdvice } from '../../base/reshard-advice.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
 import { type ClusterShape, checkIsReplica } from './convert-replica.ts';
 import {
   hasSegments,
@@ -23,7 +24,6 @@ import {
   mismatch,
   prepareDirectory,
   readJson,
-  syncDirectory,
   unwritable,
   writeDurably,
 } from './files.ts';

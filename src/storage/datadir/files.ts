@@ -18,8 +18,9 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
-import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
+import { renameOver } from '../../platform/os.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
 import { explainDenial } from './ownership.ts';
 
 /** Returns a random positive integer below 2^53, for use as an id such as a cluster id. */
@@ -47,7 +48,7 @@ export function prepareDirectory(directory: string): void {
 }
 
 /** Creates a directory and any missing parents, and syncs each parent so that the new names are durable. */
-export function makeDirectory(path: string, sync = syncDirectory): void {
+export function makeDirectory(path: string, sync: (directory: string) => void = syncDirectory): void {
   const first = makeDataDirectory(path);
   if (first === undefined) return;
   const top = dirname(first);
@@ -134,16 +135,4 @@ export function unwritable(path: string, cause: unknown): SynodError {
  */
 export function writeWhole(descriptor: number, bytes: Uint8Array): void {
   for (let done = 0; done < bytes.length; ) done += writeSync(descriptor, bytes, done);
-}
-
-export function syncFile(path: string): void {
-  const descriptor = openSync(path, 'r+');
-  fsyncSync(descriptor);
-  closeSync(descriptor);
-}
-
-export function syncDirectory(directory: string): void {
-  const descriptor = openSync(directory, DIRECTORY_FLUSH_FLAGS);
-  fsyncSync(descriptor);
-  closeSync(descriptor);
 }

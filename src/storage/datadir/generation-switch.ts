@@ -14,7 +14,8 @@
 import { existsSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDataDirectory } from '../../platform/private-files.ts';
-import { makeDirectory, syncDirectory } from './files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
+import { makeDirectory } from './files.ts';
 import { linkOrCopy } from './restored-directory.ts';
 
 const SNAPSHOTS = 'snapshots';

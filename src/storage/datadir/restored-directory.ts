@@ -12,7 +12,8 @@
 import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeDirectory, mismatch, readJson, syncDirectory, syncFile, writeDurably } from './files.ts';
+import { syncDirectory, syncFile } from '../../platform/sync-path.ts';
+import { makeDirectory, mismatch, readJson, writeDurably } from './files.ts';
 import type { NodeIdentity } from './node-metadata.ts';
 import { hasEverySnapshot, hasSpareState, putStateBack } from './spare-state.ts';
 import type { NodeFile } from './stored-formats.ts';

@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { syncDirectory } from './files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
 
 const SNAPSHOTS = 'snapshots';
 const SPARE = 'spare-snapshots';

@@ -5,7 +5,8 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Slot } from '../../base/types.ts';
-import { makeDirectory, readJson, syncDirectory, writeDurably } from '../datadir/files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
+import { makeDirectory, readJson, writeDurably } from '../datadir/files.ts';
 
 const NAME = 'diverged.json';
 

@@ -11,11 +11,12 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { FSYNC_STRATEGY, type FsyncStrategy } from '../../platform/os.ts';
 import { dataFileMode } from '../../platform/private-files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
 import { deviceError, errnoOf, isTransient } from './device-errors.ts';
 import { writeAll, writeDurably } from './file-writes.ts';
 import { type FlushThread, WRITING } from './flush-thread.ts';
 import type { FlushTimer } from './flush-timer.ts';
-import { FILL_NAME, type FileCalls, keepHeadroom, SegmentPool, syncDirectory } from './segment-pool.ts';
+import { FILL_NAME, type FileCalls, keepHeadroom, SegmentPool } from './segment-pool.ts';
 import { segmentFileName } from './segment-reader.ts';
 import type { WalDevice } from './wal.ts';
 

@@ -13,7 +13,7 @@ import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../base/limits.ts'
 import { headroomOf } from '../../base/log-space.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { measureVolume } from '../../platform/free-space.ts';
-import { DIRECTORY_FLUSH_FLAGS } from '../../platform/os.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
 import { segmentFileName } from './segment-reader.ts';
 
 /** The calls of node:fs that the WAL uses. Tests substitute a file system that fails or loses unsynced data. */
@@ -131,13 +131,4 @@ export function keepHeadroom(directory: string, bytes: number, space = measureVo
   throw Object.assign(new Error('ENOSPC: the remaining space is kept for snapshots'), {
     errno: -constants.errno.ENOSPC,
   });
-}
-
-export function syncDirectory(directory: string, fs: FileCalls): void {
-  const file = fs.openSync(directory, DIRECTORY_FLUSH_FLAGS);
-  try {
-    fs.fsyncSync(file);
-  } finally {
-    fs.closeSync(file);
-  }
 }

@@ -2,7 +2,8 @@
 import { closeSync, fsyncSync, openSync, renameSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { dataFileMode, makeDataDirectory } from '../../../platform/private-files.ts';
-import { mintId, syncDirectory } from '../../../storage/datadir/files.ts';
+import { syncDirectory } from '../../../platform/sync-path.ts';
+import { mintId } from '../../../storage/datadir/files.ts';
 import { snapshotFileName } from '../../../storage/snapshot/file-store.ts';
 import { type Crc, SnapshotEncoder, startOfBody } from '../../../storage/snapshot/format.ts';
 import type { SnapshotHeader } from '../../capture/snapshot-file.ts';

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../../../src/base/limits.ts';
-import { type FileCalls, keepHeadroom, SegmentPool, syncDirectory } from '../../../../src/storage/wal/segment-pool.ts';
+import { syncDirectory } from '../../../../src/platform/sync-path.ts';
+import { type FileCalls, keepHeadroom, SegmentPool } from '../../../../src/storage/wal/segment-pool.ts';
 import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
 
 const test = suite<{ directory: string }>('storage/wal/segment-pool');

@@ -1,0 +1,24 @@
+/** Makes a file or a directory durable, given its path. */
+import * as nodeFs from 'node:fs';
+import { DIRECTORY_FLUSH_FLAGS } from './os.ts';
+
+type SyncCall = 'fsyncSync' | 'fdatasyncSync';
+type SyncCalls = Pick<typeof nodeFs, 'openSync' | 'closeSync' | SyncCall>;
+
+/** The file is opened for writing, because Windows cannot sync a read-only handle. */
+export function syncFile(path: string, call: SyncCall = 'fsyncSync'): void {
+  syncPath(path, 'r+', call, nodeFs);
+}
+
+export function syncDirectory(directory: string, fs: SyncCalls = nodeFs): void {
+  syncPath(directory, DIRECTORY_FLUSH_FLAGS, 'fsyncSync', fs);
+}
+
+function syncPath(path: string, flags: string, call: SyncCall, fs: SyncCalls): void {
+  const descriptor = fs.openSync(path, flags);
+  try {
+    fs[call](descriptor);
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
