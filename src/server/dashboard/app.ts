@@ -5,6 +5,7 @@
 import type { Overview } from '../../api/overview.ts';
 import { byId, element, fill, inside, setSign } from './dom.ts';
 import { ago, bytes, clock, hour, milliseconds, short, whole, ZONE } from './format.ts';
+import { PAST_SECONDS } from './history.ts';
 import { buildNodes, showNodes } from './nodes.ts';
 import { drawClock, drawLine } from './plots.ts';
 import { scaleFor } from './scale.ts';
@@ -15,7 +16,6 @@ import { remember, state } from './state.ts';
 const TITLE_SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
 /** The plots span two minutes in the demo, and 15 minutes otherwise. */
 const DEMO_SECONDS = 120;
-const PAST_SECONDS = 900;
 
 const scales = { rate: 0, p99: 0 };
 

@@ -15,6 +15,7 @@ import type {
   Overview,
   PastOverview,
 } from '../../api/overview.ts';
+import { addToHistory } from '../dashboard/history.ts';
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
 import { withMemory } from './memory-health.ts';
@@ -58,7 +59,6 @@ export interface MonitorSource {
   observe(): Observation;
 }
 
-export const PAST_SECONDS = 900;
 const EVENTS_KEPT = 64;
 const EVENTS_SHOWN = 8;
 const SECOND_MS = 1000;
@@ -114,7 +114,7 @@ export class Monitor {
   look(now: number): Overview {
     const observation = this.#source.observe();
     const overview = this.#describe(now, observation);
-    this.#remember(overview);
+    addToHistory(this.#past, overview);
     this.#seen = { at: now, observation, overview };
     for (const listener of this.#listeners) listener(overview);
     return overview;
@@ -164,29 +164,6 @@ export class Monitor {
   #note(events: readonly HappenedEvent[]): void {
     this.#events.push(...events);
     this.#events.splice(0, Math.max(0, this.#events.length - EVENTS_KEPT));
-  }
-
-  /**
-   * Adds throughput and p99 latency to the history, which has one value per second. If there are several samples in a
-   * second, the lowest throughput and the highest p99 are kept, so that a short slowdown stays visible.
-   */
-  #remember({ at, rate, p99 }: Pick<Overview, 'at' | 'rate' | 'p99'>): void {
-    const past = this.#past;
-    const second = Math.floor(at / SECOND_MS) * SECOND_MS;
-    const isAway = Math.abs(second - past.from) > 2 * PAST_SECONDS * SECOND_MS || second < past.from;
-    // If the system clock has jumped, discard the history, because its timestamps no longer line up with the new time.
-    if (isAway) Object.assign(past, { from: second, rate: [], p99: [] });
-    const index = (second - past.from) / SECOND_MS;
-    while (past.rate.length <= index) {
-      past.rate.push(null);
-      past.p99.push(null);
-    }
-    past.rate[index] = Math.min(past.rate[index] ?? rate, rate);
-    past.p99[index] = p99 === null ? past.p99[index] : Math.max(past.p99[index] ?? p99, p99);
-    const surplus = Math.max(0, past.rate.length - PAST_SECONDS);
-    past.from += surplus * SECOND_MS;
-    past.rate.splice(0, surplus);
-    past.p99.splice(0, surplus);
   }
 }
 

@@ -71,7 +71,7 @@ interface PageFile {
   content: Uint8Array;
 }
 
-const SCRIPTS = ['app', 'dom', 'format', 'nodes', 'plots', 'scale', 'source', 'stages', 'state'];
+const SCRIPTS = ['app', 'dom', 'format', 'history', 'nodes', 'plots', 'scale', 'source', 'stages', 'state'];
 /**
  * The dashboard's scripts are served from the build output. Its HTML and CSS need no compilation, and are served from
  * the source directory.

@@ -1,6 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Monitor, type MonitorSource, type Observation, PAST_SECONDS } from '../../../../src/server/monitor/monitor.ts';
+import { PAST_SECONDS } from '../../../../src/server/dashboard/history.ts';
+import { Monitor, type MonitorSource, type Observation } from '../../../../src/server/monitor/monitor.ts';
 import { overviewSamples } from '../../../../src/server/monitor/server.ts';
 
 const START = 1_800_000_000_000;
