@@ -6,7 +6,7 @@
  *   this worker ─ outboundBulk, outboundControl ─▶ peer's worker, or transport worker ══ socket ══ …
  *               ◀─ inboundBulk, inboundControl ───
  *
- * While a link is down, frames for it are dropped and counted, so that no stale frames are sent when it reconnects
+ * While a link is down, frames for it are dropped, so that no stale frames are sent when it reconnects
  * (rule S24). Each direction has a bulk and a control stream, so that heartbeats never queue behind values. Receivers
  * are woken once per flush, not once per frame. Frames that may wait (replica/group/quorum-wakeup) go to another node
  * together with its next urgent frame, or at the next tick.
@@ -105,7 +105,6 @@ export class RingTransport implements Transport {
   outWords: Int32Array = new Int32Array(0);
   private readonly links: LinkEnds[] = [];
   private readonly linkOfMember = new Array<LinkEnds | undefined>(MEMBERS_MAX).fill(undefined);
-  private readonly dropped = new Float64Array(MEMBERS_MAX);
   private readonly wakerOf: WakerOf;
   /**
    * The link and the ring buffer in which `claim` has reserved space for frames that are not yet published or
@@ -135,20 +134,14 @@ export class RingTransport implements Transport {
   claim(member: MemberIndex, size: number, bulk: boolean): number {
     assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
     const link = this.linkOfMember[member];
-    if (link === undefined || !link.isUp()) {
-      this.dropped[member] = this.dropped[member] + 1;
-      return -1;
-    }
+    if (link === undefined || !link.isUp()) return -1;
     const ring = bulk ? link.outBulk : link.outControl;
     assert(
       this.claimedRing === undefined || this.claimedRing === ring,
       'a claim must be published before claiming on another stream',
     );
     const offset = ring.claim(size, TYPE_FRAME);
-    if (offset < 0) {
-      this.dropped[member] = this.dropped[member] + 1;
-      return -1;
-    }
+    if (offset < 0) return -1;
     this.claimedLink = link;
     this.claimedRing = ring;
     this.outBytes = ring.bytes;
@@ -199,14 +192,6 @@ export class RingTransport implements Transport {
     return count;
   }
 
-  hasInbound(): boolean {
-    for (let index = 0; index < this.links.length; index += 1) {
-      const link = this.links[index];
-      if (!link.inControl.isEmpty() || !link.inBulk.isEmpty()) return true;
-    }
-    return false;
-  }
-
   flush(): void {
     for (let index = 0; index < this.links.length; index += 1) {
       const link = this.links[index];
@@ -239,11 +224,5 @@ export class RingTransport implements Transport {
 
   backlogMs(member: MemberIndex): number {
     return this.linkOfMember[member]?.load(LINK_BACKLOG_WORD) ?? 0;
-  }
-
-  /** Returns how many frames for `member` were dropped because its link was missing, down or full. */
-  droppedFrames(member: MemberIndex): number {
-    assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
-    return this.dropped[member];
   }
 }

@@ -28,7 +28,6 @@ export interface Transport {
   hasRoom(member: MemberIndex, size: number): boolean;
   /** Delivers at most `limit` inbound frames per link, control frames first, and returns their number. */
   poll(handler: FrameHandler, limit: number): number;
-  hasInbound(): boolean;
   /** Wakes the threads that receive the frames that were published since the last call. */
   flush(): void;
   /** Makes the next flush send the frames that have been waiting. */

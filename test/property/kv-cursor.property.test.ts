@@ -11,7 +11,6 @@ import { isShort } from '../../src/coordinator/calls/local-reads.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import {
   encodeAtomic,
-  encodeIdempotent,
   encodeOnce,
   encodeRange,
   encodeUpgrade,
@@ -35,6 +34,7 @@ import { nameOfKvCall } from '../../src/machine/kv/protocol/trace-names.ts';
 import { WrittenKeys } from '../../src/machine/kv/written-keys.ts';
 import * as earlier from '../support/earlier-walkers.ts';
 import { effort } from '../support/effort.ts';
+import { encodeIdempotent } from '../support/encode-idempotent.ts';
 import { encodePuts } from '../support/encode-puts.ts';
 import { MachineCalls } from '../support/machine-calls.ts';
 import { bytes } from '../support/upgraded-kv.ts';

@@ -15,7 +15,6 @@ import {
   encodeAtomic,
   encodeChanges,
   encodeHistory,
-  encodeIdempotent,
   encodeInfo,
   encodeOnce,
   encodeRange,
@@ -32,6 +31,7 @@ import { loadNative } from '../../src/platform/addon/binding.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { BatchWriter } from '../support/batch-writer.ts';
+import { encodeIdempotent } from '../support/encode-idempotent.ts';
 import { encodePuts } from '../support/encode-puts.ts';
 import { check, operation } from '../support/kv-steps.ts';
 import { MachineCalls } from '../support/machine-calls.ts';

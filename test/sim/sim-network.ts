@@ -301,10 +301,6 @@ export class SimTransport implements Transport {
     return frames.length;
   }
 
-  hasInbound(): boolean {
-    return this.#network.waiting(this.#self) > 0;
-  }
-
   flush(): void {
     this.#network.ways.flush(this.#self);
   }

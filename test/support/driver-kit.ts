@@ -70,7 +70,6 @@ export class FrameRecorder implements Transport {
 
   abandon(): void {}
   poll = (): number => 0;
-  hasInbound = (): boolean => false;
   flush(): void {}
 
   /** Takes everything sent since the last call. */

@@ -8,16 +8,10 @@ import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../src/api/state-machine.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { readHistory, readRange } from '../../src/machine/kv/protocol/decode.ts';
-import {
-  encodeAtomic,
-  encodeHistory,
-  encodeIdempotent,
-  encodeRange,
-  encodeUpgrade,
-  item,
-} from '../../src/machine/kv/protocol/encode.ts';
+import { encodeAtomic, encodeHistory, encodeRange, encodeUpgrade, item } from '../../src/machine/kv/protocol/encode.ts';
 import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { encodeIdempotent } from './encode-idempotent.ts';
 import { MachineCalls } from './machine-calls.ts';
 import { runSteps } from './run-steps.ts';
 

@@ -81,14 +81,13 @@ test('a frame reaches only the member that it was claimed for', () => {
   const [a, b, c] = makeNodes(3) as [Node, Node, Node];
   assert.ok(send(a.transport, 1, 11, true, 300));
   assert.ok(send(a.transport, 2, 12, false));
-  assert.ok(b.transport.hasInbound());
-  assert.not.ok(a.transport.hasInbound());
+  assert.equal(receive(a.transport), []);
   assert.equal(receive(b.transport), [11]);
   assert.equal(receive(c.transport), [12]);
   assert.ok(send(c.transport, 0, 30, false));
   assert.ok(send(b.transport, 0, 20, true));
   assert.equal(receive(a.transport), [30, 20]);
-  assert.not.ok(a.transport.hasInbound());
+  assert.equal(receive(a.transport), []);
 });
 
 test('control frames of all links overtake bulk frames, and each stream stays in order', () => {
@@ -112,15 +111,13 @@ test('poll takes at most its limit from each link, across both streams', () => {
   assert.equal(receive(c.transport, 2), []);
 });
 
-test('a full ring rejects frames, counted per member, without affecting other streams or members', () => {
+test('a full ring rejects frames without affecting other streams or members', () => {
   const [a, b] = makeNodes(3) as [Node, Node];
   while (a.transport.hasRoom(1, 256)) assert.ok(send(a.transport, 1, 7, true, 256));
   assert.not.ok(send(a.transport, 1, 7, true, 256));
   assert.not.ok(send(a.transport, 1, 7, true, 256));
-  assert.is(a.transport.droppedFrames(1), 2);
   assert.ok(send(a.transport, 1, 8, false));
   assert.ok(send(a.transport, 2, 9, true, 256));
-  assert.is(a.transport.droppedFrames(2), 0);
   assert.equal(receive(b.transport), [8, 7, 7, 7, 7]);
   assert.ok(a.transport.hasRoom(1, 256));
 });
@@ -130,7 +127,6 @@ test('a member without a link is treated as down', () => {
   assert.is(a.transport.claim(0, 64, true), -1);
   assert.is(a.transport.claim(5, 64, false), -1);
   assert.not.ok(a.transport.hasRoom(5, 64));
-  assert.is(a.transport.droppedFrames(5), 1);
   assert.throws(() => a.transport.claim(15, 64, true), /member index must be valid/);
 });
 
@@ -158,7 +154,7 @@ test('abandoned frames are never delivered and wake no thread', () => {
   assert.is(b.waker.wakes, 0);
   assert.ok(a.transport.claim(1, 64, false) > 0, 'another lane may be claimed after abandon');
   a.transport.abandon();
-  assert.not.ok(b.transport.hasInbound());
+  assert.equal(receive(b.transport), []);
   assert.ok(send(a.transport, 1, 5, true));
   assert.equal(receive(b.transport), [5]);
 });
@@ -171,7 +167,7 @@ test('frames can be published together only within one stream', () => {
     a.transport.outBytes[offset + 63] = mark;
   }
   assert.throws(() => a.transport.claim(1, 64, false), /must be published before/);
-  assert.not.ok(b.transport.hasInbound());
+  assert.equal(receive(b.transport), []);
   a.transport.publish();
   assert.equal(receive(b.transport), [1, 2]);
   assert.throws(() => a.transport.publish(), /must be claimed before/);
@@ -184,14 +180,13 @@ test('a replacement worker continues with the undelivered frames', () => {
   assert.equal(receive(new RingTransport(b.links, () => b.waker)), [2, 3]);
 });
 
-test('frames to a node whose link is down are refused and counted, and flow when it is up again', () => {
+test('frames to a node whose link is down are refused, and flow when it is up again', () => {
   const [a, b] = makeNodes(2) as [Node, Node];
   const linkStatus = createLinkStatus();
   const status = new LinkStatusWriter(linkStatus, 1);
   const transport = new RingTransport([{ ...a.links[0], linkStatus }], () => a.waker);
   assert.not.ok(send(transport, 1, 1, true));
   assert.not.ok(transport.hasRoom(1, 64));
-  assert.is(transport.droppedFrames(1), 1);
   status.setConnecting();
   assert.not.ok(send(transport, 1, 2, false));
   status.setUp('tcp', 7);

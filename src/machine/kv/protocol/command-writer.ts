@@ -83,7 +83,11 @@ export class CommandWriter {
     return out.view(out.pad(at + out.write(to, at)));
   }
 
-  /** Wraps a command with an id; see `encodeIdempotent`. The command must not lie in this writer's buffer. */
+  /**
+   * Wraps a command so that it is applied once per `id`. A later command with the same id but a different `fingerprint`
+   * (a hash of the request) is rejected with KV_ID_REUSED. `flags` is 0 or IDEMPOTENT_GUARDED. The command must not lie
+   * in this writer's buffer.
+   */
   idempotent(
     id: Uint8Array,
     fingerprint: Uint8Array,

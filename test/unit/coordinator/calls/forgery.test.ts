@@ -1,12 +1,13 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { forgeryTest } from '../../../../src/coordinator/calls/forgery.ts';
-import { encodeAtomic, encodeIdempotent, encodeOnce, item } from '../../../../src/machine/kv/protocol/encode.ts';
+import { encodeAtomic, encodeOnce, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_PUTS, KV_RUN, sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { encodeTrim } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { encodeRequest } from '../../../../src/machine/kv/protocol/request.ts';
 import { leaseKey, parkedKey, reservedKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 
 const test = suite('coordinator/calls/forgery');
 

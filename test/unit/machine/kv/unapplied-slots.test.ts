@@ -4,7 +4,6 @@ import * as assert from 'uvu/assert';
 import {
   calendar,
   encodeAtomic,
-  encodeIdempotent,
   encodeOnce,
   encodeRange,
   type Item,
@@ -15,6 +14,7 @@ import { EXPIRIES_MAX, PARKED_DELAYED } from '../../../../src/machine/kv/protoco
 import { leaseKey, parkedKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
 import { encodeRun } from '../../../../src/machine/kv/protocol/run.ts';
 import { KV_PUT } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { encodePuts } from '../../../support/encode-puts.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MarkedFollower, singleKey, UNIX_MS } from '../../../support/marked-follower.ts';

@@ -15,7 +15,6 @@ import {
   calendar,
   encodeAtomic,
   encodeChanges,
-  encodeIdempotent,
   encodeInfo,
   encodeOnce,
   encodeRange,
@@ -39,6 +38,7 @@ import { leaseKey, parkedKey } from '../../../../src/machine/kv/protocol/reserve
 import { encodeRun, readRun } from '../../../../src/machine/kv/protocol/run.ts';
 import { KV_CONFLICT, KV_MALFORMED, KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { nameOfKvCall } from '../../../../src/machine/kv/protocol/trace-names.ts';
+import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -7,7 +7,6 @@ import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { readInfo } from '../../../../src/machine/kv/protocol/decode.ts';
 import {
   encodeAtomic,
-  encodeIdempotent,
   encodeInfo,
   encodeOnce,
   encodeUpgrade,
@@ -30,6 +29,7 @@ import {
   KV_OK,
   kv,
 } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { encodePuts } from '../../../support/encode-puts.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
