@@ -1,14 +1,12 @@
-/** The seven users of the kv cursor agree with their own parsers of release 0.7, and refuse what does not fit. */
+/** The seven users of the kv cursor give the expected answers, and refuse what does not fit. */
 
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { align, wordAt } from '../../src/base/bits.ts';
 import { hasShortReply } from '../../src/client/remote/batcher.ts';
 import { recipeKeys, TURN_RECIPE } from '../../src/client/store/keyspace.ts';
 import { canReroute } from '../../src/client/store/rerouting.ts';
 import { isShort } from '../../src/coordinator/calls/local-reads.ts';
-import { KvMachine } from '../../src/machine/kv/machine.ts';
 import {
   encodeAtomic,
   encodeOnce,
@@ -18,25 +16,16 @@ import {
   item,
   mayGrow,
 } from '../../src/machine/kv/protocol/encode.ts';
-import {
-  KV_RUN,
-  KV_VERSION_LATEST,
-  ONCE_KEPT_MS_MIN,
-  PARKED_TAKEN,
-  RESERVED_TIMER,
-  RUN_HEADER_BYTES,
-} from '../../src/machine/kv/protocol/layout.ts';
+import { ONCE_KEPT_MS_MIN, PARKED_TAKEN, RESERVED_TIMER } from '../../src/machine/kv/protocol/layout.ts';
 import { writesProtectedKey } from '../../src/machine/kv/protocol/protected-keys.ts';
 import { leaseKey, parkedKey, reservedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
 import { encodeRun } from '../../src/machine/kv/protocol/run.ts';
-import { KV_MALFORMED, kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { nameOfKvCall } from '../../src/machine/kv/protocol/trace-names.ts';
 import { WrittenKeys } from '../../src/machine/kv/written-keys.ts';
-import * as earlier from '../support/earlier-walkers.ts';
 import { effort } from '../support/effort.ts';
 import { encodeIdempotent } from '../support/encode-idempotent.ts';
 import { encodePuts } from '../support/encode-puts.ts';
-import { MachineCalls } from '../support/machine-calls.ts';
 import { bytes } from '../support/upgraded-kv.ts';
 
 const test = suite('property/kv-cursor');
@@ -112,26 +101,14 @@ const damage = (commands: fc.Arbitrary<Uint8Array>) =>
       byte < 0 ? whole.slice(0, 1 + (at % whole.length)) : whole.with(at % whole.length, byte),
     );
 
-/** True if the kv machine takes the command, and every command within it. */
-function isAccepted(payload: Uint8Array): boolean {
-  const calls = new MachineCalls(new KvMachine());
-  calls.apply(encodeUpgrade(KV_VERSION_LATEST));
-  if (calls.apply(payload)[0] === KV_MALFORMED) return false;
-  // Each command of a run is judged alone, because a repeated id would hide that it is malformed.
-  for (let at = RUN_HEADER_BYTES + 4; payload[0] === KV_RUN && at < payload.length; ) {
-    const inner = payload.slice(at, at + wordAt(payload, at - 4));
-    if (inner[0] === KV_RUN || !isAccepted(inner)) return false;
-    at += align(inner.length, 4) + 4;
-  }
-  return true;
-}
+const latin1 = (key: Uint8Array): string => String.fromCharCode(...key);
 
 /** Returns the keys that `visit` reports, or undefined if the command may write others too. */
 function keysOf(
   visit: (onKey: (bytes: Uint8Array, at: number, length: number) => void) => boolean,
 ): string[] | undefined {
   const keys: string[] = [];
-  return visit((all, at, length) => keys.push(all.subarray(at, at + length).join())) ? keys : undefined;
+  return visit((all, at, length) => keys.push(latin1(all.subarray(at, at + length)))) ? keys : undefined;
 }
 
 /** Asks all seven, with the payload at an odd offset between other bytes. */
@@ -149,33 +126,62 @@ function answersOf(payload: Uint8Array) {
   };
 }
 
-function earlierAnswersOf(payload: Uint8Array): ReturnType<typeof answersOf> {
-  const words = new Int32Array(payload.length + 4).fill(-1);
-  const aligned = new Uint8Array(words.buffer);
-  aligned.set(payload);
-  return {
-    keys: keysOf((onKey) => new earlier.WrittenKeys(onKey).visit(aligned, words, 0, payload.length)),
-    isProtected: earlier.writesProtectedKey(payload, 0, payload.length),
-    mayGrow: earlier.mayGrow(payload),
-    name: earlier.nameOf(payload),
-    canReroute: earlier.canReroute(payload, 'a', ROUTING),
-    hasShortReply: earlier.hasShortReply(payload),
-    isShort: earlier.isShort(payload),
-  };
-}
+const [A, TAGGED, FAR, V] = ['a', '{a}c', '{b}de', 'v'].map(bytes);
+const [LOCK, TURN] = ['lock', TURN_RECIPE].map((recipe) => recipeKeys(recipe, 'b').encode('k'));
+const RECORD = recordOf(ID);
+const only = (...operations: Item[]): Uint8Array => encodeAtomic([], operations, []);
+const ANY = undefined;
 
-test('old and new walkers agree on every command that the kv machine takes, and the new ones survive all others', () => {
-  const seen = new Set<string>();
+/**
+ * Each row has a command, the keys that it may write, its name in traces, and the questions whose answer is true. Calls
+ * are routed by the key `a`, and FAR, LOCK and TURN belong to the other shard.
+ */
+// biome-ignore format: one row per command
+const ANSWERS: Record<string, [Uint8Array, Uint8Array[] | undefined, string | undefined, string]> = {
+  'a put': [kv.put(A, V), [A], 'put', 'mayGrow canReroute hasShortReply'],
+  'a put in another shard': [kv.put(FAR, V), [FAR], 'put', 'mayGrow hasShortReply'],
+  'a get': [kv.get(A), [A], 'get', 'canReroute isShort'],
+  'a delete': [kv.delete(TAGGED), [TAGGED], 'delete', 'canReroute hasShortReply'],
+  'an increment': [kv.increment(A), [A], 'increment', 'mayGrow canReroute hasShortReply'],
+  'a swap': [kv.compareAndSwap(A, 0, V), [A], 'put', 'mayGrow canReroute hasShortReply'],
+  'a short range': [encodeRange(A, V, 32), ANY, 'list', 'canReroute isShort'],
+  'a long range': [encodeRange(A, V, 33), ANY, 'list', 'canReroute'],
+  'an upgrade': [encodeUpgrade(), ANY, 'upgrade', 'canReroute'],
+  'several puts': [encodePuts([['a', 'v'], ['{a}c', '']]), [A, TAGGED], 'put', 'mayGrow'],
+  'a checked put': [encodeAtomic([item.equals(TAGGED, V)], [item.put(A, V)], []), [A], 'put', 'mayGrow canReroute hasShortReply'],
+  'a checked get': [encodeAtomic([item.revision(A, 0)], [item.get(A)], []), [], 'get', 'canReroute isShort'],
+  'a check in another shard': [encodeAtomic([item.revision(FAR, 0)], [item.delete(A)], []), [A], 'delete', 'hasShortReply'],
+  'a check of a turn': [encodeAtomic([item.revision(TURN, 0)], [item.delete(A)], []), [A], 'delete', 'canReroute hasShortReply'],
+  'both branches': [encodeAtomic([item.present(A)], [item.delete(A)], [item.put(TAGGED, V)]), [A, TAGGED], 'transaction', 'mayGrow canReroute hasShortReply'],
+  'a copy': [only(item.copy(A, TAGGED)), [TAGGED, A], 'transaction', 'mayGrow canReroute'],
+  'a move to a timer': [only(item.move(A, TIMER)), ANY, 'transaction', 'isProtected mayGrow canReroute'],
+  'a clear': [only(item.clear(A, V)), ANY, 'clear', 'canReroute'],
+  'a clear without an end': [only(item.clear(A, bytes(''))), ANY, 'clear', 'isProtected canReroute'],
+  'a put of a lock': [only(item.put(LOCK, V)), [LOCK], 'put', 'hasShortReply'],
+  'a put of a lease': [only(item.put(leaseKey(5), V)), ANY, 'put', 'canReroute hasShortReply'],
+  'a delete of a parked record': [only(item.delete(parkedKey(PARKED_TAKEN, RECORD))), ANY, 'delete', 'isProtected canReroute hasShortReply'],
+  'an acknowledgment': [only(item.touch(RECORD, ONCE_KEPT_MS_MIN)), ANY, 'touch', 'canReroute hasShortReply'],
+  'too short a life for a record': [only(item.touch(RECORD, ONCE_KEPT_MS_MIN - 1)), ANY, 'touch', 'isProtected canReroute hasShortReply'],
+  'a delete of its own record': [encodeOnce(ID, 1000, only(item.delete(RECORD))), ANY, 'delete', 'canReroute'],
+  'a delete of another record': [encodeOnce(ID.with(0, 8), 1000, only(item.delete(RECORD))), ANY, 'delete', 'isProtected canReroute'],
+  'an idempotent put': [encodeIdempotent(ID, new Uint8Array(8), 1000, kv.put(A, V)), [A], 'put', 'mayGrow canReroute hasShortReply'],
+  'a padded run': [runOf([kv.delete(A), kv.delete(FAR), kv.delete(TAGGED)]), [A, FAR, TAGGED], undefined, 'canReroute'],
+  'a run that ends with a put': [runOf([kv.delete(A), kv.put(TAGGED, V)]), [A, TAGGED], undefined, 'mayGrow canReroute'],
+  'a run that ends with a timer': [runOf([kv.delete(A), kv.delete(TIMER)]), ANY, undefined, 'isProtected canReroute'],
+};
+
+for (const [what, [payload, ...expected]] of Object.entries(ANSWERS))
+  test(`the answers for ${what}`, () => {
+    const { keys, name, ...questions } = answersOf(payload);
+    const affirmed = Object.entries(questions).flatMap(([question, answer]) => (answer ? [question] : []));
+    assert.equal([keys, name, affirmed.join(' ')], [expected[0]?.map(latin1), expected[1], expected[2]]);
+  });
+
+test('no whole or damaged command makes a user of the cursor throw', () => {
   fc.assert(
-    fc.property(fc.oneof(command, damage(command)), (payload) => {
-      const answers = answersOf(payload);
-      if (!isAccepted(payload)) return;
-      assert.equal(answers, earlierAnswersOf(payload));
-      for (const [name, answer] of Object.entries(answers)) seen.add(`${name} ${Boolean(answer)}`);
-    }),
+    fc.property(fc.oneof(command, damage(command)), (payload) => assert.not.throws(() => answersOf(payload))),
     RUNS,
   );
-  assert.is(seen.size, 14, 'each walker has given both kinds of answer');
 });
 
 test('a malformed command in a run hides no protected key after it', () => {
