@@ -12,18 +12,22 @@ import { readFileSync, writeSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { stripVTControlCharacters } from 'node:util';
 
 /** The descriptor of the pipe to the parent. Writes are synchronous, so that a crash loses no event. */
 export const EVENTS_FD = 3;
 
 // These are captured before any test can replace them, as the node simulator does.
 const readFile = readFileSync;
+const write = writeSync;
 const { cpuUsage } = process;
 const IS_LINUX = process.platform === 'linux';
 
 export type RunEvent =
   /** The next suite starts; number 0 = the file is being loaded. */
   | { kind: 'begin'; fileIndex: number; suiteNumber: number }
+  /** A test has passed or failed. It is counted with its suite. */
+  | { kind: 'progress' }
   /** `cpuSeconds` is the total since this process started. */
   | { kind: 'result'; passed: number; failed: number; skipped: number; cpuSeconds: number }
   /** All files were run. */
@@ -44,6 +48,7 @@ async function main(files: string[]): Promise<void> {
   process.on('uncaughtException', (error) => fail('exception outside any test', error));
   process.on('unhandledRejection', (reason) => fail('rejection that nobody handled', reason));
   if (files.every((file) => file.includes(`${sep}test${sep}unit${sep}`))) forbidThreadsAndProcesses();
+  reportProgress();
   for (const [fileIndex, file] of files.entries()) {
     emit({ kind: 'begin', fileIndex, suiteNumber: 0 });
     console.log(relative(process.cwd(), file));
@@ -63,6 +68,15 @@ async function main(files: string[]): Promise<void> {
     }
   }
   emit({ kind: 'end' });
+}
+
+/** Emits an event after each test. uvu has no hook for all suites, so this watches for the mark that it prints. */
+function reportProgress(): void {
+  const print = process.stdout.write.bind(process.stdout) as (...args: unknown[]) => boolean;
+  process.stdout.write = (...args: unknown[]): boolean => {
+    if (typeof args[0] === 'string' && /^[•✘] $/.test(stripVTControlCharacters(args[0]))) emit({ kind: 'progress' });
+    return print(...args);
+  };
 }
 
 /** Keeps the unit tests quick. A cluster needs threads, so this also excludes clusters. */
@@ -110,7 +124,7 @@ function cpuSeconds(): number {
 }
 
 function emit(event: RunEvent): void {
-  writeSync(EVENTS_FD, `${JSON.stringify(event)}\n`);
+  write(EVENTS_FD, `${JSON.stringify(event)}\n`);
 }
 
 if (process.argv[1]?.endsWith('run-files.js')) {

@@ -18,10 +18,7 @@ import { CpuTable, summarizeCpu } from './cpu-table.ts';
 import { EVENTS_FD, type RunEvent } from './run-files.ts';
 import { effortOf, hasSlowSuffix, isInScope, isLong, type Scope } from './scopes.ts';
 
-/**
- * The longest allowed silence between two events of the child. A suite is one `.run()`. The slowest suites take two
- * minutes on idle cores, and more than five on busy ones.
- */
+/** The longest allowed silence of a child, which reports after each test and each suite. */
 const SUITE_MS_MAX = 600_000;
 /** How long a child may take to exit after its last result. It is then killed and named, but its results count. */
 const EXIT_MS_MAX = 20_000;
@@ -209,7 +206,7 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
       hasFailure ||= event.failed > 0;
       totals.cpuSeconds.set(file, (totals.cpuSeconds.get(file) ?? 0) + event.cpuSeconds - cpuSeconds);
       cpuSeconds = event.cpuSeconds;
-    } else {
+    } else if (event.kind === 'end') {
       done = true;
     }
   });

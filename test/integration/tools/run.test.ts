@@ -196,11 +196,14 @@ test('a unit test that starts a thread or a process fails, and any other test ma
   for (const name of Object.keys(starts)) assert.match(output, `failed: test/unit/${name}.test.js`);
 });
 
-test('a test that never settles, or blocks its thread, is named by the watchdog', ({ root }) => {
+test('a test that never settles, or blocks its thread, is named by the watchdog, but a long suite is not', ({
+  root,
+}) => {
   const waits = `${HEAD}s('t', () => new Promise(() => { setInterval(() => {}, 1000); }));\ns.run();\n`;
   const blocks = `${HEAD}s('t', () => { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0); });\ns.run();\n`;
-  const result = run(root, { 'a.test.js': waits, 'b.test.js': blocks, 'c.test.js': PASSING }, '--suite-ms=5000');
-  assert.is(result.last, '1 passed, 2 failed');
+  const long = `${HEAD}for (let i = 0; i < 12; i++) s('t', () => new Promise((end) => setTimeout(end, 500)));\ns.run();\n`;
+  const result = run(root, { 'a.test.js': waits, 'b.test.js': blocks, 'c.test.js': long }, '--suite-ms=5000');
+  assert.is(result.last, '12 passed, 2 failed');
   assert.match(result.output, /HUNG: a\.test\.js \(suite 1\)/);
   assert.match(result.output, /HUNG: b\.test\.js \(suite 1\)/);
 });
