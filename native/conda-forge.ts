@@ -4,15 +4,26 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 
+const INSTALL_MINUTES_MAX = 10;
+
+/** The explanations of a failure, by its error code. */
+const REASONS: Readonly<Record<string, string>> = {
+  ENOENT: 'Install micromamba, and put it on the PATH.',
+  ETIMEDOUT: `micromamba did not finish in ${INSTALL_MINUTES_MAX} minutes. Check the network, and try again.`,
+};
+
 /** Installs packages into the new folder `prefix`. `platform`, such as `win-64`, defaults to this machine's. */
 export function installAt(prefix: string, packages: readonly string[], platform?: string): void {
   const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
   if (platform !== undefined) args.push('--platform', platform);
   try {
-    execFileSync('micromamba', [...args, ...packages], { stdio: ['ignore', 'ignore', 'inherit'] });
+    execFileSync('micromamba', [...args, ...packages], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+      timeout: INSTALL_MINUTES_MAX * 60_000,
+      killSignal: 'SIGKILL',
+    });
   } catch (cause) {
-    const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT';
-    const reason = isMissing ? 'Install micromamba, and put it on the PATH.' : 'micromamba has printed the reason.';
+    const reason = REASONS[(cause as NodeJS.ErrnoException).code ?? ''] ?? 'micromamba has printed the reason.';
     throw new Error(`Cannot install ${packages.join(', ')} from conda-forge. ${reason}`, { cause });
   }
 }
