@@ -64,7 +64,7 @@ export class VirtualTimers implements Disposable {
   /** Blocks the thread for `ms`. As in Node.js, each overdue timer then runs once, before any input is read. */
   block(ms: number): void {
     this.nowMs += ms;
-    for (const timer of [...this.#timers]) if (timer.dueMs <= this.nowMs) this.#run(timer);
+    for (const timer of [...this.#timers]) if (timer.dueMs <= this.nowMs && this.#timers.has(timer)) this.#run(timer);
   }
 
   #run(timer: Timer): void {

@@ -10,24 +10,19 @@ import {
   NONE_DEFERRED,
 } from '../../../src/machine/kv/protocol/message-commands.ts';
 import { encodeNumbers } from '../../../src/machine/kv/protocol/message-format.ts';
+import { VirtualTimers } from '../../support/virtual-timers.ts';
 
 const test = suite('coordinator/relay');
-const { now } = Date;
-const { setTimeout, clearTimeout } = globalThis;
 const START_MS = 1_000_000;
-test.after.each(() => {
-  Object.assign(Date, { now });
-  Object.assign(globalThis, { setTimeout, clearTimeout });
-});
 
-function scene() {
-  Date.now = () => START_MS;
+function scene(timers: VirtualTimers) {
+  timers.wallOffsetMs = START_MS;
   const warnings: string[] = [];
   let reply = new Uint8Array(0);
   const relay = new Relay({ send: async () => reply, warn: (text) => warnings.push(text) });
   /** Carries one parcel, and resolves with true if its channel is free again without a pause. */
   async function carry({ afterMs = 0, oldestMs = START_MS, status = DONE, count = 0, bytes = 64 }): Promise<boolean> {
-    Date.now = () => START_MS + afterMs;
+    timers.wallOffsetMs = START_MS + afterMs;
     const report = encodeReport({ ...NONE_DEFERRED, through: 1, count });
     reply = Uint8Array.of(status, ...new Uint8Array(7), ...encodeNumbers(1, 1, 0, 0), ...report);
     let isFree = false;
@@ -47,7 +42,8 @@ for (const [cause, answer] of [
   ['A backup holds them', { status: HELD }],
 ] as const)
   test(`a message that has waited for ten seconds is logged once: ${cause}`, async () => {
-    const { warnings, carry } = scene();
+    using timers = new VirtualTimers();
+    const { warnings, carry } = scene(timers);
     await carry({ ...answer, afterMs: 9999, oldestMs: 1 });
     assert.equal(warnings, []);
     for (const afterMs of [10_000, 20_000]) await carry({ ...answer, afterMs });
@@ -58,22 +54,15 @@ for (const [cause, answer] of [
   });
 
 test('a channel whose messages are all deferred pauses only while their number stays the same', async () => {
-  const { carry } = scene();
+  using timers = new VirtualTimers();
+  const { carry } = scene(timers);
   const freed = [await carry({ count: 3 })];
   for (const count of [3, 2]) freed.push(await carry({ count, bytes: 0 }));
   assert.equal(freed, [true, false, true]);
 });
 
 test('a parcel without an answer is logged after ten seconds, and one with an answer is not', async () => {
-  const timers = new Set<{ run(): void; ms: number }>();
-  Object.assign(globalThis, {
-    setTimeout(run: () => void, ms: number) {
-      const timer = { run, ms, unref: () => timer };
-      timers.add(timer);
-      return timer;
-    },
-    clearTimeout: (timer: never) => timers.delete(timer),
-  });
+  using timers = new VirtualTimers();
   const warnings: string[] = [];
   const relay = new Relay({
     send: (shard) => new Promise((resolve) => shard !== 2 && resolve(Uint8Array.of(DONE))),
@@ -82,8 +71,9 @@ test('a parcel without an answer is logged after ten seconds, and one with an an
   const commands = [new Uint8Array(DELIVER_HEADER_BYTES + 64)];
   const parcels = [1, 2].map((target) => ({ target, commands, oldestMs: Date.now() }));
   await new Promise((post) => relay.carry({ post }, 0, parcels));
-  assert.equal([warnings, [...timers].map(({ ms }) => ms)], [[], [10_000]]);
-  for (const { run } of timers) run();
+  await timers.pass(9999);
+  assert.equal([warnings, timers.count], [[], 1]);
+  await timers.pass(1);
   assert.is(warnings.length, 1);
   assert.match(warnings[0], /from shard 0 to shard 2 .* does not answer/);
 });
