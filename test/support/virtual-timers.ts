@@ -14,15 +14,18 @@ interface Timer {
 }
 
 export class VirtualTimers implements Disposable {
-  nowMs = 0;
+  nowMs: number;
   /** How far the wall clock is ahead of `performance.now()`. */
-  wallOffsetMs = Date.now();
+  wallOffsetMs: number;
   readonly #timers = new Set<Timer>();
   readonly #real = { setTimeout, setInterval, clearTimeout, clearInterval };
   readonly #realDateNow = Date.now;
   readonly #isOwn = new AsyncLocalStorage<true>();
 
-  constructor() {
+  /** `performance.now()` starts at `startMs`. */
+  constructor(startMs = 0) {
+    this.nowMs = startMs;
+    this.wallOffsetMs = Date.now() - startMs;
     this.#isOwn.enterWith(true);
     const start =
       (repeats: boolean) =>
