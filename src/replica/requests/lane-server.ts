@@ -131,7 +131,7 @@ export class LaneServer implements ReplyOwner {
    * client that is slow to take its replies does not shrink it. `sessions` is undefined in the middle of a slot.
    */
   updateWindow(sessions: SessionTable | undefined, around: WindowSurroundings, isShut: boolean): void {
-    if (!this.isActive) return;
+    if (!this.isActive || this.#window.skipIfIdle()) return;
     this.#doneEnd[0] = this.#next[0];
     const index = sessions === undefined || this.isReads ? -1 : sessions.lookup(this.reader.session);
     if (index >= 0) this.#doneEnd[0] = (sessions as SessionTable).last[index] + 1;

@@ -87,6 +87,8 @@ export class LaneWindow {
   readonly workMs = new Float64Array(1);
   readonly #reader: LaneReader;
   readonly #values = new Float64Array(FIELDS);
+  /** True if the last update found no call in flight, and left the client's window open. */
+  #isSettled = false;
 
   constructor(reader: LaneReader) {
     this.#reader = reader;
@@ -151,6 +153,18 @@ export class LaneWindow {
     // A lane that has no space must count as overloaded too.
     this.#publish(LANE_WINDOW_BYTES_WORD, Math.min(values[BYTES], reader.capacity >>> 1) | 0);
     if (isShut) this.#publish(LANE_BOTTLENECK_WORD, BOTTLENECK_MACHINE);
+    this.#isSettled = inFlight === 0 && values[PROBE_END] === 0 && !isShut;
+  }
+
+  /**
+   * Returns true if the lane is empty and needs no update, as most lanes do in most iterations. A call that arrives during
+   * this iteration then waits for the next, for which its client rings.
+   */
+  skipIfIdle(): boolean {
+    const reader = this.#reader;
+    if (!this.#isSettled || reader.takenBytes !== 0 || reader.available() !== 0) return false;
+    reader.callsLeft = 0;
+    return true;
   }
 
   #startOver({ machineMs }: WindowSurroundings): void {
