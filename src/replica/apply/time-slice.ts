@@ -11,6 +11,9 @@ export const SLICE_MS = 10;
 /** After a step that took less than this, the clock is read only once in CHEAP_CALLS calls of the machine. */
 const CHEAP_MS = 0.1;
 const CHEAP_CALLS = 4;
+/** CHEAP_CALLS calls of this length could cause an election, so after one the next WARY_CALLS are timed one by one. */
+const LONG_MS = 50;
+const WARY_CALLS = 1 << 16;
 
 /** `read` writes monotonic milliseconds to `ms[0]`. */
 export interface SliceClock {
@@ -33,6 +36,7 @@ export class TimeSlice {
   readonly #clock: SliceClock;
   readonly #lengthMs: number;
   readonly #ms = new Float64Array(2);
+  #waryCalls = 0;
 
   constructor(clock: SliceClock, lengthMs = SLICE_MS) {
     this.#clock = clock;
@@ -56,6 +60,7 @@ export class TimeSlice {
     const ms = this.#ms;
     this.#clock.read();
     this.isOver = false;
+    this.stride = 1;
     ms[MARK] = this.#clock.ms[0];
     if (ms[END] === 0) ms[END] = ms[MARK] + this.#lengthMs;
   }
@@ -68,7 +73,9 @@ export class TimeSlice {
     ms[MARK] = this.#clock.ms[0];
     this.usedMs[0] += elapsedMs;
     if (workMs !== undefined) workMs[0] += elapsedMs;
-    this.stride = elapsedMs < CHEAP_MS ? CHEAP_CALLS : 1;
+    if (elapsedMs >= LONG_MS) this.#waryCalls = WARY_CALLS;
+    else if (this.#waryCalls > 0) this.#waryCalls -= 1;
+    this.stride = elapsedMs < CHEAP_MS && this.#waryCalls === 0 ? CHEAP_CALLS : 1;
     this.isOver = ms[MARK] >= ms[END];
     this.isSpent ||= this.isOver;
     return this.isOver;

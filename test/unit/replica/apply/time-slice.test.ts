@@ -29,6 +29,17 @@ test('a costly command after cheap ones ends the slice within a few commands', a
   assert.ok(worker.longestMs <= 80, `an iteration took ${worker.longestMs} ms`);
 });
 
+for (const isReads of [false, true])
+  test(`long ${isReads ? 'queries' : 'commands'} run one at a time, although cheap ones precede them`, async () => {
+    using worker = new CostlyWorker();
+    const caller = await worker.caller({ isReads });
+    await worker.settle([caller.propose(call(0, 0))]);
+    for (const cheap of [0, 100]) {
+      await worker.settle(range(cheap + 8).map((id) => caller.propose(call(id, id < cheap ? 0 : 150))));
+      assert.is(worker.longestMs, 150);
+    }
+  });
+
 test('busy shards take turns, and so do the lanes of queries', async () => {
   using worker = new CostlyWorker(2);
   const callers = [await worker.caller(), await worker.caller({ shard: 1 })];
