@@ -141,6 +141,10 @@ crossing(
       for (const host of [leader, other]) await at(host, (node) => node.snapshot(0));
       return [leader, other].every((host) => scene.runnerAt(host).driver.replica.state.truncationPoint >= missed);
     });
+    // A node whose every iteration is long forgives the silence of its links, so its peers must be the ones to close them.
+    await operator.until('the others have closed their links', () =>
+      [leader, other].every(({ node }) => node?.status().links.some(({ state }) => state !== 'up')),
+    );
     network.isolated.delete(slow.id);
     await operator.until('the snapshot is installed', () => snapshots?.receiver.installed === 1);
     assert.ok(
