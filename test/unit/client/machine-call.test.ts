@@ -49,4 +49,15 @@ test('a command without a schema is encoded once', () => {
   assert.is(calls, 1);
 });
 
+test('a command whose getter throws is refused with ERR_SYNOD_VALUE', async () => {
+  const protocol = typedProtocol({ state: 'store' }, true);
+  const command = {
+    get amount(): number {
+      throw new Error('not loaded');
+    },
+  };
+  const call = proposeValue({} as Sender, protocol, new TypedReceiver(() => protocol), 'k', command, { id: 'order' });
+  assert.is(await call.catch((error) => error.code), 'ERR_SYNOD_VALUE');
+});
+
 test.run();
