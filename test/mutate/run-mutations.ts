@@ -42,7 +42,7 @@ export const RUN_MUTATIONS: readonly Mutation[] = [
   ]),
   m(
     'api/small-json',
-    'if (end > TINY_JSON_BYTES)',
+    'if (end > TINY_JSON_BYTES || !isAscii)',
     'if (false)',
     'run: a longer value is no longer checked for losses',
     ['unit/api/small-json'],

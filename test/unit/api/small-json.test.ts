@@ -126,4 +126,15 @@ test('beyond 192 bytes, a value in which JSON loses something is left to the che
   }
 });
 
+test('text that is not ASCII is written directly, unless it needs escapes or JSON loses something beside it', () => {
+  for (const value of ['é', { näme: 'Zoë \u2028\x7f€😀', next: 1 }]) assert.is(write(value), JSON.stringify(value));
+  for (const value of ['é"', 'é\\', 'é\n', 'é\ud800', '\udc00', ['é', { [Symbol.toStringTag]: 'Odd' }]])
+    assert.is(write(value), undefined);
+  for (let length = SMALL_JSON_BYTES - 16; length < SMALL_JSON_BYTES; length++)
+    for (const last of ['é', '€', '😀']) {
+      const value = 'x'.repeat(length) + last;
+      assert.is(write(value) ?? JSON.stringify(value), JSON.stringify(value));
+    }
+});
+
 test.run();
