@@ -21,7 +21,7 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
     'rules: 0.7 connects after the switch',
     ROLLOUT,
   ),
-  m('replica/apply/machine-version', 'this.level = rulesOfImage(head);', '', 'rules: a restore forgets the level', [
+  m('replica/apply/machine-version', 'this.rules = rulesOfImage(head);', '', 'rules: a restore forgets the level', [
     'unit/replica/apply/rules-record',
   ]),
   m('storage/datadir/node-format', 'rules >= RULES_07', 'false', 'rules: 0.6 opens a directory after the switch', [

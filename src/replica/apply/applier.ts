@@ -348,7 +348,7 @@ export class Applier {
 
   #beginBatch(flags: number): number {
     this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
-    if ((flags & CURRENT_RULES) === 0 && this.version.level === RULES_06) this.#command.rules = RULES_BEFORE_06;
+    if ((flags & CURRENT_RULES) === 0 && this.version.rules === RULES_06) this.#command.rules = RULES_BEFORE_06;
     return this.#user?.beginBatch(this.#command) ?? 0;
   }
 
@@ -411,15 +411,15 @@ export class Applier {
     command.bytes = bytes;
     command.words = words;
     command.slot = slot;
-    command.version = this.version.rules;
-    command.rules = this.version.level;
+    command.version = this.version.visibleVersion;
+    command.rules = this.version.rules;
     command.logTimeMs = logTimeMs;
     const batch = this.#batch;
     batch.bytes = bytes;
     batch.words = words;
     batch.slot = slot;
-    batch.version = this.version.rules;
-    batch.rules = this.version.level;
+    batch.version = this.version.visibleVersion;
+    batch.rules = this.version.rules;
     batch.logTimeMs = logTimeMs;
     batch.count = 0;
     command.steps = undefined;
@@ -781,8 +781,8 @@ export class Applier {
     query.words = words;
     query.offset = offset;
     query.length = length;
-    query.version = this.version.rules;
-    query.rules = this.version.level;
+    query.version = this.version.visibleVersion;
+    query.rules = this.version.rules;
     query.logTimeMs = this.#logTime[0];
     const reply = this.#queryReply;
     reply.capacity = room < reply.bytes.length ? room : reply.bytes.length;

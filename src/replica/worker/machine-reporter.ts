@@ -49,7 +49,7 @@ export class MachineReporter {
   get isWaiting(): boolean {
     const { applier, appliedWatermark } = this.#driver;
     const { scanner } = applier;
-    if (this.#idle?.isPending === true || applier.version.level > this.#level) return true;
+    if (this.#idle?.isPending === true || applier.version.rules > this.#level) return true;
     if (scanner === undefined) return false;
     if (scanner.isAsked || scanner.result !== undefined || scanner.hasDrifted !== this.#hadDrifted) return true;
     return applier.isComparable && (scanner.isRead || scanner.isBusy || !scanner.hasShared(appliedWatermark));
@@ -122,7 +122,7 @@ export class MachineReporter {
    * requests a snapshot, so that a restart does not replay the switch and run the `init` or `migrate` of newer code.
    */
   reportVersion(): void {
-    const { active, isInstalled, switchSlot, level } = this.#driver.applier.version;
+    const { active, isInstalled, switchSlot, rules: level } = this.#driver.applier.version;
     if (level > this.#level) this.#post({ kind: 'rules', groupId: this.#driver.groupId, level });
     this.#level = level;
     if (!isInstalled || active === this.#version) return;

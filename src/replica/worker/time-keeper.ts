@@ -109,7 +109,7 @@ export class TimeKeeper {
   /** Starts over at a new leadership, and when the shard reaches RULES_08. A leader calls this before anything else. */
   review(): void {
     const { applier, replica } = this.#driver;
-    const hasTerms = applier.version.level >= RULES_08;
+    const hasTerms = applier.version.rules >= RULES_08;
     if (replica.state.leadershipSerial === this.#serial && hasTerms === this.#hasTerms) return;
     this.#serial = replica.state.leadershipSerial;
     this.#hasTerms = hasTerms;

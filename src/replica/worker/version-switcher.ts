@@ -49,7 +49,7 @@ export class VersionSwitcher {
 
   get #isLevelDue(): boolean {
     const { applier } = this.#driver;
-    return (this.agreement.rules ?? 0) > applier.version.level && this.#hasAgreedMembers && !applier.isClosing;
+    return (this.agreement.rules ?? 0) > applier.version.rules && this.#hasAgreedMembers && !applier.isClosing;
   }
 
   /** True if all members have announced the very version that this worker has loaded. */
@@ -83,7 +83,7 @@ export class VersionSwitcher {
     const { leadershipSerial } = state;
     const { rules = 0 } = this.agreement;
     if (this.#raisedIn === leadershipSerial && this.#raisedTo >= rules) return true;
-    if (this.#driver.applier.version.level >= RULES_08 && !time.open(false)) return false;
+    if (this.#driver.applier.version.rules >= RULES_08 && !time.open(false)) return false;
     const { idleTicks } = quiescence;
     const text = Buffer.from(JSON.stringify(rulesRecord(rules)));
     const at = this.#stage(text);

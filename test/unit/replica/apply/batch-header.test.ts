@@ -15,7 +15,7 @@ function make() {
   const calendars: number[] = [];
   const machine = Object.assign(new ListMachine(), { setCalendar: (unixMs: number) => void calendars.push(unixMs) });
   const applier = new Applier(hosted(machine), new SessionTable());
-  applier.version.level = RULES_08;
+  applier.version.rules = RULES_08;
   let slot = 0;
   const apply = (tag: number, logTimeMs: number, unixMs = 1.8e12): void => {
     const words = new Int32Array(8);

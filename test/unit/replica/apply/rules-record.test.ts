@@ -23,10 +23,10 @@ test('the level only rises, and survives a snapshot, also before an added machin
   for (const beganAsKv of [false, true]) {
     const replica = new AppliedMachine(machine, {}, { kind: 'store', beganAsKv });
     replica.restart(machine);
-    assert.is(replica.applier.version.level, RULES_06);
+    assert.is(replica.applier.version.rules, RULES_06);
     for (const level of [RULES_07, RULES_07, RULES_06]) replica.raiseRules(level);
     replica.restart(machine);
-    assert.equal([replica.applier.version.level, replica.applier.version.isInstalled], [RULES_07, !beganAsKv]);
+    assert.equal([replica.applier.version.rules, replica.applier.version.isInstalled], [RULES_07, !beganAsKv]);
   }
 });
 

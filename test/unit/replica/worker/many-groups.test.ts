@@ -71,7 +71,7 @@ for (const [moment, ticksBefore] of [
     }
     assert.is(groups.filter(({ replica }) => !replica.state.isQuiesced).length, AWAKE_AT_START);
     pass(1.75 * QUIESCE_TICKS);
-    assert.ok(groups.every(({ applier }) => applier.version.level === RULES_07));
+    assert.ok(groups.every(({ applier }) => applier.version.rules === RULES_07));
     assert.ok(workers[0].host.isQuiet, 'the switch does not keep the later groups awake');
     for (const { close } of workers) close();
   });
@@ -88,7 +88,7 @@ test('followers that wake their groups for a switch long before the leaders do s
   assert.equal(ballots(), before);
   late.agreeOnMachine({ isAgreed: true, rules: RULES_07 });
   pass(2 * QUIESCE_TICKS);
-  assert.ok(late.groups.every(({ driver }) => driver.applier.version.level === RULES_07));
+  assert.ok(late.groups.every(({ driver }) => driver.applier.version.rules === RULES_07));
   for (const { close } of workers) close();
 });
 

@@ -71,7 +71,7 @@ for (const [where, addon] of [
         // The test's own session stays.
         const [, table, session] = copyChunks({ [Symbol.iterator]: () => next.applier.image() });
         finish(next.applier.restore([head, table, session, ...store].values()));
-        assert.is(next.applier.version.level, RULES_07);
+        assert.is(next.applier.version.rules, RULES_07);
         return next;
       });
       assert.is(
