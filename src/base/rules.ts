@@ -8,6 +8,30 @@ export const RULES_06 = 1;
 export const RULES_07 = 2;
 export const RULES_08 = 3;
 
+// What each level has changed.
+/** A store-backed machine can send messages and enqueue jobs. */
+export const MESSAGES_FROM = RULES_06;
+/** A call's digest does not depend on the order of its writes or timers. */
+export const UNORDERED_DIGESTS_FROM = RULES_06;
+/** Until a version switch, new code refuses the commands that only it has a handler for. */
+export const NEW_COMMANDS_WAIT_FROM = RULES_06;
+
+/** The context has all its fields, whatever the form of the payload. */
+export const COMPLETE_CONTEXT_FROM = RULES_07;
+/** The record of an id keeps its routing hash. */
+export const ROUTED_IDS_FROM = RULES_07;
+/** An unreadable or unknown command does not use up its id. */
+export const RETRYABLE_UNKNOWN_FROM = RULES_07;
+/** A full backlog defers messages and delays timers, and messages carry their depth. */
+export const DEFERRED_MESSAGES_FROM = RULES_07;
+
+/** A refusal includes the error's `data`. */
+export const REFUSAL_DATA_FROM = RULES_08;
+/** A leader opens a term, and the batches of other terms are void. */
+export const TERMS_FROM = RULES_08;
+/** Resharding takes the calendar only from the shards that have keys with a date. */
+export const DATED_CALENDAR_FROM = RULES_08;
+
 /** The highest level that this release can apply. */
 export const LATEST_RULES = RULES_08;
 /** The level that a peer must be able to apply. Its cluster need not have logged that level yet. */

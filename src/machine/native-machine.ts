@@ -7,7 +7,7 @@
 import type { Command, CommandBatch, Replies, Reply } from '../api/state-machine.ts';
 import { assert } from '../base/assert.ts';
 import { BATCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../base/limits.ts';
-import { RULES_07 } from '../base/rules.ts';
+import { ROUTED_IDS_FROM } from '../base/rules.ts';
 import type { MachineBinding, NativeMachineState } from '../platform/addon/binding.ts';
 import {
   QUERY_ANSWER_MAX,
@@ -336,7 +336,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
 
   /** Tells the kv machine whether the records of ids keep their routing hashes in this batch. */
   #followRules({ rules = 0 }: HostedBatch): void {
-    const keepsRoutes = rules >= RULES_07;
+    const keepsRoutes = rules >= ROUTED_IDS_FROM;
     if (keepsRoutes !== this.#keepsRoutes) this.#addon.machineKeepRoutes(this.#state, keepsRoutes);
     this.#keepsRoutes = keepsRoutes;
   }

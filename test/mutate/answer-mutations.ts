@@ -7,8 +7,8 @@ const ANSWERS = ['integration/machines/answers.test'];
 export const ANSWER_MUTATIONS: readonly Mutation[] = [
   m(
     'machine/store-backed/store-machine',
-    '>= RULES_08 ? this.codec',
-    '>= RULES_07 ? this.codec',
+    '>= REFUSAL_DATA_FROM ? this.codec',
+    '>= 2 ? this.codec',
     'an old log replays to refusals with data',
     REFUSALS,
   ),

@@ -92,7 +92,7 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'machine/hosting/request-records',
-    'rules >= RULES_07 ? words',
+    'rules >= ROUTED_IDS_FROM ? words',
     'true ? words',
     'copies: an old log stores routed ids',
     IDS,

@@ -12,7 +12,7 @@ import { refuseJsonLoss } from '../../api/json-loss.ts';
 import type { MachineOptions } from '../../api/state-machine.ts';
 import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../../api/typed-protocol.ts';
 import { describeUnixTime, looksLikeUnixTime } from '../../base/durations.ts';
-import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import { COMPLETE_CONTEXT_FROM, MESSAGES_FROM, UNORDERED_DIGESTS_FROM } from '../../base/rules.ts';
 import { isShortAscii } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { CommandRandom, deterministicSources, refuseDeferred, WideRandom } from '../environment/determinism.ts';
@@ -186,8 +186,8 @@ export class CallContext implements Origin {
     const { options } = this;
     const random = this.#contextRandom.next;
     // A command that an earlier release logged must see the same enumerable fields again, as its reply may hold them.
-    const isComplete = this.isExtended || rules >= RULES_07;
-    if (isComplete && this.drafts !== undefined && rules >= RULES_06) {
+    const isComplete = this.isExtended || rules >= COMPLETE_CONTEXT_FROM;
+    if (isComplete && this.drafts !== undefined && rules >= MESSAGES_FROM) {
       const { send, enqueue } = this.drafts;
       const setTimer = this.#setTimer;
       const cancelTimer = this.#cancelTimer;
@@ -280,7 +280,7 @@ export class CallContext implements Origin {
   commitTimers(call: HostedCommand): number {
     if (this.#changes === undefined) return 0;
     // The sort is stable, so the changes of one timer keep their order.
-    if ((call.rules ?? 0) >= RULES_06 && this.#changes.length > 1)
+    if ((call.rules ?? 0) >= UNORDERED_DIGESTS_FROM && this.#changes.length > 1)
       this.#changes.sort((one, other) => Buffer.compare(one.name, other.name));
     let digest = 0;
     for (const change of this.#changes) {

@@ -11,7 +11,7 @@ import type { MachineOptions, Reply } from '../../api/state-machine.ts';
 import { encodeBriefly } from '../../api/structured-codec.ts';
 import { decodeAt, TYPED_OK, TYPED_UNDEFINED } from '../../api/typed-protocol.ts';
 import { isPromise } from '../../base/promises.ts';
-import { RULES_06 } from '../../base/rules.ts';
+import { NEW_COMMANDS_WAIT_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import { framesOf, isBug } from '../environment/mistakes.ts';
 import type { HostedCommand, Migrated, Migration } from '../hosted-machine.ts';
@@ -89,7 +89,7 @@ export abstract class ValueMachine {
   /** Returns the function that handles a command, or undefined if the shard's active version has none. */
   protected applierOf(value: unknown, command: HostedCommand): Handler<unknown, ApplyContext> | undefined {
     const handler = this.handlerOf(this.definition.apply, value);
-    if (handler === undefined || (command.rules ?? 0) < RULES_06) return handler;
+    if (handler === undefined || (command.rules ?? 0) < NEW_COMMANDS_WAIT_FROM) return handler;
     return this.#newCommands.isEarly(value, command.version ?? 0) ? undefined : handler;
   }
 

@@ -11,7 +11,7 @@
 
 import type { StateMachine } from '../../api/state-machine.ts';
 import { fromWords } from '../../base/bits.ts';
-import { RULES_07 } from '../../base/rules.ts';
+import { ROUTED_IDS_FROM } from '../../base/rules.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import {
@@ -91,7 +91,7 @@ export function applyRequest(
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
   const keptLength = isKept ? length : 0;
   port.begin(logTimeMs);
-  const route = rules >= RULES_07 ? words[(offset >> 2) + 1] : 0;
+  const route = rules >= ROUTED_IDS_FROM ? words[(offset >> 2) + 1] : 0;
   const headBytes = route === 0 ? REPLY_AT : ROUTED_REPLY_AT;
   const recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
   const { request } = port.buffers;

@@ -16,7 +16,7 @@
 
 import type { CommandBatch, MachineOptions, Replies, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
-import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import { DEFERRED_MESSAGES_FROM, RULES_06 } from '../../base/rules.ts';
 import { emptyCommand } from '../command-batch.ts';
 import {
   type Admission,
@@ -186,7 +186,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
     batch.hasCurrentRules = rules >= RULES_06;
     // A batch without the leader's wall clock, such as a version switch, has no `Date` for the handlers.
     if (!this.#isInstalled || calendarMs === 0) return 0;
-    const messages = rules >= RULES_07 ? this.messages : undefined;
+    const messages = rules >= DEFERRED_MESSAGES_FROM ? this.messages : undefined;
     // This is decided first, so that timers which fill the backlog again cannot starve the deferred messages.
     const granted = messages?.nextAdmission ?? 'wait';
     const hasDue = this.hasTimers && !delaysTimers(messages) && this.#timers.hasDue(batch.logTimeMs);

@@ -13,7 +13,7 @@
 
 import type { Command, Reply } from '../../api/state-machine.ts';
 import { fromWords } from '../../base/bits.ts';
-import { RULES_07 } from '../../base/rules.ts';
+import { ROUTED_IDS_FROM } from '../../base/rules.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { copyWords } from './block.ts';
 import {
@@ -79,7 +79,7 @@ export class IdempotencyTable {
     const word = offset >> 2;
     const head = this.#head;
     copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#key, ID_WORD);
-    const isRouted = rules >= RULES_07 && words[word + 1] !== 0;
+    const isRouted = rules >= ROUTED_IDS_FROM && words[word + 1] !== 0;
     head[0] = (words[word] & 0xff) !== KV_IDEMPOTENT ? 0 : isRouted ? ROUTED_ID : FINGERPRINTED;
     head[1] = words[word + 1];
     if (head[0] !== 0) copyWords(words, word + 6, 2, head, headWordsOf(head[0]) - 2);

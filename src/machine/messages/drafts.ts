@@ -17,7 +17,7 @@ import {
 } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
-import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import { DEFERRED_MESSAGES_FROM, MESSAGES_FROM } from '../../base/rules.ts';
 import { encodeUtf8, isShortAscii } from '../../base/utf8.ts';
 import { mixReply } from '../command-batch.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
@@ -199,7 +199,7 @@ export class Drafts {
   #currentCall(method: string): HostedCommand {
     const { call } = this.#parts.origin;
     if (call === undefined) throw new Error(`${method} can only be called inside apply, onTimer and onReturn.`);
-    if ((call.rules ?? 0) >= RULES_06) return call;
+    if ((call.rules ?? 0) >= MESSAGES_FROM) return call;
     throw new SynodError('ERR_SYNOD_UPGRADING', `${method} needs release 0.6 or later. Start every member with it.`);
   }
 
@@ -218,10 +218,10 @@ export class Drafts {
     if (drafted > backlog.limit)
       throw new RangeError(`The command sends more than ${backlog.limit} bytes of messages and jobs. Split it.`);
     // Timers and messages wait for the backlog. Under earlier rules, they were refused at twice the limit.
-    if (session <= 0 && rules >= RULES_07) return;
+    if (session <= 0 && rules >= DEFERRED_MESSAGES_FROM) return;
     if (backlog.bytes + drafted <= (session > 0 ? 1 : 2) * backlog.limit) return;
     const error = backlogError(shard, outbox.pending, failed.count);
-    if (rules >= RULES_07) this.refusal = error;
+    if (rules >= DEFERRED_MESSAGES_FROM) this.refusal = error;
     throw error;
   }
 

@@ -11,7 +11,7 @@ import { json } from '../../api/codecs.ts';
 import { decodeAt } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
-import { RULES_07 } from '../../base/rules.ts';
+import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
 import type { Admission, HostedCommand } from '../hosted-machine.ts';
@@ -129,7 +129,8 @@ export class Inbox {
     for (let at = DELIVER_HEADER_BYTES, number = first; !isEarly && at + 4 <= payload.length; number++) {
       const end = at + 4 + message.view.getUint32(at, true);
       if (end > payload.length || !message.read(at + 4, end)) status = MALFORMED;
-      else if (rules < RULES_07 && (message.depth > 0 || message.kind === MESSAGE_FAILURE)) status = MALFORMED;
+      else if (rules < DEFERRED_MESSAGES_FROM && (message.depth > 0 || message.kind === MESSAGE_FAILURE))
+        status = MALFORMED;
       else if (message.version > version) status = WAITING;
       if (status !== DONE) break;
       at = align(end, 4);
@@ -142,7 +143,7 @@ export class Inbox {
       yield;
     }
     if (count > 0) store.write([item.put(key, encodeCursor(cursor))]);
-    if (rules < RULES_07) return { status, cursor, digest };
+    if (rules < DEFERRED_MESSAGES_FROM) return { status, cursor, digest };
     // If this shard has lost writes, its cursor is behind the messages that the source has trimmed.
     const through = Math.max(cursor.number, previousMs === FIRST_PENDING ? first - 1 : 0);
     return { status, cursor, digest, deferred: this.#deferred.report(source, through) };
@@ -197,7 +198,7 @@ export class Inbox {
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
-    if (drafts.isEmpty || (this.#call.rules ?? 0) < RULES_07) return recipient.commit(this.#call);
+    if (drafts.isEmpty || (this.#call.rules ?? 0) < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
     const { next } = this.#deferred;
     const admission = next !== undefined && next.rank <= rankOf(depth, atMs) ? 'wait' : backlog.admit(depth, atMs);
     if (admission === 'wait') return this.#defer(message, source, position);
@@ -238,7 +239,7 @@ export class Inbox {
       return this.#keep(message, source, position, kind === MESSAGE_RETURN ? NOT_TAKEN : OVERFLOWED);
     const { from, to, body, version } = message.message;
     drafts.add(source, { kind, version, from: to, to: from, extra: json.encode(code), body });
-    if ((this.#call.rules ?? 0) >= RULES_07) drafts.deepen(message, depth);
+    if ((this.#call.rules ?? 0) >= DEFERRED_MESSAGES_FROM) drafts.deepen(message, depth);
     return drafts.commit(this.#call);
   }
 

@@ -19,7 +19,7 @@
 import { readUtf8 } from '../../api/calls.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
 import type { CallerDefinition } from '../../api/typed-protocol.ts';
-import { RULES_07 } from '../../base/rules.ts';
+import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import {
   type Admission,
@@ -159,7 +159,7 @@ export class Messaging implements MessageSource {
     else if (operation === OP_TRIM) {
       const [target, number, atMs] = readNumbers(rest, 3);
       if (!this.outbox.trim(target, { number, atMs })) this.#warnOfLoss(target);
-      if ((command.rules ?? 0) >= RULES_07) this.outbox.setDeferred(target, readReport(rest, 3));
+      if ((command.rules ?? 0) >= DEFERRED_MESSAGES_FROM) this.outbox.setDeferred(target, readReport(rest, 3));
       answer(reply, DONE, encodeNumbers(this.outbox.firstPending(target)));
     } else if (operation === OP_HOLD) answer(reply, this.#hold(readNumbers(rest, 1)[0], rest.subarray(8)));
     else if (operation === OP_RELEASE) answer(reply, this.#release(rest));

@@ -3,7 +3,7 @@
 import { inspect } from 'node:util';
 import type { StateMachine } from '../../api/state-machine.ts';
 import { TYPED_REFUSED } from '../../api/typed-protocol.ts';
-import { RULES_07 } from '../../base/rules.ts';
+import { RETRYABLE_UNKNOWN_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { isBuiltinCodec } from '../definition/builtin-codecs.ts';
@@ -65,7 +65,7 @@ export class PlainMachine extends ValueMachine implements StateMachine {
 
   apply(command: HostedCommand, reply: HostedReply): void {
     // A later version may decode and handle a command that is refused here.
-    reply.isRetryable = (command.rules ?? 0) >= RULES_07;
+    reply.isRetryable = (command.rules ?? 0) >= RETRYABLE_UNKNOWN_FROM;
     let value: unknown;
     try {
       value = this.decode(command, this.context.begin(command));

@@ -10,7 +10,7 @@ import type { StateMachine } from '../../api/state-machine.ts';
 import { type CallerDefinition, decodeAt, TYPED_BACKLOG, TYPED_REJECTED } from '../../api/typed-protocol.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { isPromise } from '../../base/promises.ts';
-import { RULES_06, RULES_07, RULES_08 } from '../../base/rules.ts';
+import { MESSAGES_FROM, REFUSAL_DATA_FROM, RETRYABLE_UNKNOWN_FROM, UNORDERED_DIGESTS_FROM } from '../../base/rules.ts';
 import { setStackLimit } from '../../base/stack-limit.ts';
 import type { AnyDefinition } from '../definition/machine-definition.ts';
 import type { StoreView } from '../definition/store-state.ts';
@@ -68,7 +68,7 @@ export class StoreMachine extends ValueMachine implements StateMachine {
   apply(command: HostedCommand, reply: HostedReply): void {
     reply.isRetryable = false;
     const operation = operationOf(command.bytes, command.offset, command.length);
-    if (operation !== 0 && (command.rules ?? 0) >= RULES_06) {
+    if (operation !== 0 && (command.rules ?? 0) >= MESSAGES_FROM) {
       this.messages.apply(operation, command, reply);
       return;
     }
@@ -80,10 +80,10 @@ export class StoreMachine extends ValueMachine implements StateMachine {
       const error = this.messages.drafts.refusal ?? thrown;
       const isFull = isBacklog(error);
       // A later version may have the handler.
-      reply.isRetryable = isFull || (!this.#hasHandler && (command.rules ?? 0) >= RULES_07);
+      reply.isRetryable = isFull || (!this.#hasHandler && (command.rules ?? 0) >= RETRYABLE_UNKNOWN_FROM);
       if (this.#hasHandler && !isFull && isBug(error))
         this.reportBug('apply', error, () => framesOfThrow(() => this.#attempt(command, reply)));
-      const dataCodec = (command.rules ?? 0) >= RULES_08 ? this.codec : undefined;
+      const dataCodec = (command.rules ?? 0) >= REFUSAL_DATA_FROM ? this.codec : undefined;
       writeReply(
         reply,
         isFull ? TYPED_BACKLOG : TYPED_REJECTED,
@@ -101,7 +101,8 @@ export class StoreMachine extends ValueMachine implements StateMachine {
 
   /** Stores the writes, timers and messages of a call, and returns their checksum. */
   #commit(call: HostedCommand): number {
-    const digest = this.#transaction.commit((call.rules ?? 0) >= RULES_06) ^ this.context.commitTimers(call);
+    const digest =
+      this.#transaction.commit((call.rules ?? 0) >= UNORDERED_DIGESTS_FROM) ^ this.context.commitTimers(call);
     return digest ^ this.messages.drafts.commit(call);
   }
 

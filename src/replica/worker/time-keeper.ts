@@ -11,7 +11,7 @@
  * @hot
  */
 import { assert } from '../../base/assert.ts';
-import { RULES_08 } from '../../base/rules.ts';
+import { TERMS_FROM } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
 import { BATCH_MAGIC } from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
@@ -109,7 +109,7 @@ export class TimeKeeper {
   /** Starts over at a new leadership, and when the shard reaches RULES_08. A leader calls this before anything else. */
   review(): void {
     const { applier, replica } = this.#driver;
-    const hasTerms = applier.version.rules >= RULES_08;
+    const hasTerms = applier.version.rules >= TERMS_FROM;
     if (replica.state.leadershipSerial === this.#serial && hasTerms === this.#hasTerms) return;
     this.#serial = replica.state.leadershipSerial;
     this.#hasTerms = hasTerms;

@@ -4,7 +4,7 @@
  * of any further command from any lane or node.
  */
 import { align } from '../../base/bits.ts';
-import { RULES_08 } from '../../base/rules.ts';
+import { TERMS_FROM } from '../../base/rules.ts';
 import {
   BATCH_HEADER_BYTES,
   RECORD_ALIGNMENT,
@@ -71,7 +71,7 @@ export class VersionSwitcher {
 
   /** True until the agreed record of RULES_08 is applied. Commands wait for it, so that they get exact log time. */
   get awaitsTerms(): boolean {
-    return this.#isLevelDue && (this.agreement.rules ?? 0) >= RULES_08;
+    return this.#isLevelDue && (this.agreement.rules ?? 0) >= TERMS_FROM;
   }
 
   /**
@@ -83,7 +83,7 @@ export class VersionSwitcher {
     const { leadershipSerial } = state;
     const { rules = 0 } = this.agreement;
     if (this.#raisedIn === leadershipSerial && this.#raisedTo >= rules) return true;
-    if (this.#driver.applier.version.rules >= RULES_08 && !time.open(false)) return false;
+    if (this.#driver.applier.version.rules >= TERMS_FROM && !time.open(false)) return false;
     const { idleTicks } = quiescence;
     const text = Buffer.from(JSON.stringify(rulesRecord(rules)));
     const at = this.#stage(text);

@@ -19,7 +19,7 @@ import { assert } from '../../../base/assert.ts';
 import { highWord } from '../../../base/bits.ts';
 import { crc32c } from '../../../base/crc32c.ts';
 import { MEMORY_PERCENT_MAX } from '../../../base/limits.ts';
-import { RULES_08 } from '../../../base/rules.ts';
+import { DATED_CALENDAR_FROM } from '../../../base/rules.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../../machine/kv/block.ts';
 import {
   IMAGE_CHUNK_BYTES,
@@ -349,7 +349,7 @@ export class KvRepartition {
    */
   #calendarMs(rules: number): number {
     const all = [...this.#sources.values()].filter(({ version }) => version > IMAGE_VERSION);
-    const current = rules >= RULES_08 ? all.filter(({ dated }) => dated > 0) : [];
+    const current = rules >= DATED_CALENDAR_FROM ? all.filter(({ dated }) => dated > 0) : [];
     const calendars = (current.length > 0 ? current : all).map((one) => one.logTimeMs + one.calendarOffset);
     return calendars.reduce((latest, ms) => Math.max(latest, ms));
   }
