@@ -11,7 +11,7 @@
  *   ACCEPT, LEARNED   AUX2 = origin + 1, AUX = the hash at COMMIT or, in LEARNED, at SLOT
  *   ACCEPTED          AUX2 = origin + 1, VALUE_CRC = the hash at COMMIT
  *   FORWARD           AUX2 = origin + 1, SLOT = the hash at COMMIT
- *   after the header of other requests and responses   | WATERMARK (2) | ORIGIN (2) | HASH | LAST_TERM |
+ *   after the header of other requests and responses   | WATERMARK (2) | ORIGIN (2) | HASH | LAST_SUMMAND |
  *
  * @hot
  */
@@ -67,7 +67,7 @@ import type { DriverClock, GroupObserver } from './ports.ts';
 const WATERMARK_WORD = FRAME_HEADER_BYTES / 4;
 const ORIGIN_WORD = WATERMARK_WORD + 2;
 const HASH_WORD = WATERMARK_WORD + 4;
-const LAST_TERM_WORD = WATERMARK_WORD + 5;
+const LAST_SUMMAND_WORD = WATERMARK_WORD + 5;
 const TRAILER_BYTES = 24;
 
 /** The mask of the kinds whose frames have the trailer. */
@@ -152,7 +152,7 @@ export class HistoryGuard {
       writeSlot(words, word + WATERMARK_WORD, chain.end);
       writeSlot(words, word + ORIGIN_WORD, chain.origin);
       words[word + HASH_WORD] = chain.hashAt(chain.end);
-      words[word + LAST_TERM_WORD] = chain.lastTermAt(chain.end);
+      words[word + LAST_SUMMAND_WORD] = chain.lastSummandAt(chain.end);
     }
   }
 
@@ -213,8 +213,8 @@ export class HistoryGuard {
     const hash = words[word + HASH_WORD];
     if (origin === chain.origin) return hash !== chain.hashAt(watermark);
     if (chain.knows(origin)) return hash !== ((chain.hashAt(watermark) - chain.hashAt(origin)) | 0);
-    const theirs = words[word + LAST_TERM_WORD];
-    const own = chain.lastTermAt(watermark);
+    const theirs = words[word + LAST_SUMMAND_WORD];
+    const own = chain.lastSummandAt(watermark);
     if (theirs !== 0 && own !== 0 && theirs !== own) return true;
     if (mayJoin && origin >= 0 && origin < chain.origin) chain.join(watermark, origin, hash);
     return false;

@@ -1,9 +1,9 @@
 /**
- * A running hash over a group's chosen values, by which replicas compare their logs (rule T20). Each slot adds a term
+ * A running hash over a group's chosen values, by which replicas compare their logs (rule T20). Each slot adds a summand
  * that is mixed from its number and from the length and checksum of its value. The hash is a sum, so the hash of any
  * range is a difference, and a snapshot's hash also determines the hashes of the slots before it.
  *
- *   origin ┄┄┄ first ─────────── sums ─────────── end ─── terms of open slots ───▶ slots
+ *   origin ┄┄┄ first ─────────── sums ─────────── end ─── summands of open slots ───▶ slots
  *   (hash 0)   (oldest known)                     (commit watermark)
  *
  * The origin is slot 0, unless the log began at a snapshot without a hash, such as a restored backup.
@@ -17,7 +17,7 @@ const CHUNK_SLOTS = 1024;
 const KEPT_SLOTS = 8192;
 
 export class LogChain {
-  /** Cell `w` holds the sum for watermark `w` if `w <= end`, and otherwise the term of slot `w - 1`. */
+  /** Cell `w` holds the sum for watermark `w` if `w <= end`, and otherwise the summand of slot `w - 1`. */
   readonly #chunks = new Map<number, Int32Array>();
   /** The chunk that was used last, and its number. Nearly every access is to the same one. */
   #chunk: Int32Array | undefined;
@@ -32,7 +32,7 @@ export class LogChain {
 
   /** Notes the value that the WAL now holds for a slot. Values of chosen slots never change, and are ignored. */
   note(slot: Slot, length: number, crc: number): void {
-    if (slot >= this.end) this.#write(slot + 1, termOf(slot, length, crc));
+    if (slot >= this.end) this.#write(slot + 1, summandOf(slot, length, crc));
   }
 
   /** Adds the noted values of the slots below `commit`, which are chosen. */
@@ -71,8 +71,8 @@ export class LogChain {
     return hash;
   }
 
-  /** Returns the term of the last slot below the known `watermark`, or 0 if that slot is unknown. */
-  lastTermAt(watermark: Slot): number {
+  /** Returns the summand of the last slot below the known `watermark`, or 0 if that slot is unknown. */
+  lastSummandAt(watermark: Slot): number {
     return watermark > this.#first ? (this.#read(watermark) - this.#read(watermark - 1)) | 0 : 0;
   }
 
@@ -132,12 +132,12 @@ export class LogChain {
 }
 
 /**
- * Mixes a slot's number with its value. Snapshots store sums of these terms, so the function must never change. For a
- * given slot and length, different checksums give different terms.
+ * Mixes a slot's number with its value. Snapshots store sums of these summands, so the function must never change. For a
+ * given slot and length, different checksums give different summands.
  */
-function termOf(slot: Slot, length: number, crc: number): number {
-  let term = Math.imul(slot + 1, 0x9e3779b1) ^ Math.imul(length, 0x27d4eb2f) ^ (length === 0 ? 0 : crc);
-  term = Math.imul(term ^ (term >>> 16), 0x85ebca6b);
-  term = Math.imul(term ^ (term >>> 13), 0xc2b2ae35);
-  return term ^ (term >>> 16);
+function summandOf(slot: Slot, length: number, crc: number): number {
+  let summand = Math.imul(slot + 1, 0x9e3779b1) ^ Math.imul(length, 0x27d4eb2f) ^ (length === 0 ? 0 : crc);
+  summand = Math.imul(summand ^ (summand >>> 16), 0x85ebca6b);
+  summand = Math.imul(summand ^ (summand >>> 13), 0xc2b2ae35);
+  return summand ^ (summand >>> 16);
 }
