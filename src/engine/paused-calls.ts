@@ -7,7 +7,7 @@ import type { ProposeOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
 import { checkReroute, kvPart } from '../client/store/rerouting.ts';
-import { WriteQueue } from '../client/store/write-queue.ts';
+import { KvWriteQueue } from '../client/store/write-queue.ts';
 import type { EngineConfig } from '../config/types.ts';
 import { resolveTimeout, validateCallOptions, validatePayload } from '../coordinator/calls/validate.ts';
 import { LANE_WRITES } from '../rings/layout.ts';
@@ -26,8 +26,8 @@ export class PausedCalls {
   readonly routing: Promise<Routing>;
   readonly #config: EngineConfig;
   readonly #send: Send;
-  readonly #unrouted: () => WriteQueue | undefined;
-  readonly #queue = new WriteQueue(() => {});
+  readonly #unrouted: () => KvWriteQueue | undefined;
+  readonly #queue = new KvWriteQueue(() => {});
   readonly #open = this.#queue.addGate();
   #count = 0;
   /** The routing after the pause, or the error that ended it. */
@@ -38,7 +38,7 @@ export class PausedCalls {
    * `config` is that of the shards before the pause. `unrouted` returns the queue of the handle's writes that cannot be
    * encoded before the new routing is known, if there are any. It is opened after this one.
    */
-  constructor(config: EngineConfig, send: Send, unrouted: () => WriteQueue | undefined) {
+  constructor(config: EngineConfig, send: Send, unrouted: () => KvWriteQueue | undefined) {
     this.#unrouted = unrouted;
     this.#config = config;
     this.#send = send;

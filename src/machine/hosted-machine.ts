@@ -151,15 +151,15 @@ export interface MessageSource {
   /** True while due timers must wait for the backlog. */
   readonly delaysTimers: boolean;
   /** What the backlog allows the next deferred message, or 'wait' if there is none. */
-  readonly nextAdmission: Admission;
+  readonly nextAdmission: SendPermit;
   /** Runs deferred messages while the backlog allows it, the first of them with `granted`. Returns their checksum. */
-  resume(batch: HostedCommand, granted: Admission): number;
+  resume(batch: HostedCommand, granted: SendPermit): number;
   /** The same, with one step per message. A machine from an earlier release's package lacks it. */
-  resumeInSteps?(batch: HostedCommand, granted: Admission): Generator<void, number>;
+  resumeInSteps?(batch: HostedCommand, granted: SendPermit): Generator<void, number>;
 }
 
 /** What becomes of a message whose handler sends (machine/messages/backlog). */
-export type Admission = 'send' | 'wait' | 'fail';
+export type SendPermit = 'send' | 'wait' | 'fail';
 
 /** A switch to another version of a machine. */
 export interface Migration {

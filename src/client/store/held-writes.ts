@@ -4,28 +4,28 @@
  * writes wait in one queue behind the old ones, until it has drained.
  */
 import { type Routing, shardOf } from '../../api/routing.ts';
-import { WriteQueue } from './write-queue.ts';
+import { KvWriteQueue } from './write-queue.ts';
 
 export class HeldWrites {
-  readonly #byShard = new Map<number, WriteQueue>();
+  readonly #byShard = new Map<number, KvWriteQueue>();
   /** The shard count by which `#byShard` is numbered. */
   #shards = 0;
-  #merged: { queue: WriteQueue; open: () => void } | undefined;
+  #merged: { queue: KvWriteQueue; open: () => void } | undefined;
 
   get isEmpty(): boolean {
     return this.#byShard.size === 0 && this.#merged === undefined;
   }
 
   /** Returns the queue in which a write with this routing key must wait, if any. */
-  find(route: string, routing: Routing): WriteQueue | undefined {
+  find(route: string, routing: Routing): KvWriteQueue | undefined {
     return this.#mergedFor(routing) ?? this.#byShard.get(shardOf(route, routing));
   }
 
   /** Returns the queue for the writes to a shard. The caller must add a gate to it. */
-  open(shard: number, routing: Routing): WriteQueue {
+  open(shard: number, routing: Routing): KvWriteQueue {
     const known = this.#mergedFor(routing) ?? this.#byShard.get(shard);
     if (known !== undefined) return known;
-    const queue = new WriteQueue(() => {
+    const queue = new KvWriteQueue(() => {
       this.#byShard.delete(shard);
       if (this.#byShard.size === 0) this.#merged?.open();
     });
@@ -34,9 +34,9 @@ export class HeldWrites {
     return queue;
   }
 
-  #mergedFor({ shards }: Routing): WriteQueue | undefined {
+  #mergedFor({ shards }: Routing): KvWriteQueue | undefined {
     if (this.#merged === undefined && this.#byShard.size > 0 && shards !== this.#shards) {
-      const queue = new WriteQueue(() => {
+      const queue = new KvWriteQueue(() => {
         this.#merged = undefined;
       });
       this.#merged = { queue, open: queue.addGate() };

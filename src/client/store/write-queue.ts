@@ -23,7 +23,7 @@ interface Gate extends Entry {
   holders: number;
 }
 
-export class WriteQueue {
+export class KvWriteQueue {
   readonly #entries = new Set<Entry>();
   readonly #onEmpty: () => void;
   /** A gate that no call follows yet. Further holders share it, so that thousands of watches make one entry. */

@@ -19,7 +19,6 @@ import { heartbeat } from '../../base/heartbeat.ts';
 import { DEFERRED_MESSAGES_FROM, RULES_06 } from '../../base/rules.ts';
 import { emptyCommand } from '../command-batch.ts';
 import {
-  type Admission,
   type HostedBatch,
   type HostedCommand,
   type HostedMachine,
@@ -28,6 +27,7 @@ import {
   type Migrated,
   type Migration,
   offerSteps,
+  type SendPermit,
   type UserMachine,
 } from '../hosted-machine.ts';
 import { createMachine as createKv } from '../kv/builtin.ts';
@@ -198,7 +198,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
     batch: HostedCommand,
     messages: UserMachine['messages'],
     hasDue: boolean,
-    granted: Admission,
+    granted: SendPermit,
   ): Generator<void, number> {
     const digest = hasDue ? yield* this.#fireTimers(batch, messages) : 0;
     if (messages === undefined || granted === 'wait') return digest;

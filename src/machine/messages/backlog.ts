@@ -17,7 +17,7 @@
  *
  * None of these numbers may change without a new level of rules, because a replayed log must decide alike.
  */
-import type { Admission } from '../hosted-machine.ts';
+import type { SendPermit } from '../hosted-machine.ts';
 import { DEPTH_COUNTED, DEPTH_MAX, rankOf } from '../kv/protocol/message-format.ts';
 import type { FailedMessages } from './failed.ts';
 import type { Outbox } from './outbox.ts';
@@ -54,7 +54,7 @@ export class Backlog {
   }
 
   /** Decides whether the handler of a message with this depth and date may send. */
-  admit(depth: number, atMs: number): Admission {
+  admit(depth: number, atMs: number): SendPermit {
     if (this.bytes < 2 * this.limit) return 'send';
     const { storedBytes, deferredRank } = this.#outbox;
     if (storedBytes >= this.limit / WINDOWS_PER_LIMIT || deferredRank < rankOf(depth, atMs)) return 'wait';

@@ -14,7 +14,7 @@ import { SynodError } from '../../base/errors.ts';
 import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
-import type { Admission, HostedCommand } from '../hosted-machine.ts';
+import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import { ONCE_KEY } from '../kv/protocol/layout.ts';
 import {
@@ -149,12 +149,12 @@ export class Inbox {
     return { status, cursor, digest, deferred: this.#deferred.report(source, through) };
   }
 
-  get nextAdmission(): Admission {
+  get nextAdmission(): SendPermit {
     const { next } = this.#deferred;
     return next === undefined ? 'wait' : this.#parts.backlog.admit(next.depth, next.atMs);
   }
 
-  *resume(batch: HostedCommand, granted: Admission): Generator<void, number> {
+  *resume(batch: HostedCommand, granted: SendPermit): Generator<void, number> {
     let digest = 0;
     for (let count = 1; count <= RESUMED_PER_BATCH; count++) {
       const [turn, admission] = [this.#deferred.next, count === 1 ? granted : this.nextAdmission];
@@ -216,7 +216,7 @@ export class Inbox {
   }
 
   /** Commits an attempt that has succeeded, unless it sends and must not. */
-  #finish(message: RecordReader, source: number, position: Position, depth: number, admission: Admission): number {
+  #finish(message: RecordReader, source: number, position: Position, depth: number, admission: SendPermit): number {
     const { recipient, drafts, backlog } = this.#parts;
     const hasNoRoom =
       admission === 'fail' ? !drafts.isEmpty : !backlog.mayGrowAt(depth) && drafts.growthOver(message) > 0;

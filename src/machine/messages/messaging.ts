@@ -22,12 +22,12 @@ import type { CallerDefinition } from '../../api/typed-protocol.ts';
 import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import {
-  type Admission,
   type HostedCommand,
   type HostedOptions,
   type HostedReply,
   type MessageSource,
   offerSteps,
+  type SendPermit,
 } from '../hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import {
@@ -103,15 +103,15 @@ export class Messaging implements MessageSource {
     return !this.backlog.admitsTimers;
   }
 
-  get nextAdmission(): Admission {
+  get nextAdmission(): SendPermit {
     return this.#inbox.nextAdmission;
   }
 
-  resume(batch: HostedCommand, granted: Admission): number {
+  resume(batch: HostedCommand, granted: SendPermit): number {
     return finishSteps(this.#inbox.resume(batch, granted));
   }
 
-  resumeInSteps(batch: HostedCommand, granted: Admission): Generator<void, number> {
+  resumeInSteps(batch: HostedCommand, granted: SendPermit): Generator<void, number> {
     return this.#inbox.resume(batch, granted);
   }
 

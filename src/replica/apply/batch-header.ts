@@ -18,7 +18,7 @@ export const TERMS = 1024;
 export const OPENING_TAG = BATCH_TERM_MAGIC | TERMS;
 
 /** Returns the first word of a batch of this term. */
-export function tagOf(term: number): number {
+export function tagOfTerm(term: number): number {
   return BATCH_TERM_MAGIC | term;
 }
 

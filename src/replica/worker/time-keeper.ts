@@ -15,7 +15,7 @@ import { TERMS_FROM } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
 import { BATCH_MAGIC } from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
-import { OPENING_TAG, tagOf, writeBatchHeader } from '../apply/batch-header.ts';
+import { OPENING_TAG, tagOfTerm, writeBatchHeader } from '../apply/batch-header.ts';
 import { stampBatch } from '../apply/calendar-stamp.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { BatchBuilder } from '../requests/batch-builder.ts';
@@ -144,7 +144,7 @@ export class TimeKeeper {
     ms[PROPOSED] = logTimeMs;
     ms[OFFSET] = ms[OFFSET] - logTimeMs;
     ms[BUSY_AT] = this.#clockMs[0];
-    if (this.#hasTerms) this.tag = tagOf(term);
+    if (this.#hasTerms) this.tag = tagOfTerm(term);
     this.#isOpen = true;
     return true;
   }

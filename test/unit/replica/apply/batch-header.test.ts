@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { RULES_08 } from '../../../../src/base/rules.ts';
 import { finishSteps } from '../../../../src/base/steps.ts';
 import { Applier } from '../../../../src/replica/apply/applier.ts';
-import { isTag, OPENING_TAG, TERMS, tagOf, writeBatchHeader } from '../../../../src/replica/apply/batch-header.ts';
+import { isTag, OPENING_TAG, TERMS, tagOfTerm, writeBatchHeader } from '../../../../src/replica/apply/batch-header.ts';
 import { stampBatch } from '../../../../src/replica/apply/calendar-stamp.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import { BATCH_HEADER_BYTES, BATCH_MAGIC } from '../../../../src/rings/layout.ts';
@@ -43,12 +43,12 @@ test('a batch of an earlier term, or of an earlier release, is void after an ope
   const { applier, calendars, apply } = make();
   apply(BATCH_MAGIC, 100, 1000);
   apply(OPENING_TAG, 0, 2000);
-  apply(tagOf(1), 200, 3000);
+  apply(tagOfTerm(1), 200, 3000);
   apply(OPENING_TAG, 0, 4000);
-  apply(tagOf(1), 9000, 5000);
+  apply(tagOfTerm(1), 9000, 5000);
   apply(BATCH_MAGIC, 9000, 6000);
   assert.equal([applier.term, applier.logTimeMs, calendars], [2, 200, [1000, 2000, 3000, 4000]]);
-  apply(tagOf(2), 300);
+  apply(tagOfTerm(2), 300);
   assert.is(applier.logTimeMs, 300);
 });
 
@@ -56,7 +56,7 @@ test('terms wrap around, and every tag is recognized', () => {
   const { applier, apply } = make();
   for (let opening = 1; opening <= TERMS + 2; opening++) {
     apply(OPENING_TAG, 0);
-    apply(tagOf(opening % TERMS), opening);
+    apply(tagOfTerm(opening % TERMS), opening);
     assert.is(applier.logTimeMs, opening);
   }
   assert.equal([0, BATCH_MAGIC + 1, OPENING_TAG + 1].map(isTag), [false, false, false]);
@@ -67,7 +67,7 @@ test('an image carries the term', () => {
   for (let opening = 0; opening < 3; opening++) one.apply(OPENING_TAG, 0);
   const image = Array.from({ [Symbol.iterator]: () => one.applier.image() }, (chunk) => chunk.slice());
   finishSteps(other.applier.restore(image.values()));
-  other.apply(tagOf(3), 70);
+  other.apply(tagOfTerm(3), 70);
   assert.is(other.applier.logTimeMs, 70);
 });
 
