@@ -143,7 +143,7 @@ export const SETTINGS: readonly Setting[] = [
     'workers',
     'auto',
     wordOr(['per-group', 'auto'], integer(1, WORKERS_MAX)),
-    'worker threads per replica; auto follows the cores and the machine, and is at most shards and the number of logs in an existing directory',
+    'worker threads per replica; auto follows the cores and the kind of state machine, and is at most shards and the number of logs in an existing directory',
   ),
   both('machine', 'kv', textOrUrl("'kv', 'counter', 'audit', or the path or URL of a module"), 'the state machine'),
   both('machineOptions', undefined, jsonObject(), 'plain data for a user machine; must be equal on all nodes'),
@@ -168,7 +168,7 @@ export const SETTINGS: readonly Setting[] = [
     'insecure',
     false,
     yesOrNo(),
-    'allow unencrypted traffic between machines; anyone on the network can then read and forge it',
+    'allow unencrypted traffic between hosts; anyone on the network can then read and forge it',
   ),
   node('transport', 'auto', oneOf('auto', 'tcp', 'shm', 'rdma'), 'transport between nodes'),
   node(
@@ -224,13 +224,13 @@ export const SETTINGS: readonly Setting[] = [
     'memoryBytesMax',
     'auto',
     wordOr(['auto'], size(zeroOr(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX))),
-    "memory that the process may use; commands that grow the state are rejected before it is reached; auto is the container's limit or the machine's memory, and 0 means no limit",
+    "memory that the process may use; commands that grow the state are rejected before it is reached; auto is the container's limit or the host's memory, and 0 means no limit",
   ),
   both(
     'payloadBytesMax',
     PAYLOAD_BYTES_MAX,
     size(integer(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX)),
-    'maximum size of a command or query; an existing cluster keeps the limit that it was created with',
+    'maximum size of a command or query; by default an existing cluster keeps the limit that it was created with',
   ),
   both(
     'laneBytes',
