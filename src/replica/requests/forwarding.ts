@@ -112,14 +112,15 @@ export class Forwarding {
   }
 
   /** Forwards the local clients' commands to the leader, if a leader is known. Returns the number of frames sent. */
-  follow(laneServers: readonly LaneServer[]): number {
+  follow(laneServers: readonly LaneServer[], areIdle = false): number {
     if (this.#leader < 0) return 0;
-    const { replica, isApplyingSlowly } = this.#driver;
+    const { replica } = this.#driver;
     const linkSerial = replica.state.linkSerials[this.#leader];
     // The connection that has ended may have lost some commands.
     if (linkSerial !== this.#linkSerial && linkSerial !== 0) this.forwarder.rewind(laneServers);
     this.#linkSerial = linkSerial;
-    if (isApplyingSlowly) this.forwarder.onSlowApply();
+    if (areIdle) return 0;
+    if (this.#driver.isApplyingSlowly) this.forwarder.onSlowApply();
     return this.forwarder.forward(laneServers, this.#leader, replica.notices.requestBallot);
   }
 

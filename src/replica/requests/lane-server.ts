@@ -129,13 +129,24 @@ export class LaneServer implements ReplyOwner {
   /**
    * Sets how much may be taken from the lane in this iteration. A command leaves the window once it is applied, so a
    * client that is slow to take its replies does not shrink it. `sessions` is undefined in the middle of a slot.
+   *
+   * Returns true if the lane is idle: it has nothing to take, to send again or to answer.
    */
-  updateWindow(sessions: SessionTable | undefined, around: WindowSurroundings, isShut: boolean): void {
-    if (!this.isActive || this.#window.skipIfIdle()) return;
+  updateWindow(sessions: SessionTable | undefined, around: WindowSurroundings, isShut: boolean): boolean {
+    if (!this.isActive) return false;
+    if (this.#window.skipIfIdle()) return this.#owesNothing;
     this.#doneEnd[0] = this.#next[0];
     const index = sessions === undefined || this.isReads ? -1 : sessions.lookup(this.reader.session);
     if (index >= 0) this.#doneEnd[0] = (sessions as SessionTable).last[index] + 1;
     this.#window.update(this.#doneEnd, around, isShut && !this.isReads);
+    return false;
+  }
+
+  get #owesNothing(): boolean {
+    const { reader } = this;
+    if (this.isReads) return true;
+    if (reader.isFencing || reader.reviewTicket !== this.#reportedTicket || this.#held.end !== 0) return false;
+    return reader.session !== 0 && this.#next[0] >= this.#doneEnd[0] && !(this.#canRewind && reader.outstanding !== 0);
   }
 
   /** Notes the answers to queries in the record at `offset` of the completion ring. */

@@ -108,6 +108,7 @@ export class LaneWindow {
     values[TAKEN_END] = 0;
     values[PROBE_END] = 0;
     values[USED_AT] = Number.NEGATIVE_INFINITY;
+    this.#isSettled = false;
   }
 
   #fadeCost(): void {

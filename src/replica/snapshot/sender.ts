@@ -190,6 +190,11 @@ export class SnapshotSender {
     serving.timedTick = this.#tick;
   }
 
+  /** True while a snapshot is being sent or checked. */
+  get isBusy(): boolean {
+    return this.#open.size > 0 || this.#checks.size > 0;
+  }
+
   /**
    * Sends at most one snapshot part, choosing in rotation among the peers whose flow-control window has space. Returns
    * the amount of work done.
