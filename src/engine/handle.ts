@@ -64,7 +64,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /** The calls that wait while the node is being resharded. */
-  get #held(): PausedCalls | undefined {
+  #held(): PausedCalls | undefined {
     if (!this.#calls.isRetired) return this.pause?.held;
     this.pause ??= new Pause();
     this.pause.held ??= this.#holdCalls();
@@ -83,14 +83,14 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** @internal While the node is being resharded, returns a promise that resolves afterwards, or rejects at the limits. */
   afterPause(limits: Limits): Promise<unknown> | undefined {
-    const held = this.#held;
+    const held = this.#held();
     if (held === undefined) return undefined;
     return waitWithin(held.routing, limits, { late: timedOutInPause }).then(() => this.afterPause(limits));
   }
 
   /** @internal Ends the pause of a resharding, and sends the waiting calls through `calls`. */
   protected useDispatcher(calls: Dispatcher, routing: Routing): void {
-    const held = this.#held;
+    const held = this.#held();
     this.#calls = calls;
     calls.sink = this as EventSink;
     held?.end(routing);
@@ -149,7 +149,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     const invalid = typeof options === 'object' && options !== null ? refuseTryOptions(options) : undefined;
     if (invalid !== undefined) return Promise.reject(invalid);
     this.#flushCollected();
-    if (this.#held === undefined) return this.#calls.tryPropose(key, command);
+    if (this.#held() === undefined) return this.#calls.tryPropose(key, command);
     return this.isClosing ? Promise.reject(closed()) : undefined;
   }
 
@@ -192,7 +192,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** @internal The largest pack of puts. It is 0 while calls are traced, because a trace describes one call. */
   get packBytesMax(): number {
-    return isTraced('propose') || this.isClosing || this.#held !== undefined ? 0 : this.#calls.config.payloadBytesMax;
+    return isTraced('propose') || this.isClosing || this.#held() !== undefined ? 0 : this.#calls.config.payloadBytesMax;
   }
 
   /** @internal The default timeout of a call. 0 means none. */
@@ -219,11 +219,11 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** @internal True if an update or transaction should read `key` from the local replica. */
   prefersLocalRead(key: string): boolean {
-    return this.#held === undefined && this.#calls.prefersLocalRead(key);
+    return this.#held() === undefined && this.#calls.prefersLocalRead(key);
   }
 
   #send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
-    const held = this.#held;
+    const held = this.#held();
     if (held === undefined) this.#dispatch(kind, key, bytes, to, context, options);
     else held.add(kind, key, bytes, to, context, options);
   }
@@ -276,7 +276,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * @throws {SynodError} `ERR_SYNOD_NO_LEADER`: the node is being resharded. Await `routing`, and try again.
    */
   lane(key: string, options?: LaneOptions): Lane {
-    if (this.#held === undefined) return this.#calls.lane(key, options);
+    if (this.#held() === undefined) return this.#calls.lane(key, options);
     if (this.isClosing) throw closed();
     throw new SynodError(
       'ERR_SYNOD_NO_LEADER',
@@ -296,7 +296,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * for (const command of commands.slice(session.lastApplied)) await session.propose(command);
    */
   session(options?: SessionOptions): Promise<Session> {
-    if (this.#held === undefined) return this.#calls.session(options);
+    if (this.#held() === undefined) return this.#calls.session(options);
     const limits = limitsOf(options, resolveTimeout(this.timeoutMs));
     const open = () => this.session({ ...options, ...optionsWithin(limits) });
     return (this.afterPause(limits) as Promise<unknown>).then(open);
@@ -304,7 +304,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** How keys map to shards. This is a promise until a new node has met its peers, and while a node is being resharded. */
   get routing(): Routing | Promise<Routing> {
-    return this.#held?.routing ?? this.#calls.host.routing();
+    return this.#held()?.routing ?? this.#calls.host.routing();
   }
 
   /** Returns the shard that owns `key`. */

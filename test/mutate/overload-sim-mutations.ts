@@ -19,7 +19,7 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m('replica/worker/scheduler', 'this.#firstToExecute = i + 1;', ';', 'a simulated shard never gets its turn', LOAD),
   m(
     'replica/worker/group-runner',
-    ' && !this.#isBehind',
+    ' && !this.#isBehind()',
     '',
     'a slow simulated leader falls ever further behind',
     LOAD,

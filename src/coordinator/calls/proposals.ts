@@ -320,7 +320,7 @@ export class Proposals {
   }
 
   /** The least time that a call which has had to wait must have left. */
-  get #marginMs(): number {
+  #marginMs(): number {
     return LATENCIES_LEFT_MIN * this.lane.words[LANE_LATENCY_MS_WORD];
   }
 
@@ -378,7 +378,7 @@ export class Proposals {
     const refused: [QueuedCall, SynodError][] = [];
     const late: QueuedCall[] = [];
     const now = performance.now();
-    const soonest = this.#isMetered ? now + this.#marginMs : 0;
+    const soonest = this.#isMetered ? now + this.#marginMs() : 0;
     const dropsGone = this.#isMetered && now - this.#meteredAt > GONE_AFTER_MS;
     for (const [key, call] of this.#queue) {
       if (call.deadline < soonest) {
@@ -437,7 +437,7 @@ export class Proposals {
    */
   #expire(): void {
     const now = performance.now();
-    if (!this.#isMetered && now + this.#marginMs >= this.#nextDeadline) this.#meterIfLate(now);
+    if (!this.#isMetered && now + this.#marginMs() >= this.#nextDeadline) this.#meterIfLate(now);
     if (now < this.#nextDeadline) return;
     const earliest = this.#withdraw() ? now + WITHDRAW_PAUSE_MS : 0;
     const published = this.#pending.removeExpired(this.lane.writer.oldestNumber, now);
@@ -459,7 +459,7 @@ export class Proposals {
   #meterIfLate(now: number): void {
     if (now < this.#nextCheck || !this.lane.writer.isWindowFull) return;
     this.#nextCheck = now + WITHDRAW_PAUSE_MS;
-    if (this.#pending.nextDeadline <= now + this.#marginMs) this.#meter();
+    if (this.#pending.nextDeadline <= now + this.#marginMs()) this.#meter();
   }
 
   /**

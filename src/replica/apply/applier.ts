@@ -383,7 +383,7 @@ export class Applier {
     }
   }
 
-  get #mustPause(): boolean {
+  #mustPause(): boolean {
     return this.#slice?.isOver === true;
   }
 
@@ -436,7 +436,7 @@ export class Applier {
     const extraPuts = this.#machine.store?.extraPuts() ?? 0;
     this.#applyGathered();
     let at = this.#applyRuns(this.#at, end);
-    while (at < end && !this.#mustPause) {
+    while (at < end && !this.#mustPause()) {
       const word = at >> 2;
       const size = words[word];
       assert(size >= RECORD_HEADER_BYTES && size <= end - at, 'a record must lie inside its batch');
@@ -455,7 +455,7 @@ export class Applier {
       }
       at = this.#applyRuns(at, end);
     }
-    if (!this.#mustPause) this.#applyGathered();
+    if (!this.#mustPause()) this.#applyGathered();
     // Each put of a pack counts as the command that it would have been alone.
     this.commands += (this.#machine.store?.extraPuts() ?? 0) - extraPuts;
     this.#at = at;
@@ -469,7 +469,7 @@ export class Applier {
   #applyRuns(from: number, end: number): number {
     const runs = this.version.isInstalled ? this.#runs : undefined;
     let at = from;
-    while (runs !== undefined && at < end && !this.#mustPause) {
+    while (runs !== undefined && at < end && !this.#mustPause()) {
       this.#memory.run ??= new ReplyRun();
       const next = runs.apply(this.#batch, this.#memory.run, at, end, this.digest);
       this.digest = runs.digest;

@@ -134,7 +134,7 @@ export class LaneServer implements ReplyOwner {
    */
   updateWindow(sessions: SessionTable | undefined, around: WindowSurroundings, isShut: boolean): boolean {
     if (!this.isActive) return false;
-    if (this.#window.skipIfIdle()) return this.#owesNothing;
+    if (this.#window.skipIfIdle()) return this.#owesNothing();
     this.#doneEnd[0] = this.#next[0];
     const index = sessions === undefined || this.isReads ? -1 : sessions.lookup(this.reader.session);
     if (index >= 0) this.#doneEnd[0] = (sessions as SessionTable).last[index] + 1;
@@ -142,7 +142,7 @@ export class LaneServer implements ReplyOwner {
     return false;
   }
 
-  get #owesNothing(): boolean {
+  #owesNothing(): boolean {
     const { reader } = this;
     if (this.isReads) return true;
     if (reader.isFencing || reader.reviewTicket !== this.#reportedTicket || this.#held.end !== 0) return false;

@@ -44,21 +44,21 @@ export class VersionSwitcher {
   }
 
   get isDue(): boolean {
-    return this.#isLevelDue || (this.#isAgreed && this.#driver.applier.version.isBehind);
+    return this.#isLevelDue() || (this.#isAgreed() && this.#driver.applier.version.isBehind);
   }
 
-  get #isLevelDue(): boolean {
+  #isLevelDue(): boolean {
     const { applier } = this.#driver;
-    return (this.agreement.rules ?? 0) > applier.version.rules && this.#hasAgreedMembers && !applier.isClosing;
+    return (this.agreement.rules ?? 0) > applier.version.rules && this.#hasAgreedMembers() && !applier.isClosing;
   }
 
   /** True if all members have announced the very version that this worker has loaded. */
-  get #isAgreed(): boolean {
+  #isAgreed(): boolean {
     const loaded = this.#driver.applier.version.code.version;
-    return this.agreement.isAgreed && (this.agreement.version ?? loaded) === loaded && this.#hasAgreedMembers;
+    return this.agreement.isAgreed && (this.agreement.version ?? loaded) === loaded && this.#hasAgreedMembers();
   }
 
-  get #hasAgreedMembers(): boolean {
+  #hasAgreedMembers(): boolean {
     return this.#driver.replica.state.configuration.epoch >= (this.agreement.epoch ?? 0);
   }
 
@@ -66,12 +66,12 @@ export class VersionSwitcher {
    * Proposes the switches that are due. Returns false while the leader must not propose commands.
    */
   admitsCommands(time: TimeKeeper): boolean {
-    return (!this.#isLevelDue || this.#raiseLevel(time)) && this.#switchVersion(time);
+    return (!this.#isLevelDue() || this.#raiseLevel(time)) && this.#switchVersion(time);
   }
 
   /** True until the agreed record of RULES_08 is applied. Commands wait for it, so that they get exact log time. */
   get awaitsTerms(): boolean {
-    return this.#isLevelDue && (this.agreement.rules ?? 0) >= TERMS_FROM;
+    return this.#isLevelDue() && (this.agreement.rules ?? 0) >= TERMS_FROM;
   }
 
   /**
@@ -104,7 +104,7 @@ export class VersionSwitcher {
     // Not all members have announced the new machine version yet, so commands normally continue under the old one. The
     // exception is a new cluster whose machine had a version from the start: its first command must wait for the
     // switch, or it would run under version 0.
-    if (!this.#isAgreed) return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
+    if (!this.#isAgreed()) return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
     // Wait until the slots of earlier leaders are applied, because one of them may already contain the version switch.
     if (!time.admitsSwitch()) return false;
     const text = applier.version.switchRecord(this.#driver.wallMs());
