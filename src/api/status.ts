@@ -224,7 +224,7 @@ export interface MachineStatus {
    * until then.
    */
   isInstalled: boolean;
-  /** Always true: calls carry their routing key for `context.key`. A node of release 0.4 can report false or null. */
+  /** Always true: calls carry their routing key for `context.key`. */
   takesKeys: boolean | null;
   /** The version of the machine's code that this process has loaded. */
   version: number;

@@ -35,7 +35,7 @@ export const DATED_CALENDAR_FROM = RULES_08;
 /** The highest level that this release can apply. */
 export const LATEST_RULES = RULES_08;
 /** The level that a peer must be able to apply. Its cluster need not have logged that level yet. */
-export const OLDEST_PEER_RULES = RULES_07;
+export const OLDEST_PEER_RULES = RULES_08;
 
 /** Names the release that introduced a level, for messages. */
 export function releaseOf(level: number): string {

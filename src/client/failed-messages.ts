@@ -71,7 +71,7 @@ export function failedMessages<Command = any>(
     const command = encodeOperation(operation, [], Buffer.from(id.slice(0, ID_DIGITS), 'hex'));
     const { status } = readOutcome(await calls.host.propose(id.slice(ID_DIGITS + 1), command));
     if (status !== UNSUPPORTED) return status === DONE;
-    const text = 'Failed messages need a store-backed machine, and release 0.6 or later on every member.';
+    const text = 'Failed messages need a store-backed machine.';
     throw new SynodError('ERR_SYNOD_UPGRADING', `${text} Nothing was done.`);
   };
   return {

@@ -31,7 +31,7 @@ export const HERE = 0;
 
 /** The parts of the coordinator that `Peers` uses. */
 export interface PeersHost {
-  readonly parts: { leading: Pick<LeaderPlacement, 'onHandshake' | 'onPeerMessage' | 'onRoundTrips'> };
+  readonly parts: { leading: Pick<LeaderPlacement, 'onPeerMessage' | 'onRoundTrips'> };
   readonly calls: Dispatcher;
   readonly workers: Supervisor;
   readonly rollout: MachineRollout | undefined;
@@ -246,7 +246,6 @@ export class Peers implements StampedNode {
   }
 
   #onMachine(nodeId: number, machine: AnnouncedMachine): void {
-    this.#host.parts.leading.onHandshake(nodeId, machine.rules);
     this.#host.rollout?.onHandshake(nodeId, machine);
   }
 

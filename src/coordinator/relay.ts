@@ -169,5 +169,5 @@ function describeOutcome(status: number): string {
   if (status === WAITING) return "The target has not switched to the machine's version that sent them.";
   if (status === MALFORMED)
     return 'The target cannot read one of them. Please report this if every member runs this release.';
-  return 'Start every member with release 0.6 or later.';
+  return 'The target has no messages. Build the machine with the release of Synod that runs it.';
 }

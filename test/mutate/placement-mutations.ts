@@ -33,7 +33,7 @@ export const PLACEMENT_MUTATIONS: readonly Mutation[] = [
   voters(
     '!linked.every((member) => this.#reports.has(member))',
     'false',
-    'a voter is distant beside one of an earlier release',
+    'a voter is distant beside one that has not reported',
   ),
   voters(
     'wasDistant ? STAYS_DISTANT : BECOMES_DISTANT',
@@ -41,7 +41,6 @@ export const PLACEMENT_MUTATIONS: readonly Mutation[] = [
     'a voter near the threshold is distant by turns',
   ),
   voters('this.#turn - turn > REPORT_TURNS', 'false', 'a report of a distant voter never expires'),
-  placement('RULES_08, message', 'RULES_07, message', 'a voter of 0.7 gets reports on distant voters'),
   placement('!== true || topology.preferredNodes', '!== true || undefined', 'distant voters override preferredNodes'),
   placement('this.#isDistantHome(shard) ?', 'false ?', 'a distant voter gives up a spread shard with lease reads'),
   placement('if (this.#topology.distant)', 'if (false)', 'a restarted worker never learns of the distant voters'),

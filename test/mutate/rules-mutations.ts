@@ -6,19 +6,26 @@ const ROLLOUT = ['unit/coordinator/rollout/machine-rollout'];
 
 export const RULES_MUTATIONS: readonly Mutation[] = [
   m(AGREEMENT, 'this.#down.has(id)', 'false', 'rules: a member that is down counts as upgraded', ROLLOUT),
-  m('transport/connection/machine-block', 'rules < OLDEST_PEER_RULES', 'false', 'rules: 0.6 connects', ROLLOUT),
+  m(
+    AGREEMENT,
+    'Math.max(OLDEST_PEER_RULES,',
+    'Math.max(0,',
+    'rules: commands get no term while a member is down',
+    ROLLOUT,
+  ),
+  m('transport/connection/machine-block', 'rules < OLDEST_PEER_RULES', 'false', 'rules: 0.7 connects', ROLLOUT),
   m(
     'coordinator/rollout/machine-rollout',
     'Math.max(OLDEST_PEER_RULES,',
     'Math.max(0,',
-    'rules: 0.6 agrees to a switch',
+    'rules: 0.7 agrees to a switch',
     ROLLOUT,
   ),
   m(
     'transport/connection/machine-block',
     'rules >= needed',
     'rules > 0',
-    'rules: 0.7 connects after the switch',
+    'rules: an older release connects after the switch',
     ROLLOUT,
   ),
   m('replica/apply/machine-version', 'this.rules = rulesOfImage(head);', '', 'rules: a restore forgets the level', [

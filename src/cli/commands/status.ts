@@ -69,7 +69,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
     const status = JSON.parse(text) as ClusterStatus | NodeStatus;
     const notes =
       'id' in status ? [explainUnverified(status), status.reshard && describeResharding(status.reshard)] : [];
-    console.log([await summaryOf(client, status), ...notes, statusTable(status)].filter(Boolean).join('\n\n'));
+    console.log([await summaryOf(client), ...notes, statusTable(status)].filter(Boolean).join('\n\n'));
   }
   return EXIT_OK;
 }

@@ -1,14 +1,10 @@
-/**
- * Fetches a node's health for `synod top` and `synod status`. It uses the node's `/overview` route. An earlier
- * release may lack that, and its health is then derived from `/status`, which has no reports of the other members.
- */
+/** Fetches a node's health for `synod top` and `synod status`, from its `/overview` route. */
 
 import type { Overview } from '../../api/overview.ts';
-import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { Monitor, type Observation } from '../../server/monitor/monitor.ts';
-import { observeOverview, observeStatus } from '../../server/monitor/observe.ts';
+import { observeOverview } from '../../server/monitor/observe.ts';
 import { REFUSED } from '../../server/monitor/refusal-remedies.ts';
 
 export interface NodeView {
@@ -20,8 +16,7 @@ export interface NodeView {
 }
 
 export async function viewOf(client: HttpClient): Promise<NodeView> {
-  const overview = await overviewOf(client);
-  if (overview === undefined) return viewOfStatus(await jsonOf<ClusterStatus | NodeStatus>(client, '/status'));
+  const overview = await jsonOf<Overview>(client, '/overview');
   const { kind, self, level } = overview;
   return { kind, self, hasServed: level !== 'wait', observation: observeOverview(overview) };
 }
@@ -33,9 +28,13 @@ export function monitorOf(view: () => NodeView): Monitor {
   return new Monitor({ cluster: '', kind, self, canBreak: false, ...started, observe: () => view().observation });
 }
 
-/** Returns the dashboard's one-line health summary, and a paragraph with the remedy for each member that is refused. */
-export async function summaryOf(client: HttpClient, status: ClusterStatus | NodeStatus): Promise<string> {
-  const health = (await overviewOf(client)) ?? monitorOf(() => viewOfStatus(status)).look(Date.now());
+/**
+ * Returns the dashboard's one-line health summary, and a paragraph with the remedy for each member that is refused. It is
+ * empty while the node has no overview.
+ */
+export async function summaryOf(client: HttpClient): Promise<string> {
+  const health = await overviewOf(client);
+  if (health === undefined) return '';
   const refusals = health.problems.filter(({ what }) => what.endsWith(REFUSED));
   return [`${health.title}. ${health.text}`, ...refusals.map(({ what, why }) => `${what}: ${why}`)].join('\n\n');
 }
@@ -44,15 +43,7 @@ export async function jsonOf<Content>(client: HttpClient, path: string): Promise
   return JSON.parse(Buffer.from(await client.get(path)).toString()) as Content;
 }
 
-function viewOfStatus(status: ClusterStatus | NodeStatus): NodeView {
-  const parts = 'id' in status ? status.shards : status.shards.flatMap(({ replicas }) => replicas);
-  const hasServed = parts.some(({ commitWatermark }) => commitWatermark > 0);
-  return { kind: 'id' in status ? 'node' : 'replica', self: 0, hasServed, observation: observeStatus(status) };
-}
-
-/**
- * Fetches the node's health overview. Returns undefined if the node has none.
- */
+/** Returns undefined if the node is starting and has no overview yet. */
 async function overviewOf(client: HttpClient): Promise<Overview | undefined> {
   try {
     return await jsonOf<Overview>(client, '/overview');

@@ -123,13 +123,10 @@ class Scheduler {
     }
   }
 
-  /** Returns the pause after an error that does not end the schedule, and throws any other. */
+  /** Ignores an error that only the abort has caused, and throws any other. */
   #pauseFor(error: unknown): number {
     if (this.#signal?.aborted && isPassing(error)) return 0;
-    // A node of release 0.4 refuses the schedule's keys while its state is full.
-    if ((error as SynodError)?.code !== 'ERR_SYNOD_STATE_FULL') throw error;
-    this.#onError(error);
-    return Math.min(this.#retryMs, SLEEP_MS_MAX);
+    throw error;
   }
 
   /** Runs the job unless it has completed in the current period. Returns the pause before the next check. */

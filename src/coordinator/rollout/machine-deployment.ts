@@ -15,7 +15,7 @@ import {
 } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
-import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
+import { LATEST_RULES, OLDEST_PEER_RULES, RULES_06 } from '../../base/rules.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
 import { processTimeZone } from '../../machine/environment/time-zone.ts';
 import {
@@ -42,9 +42,6 @@ import {
   type Zone,
 } from './machine-file.ts';
 import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
-
-/** Without it in a handshake and in `machine.json`, release 0.6 would advise an upgrade to 0.4. */
-const ANNOUNCED_KV_VERSION = 4;
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
 export async function prepareMachine(
@@ -105,7 +102,7 @@ export class MachineDeployment {
       code: machine.code,
       checksReplay: this.snapshotsAtClose,
       acceptChangedReplies,
-      agreement: { isAgreed: !isNode, version: identity.version, rules: isNode ? RULES_06 : LATEST_RULES },
+      agreement: { isAgreed: !isNode, version: identity.version, rules: isNode ? OLDEST_PEER_RULES : LATEST_RULES },
     };
     if (machine.definition === undefined) return;
     const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
@@ -135,7 +132,6 @@ export class MachineDeployment {
       rules: LATEST_RULES,
       activeRules: this.rulesStore.rules,
       ...this.#optionHashes,
-      kvVersion: ANNOUNCED_KV_VERSION,
       ...this.#zone,
     };
   }
@@ -189,7 +185,7 @@ export class MachineDeployment {
     const identity = this.#isInstalled
       ? this.#describe()
       : ({ kind: 'kv', version: 0, machineOptions: this.setup.machineOptions } as const);
-    const file = { ...identity, kvVersion: this.announced.kvVersion, ...this.#zone };
+    const file = { ...identity, ...this.#zone };
     for (const folder of this.#folders) writeMachineFile(folder, file);
   }
 

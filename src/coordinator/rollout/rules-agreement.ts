@@ -3,16 +3,19 @@
  *
  *   all members connected with the level ─▶ leaders log it ─▶ a shard applies it ─▶ directory, later handshakes
  */
-import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
+import { LATEST_RULES, OLDEST_PEER_RULES, RULES_06 } from '../../base/rules.ts';
 
 export class RulesAgreement {
   /** The level that each member announced at its last handshake, by node id. */
   readonly #supported = new Map<number, number>();
   readonly #down = new Set<number>();
   readonly #shards: number[];
+  readonly #latest: number;
   #applied = RULES_06;
 
-  constructor(shards: number) {
+  /** `latest` is the highest level that this node supports. */
+  constructor(shards: number, latest = LATEST_RULES) {
+    this.#latest = latest;
     this.#shards = new Array<number>(shards).fill(RULES_06);
   }
 
@@ -40,12 +43,12 @@ export class RulesAgreement {
     else this.#down.add(nodeId);
   }
 
-  /** Returns the highest level that all support. A member that is down may be returning to the previous release. */
+  /**
+   * Returns the highest level that all support. A member that is down may be returning to the previous release. One below
+   * OLDEST_PEER_RULES does not count, because it cannot connect.
+   */
   supportedBy(members: readonly number[]): number {
-    return Math.min(LATEST_RULES, ...members.map((id) => (this.#down.has(id) ? RULES_06 : this.#levelOf(id))));
-  }
-
-  #levelOf(nodeId: number): number {
-    return this.#supported.get(nodeId) ?? RULES_06;
+    const levels = members.map((id) => (this.#down.has(id) ? 0 : (this.#supported.get(id) ?? 0)));
+    return Math.max(OLDEST_PEER_RULES, Math.min(this.#latest, ...levels));
   }
 }

@@ -64,11 +64,6 @@ export class DistantVoters {
       this.#reports.set(from, { roundTrips, isDistant, turn: this.#turn });
   }
 
-  /** Discards the report of a member that has come back with an earlier release. */
-  forget(member: MemberIndex): void {
-    this.#reports.delete(member);
-  }
-
   /** Call it once a second. */
   turn(): void {
     this.#turn += 1;
@@ -77,7 +72,7 @@ export class DistantVoters {
       member !== self && voters.includes(self) && voters.includes(member) ? this.#ports.roundTripUs(member) : 0,
     );
     for (const [member, { turn }] of this.#reports)
-      if (!roundTrips[member] || this.#turn - turn > REPORT_TURNS) this.forget(member);
+      if (!roundTrips[member] || this.#turn - turn > REPORT_TURNS) this.#reports.delete(member);
     const nearer = this.#findNearer(roundTrips, wasDistant ? STAYS_DISTANT : BECOMES_DISTANT);
     this.#farTurns = nearer === undefined ? 0 : this.#farTurns + 1;
     const isDistant = this.#isDistant;

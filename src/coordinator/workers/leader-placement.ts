@@ -16,7 +16,6 @@
 import { isLoopback } from '../../api/loopback.ts';
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import { isPromise } from '../../base/promises.ts';
-import { RULES_07, RULES_08 } from '../../base/rules.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import type { CommonConfig } from '../../config/index.ts';
 import { FIRST_FIT } from '../../paxos/preferred-leader.ts';
@@ -72,8 +71,6 @@ export class LeaderPlacement {
   #logBytes = -1;
   /** Undefined in a single process, or if the user chooses the leaders. */
   readonly #distances: DistantVoters | undefined;
-  /** By node id: the level of rules that the node has announced. */
-  readonly #rules = new Map<number, number>();
   #sampled: { atMs: number; bytes: number } | undefined;
   #spreadTurns = 0;
   /** Describes what the preferred members depended on when all shards had last been told. */
@@ -102,7 +99,7 @@ export class LeaderPlacement {
     if (topology.isNode !== true || topology.preferredNodes !== undefined) return;
     this.#distances = new DistantVoters(topology, {
       roundTripUs: (member) => this.#ports?.roundTripUs(member) ?? 0,
-      send: (member, message) => this.#send(topology.nodeIds[member], RULES_08, message),
+      send: (member, message) => this.#ports?.send(topology.nodeIds[member], message),
       info: (text) => this.#ports?.info(text),
     });
   }
@@ -135,12 +132,6 @@ export class LeaderPlacement {
     this.#update(wasSpread);
   }
 
-  /** Records the level of rules that a node has announced, which shows its release. */
-  onHandshake(node: number, rules = 0): void {
-    this.#rules.set(node, rules);
-    if (rules < RULES_08) this.#distances?.forget(this.#topology.nodeIds.indexOf(node));
-  }
-
   onPeerMessage(from: MemberIndex, { spreadLeaders }: SpreadMessage): void {
     if (from !== firstVoter(this.#topology)) return;
     const wasSpread = this.#spreadTurns > 0;
@@ -150,11 +141,6 @@ export class LeaderPlacement {
 
   onRoundTrips(from: MemberIndex, message: RoundTripsMessage): void {
     this.#distances?.onReport(from, message);
-  }
-
-  /** Sends a message if the node's release has at least these rules, and so knows the message. */
-  #send(node: number, rules: number, message: SpreadMessage | RoundTripsMessage): void {
-    if ((this.#rules.get(node) ?? 0) >= rules) this.#ports?.send(node, message);
   }
 
   get #voterIds(): readonly number[] {
@@ -181,7 +167,9 @@ export class LeaderPlacement {
     const { isSpread } = trial;
     this.#spreadTurns = isSpread ? SPREAD_TURNS : 0;
     if (!isSpread && !wasSpread) return;
-    for (const node of this.#voterIds) this.#send(node, RULES_07, { spreadLeaders: isSpread });
+    const { nodeIds, hosted } = this.#topology;
+    for (const node of this.#voterIds)
+      if (!hosted.includes(nodeIds.indexOf(node))) this.#ports?.send(node, { spreadLeaders: isSpread });
     if (!wasSpread) this.#ports?.info('The load is heavy, so the leaders are spread for as long as that is faster.');
     if (!isSpread) this.#ports?.info('Spread leaders are not faster at this load, so they gather again.');
   }

@@ -49,7 +49,7 @@ export class MessageHold {
       if (!(await this.#sendToAll(encodeHold(this.#id, this.#options.ttlMs))))
         throw new SynodError(
           'ERR_SYNOD_UPGRADING',
-          'A backup of a machine that has sent messages needs release 0.6 or later, and a shard has not seen every member run it. Upgrade the members that run an earlier release, and start or remove those that are down.',
+          'A shard cannot hold its messages for the backup. Build the machine with the release of Synod that runs it.',
         );
     } finally {
       await this.#release(before);

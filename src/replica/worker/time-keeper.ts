@@ -7,7 +7,8 @@
  * time since the command was sent, so no time to live ends early (S19). The calendar is the leader's wall clock, by
  * which dates expire. It is logged as a stamp on an empty batch, and advances with log time until the next one.
  *
- * Before RULES_08 there are no openings. A leader is then open once it has applied the slots that it recovered.
+ * Before RULES_08 there are no openings. A leader is then open once it has applied the slots that it recovered, and
+ * commands wait until it has raised the level (version-switcher.ts).
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -39,8 +40,6 @@ const NEAR_MS = 60_000;
 const MISSED_CHECKPOINT_MS = 1.2 * CHECKPOINT_MS;
 /** The calendar is logged again if it differs from the wall clock by more than this. Users are promised 100 ms. */
 const CALENDAR_ERROR_MS = 50;
-/** A batch that follows a longer pause than this is a leap of log time (`#awaitsLeap`). */
-const LEAP_MS = 1.5 * CHECKPOINT_MS;
 const NEVER = Number.POSITIVE_INFINITY;
 
 // Indexes into `#ms`.
@@ -57,11 +56,10 @@ const EMPTY = 4;
 const EMPTY_DUE = 5;
 /** How far a test has moved the machine's calendar ahead of the wall clock. */
 const ADVANCED = 6;
-/** The monotonic times of the next checkpoint, of the last proposal or wait for a leap, and of the last applied slot. */
+/** The monotonic times of the next checkpoint and of the last applied slot. */
 const CHECKPOINT_AT = 7;
-const BUSY_AT = 8;
-const APPLIED_AT = 9;
-const FIELDS = 10;
+const APPLIED_AT = 8;
+const FIELDS = 9;
 
 export interface TimeKeeperOptions {
   driver: GroupDriver;
@@ -89,8 +87,6 @@ export class TimeKeeper {
   #isOpen = false;
   /** True once the calendar has been proposed ahead of this leader's reads, or was not needed. */
   #hasCoveredReads = false;
-  /** One past the slot of the last leap of log time. */
-  #leapEnd: Slot = 0;
   /** The number of empty batches since the last one that had an effect, and the applier's count of those. */
   #futileBatches = 0;
   #fruitfulBatches = 0;
@@ -117,7 +113,6 @@ export class TimeKeeper {
     this.#openingEnd = hasTerms ? -1 : replica.recoveryEnd;
     this.#isOpen = false;
     this.#hasCoveredReads = false;
-    this.#leapEnd = 0;
     this.#futileBatches = 0;
     this.tag = BATCH_MAGIC;
     const ms = this.#ms;
@@ -143,7 +138,6 @@ export class TimeKeeper {
     ms[BASE] = ms[BASE] + logTimeMs - this.#clockMs[0];
     ms[PROPOSED] = logTimeMs;
     ms[OFFSET] = ms[OFFSET] - logTimeMs;
-    ms[BUSY_AT] = this.#clockMs[0];
     if (this.#hasTerms) this.tag = tagOfTerm(term);
     this.#isOpen = true;
     return true;
@@ -197,7 +191,7 @@ export class TimeKeeper {
    * outdated calendar, or find a key whose date has passed by the wall clock.
    */
   admitsCommands(): boolean {
-    if (!this.open() || this.#awaitsLeap()) return false;
+    if (!this.open()) return false;
     if (!this.#driver.applier.takesCalendar) return true;
     const ms = this.#ms;
     const calendarMs = this.#calendarMs();
@@ -205,7 +199,7 @@ export class TimeKeeper {
     // Commands that keep the window full would otherwise leave no room for a checkpoint.
     const owesCheckpoint = this.#clockMs[0] >= ms[CHECKPOINT_AT] && this.#driver.applier.dueMs !== NEVER;
     if (!owesCheckpoint && Math.abs(calendarMs - ms[NOW] - ms[OFFSET]) <= CALENDAR_ERROR_MS) return true;
-    return this.#proposeTime() && !this.#awaitsLeap();
+    return this.#proposeTime();
   }
 
   /**
@@ -219,17 +213,6 @@ export class TimeKeeper {
   /** Makes the next commands wait for a calendar. The kv machine has ignored those before its upgrade. */
   forgetCalendar(): void {
     this.#ms[OFFSET] = -NEVER;
-  }
-
-  /**
-   * Before RULES_08, true while the first batch after a pause is undecided. If this leader is cut off, a later one could
-   * recover the batches after that one, whose log time would make locks and keys expire early by the length of the pause.
-   */
-  #awaitsLeap(): boolean {
-    const { commitWatermark, window } = this.#driver.replica.state;
-    if (commitWatermark >= this.#leapEnd || commitWatermark === window.nextSlot) return false;
-    this.#ms[BUSY_AT] = this.#clockMs[0];
-    return true;
   }
 
   /**
@@ -252,15 +235,9 @@ export class TimeKeeper {
 
   #propose(offset: number, length: number, stampMs: number): void {
     assert(this.#isOpen, 'S19: a leader must be open before it gives a batch a log time');
-    const ms = this.#ms;
     const { stagedWords } = this.#log;
-    writeBatchHeader(stagedWords, offset, this.tag, ms[PROPOSED]);
-    const slot = this.#driver.propose(
-      offset,
-      stampMs === 0 ? length : stampBatch(stagedWords, offset, length, stampMs),
-    );
-    if (!this.#hasTerms && this.#clockMs[0] - ms[BUSY_AT] > LEAP_MS) this.#leapEnd = slot + 1;
-    ms[BUSY_AT] = this.#clockMs[0];
+    writeBatchHeader(stagedWords, offset, this.tag, this.#ms[PROPOSED]);
+    this.#driver.propose(offset, stampMs === 0 ? length : stampBatch(stagedWords, offset, length, stampMs));
   }
 
   /** Proposes an empty batch with the current log time and calendar. */
@@ -294,7 +271,7 @@ export class TimeKeeper {
   proposeIfDue(): void {
     const { applier, replica } = this.#driver;
     const due = applier.dueMs;
-    if (due === NEVER || applier.isClosing || !this.open() || this.#awaitsLeap()) return;
+    if (due === NEVER || applier.isClosing || !this.open()) return;
     const ms = this.#ms;
     ms[NOW] = Math.floor(ms[BASE] + this.#clockMs[0]);
     if (due - ms[NOW] < NEAR_MS) replica.quiescence.recordActivity();

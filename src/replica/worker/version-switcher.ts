@@ -4,7 +4,7 @@
  * of any further command from any lane or node.
  */
 import { align } from '../../base/bits.ts';
-import { TERMS_FROM } from '../../base/rules.ts';
+import { OLDEST_PEER_RULES, TERMS_FROM } from '../../base/rules.ts';
 import {
   BATCH_HEADER_BYTES,
   RECORD_ALIGNMENT,
@@ -49,7 +49,9 @@ export class VersionSwitcher {
 
   #isLevelDue(): boolean {
     const { applier } = this.#driver;
-    return (this.agreement.rules ?? 0) > applier.version.rules && this.#hasAgreedMembers() && !applier.isClosing;
+    const { rules = 0 } = this.agreement;
+    if (rules <= applier.version.rules || applier.isClosing) return false;
+    return rules <= OLDEST_PEER_RULES || this.#hasAgreedMembers();
   }
 
   /** True if all members have announced the very version that this worker has loaded. */

@@ -254,18 +254,6 @@ function lettersOf(leaders: readonly number[]): string {
 }
 
 /**
- * Builds the monitor's input from nothing but the status fetched from another process, so call latencies and free disk
- * space are unknown. `synod status` and `synod top` use it.
- */
-export function observeStatus(status: ClusterStatus | NodeStatus): Observation {
-  const unknown = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
-  if (!('id' in status)) return observeCluster(status, unknown);
-  const ids = [status.id, ...status.links.map(({ node }) => node)].sort((left, right) => left - right);
-  const { host, port } = status.listen ?? { host: '', port: 0 };
-  return observeNode(status, ids, [], { address: `${host}:${port}` }, unknown);
-}
-
-/**
  * Converts a cluster summary produced by another process's monitor back into an `Observation`, so that a local monitor
  * can use it as input.
  */

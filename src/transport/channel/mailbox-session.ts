@@ -5,14 +5,12 @@
  *
  *   dialer                                       acceptor
  *   open two links ── OFFER ─────────────────▶   same host or provider? open two, connect to the dialer's
- *                   ◀─────────────── PROVING ──
  *   connect to the acceptor's ◀────── ANSWER ──  (or REFUSAL)
  *                   ◀───────────────── READY ──  both up
  *   both up: adopt ── READY ─────────────────▶   adopt
  *
  * "Adopt" means switching the frames to the new links. An RDMA link is up only once it has carried data to the peer, so
- * neither node switches before both directions work. Only a dialer of release 0.7 needs PROVING, without which it
- * would not wait for READY.
+ * neither node switches before both directions work.
  *
  * Each attempt has a number, a deadline and new links with fresh memory. If the pair fails, frames go over the sockets
  * at once, and the dialer offers again with exponential backoff. Only a pair that has lasted resets the backoff.
@@ -75,7 +73,6 @@ const NOTE_OFFER = 1;
 const NOTE_ANSWER = 2;
 const NOTE_READY = 3;
 const NOTE_REFUSAL = 4;
-const NOTE_PROVING = 5;
 /** A pair that was in use for this long resets the backoff. */
 export const STABLE_MS = 60_000;
 /**
@@ -207,7 +204,6 @@ export class MailboxSession implements UpgradeSession {
       this.#sendWords(NOTE_REFUSAL, number, [0, 0], []);
       return;
     }
-    this.#send(NOTE_PROVING, attempt);
     this.#send(NOTE_ANSWER, attempt);
     this.#makeChannels(attempt);
   }

@@ -60,7 +60,7 @@ export class FakeCluster {
       routing: { shards, byTag: true },
       memory: { status, clientDoorbell, plan: {}, innerLinks: new LocalLinks([0, 1, 2]) },
       clusterId: 7,
-      leading: { payload: 0, onHandshake: () => {}, onPeerMessage: () => {}, onRoundTrips: () => {} },
+      leading: { payload: 0, onPeerMessage: () => {}, onRoundTrips: () => {} },
       images: (replica, group) => ({ open: (from) => this.openImage(replica, group, from) }),
       makeWorkers: () => this.#supervisor(),
       release: () => void this.calls.push('release'),

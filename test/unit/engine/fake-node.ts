@@ -77,7 +77,7 @@ export class FakeNode {
       memory: this.memory,
       clusterId: 7,
       machine: new MachineDeployment(config, KV, true),
-      leading: { payload: 0, onHandshake: () => {}, onPeerMessage: () => {}, onRoundTrips: () => {} },
+      leading: { payload: 0, onPeerMessage: () => {}, onRoundTrips: () => {} },
       images: () => ({ open: async () => undefined }),
       makeWorkers: () => this.#supervisor(),
       peers: {

@@ -31,7 +31,7 @@ export function obstacleIn({ links, isChanging, withoutVote = [], machine }: Nod
   return undefined;
 }
 
-/** A member of release 0.7 waits for these rules, and a shard that is captured would no longer log them. */
+/** A member of release 0.8 waits for these rules, and a shard that is captured would no longer log them. */
 export function releaseObstacle({ rollout }: NodeCoordinator): string | undefined {
   return (rollout?.rules.applied ?? RULES_07) < RULES_07 ? 'every shard to switch to the rules of 0.7' : undefined;
 }

@@ -5,6 +5,7 @@ import type { NodeStatus } from '../../../../src/api/status.ts';
 import { monitorOf, summaryOf, viewOf } from '../../../../src/cli/output/node-view.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
+import { observeNode } from '../../../../src/server/monitor/observe.ts';
 import type { TargetStatus } from '../../../../src/server/target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
@@ -29,7 +30,7 @@ test('the view from a monitor includes the disk state of other nodes', async () 
     const { title, problems, leaders } = monitorOf(() => view).look(Date.now());
     assert.equal([title, leaders], [overview?.title, overview?.leaders]);
     assert.is(problems[0]?.what, 'node 2: disk full');
-    assert.match(await summaryOf(client, STATUS as unknown as NodeStatus), /^Serving, node 2 has a full disk\. /);
+    assert.match(await summaryOf(client), /^Serving, node 2 has a full disk\. /);
   });
 });
 
@@ -39,22 +40,10 @@ test('a cluster that lost its majority after serving is not reported as starting
     const view = await viewOf(client);
     assert.is(monitorOf(() => view).look(Date.now()).title, 'Not serving');
   });
-  for (const [commitWatermark, title] of [
-    [0, 'Starting'],
-    [7, 'Not serving'],
-  ] as const) {
-    const shards = [{ ...PART, leader: 0, commitWatermark }];
-    const alone = { ...STATUS, shards, links: [{ node: 1, state: 'down' }] } as unknown as NodeStatus;
-    await asked(undefined, async (client) => assert.match(await summaryOf(client, alone), new RegExp(`^${title}\\. `)));
-  }
 });
 
-test('without a monitor, health is assessed from the status alone', async () => {
-  await asked(undefined, async (client) => {
-    const view = await viewOf(client);
-    assert.is(monitorOf(() => view).look(Date.now()).title, 'Serving');
-    assert.match(await summaryOf(client, STATUS as unknown as NodeStatus), /^Serving\. /);
-  });
+test('a node that has no overview yet gets no summary', async () => {
+  await asked(undefined, async (client) => assert.is(await summaryOf(client), ''));
 });
 
 test('the summary is followed by the remedy for a refused member, but not for a stopped one', async () => {
@@ -62,8 +51,12 @@ test('the summary is followed by the remedy for a refused member, but not for a 
     { node: 1, state: 'down', reason: 'oldRelease' },
     { node: 3, state: 'down', reason: 'unreachable' },
   ];
-  await asked(undefined, async (client) => {
-    const [, ...remedies] = (await summaryOf(client, { ...STATUS, links } as unknown as NodeStatus)).split('\n\n');
+  const extras = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
+  const status = { ...STATUS, links } as unknown as NodeStatus;
+  const observation = observeNode(status, [1, 2, 3], [], { address: '' }, extras);
+  const overview = monitorOf(() => ({ kind: 'node', self: 1, hasServed: true, observation })).look(Date.now());
+  await asked(overview, async (client) => {
+    const [, ...remedies] = (await summaryOf(client)).split('\n\n');
     assert.is(remedies.length, 1);
     assert.match(remedies[0], /^node 1 cannot connect: .* Upgrade the older node/);
   });
@@ -75,7 +68,7 @@ test('a node without a monitor assesses the health on request', async () => {
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
   const client = new HttpClient({ urls: [new URL(endpoint.url)], timeoutMs: 1000, tls: {} });
-  const sentence = await summaryOf(client, STATUS as unknown as NodeStatus).finally(() => endpoint.close(0));
+  const sentence = await summaryOf(client).finally(() => endpoint.close(0));
   assert.match(sentence, /^Serving, node 2 has a full disk\. /);
 });
 

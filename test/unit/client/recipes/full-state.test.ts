@@ -45,20 +45,6 @@ test('locks, elections and schedules work in a full state', async () => {
   assert.equal([errors, await kv(host).count('')], [[], 0]);
 });
 
-test('a schedule reports the refusal of a node that exempts nothing, and then runs', async () => {
-  const host = fillable();
-  const { propose } = host;
-  const stop = new AbortController();
-  const codes: string[] = [];
-  host.propose = () => Promise.reject(new SynodError(FULL, 'Full.'));
-  const onError = (error: unknown): void => {
-    codes.push((error as SynodError).code);
-    host.propose = propose;
-  };
-  await schedule(host, 'report', () => stop.abort(), { everyMs: 2 ** 50, retryMs: 1, onError, signal: stop.signal });
-  assert.equal(codes, [FULL]);
-});
-
 test('a finished job leaves only an id that its caller gave, and a refusal counts those', async () => {
   const host = fillable();
   const jobs = queue<string>(host, 'jobs', { attemptsMax: 1 });

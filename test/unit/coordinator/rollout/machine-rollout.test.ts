@@ -10,6 +10,7 @@ import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { prepareMachine } from '../../../../src/coordinator/rollout/machine-deployment.ts';
 import { MachineRollout } from '../../../../src/coordinator/rollout/machine-rollout.ts';
+import { RulesAgreement } from '../../../../src/coordinator/rollout/rules-agreement.ts';
 import { MachineExchange, ownMachine } from '../../../../src/transport/connection/machine-block.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { MachineModules } from '../../../support/machine-modules.ts';
@@ -40,6 +41,7 @@ async function rolloutOf(settings = {}, shards = 1) {
 
 const RELEASE_05 = { rules: undefined, activeRules: undefined };
 const RELEASE_06 = { rules: RULES_06, activeRules: undefined };
+const RELEASE_07 = { rules: RULES_07, activeRules: RULES_07 };
 
 /** Returns why a node that announces `own` refuses a peer that differs in `fields`, or '' if it accepts it. */
 function refusal(own: AnnouncedMachine, fields: object): string {
@@ -51,61 +53,56 @@ function refusal(own: AnnouncedMachine, fields: object): string {
   return conflict === undefined ? '' : `${REASONS[conflict.reason].text} ${conflict.detail}`;
 }
 
-test('releases before 0.7 are refused with the remedy, and agree to nothing', async () => {
-  for (const release of [RELEASE_05, RELEASE_06]) {
+test('releases before 0.8 are refused with the remedy, and agree to nothing', async () => {
+  for (const release of [RELEASE_05, RELEASE_06, RELEASE_07]) {
     const { rollout, deployment, setup, announced } = await rolloutOf();
-    assert.is(announced.kvVersion, 4, 'release 0.6 would advise an upgrade to 0.4');
-    assert.match(refusal(announced, release), /finish the upgrade to 0.7 first/);
+    assert.match(refusal(announced, release), /finish the upgrade to 0.8 first/);
     rollout.onHandshake(1, announced);
     rollout.onHandshake(3, { ...announced, ...release });
-    assert.equal([setup.agreement.rules, setup.agreement.isAgreed], [RULES_06, false]);
+    assert.equal([setup.agreement.isAgreed, deployment.rulesStore.rules], [false, RULES_06]);
     rollout.onRules(0, RULES_08);
-    assert.match(refusal(deployment.announced, release), /rules of Synod 0.8: upgrade that node/);
+    assert.match(refusal(deployment.announced, release), /finish the upgrade to 0.8 first/);
   }
 });
 
-test('release 0.7 is accepted before its cluster has switched to its rules, which are then agreed', async () => {
-  const { rollout, setup, announced } = await rolloutOf();
-  const unswitched = { rules: RULES_07, activeRules: RULES_06 };
-  assert.is(refusal(announced, unswitched), '');
-  rollout.onHandshake(1, { ...announced, ...unswitched });
-  assert.is(setup.agreement.rules, RULES_06);
-  rollout.onHandshake(3, { ...announced, ...unswitched });
-  assert.equal([setup.agreement.rules, setup.agreement.isAgreed], [RULES_07, true]);
+test('release 0.8 is accepted before its cluster has switched to its rules', async () => {
+  const { announced } = await rolloutOf();
+  assert.is(refusal(announced, { rules: RULES_08, activeRules: RULES_06 }), '');
 });
 
-test('release 0.7 keeps the cluster at its rules, and is refused once a shard has logged those of 0.8', async () => {
-  const { rollout, deployment, setup, announced } = await rolloutOf();
-  const release07 = { rules: RULES_07, activeRules: RULES_07 };
-  rollout.onHandshake(1, announced);
-  rollout.onHandshake(3, { ...announced, ...release07 });
-  assert.equal([setup.agreement.rules, refusal(deployment.announced, release07)], [RULES_07, '']);
-  rollout.onRules(0, RULES_08);
-  assert.match(refusal(deployment.announced, release07), /rules of Synod 0.8: upgrade that node/);
+test('the rules of 0.8 are agreed from the start, whoever is absent or outdated', async () => {
+  const first = await prepareMachine(validateOptions({ durability: 'memory' }), true);
+  const { rollout, setup, announced } = await rolloutOf();
+  rollout.onHandshake(3, { ...announced, ...RELEASE_07 });
+  rollout.onLink(1, false);
+  assert.equal([first.setup.agreement.rules, setup.agreement.rules], [RULES_08, RULES_08]);
 });
 
 test('a later release is accepted until it has switched to its own rules', async () => {
-  const { rollout, setup, announced } = await rolloutOf();
+  const { rollout, deployment, setup, announced } = await rolloutOf();
+  const later = { rules: 9, activeRules: 9 };
   assert.is(refusal(announced, { rules: 9 }), '');
-  assert.match(refusal(announced, { rules: 9, activeRules: 9 }), /upgrade this node/);
-  rollout.onHandshake(1, { ...announced, rules: 9, activeRules: 9 });
-  assert.is(setup.agreement.rules, RULES_06);
+  assert.match(refusal(announced, later), /upgrade this node/);
+  assert.match(refusal({ ...announced, ...later }, { rules: RULES_08, activeRules: RULES_08 }), /upgrade that node/);
+  rollout.onHandshake(1, { ...announced, ...later });
+  assert.equal([setup.agreement.rules, deployment.rulesStore.rules], [RULES_08, RULES_06]);
 });
 
-test('a level is agreed only while all members are connected and support it', async () => {
-  const { rollout, setup, announced } = await rolloutOf();
-  const after = (step: () => void): number | undefined => {
+test('a later level is agreed only while all members are connected and support it', () => {
+  const latest = RULES_08 + 1;
+  const rules = new RulesAgreement(1, latest);
+  const after = (step: () => void): number => {
     step();
-    return setup.agreement.rules;
+    return rules.supportedBy([1, 3]);
   };
   const levels = [
-    after(() => rollout.onHandshake(1, announced)),
-    after(() => rollout.onHandshake(3, { ...announced, ...RELEASE_06 })),
-    after(() => rollout.onLink(1, false)),
-    after(() => rollout.onHandshake(3, announced)),
-    after(() => rollout.onLink(1, true)),
+    after(() => rules.onHandshake(1, latest)),
+    after(() => rules.onHandshake(3, RULES_08)),
+    after(() => rules.onLink(1, false)),
+    after(() => rules.onHandshake(3, latest + 1)),
+    after(() => rules.onLink(1, true)),
   ];
-  assert.equal(levels, [RULES_06, RULES_06, RULES_06, RULES_06, RULES_08]);
+  assert.equal(levels, [RULES_08, RULES_08, RULES_08, RULES_08, latest]);
 });
 
 test('a start waits for the record of a level only in the shards that wake at once', async () => {
@@ -114,23 +111,12 @@ test('a start waits for the record of a level only in the shards that wake at on
   assert.equal([rollout.isSwitching(AWAKE_AT_START - 1), rollout.isSwitching(AWAKE_AT_START)], [true, false]);
 });
 
-test('a member that is refused for its machine does not count as upgraded', async () => {
-  const { rollout, setup, announced } = await rolloutOf();
-  rollout.onHandshake(1, announced);
-  rollout.onHandshake(3, { ...announced, kind: 'store' });
-  assert.is(setup.agreement.rules, RULES_06);
-  rollout.onHandshake(3, announced);
-  assert.is(setup.agreement.rules, RULES_08);
-});
-
-test('a level that a local shard or a peer has logged stays agreed, whoever is absent or outdated', async () => {
+test('a node records the level that a local shard or a peer has logged', async () => {
   for (const isLocal of [true, false]) {
-    const { rollout, deployment, setup, announced } = await rolloutOf();
-    if (isLocal) rollout.onRules(0, RULES_07);
-    else rollout.onHandshake(1, { ...announced, activeRules: RULES_07 });
-    rollout.onHandshake(3, { ...announced, ...RELEASE_06 });
-    assert.equal([setup.agreement.rules, deployment.rulesStore.rules], [RULES_07, RULES_07]);
-    assert.is(rollout.rules.applied, isLocal ? RULES_07 : RULES_06);
+    const { rollout, deployment, announced } = await rolloutOf();
+    if (isLocal) rollout.onRules(0, RULES_08);
+    else rollout.onHandshake(1, { ...announced, activeRules: RULES_08 });
+    assert.equal([deployment.rulesStore.rules, rollout.rules.applied], [RULES_08, isLocal ? RULES_08 : RULES_06]);
   }
 });
 

@@ -1,7 +1,6 @@
 /** Tests what workers are told about preferred and eligible leaders, and when. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
 import { LeaderPlacement } from '../../../../src/coordinator/workers/leader-placement.ts';
 import { preferredMember } from '../../../../src/coordinator/workers/topology.ts';
 import { FIRST_FIT } from '../../../../src/paxos/preferred-leader.ts';
@@ -129,12 +128,12 @@ test('preferredNodes follows the voters, but not the load', () => {
   assert.equal(run(1), [1, 1, 1]);
 });
 
-test('the first voter starts and ends a trial at once, and tells the voters that it has met', () => {
-  const { placement, posted, sent, run } = make();
-  placement.onHandshake(20, RULES_07);
+test('the first voter starts and ends a trial at once, and tells the other voters', () => {
+  const { posted, sent, run } = make();
   assert.equal(run(8, HEAVY), [0, 1, 2]);
   assert.equal(run(20, HEAVY), TOGETHER);
-  assert.equal(sent, [...Array(7).fill([20, true]), [20, false]]);
+  const toBoth = (isSpread: boolean) => [20, 30].map((node) => [node, isSpread]);
+  assert.equal(sent, [...Array(7).fill(true), false].flatMap(toBoth));
   assert.ok(posted.every((message) => 'isUrgent' in message));
 });
 
@@ -191,7 +190,7 @@ function besideDistant(options: Options = {}) {
   return node;
 }
 
-test('the workers learn of a distant voter, also after a restart, and again when it returns with release 0.7', () => {
+test('the workers learn of a distant voter, also after a restart, and again when it is near', () => {
   const { placement, posted, run, topology } = besideDistant({ shards: 1 });
   const told = (distant: number) => [
     { kind: 'leading', groupId: 0, preferredMember: FIRST_FIT, mayLead: true, distant },
@@ -200,7 +199,7 @@ test('the workers learn of a distant voter, also after a restart, and again when
   placement.placeOf(0, 0);
   run(2);
   assert.equal(posted.splice(0), told(1));
-  placement.onHandshake(10, RULES_07);
+  placement.onRoundTrips(0, { roundTrips: [0, 10_000, 10_000], isDistant: false });
   run(1);
   assert.equal([posted, preferredMember(0, 1, topology)], [told(0), 0]);
 });
@@ -219,13 +218,10 @@ test('a distant voter names no leader for its own share of many shards, so that 
   assert.equal(run(1).slice(0, 6), [-1, 2, 1, -1, 1, 2]);
 });
 
-test('round trips go only to voters of release 0.8, and play no part with preferredNodes', () => {
+test('round trips go to the other voters, and play no part with preferredNodes', () => {
   for (const preferredNodes of [undefined, [10]]) {
-    const { placement, posted, reported, run } = besideDistant(preferredNodes && { preferredNodes });
-    placement.onHandshake(10, RULES_08);
-    placement.onHandshake(30, RULES_07);
-    run(1);
-    assert.equal([reported, posted.length], preferredNodes === undefined ? [[10], 3] : [[], 0]);
+    const { posted, reported } = besideDistant(preferredNodes && { preferredNodes });
+    assert.equal([reported, posted.length], preferredNodes === undefined ? [[10, 30], 3] : [[], 0]);
   }
 });
 

@@ -202,29 +202,6 @@ test('log time goes on from the last batch when another replica leads, whatever 
   assert.is(fourth - third, 70);
 });
 
-test('before the rules of 0.8, no batch follows a leap of log time until that is chosen, so that no later leader recovers one (S19)', () => {
-  const cluster = led();
-  const lane = openLane(cluster);
-  const { state } = cluster.members[0].driver.replica;
-  const followers = new Set([1, 2]);
-  const openSlotsAfter = (...values: number[]): number => {
-    for (const value of values) {
-      put(lane.writer, value);
-      cluster.settle(followers);
-    }
-    return state.window.nextSlot - state.commitWatermark;
-  };
-  cluster.clockMs[0] += 60_000;
-  assert.is(openSlotsAfter(1, 2, 3), 1);
-  cluster.clockMs[0] += 5000;
-  cluster.settle(followers);
-  cluster.turn(new Set([0]));
-  assert.is(openSlotsAfter(4, 5), 2, 'a slow commit is no further leap');
-  cluster.settle();
-  const [first, ...others] = machineOf(cluster, 0).logTimes;
-  assert.equal(others, new Array(4).fill(first + 5000));
-});
-
 test("a machine's deadline fires without writes, one batch at a time, on every replica", () => {
   const cluster = led();
   const told: number[][] = [[], [], []];

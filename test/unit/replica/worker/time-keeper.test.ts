@@ -151,6 +151,14 @@ test('commands wait for an agreed record of the rules, so that the first of them
   assert.equal(scene.machines[1].list, [1, 2]);
 });
 
+test('the rules of 0.8 are logged also in a shard that lags behind a change of members', () => {
+  const scene = new Scene(RULES_07);
+  for (const { host } of scene.cluster.members) host.agreeOnMachine({ isAgreed: false, rules: RULES_08, epoch: 9 });
+  scene.client(0).put(1);
+  scene.cluster.ticks(10);
+  assert.equal(scene.terms(), [1, 1, 1]);
+});
+
 test('a new leader that has not applied the rules of its log proposes no command, which would be void', () => {
   const scene = new Scene(RULES_07);
   const client = scene.client(1);

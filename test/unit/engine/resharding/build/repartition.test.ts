@@ -90,7 +90,7 @@ test('from RULES_08 on, the calendar of a shard without dates expires no key of 
     return next.of(dated).atomic(item.inspect(bytes(dated))).results[0];
   };
   assert.is(readInspection(inspect(RULES_08)).remainingMs, 599_999);
-  assert.is(inspect(RULES_07).status, KV_NOT_FOUND, 'a member of release 0.7 must build the same shards');
+  assert.is(inspect(RULES_07).status, KV_NOT_FOUND, 'a member of release 0.8 must build the same shards');
 });
 
 test('a shard that would be too large, and copies of ids that would not fit in memory, are refused', () => {
