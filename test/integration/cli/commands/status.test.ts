@@ -3,8 +3,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import type { TargetStatus } from '../../../../src/server/target.ts';
+import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
 
 const test = suite('cli/commands/status');
 
@@ -13,10 +13,10 @@ const LINKS = [{ node: 1, state: 'up' }];
 const READY = { id: 2, shards: [{ ...PART, leader: 1 }], workers: [], links: LINKS } as TargetStatus;
 const UNREADY = { id: 2, shards: [{ ...PART, leader: 0 }], workers: [], links: LINKS } as TargetStatus;
 
-let target: FakeTarget;
+let target: AssessedTarget;
 let endpoint: HttpServer;
 test.before.each(async () => {
-  target = new FakeTarget();
+  target = new AssessedTarget();
   target.state = READY;
   const listen = { host: '127.0.0.1', port: 0 };
   endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
@@ -56,7 +56,7 @@ test('--wait ends when the node is ready or the time is up', async () => {
 });
 
 test('--wait waits for every listed address', async () => {
-  const other = Object.assign(new FakeTarget(), { state: UNREADY });
+  const other = Object.assign(new AssessedTarget(), { state: UNREADY });
   const listen = { host: '127.0.0.1', port: 0 };
   const second = await HttpServer.open({ target: other, listen, payloadBytesMax: 100, timeoutMs: 1000 });
   const wait = (seconds: string) => runCli(['status', '--wait', seconds, '--url', `${endpoint.url},${second.url}`]);

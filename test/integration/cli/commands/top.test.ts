@@ -6,15 +6,15 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import type { TargetStatus } from '../../../../src/server/target.ts';
+import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { effort } from '../../../support/effort.ts';
 import { runCli } from '../../../support/run-cli.ts';
 import { until } from '../../../support/until.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
 
 const test = suite('cli/commands/top');
 
 test('a screen begins with the health summary, and --json prints the whole overview', async () => {
-  const target = new FakeTarget();
+  const target = new AssessedTarget();
   const part = { shard: 0, leader: 1, error: undefined, role: 'follower', commands: 0, snapshot: { ageMs: -1 } };
   const links = [
     { node: 1, state: 'up' },
@@ -38,7 +38,7 @@ test('a screen begins with the health summary, and --json prints the whole overv
 const hasScript = spawnSync('script', ['--version']).status === 0;
 
 (hasScript ? test : test.skip)('in a terminal (needs script), q quits and refreshes print no warning', async () => {
-  const target = new FakeTarget();
+  const target = new AssessedTarget();
   const part = { shard: 0, leader: 1, error: undefined, role: 'leader', commands: 0, snapshot: { ageMs: -1 } };
   target.state = { id: 1, shards: [part], workers: [], links: [] } as TargetStatus;
   const listen = { host: '127.0.0.1', port: 0 };

@@ -1,12 +1,11 @@
 /** Tests how the command line gets a node's health, with and without a monitor. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { NodeStatus } from '../../../../src/api/status.ts';
 import { monitorOf, summaryOf, viewOf } from '../../../../src/cli/output/node-view.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
-import { observeNode } from '../../../../src/server/monitor/observe.ts';
 import type { TargetStatus } from '../../../../src/server/target.ts';
+import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
@@ -51,10 +50,7 @@ test('the summary is followed by the remedy for a refused member, but not for a 
     { node: 1, state: 'down', reason: 'oldRelease' },
     { node: 3, state: 'down', reason: 'unreachable' },
   ];
-  const extras = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
-  const status = { ...STATUS, links } as unknown as NodeStatus;
-  const observation = observeNode(status, [1, 2, 3], [], { address: '' }, extras);
-  const overview = monitorOf(() => ({ kind: 'node', self: 1, hasServed: true, observation })).look(Date.now());
+  const overview = await Object.assign(new AssessedTarget(), { state: { ...STATUS, links } }).assess();
   await asked(overview, async (client) => {
     const [, ...remedies] = (await summaryOf(client)).split('\n\n');
     assert.is(remedies.length, 1);

@@ -1,0 +1,17 @@
+/** A fake node that assesses its own health, as `synod status` and `synod top` expect. */
+import type { NodeStatus } from '../../src/api/status.ts';
+import { Monitor } from '../../src/server/monitor/monitor.ts';
+import { observeNode } from '../../src/server/monitor/observe.ts';
+import { FakeTarget } from '../unit/engine/fake-target.ts';
+
+const FIGURES = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
+
+/** Its overview follows from its status alone, as if no peer had reported. */
+export class AssessedTarget extends FakeTarget {
+  readonly assess = async (): Promise<object> => {
+    const status = this.state as unknown as NodeStatus;
+    const ids = [status.id, ...status.links.map(({ node }) => node)].sort();
+    const observe = () => observeNode(status, ids, [], { address: '' }, FIGURES);
+    return new Monitor({ cluster: '', kind: 'node', self: status.id, canBreak: false, observe }).look(Date.now());
+  };
+}
