@@ -46,6 +46,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   'config/': ['yaml'],
   'client/': ['croner'],
+  'machine/': ['js-tokens'],
   'platform/': ['piscina'],
   'server/': ['lua-redis-wasm'],
   'coordinator/': ['piscina'],

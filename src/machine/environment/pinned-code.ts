@@ -9,6 +9,7 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { SynodError } from '../../base/errors.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
+import { relativeImports } from './relative-imports.ts';
 
 export interface CodeFiles {
   /** The module's URL with symbolic links resolved, so that switching a link does not change the code. */
@@ -24,16 +25,6 @@ export interface PinnedCode extends CodeFiles {
   site?: string;
 }
 
-/** It also matches in strings, which pins one more file. */
-const RELATIVE_IMPORT = /\b(?:from|import|import\(|require\()\s*['"](\.\.?\/[^'"\n]+)['"]/g;
-const TYPE_IMPORT = /^(?:import|export) type (?:\{[^{}]*\}|\w+|\* as \w+) from/gm;
-/** Matches a type that is written with `import`. A dynamic import differs, because it returns a promise. */
-const TYPE_REFERENCE = /\btypeof import\(|\bimport\([^()]*\)\.(?!then\b|catch\b|finally\b)/g;
-/**
- * JSDoc, whose types may come from any file, and the comments that begin a line. Others are hard to tell from strings.
- * JSDoc does not start within a line comment.
- */
-const COMMENT = /^[ \t]*\/\/.*|(?:^[ \t]*\/\*|(?<=[\s(])\/\*\*(?<!\/\/.{0,200})\s)[\s\S]*?\*\//gm;
 const SOURCE = /\.[cm]?[jt]sx?$/;
 
 function contentOf(path: string): Buffer | undefined {
@@ -65,8 +56,7 @@ function fileOf(path: string): string | undefined {
 /** Returns the files that the source file at `path` imports. */
 function importsOf(path: string, content: Buffer | undefined): string[] {
   if (content === undefined || !SOURCE.test(path)) return [];
-  const code = content.toString().replace(COMMENT, '').replace(TYPE_IMPORT, '').replace(TYPE_REFERENCE, '');
-  return [...code.matchAll(RELATIVE_IMPORT)].flatMap(([, imported]) => fileOf(resolve(dirname(path), imported)) ?? []);
+  return relativeImports(content.toString()).flatMap((imported) => fileOf(resolve(dirname(path), imported)) ?? []);
 }
 
 /** Returns the folder of Synod's own modules, or undefined if they are part of a program's bundle. */
