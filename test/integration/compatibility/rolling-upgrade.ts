@@ -4,8 +4,8 @@
  *
  *   three old nodes ─▶ load ─▶ for each: stop, start this build, wait until it serves ─▶ check all keys on all nodes
  *
- * One node returns to the earlier build before the last is upgraded. Afterwards, that build must be refused if it has
- * older rules, and must otherwise still serve every key.
+ * One node returns to the earlier build before the last is upgraded. If that build has the same rules, all nodes then
+ * return to it under the same load, one of them after a kill. Otherwise it must be refused.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -36,6 +36,20 @@ const LOOK_MS = 50;
 const START_MS_MAX = 120_000;
 /** How long the load runs before the first restart and after each one. */
 const SETTLED_MS = 2000;
+
+interface Restart {
+  id: number;
+  isReturn?: boolean;
+  signal?: NodeJS.Signals;
+}
+
+const UPGRADE: readonly Restart[] = [{ id: 1 }, { id: 2 }, { id: 1, isReturn: true }, { id: 1 }, { id: 3 }];
+/** The kill makes the earlier build replay a log that this one has written, and not only load its snapshot. */
+const RETURN: readonly Restart[] = [
+  { id: 1, isReturn: true },
+  { id: 2, isReturn: true, signal: 'SIGKILL' },
+  { id: 3, isReturn: true },
+];
 
 export interface UpgradeOptions {
   /** `main.js` of the earlier build. */
@@ -103,9 +117,9 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
     if (recipes !== undefined) onStep(`  ${await recipes.nextPhase()}`);
   };
   await settle();
-  for (const [step, id] of [1, 2, 1, 1, 3].entries()) {
-    const isReturn = step === 2;
-    await stop(id);
+  const canReturn = await hasLatestRules(earlier);
+  for (const { id, isReturn, signal } of canReturn ? [...UPGRADE, ...RETURN] : UPGRADE) {
+    await terminate(nodes[id - 1], signal);
     start(id, isReturn ? earlier : HERE);
     await served(urls[id - 1] as URL);
     onStep(
@@ -117,17 +131,12 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const recipeFaults = (await recipes?.end()) ?? [];
   const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged, mark)))).flat();
   lost.push(...(await counter(onStep)), ...((await orders?.(onStep)) ?? []));
+  const report = { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults };
+  if (canReturn) return report;
   // Node 1 is at one end of its links, and node 3 at the other.
   const id = machine === undefined ? 1 : 3;
   await stop(id);
   start(id, earlier);
-  const report = { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults };
-  if (await hasLatestRules(earlier)) {
-    await served(urls[id - 1]);
-    lost.push(...(await missingAt(urls[id - 1], load.acknowledged, mark)));
-    onStep(`node ${id} has returned to the earlier build after the upgrade, because the rules are the same`);
-    return report;
-  }
   await until(() => nodes[id - 1].exitCode !== null && said.some((line) => line.includes('node.json has format')));
   rmSync(join(directory, `${id}`), { recursive: true });
   start(id, earlier, '--lost-replicas=rejoin');
@@ -138,10 +147,10 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   return report;
 }
 
-async function terminate(child: ChildProcess): Promise<void> {
+async function terminate(child: ChildProcess, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const gone = once(child, 'exit');
-  child.kill('SIGTERM');
+  child.kill(signal);
   await gone;
 }
 
