@@ -11,6 +11,8 @@ import { engineCallback } from '../../base/engine-failure.ts';
 
 /** The interval at which probes begin and the backlog is published. */
 export const PROBE_MS = 20;
+/** After a probe that found no backlog, the next one waits this long, because probes cost a busy node about 2 %. */
+export const CLEAR_PROBE_MS = 100;
 /** A probe begins once this many bytes have been sent or received since the last one began. */
 export const PROBE_BYTES = 1 << 13;
 /** A probe's result counts for this long, in which the responses to the frames before it arrive. */
@@ -32,6 +34,8 @@ export interface BacklogPorts {
 export class BacklogMeter {
   readonly #ports: BacklogPorts;
   #timer: NodeJS.Timeout | undefined = undefined;
+  /** True from a probe that found no backlog until the next one begins. */
+  #isClear = false;
   /** The bytes that no probe covers yet, and the time at which they reached PROBE_BYTES, or -1. */
   #bytes = 0;
   #dueMs = -1;
@@ -48,8 +52,7 @@ export class BacklogMeter {
   onTraffic(bytes: number): void {
     this.#bytes = Math.min(this.#bytes + bytes, PROBE_BYTES);
     if (this.#bytes < PROBE_BYTES || this.#timer !== undefined) return;
-    this.#timer = setInterval(this.#turn, PROBE_MS).unref();
-    this.#ports.publish(PROBE_MS);
+    this.#ports.publish(this.#start());
   }
 
   /** Handles a pong of the bulk socket, which may answer an earlier ping than the probe's. */
@@ -63,11 +66,18 @@ export class BacklogMeter {
     }
     this.#sinceMs = -1;
     this.#pingMs = -1;
+    if (this.#heldMs(now) > 0) return;
+    this.#stop();
+    this.#isClear = true;
+    this.#dueMs = -1;
+    this.#ports.publish(0);
+    this.onTraffic(0);
   }
 
   /** Forgets everything, because the connection has ended. */
   reset(): void {
     this.#stop();
+    this.#isClear = false;
     this.#bytes = 0;
     this.#dueMs = -1;
     this.#sinceMs = -1;
@@ -79,6 +89,10 @@ export class BacklogMeter {
   readonly #turn = engineCallback((): void => {
     const ports = this.#ports;
     const now = ports.now();
+    if (this.#isClear) {
+      this.#isClear = false;
+      this.#start();
+    }
     if (this.#dueMs < 0 && this.#bytes === PROBE_BYTES) this.#dueMs = now;
     if (this.#sinceMs < 0 && this.#dueMs >= 0) {
       this.#sinceMs = this.#dueMs;
@@ -98,6 +112,14 @@ export class BacklogMeter {
 
   #heldMs(now: number): number {
     return now - this.#peakAtMs < HOLD_MS ? this.#peakMs : 0;
+  }
+
+  /** Returns the time until the next turn, for which a backlog may go unnoticed. */
+  #start(): number {
+    const ms = this.#isClear ? CLEAR_PROBE_MS : PROBE_MS;
+    clearInterval(this.#timer);
+    this.#timer = setInterval(this.#turn, ms).unref();
+    return ms;
   }
 
   #stop(): void {

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {
   BacklogMeter,
+  CLEAR_PROBE_MS,
   HOLD_MS,
   PROBE_BYTES,
   PROBE_MS,
@@ -14,8 +15,8 @@ function withMeter(story: (kit: ReturnType<typeof make>) => void): () => void {
   return () => {
     const { setInterval, clearInterval } = globalThis;
     const kit = make();
-    const start = (turn: () => void) => {
-      kit.link.turn = turn;
+    const start = (turn: () => void, ms: number) => {
+      Object.assign(kit.link, { turn, everyMs: ms, turnAt: kit.link.now + ms });
       return { unref: () => 1 };
     };
     Object.assign(globalThis, { setInterval: start, clearInterval: () => (kit.link.turn = undefined) });
@@ -30,6 +31,7 @@ function withMeter(story: (kit: ReturnType<typeof make>) => void): () => void {
 function make() {
   const link = {
     ...{ now: 5000, backlogMs: 0, silentMs: 0, leastMs: 0, isRingSent: true, pings: [] as number[] },
+    ...{ everyMs: 0, turnAt: 0 },
     turn: undefined as (() => void) | undefined,
   };
   const meter = new BacklogMeter({
@@ -43,6 +45,8 @@ function make() {
   const pass = (ms: number): number => {
     for (let left = ms; left > 0; left -= PROBE_MS) {
       link.now += PROBE_MS;
+      if (link.now < link.turnAt) continue;
+      link.turnAt += link.everyMs;
       link.turn?.();
     }
     return link.backlogMs;
@@ -62,6 +66,25 @@ test(
     pass(PROBE_MS);
     pong();
     assert.equal([pass(PROBE_MS), link.turn, link.pings.length], [0, undefined, 1]);
+  }),
+);
+
+test(
+  'a busy link without a backlog is probed less often, until a probe finds one',
+  withMeter(({ link, meter, pass, pong }) => {
+    const flow = (ms: number): number => {
+      for (let left = ms; left > 0; left -= PROBE_MS) {
+        meter.onTraffic(PROBE_BYTES);
+        pass(PROBE_MS);
+      }
+      return link.backlogMs;
+    };
+    flow(PROBE_MS);
+    pong();
+    assert.equal([flow(CLEAR_PROBE_MS - PROBE_MS), link.pings.length], [CLEAR_PROBE_MS, 1]);
+    assert.equal([flow(PROBE_MS + 300), link.pings.length], [300, 2]);
+    pong();
+    assert.equal([flow(PROBE_MS), link.pings.length], [300, 3]);
   }),
 );
 
