@@ -31,6 +31,8 @@ export class BurstReader {
    * How the received data violated the protocol, or undefined if it has not. After a violation, no more bytes are read.
    */
   violation: Reason | undefined = undefined;
+  /** A chunk in shared memory, from which the addon copies without allocation. */
+  sharedChunk: Uint8Array | undefined = undefined;
   readonly #bodyBuffer: Buffer;
   readonly #bulk: BulkCopy;
   #headerFilled = 0;
@@ -47,15 +49,15 @@ export class BurstReader {
   }
 
   /**
-   * Consumes the received bytes in `chunk`, starting at `offset`, until a burst (header and body) is complete or the
-   * chunk ends. Returns the offset of the first unconsumed byte.
+   * Consumes the received bytes in `chunk`, starting at `offset`, until a burst (header and body) is complete or `end`
+   * is reached. Returns the offset of the first unconsumed byte.
    */
-  take(chunk: Uint8Array, offset: number): number {
+  take(chunk: Uint8Array, offset: number, end = chunk.length): number {
     assert(!this.isComplete, 'a burst must be consumed before the next is read');
-    assert(offset >= 0 && offset <= chunk.length, 'the offset must be inside the chunk');
+    assert(offset >= 0 && offset <= end && end <= chunk.length, 'the offset must be inside the chunk');
     let at = offset;
-    if (this.violation === undefined && this.#headerFilled < BURST_HEADER_BYTES) at = this.#takeHeader(chunk, at);
-    if (this.violation === undefined && this.#headerFilled === BURST_HEADER_BYTES) at = this.#takeBody(chunk, at);
+    if (this.violation === undefined && this.#headerFilled < BURST_HEADER_BYTES) at = this.#takeHeader(chunk, at, end);
+    if (this.violation === undefined && this.#headerFilled === BURST_HEADER_BYTES) at = this.#takeBody(chunk, at, end);
     return at;
   }
 
@@ -67,8 +69,8 @@ export class BurstReader {
     this.#bodyFilled = 0;
   }
 
-  #takeHeader(chunk: Uint8Array, offset: number): number {
-    const size = Math.min(BURST_HEADER_BYTES - this.#headerFilled, chunk.length - offset);
+  #takeHeader(chunk: Uint8Array, offset: number, end: number): number {
+    const size = Math.min(BURST_HEADER_BYTES - this.#headerFilled, end - offset);
     const target = this.header.bytes;
     for (let i = 0; i < size; i++) target[this.#headerFilled + i] = chunk[offset + i];
     this.#headerFilled += size;
@@ -76,13 +78,14 @@ export class BurstReader {
     return offset + size;
   }
 
-  #takeBody(chunk: Uint8Array, offset: number): number {
+  #takeBody(chunk: Uint8Array, offset: number, end: number): number {
     const { length } = this.header;
     assert(length <= this.body.length, 'a validated length must fit the receive buffer');
-    const size = Math.min(length - this.#bodyFilled, chunk.length - offset);
-    const part = chunk.subarray(offset, offset + size);
-    if (size < MEMCPY_BYTES_MIN) this.body.set(part, this.#bodyFilled);
-    else this.#bodyBuffer.fill(part, this.#bodyFilled, this.#bodyFilled + size);
+    const size = Math.min(length - this.#bodyFilled, end - offset);
+    const at = this.#bodyFilled;
+    if (chunk === this.sharedChunk) this.#bulk.copy(chunk, offset, this.body, at, size);
+    else if (size < MEMCPY_BYTES_MIN) this.body.set(chunk.subarray(offset, offset + size), at);
+    else this.#bodyBuffer.fill(chunk.subarray(offset, offset + size), at, at + size);
     this.#bodyFilled += size;
     if (this.#bodyFilled === length) {
       if (this.#bulk.crc32c(this.body, 0, length) === this.header.bodyCrc) this.isComplete = true;

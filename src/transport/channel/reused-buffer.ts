@@ -19,10 +19,10 @@ interface SocketFields {
  * Passes everything that `stream` receives from now on to `onRead`, instead of emitting 'data'. Returns false, and
  * changes nothing, if the stream does not support that. No unread data may be waiting in the stream.
  *
- * @param bytes The most that one read takes.
- * @param onRead Its chunk is overwritten by the next read. If it returns false, reading stops until `stream.resume()`.
+ * @param buffer Each read overwrites its start.
+ * @param onRead Gets the number of bytes read. If it returns false, reading stops until `stream.resume()`.
  */
-export function readIntoOneBuffer(stream: Duplex, bytes: number, onRead: (chunk: Uint8Array) => boolean): boolean {
+export function readIntoOneBuffer(stream: Duplex, buffer: Uint8Array, onRead: (size: number) => boolean): boolean {
   const socket = stream as unknown as SocketFields;
   const symbols = Object.getOwnPropertySymbols(stream);
   const [bufferField, callbackField, generatorField] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
@@ -30,10 +30,9 @@ export function readIntoOneBuffer(stream: Duplex, bytes: number, onRead: (chunk:
   );
   if (bufferField === undefined || callbackField === undefined || generatorField === undefined) return false;
   if (typeof socket._handle?.useUserBuffer !== 'function') return false;
-  const buffer = new Uint8Array(bytes);
   // The handle holds only the buffer's address. This field keeps the buffer alive for as long as the socket.
   socket[bufferField] = buffer;
-  socket[callbackField] = engineCallback((size: number): boolean => onRead(buffer.subarray(0, size)));
+  socket[callbackField] = engineCallback(onRead);
   socket._handle.useUserBuffer(buffer);
   return true;
 }

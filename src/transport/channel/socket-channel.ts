@@ -17,6 +17,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import { engineCallback } from '../../base/engine-failure.ts';
 import { BURST_BYTES_TARGET, NOTE_BYTES_MAX, SEND_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
+import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { refusalIn } from '../connection/hello.ts';
 import { describeError } from '../connection/peer-socket.ts';
 import {
@@ -129,7 +130,7 @@ export class SocketChannel implements Channel {
     stream.on('end', () => this.#end('closed', 'by the peer'));
     stream.on('close', () => this.#end('closed', 'by the network'));
     stream.on('data', (chunk: Uint8Array) => {
-      if (this.#onData(chunk)) this.#tryOneBuffer();
+      if (this.#onData(chunk, chunk.length)) this.#tryOneBuffer();
     });
     stream.resume();
   }
@@ -224,7 +225,7 @@ export class SocketChannel implements Channel {
     this.#heardMs = this.#now();
     const rest = this.#rest as Uint8Array;
     this.#rest = undefined;
-    this.#consume(rest);
+    this.#consume(rest, rest.length);
     if (!this.isStalled && !this.#isClosed) this.#stream.resume();
   }
 
@@ -298,31 +299,34 @@ export class SocketChannel implements Channel {
   #tryOneBuffer(): void {
     if (this.#hasTriedOneBuffer || this.#isClosed || this.#stream.readableLength > 0) return;
     this.#hasTriedOneBuffer = true;
-    readIntoOneBuffer(this.#stream, Math.min(BURST_BYTES_TARGET, burstBytesMax(this.#lane)), this.#onData);
+    const chunk = new Uint8Array(new SharedArrayBuffer(Math.min(BURST_BYTES_TARGET, burstBytesMax(this.#lane))));
+    countShared(chunk.length);
+    if (readIntoOneBuffer(this.#stream, chunk, (size) => this.#onData(chunk, size)) && this.#bulk.isNative)
+      this.#reader.sharedChunk = chunk;
   }
 
-  /** Returns false if delivery is stalled. The next read may overwrite `chunk`. */
-  readonly #onData = (chunk: Uint8Array): boolean => {
+  /** Handles the first `size` bytes of `chunk`, which the next read may overwrite. Returns false if delivery is stalled. */
+  #onData(chunk: Uint8Array, size: number): boolean {
     if (this.#isClosed) return true;
     this.#heardMs = this.#now();
-    this.#events.onTraffic?.(chunk.length);
+    this.#events.onTraffic?.(size);
     if (this.#rest !== undefined) {
       // Delivery is stalled and the socket is paused, but it had already read this chunk. Keep the chunk until
       // `resume`.
-      this.#rest = Buffer.concat([this.#rest, chunk]);
+      this.#rest = Buffer.concat([this.#rest, chunk.subarray(0, size)]);
       return false;
     }
-    this.#consume(chunk);
+    this.#consume(chunk, size);
     // The rest is copied here and not in `#consume`, which runs again for every retry.
     if (this.#rest !== undefined) this.#rest = Buffer.from(this.#rest);
     return !this.isStalled;
-  };
+  }
 
-  #consume(chunk: Uint8Array): void {
+  #consume(chunk: Uint8Array, end: number): void {
     const reader = this.#reader;
     let at = 0;
-    while (!this.#isClosed && (at < chunk.length || reader.isComplete)) {
-      if (!reader.isComplete) at = reader.take(chunk, at);
+    while (!this.#isClosed && (at < end || reader.isComplete)) {
+      if (!reader.isComplete) at = reader.take(chunk, at, end);
       if (reader.violation !== undefined) {
         // The dialer does not wait for an answer to its last hello, so a rejection of that hello arrives here.
         const refusal = refusalIn(reader.header.bytes);
@@ -330,7 +334,7 @@ export class SocketChannel implements Channel {
         else this.#end(refusal, 'said by the peer');
       } else if (reader.isComplete && !this.#use()) {
         this.isStalled = true;
-        this.#rest = chunk.subarray(at);
+        this.#rest = chunk.subarray(at, end);
         this.#stream.pause();
         return;
       }

@@ -48,6 +48,18 @@ test('every chunk size gives the same bursts', () => {
   for (let size = 1; size < bytes.length; size++) assert.equal(read(bytes, size), whole);
 });
 
+test('a shared chunk is read only up to the given end', () => {
+  const bytes = stream();
+  const reader = new BurstReader(LINK, STREAM_CONTROL, makePortableBulk(crc32c));
+  const chunk = new Uint8Array(new SharedArrayBuffer(256));
+  reader.sharedChunk = chunk;
+  for (let from = 0; !reader.isComplete; from += 7) {
+    chunk.fill(9).set(bytes.subarray(from, from + 7));
+    assert.is(reader.take(chunk, 0, 7), Math.min(7, BURST_HEADER_BYTES + 64 - from));
+  }
+  assert.equal([...reader.body.subarray(0, 64)], new Array(64).fill(1));
+});
+
 test('a large body is copied exactly, wherever its chunks end', () => {
   const body = Uint8Array.from({ length: 8192 }, (_, index) => index % 251);
   const headers = new BurstHeaders(1, LINK, STREAM_CONTROL);

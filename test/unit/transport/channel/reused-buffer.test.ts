@@ -15,11 +15,11 @@ for (const kind of ['tcp', 'tls'] as const) {
     withSockets(kind, async (ends) => {
       const sent = randomBytes(300_000);
       const received = ends.map((end) => {
-        const seen = { chunks: [] as Buffer[], buffers: new Set<ArrayBufferLike>(), bytes: 0 };
-        const isReused = readIntoOneBuffer(end, 5000, (chunk) => {
-          seen.chunks.push(Buffer.from(chunk));
-          seen.buffers.add(chunk.buffer);
-          seen.bytes += chunk.length;
+        const seen = { chunks: [] as Buffer[], bytes: 0 };
+        const buffer = new Uint8Array(new SharedArrayBuffer(5000));
+        const isReused = readIntoOneBuffer(end, buffer, (size) => {
+          seen.chunks.push(Buffer.from(buffer.subarray(0, size)));
+          seen.bytes += size;
           return true;
         });
         assert.ok(isReused);
@@ -28,10 +28,7 @@ for (const kind of ['tcp', 'tls'] as const) {
       });
       for (const end of ends) end.write(sent);
       await until(() => received.every(({ bytes }) => bytes === sent.length));
-      for (const { chunks, buffers } of received) {
-        assert.ok(Buffer.concat(chunks).equals(sent));
-        assert.is(buffers.size, 1);
-      }
+      for (const { chunks } of received) assert.ok(Buffer.concat(chunks).equals(sent));
       ends[0].end();
       await once(ends[1], 'end');
     }));
@@ -39,7 +36,7 @@ for (const kind of ['tcp', 'tls'] as const) {
 
 test('a stream that is not a socket goes on emitting data', async () => {
   const [left, right] = duplexPair();
-  assert.not.ok(readIntoOneBuffer(right, 64, () => true));
+  assert.not.ok(readIntoOneBuffer(right, new Uint8Array(64), () => true));
   left.write('plain');
   assert.is(String(await once(right, 'data')), 'plain');
 });
