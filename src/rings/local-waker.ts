@@ -32,6 +32,9 @@ export function forgetListener(words: Int32Array, word: number): void {
 export class LocalWaker implements Waker {
   readonly #words: Int32Array;
   readonly #other: Waker;
+  /** The last listener is kept, because `deref` allocates. */
+  #id = 0;
+  #listener: (() => void) | undefined = undefined;
 
   constructor(block: SharedArrayBuffer, other: Waker) {
     this.#words = new Int32Array(block);
@@ -43,8 +46,12 @@ export class LocalWaker implements Waker {
   }
 
   wake(word: number): void {
-    const listener = listeners.get(this.#words[word + DOORBELL_LISTENER_OFFSET])?.deref();
-    if (listener === undefined) this.#other.wake(word);
-    else listener();
+    const id = this.#words[word + DOORBELL_LISTENER_OFFSET];
+    if (id !== this.#id) {
+      this.#id = id;
+      this.#listener = listeners.get(id)?.deref();
+    }
+    if (this.#listener === undefined) this.#other.wake(word);
+    else this.#listener();
   }
 }
