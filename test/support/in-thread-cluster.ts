@@ -164,13 +164,14 @@ export class InThreadCluster {
   }
 
   /** Creates the write lane (request queue) of a client at node `m`, and routes it to that node. */
-  laneAt(m: number, nonce = 7): TestLane {
+  laneAt(m: number, nonce = 7): TestLane & { server: LaneServer } {
     const lane = createLane(1 << 16, LANE_WRITES, nonce);
     const ring = createRing(1 << 16);
-    (this.members[m] as Member).host.groups[0]?.addLane(new LaneServer(nonce, lane, ring, true));
+    const server = new LaneServer(nonce, lane, ring, true);
+    (this.members[m] as Member).host.groups[0]?.addLane(server);
     const writer = new LaneWriter(lane);
     writer.route(m, NODE_SERIAL);
-    return { writer, rings: [new RingConsumer(ring)] };
+    return { writer, rings: [new RingConsumer(ring)], server };
   }
 
   /** Runs one event loop iteration of every member that is not in `down`. Returns the amount of work done. */

@@ -1,10 +1,10 @@
 /** Clients for in-thread nodes. Each has a lane at one member, and records its replies. */
 import { REPLY_SESSION_OPENED } from '../../src/rings/layout.ts';
-import type { InThreadCluster, TestLane } from './in-thread-cluster.ts';
+import type { InThreadCluster } from './in-thread-cluster.ts';
 import { type Completion, put, takeCompletions } from './lane-kit.ts';
 
 export class NodeClient {
-  readonly lane: TestLane;
+  readonly lane: ReturnType<InThreadCluster['laneAt']>;
   readonly replies: Completion[] = [];
   #isOpen = false;
 

@@ -107,6 +107,14 @@ export class Forwarder {
     this.#slowMs[0] = this.#clockMs[0];
   }
 
+  /** Called when the first `lanes` lanes have nothing to send. `forward` may then pause, which is no round trip. */
+  onIdle(lanes: number): void {
+    for (let i = 0; i < lanes; i++) {
+      this.#firstMs[i] = -1;
+      this.#blockedMs[i] = -1;
+    }
+  }
+
   /**
    * Sends the local clients' waiting commands to `leader`, as far as flow control and the send buffer allow. Returns
    * the number of frames sent. `noticeBallot` asks for vote notices, unless it is 0.

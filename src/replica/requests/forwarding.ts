@@ -51,6 +51,7 @@ export class Forwarding {
   #leader: MemberIndex = -1;
   #linkSerial = 0;
   #wasLeader = false;
+  #wereIdle = false;
   /**
    * True if followers have forwarded commands and may not have been told yet that those commands are chosen. The
    * followers' clients are then waiting, so the leader announces a new commit watermark at once.
@@ -119,6 +120,8 @@ export class Forwarding {
     // The connection that has ended may have lost some commands.
     if (linkSerial !== this.#linkSerial && linkSerial !== 0) this.forwarder.rewind(laneServers);
     this.#linkSerial = linkSerial;
+    if (areIdle && !this.#wereIdle) this.forwarder.onIdle(laneServers.length);
+    this.#wereIdle = areIdle;
     if (areIdle) return 0;
     if (this.#driver.isApplyingSlowly) this.forwarder.onSlowApply();
     return this.forwarder.forward(laneServers, this.#leader, replica.notices.requestBallot);

@@ -1,7 +1,7 @@
 /** Commands of a client at a node that follows: applied once, in order, answered by its own replica, whatever gets lost. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FORWARD_RETRY_MS_MAX, TICK_MS } from '../../../../src/base/limits.ts';
+import { FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX, TICK_MS } from '../../../../src/base/limits.ts';
 import { SLOW_APPLY_MS_MAX } from '../../../../src/replica/requests/forwarder.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
@@ -157,6 +157,20 @@ for (const [who, slow] of Object.entries({ 'the leader': 0, 'the follower': 1 })
     cluster.ticks(50);
     assert.is(lost.frames, 2);
   });
+
+test('a pause before a reviewed command does not count as its round trip', () => {
+  const cluster = nodes();
+  const client = opened(cluster, 1);
+  cluster.ticks(90);
+  client.lane.server.reader.awaitsReview = true;
+  client.put(1);
+  cluster.settle();
+  assert.equal(listOf(cluster, 1), [1]);
+  const lost = loseForwards(cluster);
+  client.put(2);
+  cluster.ticks(FORWARD_RETRY_MS / TICK_MS + 5);
+  assert.is(lost.frames, 2);
+});
 
 test('commands wait for the backlog of their link, but are repeated at once over a new one', () => {
   const cluster = nodes();
