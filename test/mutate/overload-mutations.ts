@@ -52,7 +52,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   ]),
   m('replica/worker/courier', ' || applier.isMidSlot', '', 'overload: the messages of a paused slot leave', COURIER),
   m('replica/group/driver', 'wasPaused || ', '', 'overload: replies wait for the slots after theirs', SLICES),
-  m(RUNNER, 'takesCommands && !this.#isBehind()', 'takesCommands', 'overload: a lagging leader takes commands', SLICES),
+  m(RUNNER, 'takesCommands && !isBehind', 'takesCommands', 'overload: a lagging leader takes commands', SLICES),
   m(
     WINDOW,
     'reader.callsLeft = (values[CALLS] - inFlight) | 0;',
