@@ -56,35 +56,46 @@ inline int32_t KvOrder::Branch::find(std::string_view key) const {
   int32_t at = 0;
   for (int32_t left = size; left > 1; left -= left / 2) at += heads[at + left / 2] <= head ? left / 2 : 0;
   if (at == 0 || heads[at] != head) return at;
-  const auto tied = std::lower_bound(heads + 1, heads + at, head) - heads;
-  return static_cast<int32_t>(std::upper_bound(separators + tied, separators + at + 1, key) - separators) - 1;
+  // Reserved keys begin with the same eight bytes, so ties are common in a branch that has other keys too.
+  const uint64_t tail = headOf(key, skip + kHeadBytes);
+  int32_t left = at + 1;
+  for (at = 0; left > 1; left -= left / 2) at += (heads[at + left / 2] < head) | (tails[at + left / 2] <= tail) ? left / 2 : 0;
+  if (at == 0 || heads[at] != head || tails[at] != tail) return at;
+  return static_cast<int32_t>(std::upper_bound(separators + 1, separators + at + 1, key) - separators) - 1;
 }
 
 void KvOrder::Branch::insert(int32_t at, Child child, std::string separator) {
   std::copy_backward(children + at, children + size, children + size + 1);
   std::copy_backward(heads + at, heads + size, heads + size + 1);
+  std::copy_backward(tails + at, tails + size, tails + size + 1);
   std::move_backward(separators + at, separators + size, separators + size + 1);
   children[at] = child;
   separators[at] = std::move(separator);
   size += 1;
   // Only a new first or last separator can shorten the common prefix.
   if (size == 2 || ((at == 1 || at == size - 1) && commonBytes(separators[1], separators[size - 1]) != skip)) updateHeads();
-  else heads[at] = headOf(separators[at], skip);
+  else updateHead(at);
 }
 
 // Removes a child. Its range passes to the child before it, or to the next one if it was the first.
 void KvOrder::Branch::erase(int32_t at) {
   std::copy(children + at + 1, children + size, children + at);
   std::copy(heads + at + 1, heads + size, heads + at);
+  std::copy(tails + at + 1, tails + size, tails + at);
   std::move(separators + at + 1, separators + size, separators + at);
   size -= 1;
+}
+
+void KvOrder::Branch::updateHead(int32_t at) {
+  heads[at] = headOf(separators[at], skip);
+  tails[at] = headOf(separators[at], skip + kHeadBytes);
 }
 
 void KvOrder::Branch::updateHeads() {
   if (size == 1) return;
   skip = static_cast<uint32_t>(commonBytes(separators[1], separators[size - 1]));
   if (skip <= kPrefixBytes) memcpy(prefix, separators[1].data(), skip);
-  for (int32_t i = 1; i < size; i++) heads[i] = headOf(separators[i], skip);
+  for (int32_t i = 1; i < size; i++) updateHead(i);
 }
 
 KvOrder::~KvOrder() {
@@ -109,7 +120,8 @@ void KvOrder::clear(const int32_t* memory) {
   if (root_ != nullptr) destroy(root, height_);
   memory_ = memory;
   count_ = 0;
-  waiting_ = front_ = 0;
+  waiting_.clear();
+  front_ = 0;
   height_ = 1;
   root_ = new Branch();
   root_->size = 1;
@@ -157,6 +169,14 @@ inline KvOrder::Child& KvOrder::descendEdge(int32_t level, bool isLast) {
   return path_[height_ - 1].child();
 }
 
+// Moves the cursor to the start of the leaf at the end of the path.
+inline void KvOrder::enter(const Child& child) {
+  leaf_ = child.leaf;
+  size_ = child.count;
+  index_ = 0;
+  if (leaf_->sorted < size_) sort(leaf_, size_);
+}
+
 // Adds a block to the leaf at the end of the path. Returns false if that split the leaf, which invalidates all paths.
 inline bool KvOrder::push(int32_t block) {
   const Child& child = path_[height_ - 1].child();
@@ -169,19 +189,39 @@ inline bool KvOrder::push(int32_t block) {
 }
 
 void KvOrder::add(int32_t block) {
-  if (front_ != 0 && compareTo(keyIn(memory_ + block), expiryOf(block), front_) < 0) front_ = block;
-  group_[waiting_++] = block;
-  if (waiting_ == kGroupBlocks) addGroup();
+  const double expiry = expiryOf(block);
+  if (front_ != 0 && compareTo(keyIn(memory_ + block), expiry, front_) < 0) front_ = block;
+  // Blocks with one expiry stay together, because those that come later may sort first.
+  const bool isTied = by_ != kByKey && expiry == lastExpiry_;
+  if (waiting_.size() >= size_t{isTied ? kWaitingMax : kGroupBlocks}) addWaiting();
+  isAscending_ = waiting_.empty() ? by_ != kByKey : isAscending_ && expiry >= lastExpiry_;
+  lastExpiry_ = expiry;
+  waiting_.push_back(block);
 }
 
-// Adds the waiting blocks. They descend one level at a time, and each step prefetches what the next one reads.
-void KvOrder::addGroup() {
-  const int32_t size = std::exchange(waiting_, 0);
+void KvOrder::addWaiting() {
+  const auto size = static_cast<int32_t>(waiting_.size());
+  if (!isAscending_ || size < kGroupBlocks || !appendWaiting())
+    for (int32_t at = 0; at < size; at += kGroupBlocks) addGroup(waiting_.data() + at, std::min(kGroupBlocks, size - at));
+  waiting_.clear();
+}
+
+// Appends the waiting blocks, which are in the order of their expiry. Returns false unless they expire after all others.
+bool KvOrder::appendWaiting() {
+  enter(descendEdge(0, true));
+  if (size_ > 0 && expiryOf(leaf_->blocks[size_ - 1]) >= expiryOf(waiting_[0])) return false;
+  sortBlocks(waiting_.data(), 0, static_cast<int32_t>(waiting_.size()));
+  for (const int32_t block : waiting_) pushLast(block);
+  return true;
+}
+
+// Adds up to kGroupBlocks blocks. They descend one level at a time, and each step prefetches what the next one reads.
+void KvOrder::addGroup(const int32_t* group, int32_t size) {
   Step paths[kGroupBlocks][kHeightMax];
   for (int32_t level = 0; level < height_; level++) {
     for (int32_t i = 0; i < size; i++) {
       Branch* branch = level == 0 ? root_ : paths[i][level - 1].child().branch;
-      paths[i][level] = {branch, branch->find(sortKey(group_[i]))};
+      paths[i][level] = {branch, branch->find(sortKey(group[i]))};
       __builtin_prefetch(&paths[i][level].child(), 1);
     }
     for (int32_t i = 0; i < size; i++) {
@@ -193,13 +233,17 @@ void KvOrder::addGroup() {
   bool arePathsValid = true;
   for (int32_t i = 0; i < size; i++) {
     if (arePathsValid) std::copy_n(paths[i], height_, path_);
-    else descend(sortKey(group_[i]));
-    arePathsValid &= push(group_[i]);
+    else descend(sortKey(group[i]));
+    arePathsValid &= push(group[i]);
   }
 }
 
 void KvOrder::append(int32_t block) {
   settle();
+  pushLast(block);
+}
+
+void KvOrder::pushLast(int32_t block) {
   const Child& child = descendEdge(0, true);
   if (child.leaf->sorted == child.count) child.leaf->sorted += 1;
   push(block);
@@ -337,7 +381,11 @@ bool KvOrder::sort(Leaf* leaf, int32_t size) const {
     }
     return wasSorted;
   }
+  return sortBlocks(blocks, std::exchange(leaf->sorted, size), size);
+}
 
+// Sorts `size` blocks, of which the first `sorted` are in order. Returns true if all of them were.
+bool KvOrder::sortBlocks(int32_t* blocks, int32_t sorted, int32_t size) const {
   struct Item {
     uint64_t time;
     uint64_t head;
@@ -346,7 +394,7 @@ bool KvOrder::sort(Leaf* leaf, int32_t size) const {
   for (int32_t i = 0; i < size; i++) __builtin_prefetch(memory_ + blocks[i]);
   std::string_view shared = bytesOf(keyIn(memory_ + blocks[0]));
   for (int32_t i = 1; i < size; i++) shared = shared.substr(0, commonBytes(shared, bytesOf(keyIn(memory_ + blocks[i]))));
-  Item items[kLeafBlocks];
+  Item items[kWaitingMax];
   for (int32_t i = 0; i < size; i++)
     items[i] = {ordinalOf(expiryOf(blocks[i])), headOf(bytesOf(keyIn(memory_ + blocks[i])), shared.size()), blocks[i]};
   const auto isBefore = [this](const Item& one, const Item& other) {
@@ -355,22 +403,13 @@ bool KvOrder::sort(Leaf* leaf, int32_t size) const {
     return compare(keyIn(memory_ + one.block), keyIn(memory_ + other.block)) < 0;
   };
   Item* const end = items + size;
-  Item* const middle = std::is_sorted_until(items + std::max(0, leaf->sorted - 1), end, isBefore);
-  leaf->sorted = size;
+  Item* const middle = std::is_sorted_until(items + std::max(0, sorted - 1), end, isBefore);
   if (middle == end) return true;
   std::sort(middle, end, isBefore);
-  Item merged[kLeafBlocks];
+  Item merged[kWaitingMax];
   std::merge(items, middle, middle, end, merged, isBefore);
   for (int32_t i = 0; i < size; i++) blocks[i] = merged[i].block;
   return false;
-}
-
-// Moves the cursor to the start of the leaf at the end of the path.
-inline void KvOrder::enter(const Child& child) {
-  leaf_ = child.leaf;
-  size_ = child.count;
-  index_ = 0;
-  if (leaf_->sorted < size_) sort(leaf_, size_);
 }
 
 bool KvOrder::seek(const Text& key, double expiry) {

@@ -7,10 +7,12 @@
 // Branches own their separators. `add` appends an address to its leaf, and `remove` searches the leaf for the address.
 // A leaf is sorted only when it splits or when the cursor enters it, and its blocks are then fetched together, so that
 // their cache misses overlap. For the same reason, added blocks wait until they can descend the tree as a group.
+// Keys with one TTL arrive in the order of their expiry, so such a group is sorted and appended without any search.
 #pragma once
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "kv_block.h"
 
@@ -27,7 +29,7 @@ class KvOrder {
 
   // Empties the index. Addresses count 32-bit words from `memory`.
   void clear(const int32_t* memory);
-  int64_t count() const { return count_ + waiting_; }
+  int64_t count() const { return count_ + static_cast<int64_t>(waiting_.size()); }
 
   // These four invalidate the cursor. A block's key and expiry must not change while it is in the index.
   void add(int32_t block);
@@ -75,9 +77,11 @@ class KvOrder {
 #if defined(SYNOD_SMALL_NODES)
   static constexpr int32_t kLeafBlocks = 12;
   static constexpr int32_t kChildren = 8;
+  static constexpr int32_t kWaitingMax = 40;
 #else
   static constexpr int32_t kLeafBlocks = 125;
   static constexpr int32_t kChildren = 64;
+  static constexpr int32_t kWaitingMax = 1024;
 #endif
   // Each further level takes kChildren / 2 times as many insertions, so no tree reaches this height.
   static constexpr int32_t kHeightMax = 16;
@@ -105,16 +109,18 @@ class KvOrder {
   struct Branch {
     int32_t size = 0;
     // All separators share their first `skip` bytes. `prefix` has a copy of those if they fit, and `heads` has the
-    // next eight bytes of each separator as a big-endian number.
+    // next eight bytes of each separator as a big-endian number. `tails` has the eight bytes after those.
     uint32_t skip = 0;
     char prefix[kPrefixBytes];
     uint64_t heads[kChildren];
     Child children[kChildren];
+    uint64_t tails[kChildren];
     std::string separators[kChildren];
 
     int32_t find(std::string_view key) const;
     void insert(int32_t at, Child child, std::string separator);
     void erase(int32_t at);
+    void updateHead(int32_t at);
     void updateHeads();
   };
   struct Step {
@@ -141,10 +147,14 @@ class KvOrder {
 
   int32_t lowerBound(const Leaf& leaf, const Text& key, double expiry) const;
   bool sort(Leaf* leaf, int32_t size) const;
+  bool sortBlocks(int32_t* blocks, int32_t sorted, int32_t size) const;
   void settle() {
-    if (waiting_ > 0) addGroup();
+    if (!waiting_.empty()) addWaiting();
   }
-  void addGroup();
+  void addWaiting();
+  bool appendWaiting();
+  void addGroup(const int32_t* group, int32_t size);
+  void pushLast(int32_t block);
   bool push(int32_t block);
   void split();
   void shrink();
@@ -155,8 +165,10 @@ class KvOrder {
   const int32_t* memory_ = nullptr;
   // The number of blocks in the tree, and the added blocks that have yet to enter it.
   int64_t count_ = 0;
-  int32_t waiting_ = 0;
-  int32_t group_[kGroupBlocks];
+  std::vector<int32_t> waiting_;
+  // The expiry of the block that was added last, and whether the waiting blocks came in the order of their expiry.
+  double lastExpiry_ = 0;
+  bool isAscending_ = false;
   // The first block, or 0 if it is not known. Every command asks for it, to find out whether a key has expired.
   int32_t front_ = 0;
   Branch* root_ = nullptr;

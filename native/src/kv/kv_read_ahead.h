@@ -59,7 +59,7 @@ class KvReadAhead {
       row.route = row.keyEnd == 0 ? 0 : routeOf(row);
       if (row.idAt != 0) addId(&row);
     }
-    for (int32_t i = 0; i < cellCount_; i++) records_.store.prefetchBlock(cellHashes_[i], 0);
+    for (int32_t i = 0; i < cellCount_; i++) records_.store.prefetchHead(cellHashes_[i]);
     for (int32_t i = 0; i < idCount_; i++) {
       const IdKey key(commands_ + idRows_[i]->idAt);
       if (records_.store.find(KvKey{key.text(), idHashes_[i]}) != 0) idRows_[i]->idAt = 0;
