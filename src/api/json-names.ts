@@ -5,8 +5,11 @@
 export interface Name {
   /** The interned string. */
   readonly text: string;
-  /** The JSON text `"name"`. */
-  readonly bytes: Uint8Array;
+  /** The length of the JSON text `"name"`, and its first and last four bytes. The mask shortens `first` to that length. */
+  readonly length: number;
+  readonly first: number;
+  readonly firstMask: number;
+  readonly last: number;
   /** The JSON text `"name":` in 4-byte words. */
   readonly words: readonly number[];
   /** A serial number. The first NAME_SITES names each have a site of their own in `setProperty`. */
@@ -31,13 +34,16 @@ let misses = 0;
 function createName(given: string, site: number): Name {
   const [text] = Object.keys({ [given]: 0 });
   const quoted = `"${text}":`;
-  const bytes = new Uint8Array(quoted.length - 1);
+  const wordAt = (at: number): number =>
+    quoted.charCodeAt(at) |
+    (quoted.charCodeAt(at + 1) << 8) |
+    (quoted.charCodeAt(at + 2) << 16) |
+    (quoted.charCodeAt(at + 3) << 24);
   const words: number[] = [];
-  for (let i = 0; i < quoted.length; i++) {
-    if (i < bytes.length) bytes[i] = quoted.charCodeAt(i);
-    words[i >> 2] = ((i & 3) === 0 ? 0 : words[i >> 2]) | (quoted.charCodeAt(i) << (8 * (i & 3)));
-  }
-  return { text, bytes, words, site };
+  for (let at = 0; at < quoted.length; at += 4) words.push(wordAt(at));
+  const length = quoted.length - 1;
+  const firstMask = length < 4 ? (1 << (8 * length)) - 1 : -1;
+  return { text, length, first: words[0] & firstMask, firstMask, last: wordAt(length - 4), words, site };
 }
 
 /** Precedes the first name of a text, and fills the slots that have no guess yet. */

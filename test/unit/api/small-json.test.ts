@@ -3,7 +3,7 @@ import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { NOT_SMALL, readSmallJson, SMALL_JSON_BYTES, writeSmallJson } from '../../../src/api/small-json.ts';
+import { readSmallJson, SMALL_JSON_BYTES, writeSmallJson } from '../../../src/api/small-json.ts';
 
 const test = suite('api/small-json');
 const RUNS = { seed: 1, numRuns: 3000 };
@@ -35,7 +35,7 @@ test('any text is either read as JSON.parse reads it or left to it', () => {
   );
   const check = (text: string, rest: string): void => {
     const value = read(text, rest);
-    if (value !== NOT_SMALL) deepStrictEqual(value, JSON.parse(text));
+    if (value !== undefined) deepStrictEqual(value, JSON.parse(text));
   };
   fc.assert(fc.property(texts, fc.constantFrom(...tokens), check), RUNS);
   for (const text of ['-0', '01', '-', '', '{"a":1,"a":2}', '{"__proto__":{}}', '{"":1}', '[1,]', '{"a', '1.5'])
@@ -80,15 +80,27 @@ test('a string of any length is read, with and without bytes after it', () => {
   }
 });
 
+test('a text that begins with digits is read as JSON.parse reads it', () => {
+  for (const text of ['0', '7', '999999999', '4294967296', '1.5', '10']) assert.is(read(text), JSON.parse(text));
+  for (const text of ['1e3', '1/', '1:', '007', '1 ']) assert.is(read(text), undefined);
+});
+
+test('a name that differs from the expected one in any one character is recognized', () => {
+  for (let length = 1; length < 20; length++)
+    for (let at = 0; at < length; at++)
+      for (const name of ['n'.repeat(length), `${'n'.repeat(at)}m`.padEnd(length, 'n')])
+        deepStrictEqual(read(`{"${name}":1}`) ?? { [name]: 1 }, { [name]: 1 });
+});
+
 test('a decimal fraction is the same double as that of JSON.parse', () => {
   const digits = fc.stringMatching(/^[0-9]{1,9}$/);
   const check = (sign: string, whole: string, fraction: string): void => {
     const text = `${sign}${Number(whole)}.${fraction}`;
     const isShort = `${Number(whole)}${fraction}`.length <= 15;
-    assert.ok(Object.is(read(text), isShort ? JSON.parse(text) : NOT_SMALL), text);
+    assert.ok(Object.is(read(text), isShort ? JSON.parse(text) : undefined), text);
   };
   fc.assert(fc.property(fc.constantFrom('', '-'), digits, digits, check), RUNS);
-  for (const text of ['1.', '.5', '-.5', '1.e1', '01.5', '+1', ' 1']) assert.is(read(text), NOT_SMALL);
+  for (const text of ['1.', '.5', '-.5', '1.e1', '01.5', '+1', ' 1']) assert.is(read(text), undefined);
 });
 
 test('objects with similar, odd and ever new names come back unchanged', () => {
@@ -102,7 +114,7 @@ test('objects with similar, odd and ever new names come back unchanged', () => {
     const text = JSON.stringify(Object.fromEntries(entries));
     assert.is(write(Object.fromEntries(entries)) ?? text, text);
     for (const value of [read(text), readSmallJson(large, 0, large.write(text))]) {
-      if (value === NOT_SMALL) continue;
+      if (value === undefined) continue;
       deepStrictEqual(value, JSON.parse(text));
       assert.is(JSON.stringify(value), text);
     }
