@@ -112,7 +112,7 @@ export class Timers {
       crc32c(named.bytes, 0, named.length, 0) ^ Math.imul(crc32c(value, 0, value.length, 0), 31) ^ delayMs;
     const isSet = readTimes(port, logTimeMs) > 0;
     if (port === undefined || !(isSet || delayMs > 0)) return checksum;
-    port.begin(logTimeMs);
+    port.begin(logTimeMs, !isDate);
     if (isSet) {
       setDueTime(times[0]);
       // The parked key comes first. If it has just expired, naming it makes the kv machine rename it to the due key.
@@ -121,7 +121,7 @@ export class Timers {
       port.add(ITEM_DELETE, named);
     }
     if (delayMs > 0) {
-      const { bytes, words } = port.buffers.request;
+      const { bytes, words } = port.target;
       times[0] = logTimeMs + delayMs;
       times[1] = calendarMs + delayMs;
       setDueTime(times[0]);

@@ -48,9 +48,11 @@ function sliceOf(gaps: number[]): TimeSlice {
 
 const counter = defineMachine({
   state: 'store',
-  apply(state, names: string[]) {
+  apply(state, names: string[], context) {
     for (const name of names) state.put(name, (state.get<number>(name) ?? 0) + 1);
+    if (names.includes('timer')) context.setTimer('later', 60_000);
   },
+  onTimer() {},
   query: (state) => state.get('count'),
 });
 
@@ -120,6 +122,12 @@ withAddon('a group of commands with ids costs two calls, and so does a single co
   replica.apply(command('k1', 'count'));
   assert.equal(calls, ['ReadAhead', 'ApplyPending', 'ReadAhead', 'ApplyPending']);
   assert.is(replica.read('k1'), 14);
+});
+
+withAddon('a timer with a delay does not end the run', () => {
+  const { replica, calls, command } = counted();
+  replica.apply(command('a', 'count', 'timer'), command('b', 'count'), command('c', 'count'));
+  assert.not.ok(calls.includes('PortApply'), calls.join());
 });
 
 withAddon('another name waits only for the writes under its own routing key', () => {

@@ -65,7 +65,8 @@ export function applyRequest(
   const { words, offset, logTimeMs, rules = 0 } = command;
   const keptMs = keptMsOf(command);
   const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
-  for (let i = 0; i < ONCE_ID_BYTES / 4; i++) key.words[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
+  const keyWords = key.words;
+  for (let i = 0; i < ONCE_ID_BYTES / 4; i++) keyWords[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
   const foundLength = port.run?.isNewId(command.bytes, offset + ID_AT) === true ? -1 : port.read(key, logTimeMs);
   if (foundLength >= 0) {
     const found = port.buffers.reply.bytes.subarray(KV_REPLY_BYTES, KV_REPLY_BYTES + foundLength);
@@ -90,24 +91,31 @@ export function applyRequest(
   }
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
   const keptLength = isKept ? length : 0;
-  port.begin(logTimeMs);
+  port.begin(logTimeMs, true);
   const route = rules >= ROUTED_IDS_FROM ? words[(offset >> 2) + 1] : 0;
   const headBytes = route === 0 ? REPLY_AT : ROUTED_REPLY_AT;
   const recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
-  const { request } = port.buffers;
+  const record = port.target.words;
   if (route !== 0) {
-    request.words[recordAt >> 2] = ROUTED_ID;
-    request.words[(recordAt >> 2) + 1] = route;
+    record[recordAt >> 2] = ROUTED_ID;
+    record[(recordAt >> 2) + 1] = route;
   }
   const storedWord = (route === 0 ? recordAt : recordAt + REPLY_AT) >> 2;
-  request.words[storedWord] = words[fingerprintWord];
-  request.words[storedWord + 1] = words[fingerprintWord + 1];
-  request.words[(recordAt + IS_KEPT_AT) >> 2] =
+  record[storedWord] = words[fingerprintWord];
+  record[storedWord + 1] = words[fingerprintWord + 1];
+  record[(recordAt + IS_KEPT_AT) >> 2] =
     (isKept ? 1 : 0) | ((digestedLength & 0xff) << 8) | (route === 0 ? 0 : 1 << 16);
-  if (keptLength > LOOP_BYTES_MAX) request.bytes.set(reply.bytes.subarray(at, at + length), recordAt + headBytes);
-  else for (let i = 0; i < keptLength; i++) request.bytes[recordAt + headBytes + i] = reply.bytes[at + i];
-  port.commitLater();
+  if (keptLength > LOOP_BYTES_MAX) port.target.bytes.set(reply.bytes.subarray(at, at + length), recordAt + headBytes);
+  else copyPadded(reply.words, at >> 2, record, (recordAt + headBytes) >> 2, keptLength);
+  port.commit();
   finish(reply, KV_OK, isLength(length, capacity) ? length : reply.capacity, digestedLength);
+}
+
+/** Copies `length` bytes between word positions, and pads them with zeros. */
+function copyPadded(source: Int32Array, from: number, target: Int32Array, to: number, length: number): void {
+  const whole = length >> 2;
+  for (let i = 0; i < whole; i++) target[to + i] = source[from + i];
+  target[to + whole] = source[from + whole] & ((1 << (8 * (length & 3))) - 1);
 }
 
 function repeat(record: Uint8Array, fingerprint: Uint8Array, reply: HostedReply): void {

@@ -77,26 +77,29 @@ export class StoreMachine extends ValueMachine implements StateMachine {
     try {
       this.#attempt(command, reply);
     } catch (thrown) {
-      const error = this.messages.drafts.refusal ?? thrown;
-      const isFull = isBacklog(error);
-      // A later version may have the handler.
-      reply.isRetryable = isFull || (!this.#hasHandler && (command.rules ?? 0) >= RETRYABLE_UNKNOWN_FROM);
-      if (this.#hasHandler && !isFull && isBug(error))
-        this.reportBug('apply', error, () => framesOfThrow(() => this.#attempt(command, reply)));
-      const dataCodec = (command.rules ?? 0) >= REFUSAL_DATA_FROM ? this.codec : undefined;
-      writeReply(
-        reply,
-        isFull ? TYPED_BACKLOG : TYPED_REJECTED,
-        encodeRejection(error, this.context.isExtended && !isFull, dataCodec),
-      );
-      // Include only the status byte in the checksum that replicas compare. The error message is left out, because its
-      // wording can differ between V8 versions.
-      reply.digestedLength = 1;
+      this.#refuse(this.messages.drafts.refusal ?? thrown, command, reply);
       return;
     } finally {
       setStackLimit(stackLimit);
     }
     reply.writesDigest = this.#commit(command);
+  }
+
+  #refuse(error: unknown, command: HostedCommand, reply: HostedReply): void {
+    const isFull = isBacklog(error);
+    // A later version may have the handler.
+    reply.isRetryable = isFull || (!this.#hasHandler && (command.rules ?? 0) >= RETRYABLE_UNKNOWN_FROM);
+    if (this.#hasHandler && !isFull && isBug(error))
+      this.reportBug('apply', error, () => framesOfThrow(() => this.#attempt(command, reply)));
+    const dataCodec = (command.rules ?? 0) >= REFUSAL_DATA_FROM ? this.codec : undefined;
+    writeReply(
+      reply,
+      isFull ? TYPED_BACKLOG : TYPED_REJECTED,
+      encodeRejection(error, this.context.isExtended && !isFull, dataCodec),
+    );
+    // Include only the status byte in the checksum that replicas compare. The error message is left out, because its
+    // wording can differ between V8 versions.
+    reply.digestedLength = 1;
   }
 
   /** Stores the writes, timers and messages of a call, and returns their checksum. */

@@ -377,12 +377,8 @@ export class StoreTransaction implements StoreState {
     const { words } = this.#bufferAt(start);
     const digest =
       ignoresOrder && this.#count > 1 ? sumOfItems(words, start, this.#end) : mixReply(0, words, start >> 2, length, 0);
-    if (start === 0) {
-      const { request } = this.#buffers;
-      request.offset = 0;
-      request.length = length;
-      this.#port.commit();
-    } else {
+    if (start === 0) this.#port.applyTransaction(length);
+    else {
       const run = this.#run as CommandRun;
       run.defer(length);
       for (let i = 0; i < this.#count; i++) {
