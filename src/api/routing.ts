@@ -33,6 +33,13 @@ export const HASH_RANGE = 2 ** 32;
  * counts as U+FFFD), finalized as in murmur3, as an unsigned number modulo `shards`.
  */
 export function groupOfKey(key: string, shards: number): GroupId {
+  const hash = hashOfKey(key) >>> 0;
+  // Unless V8 knows that all three numbers have 32 bits, it takes a floating-point remainder, which is far slower.
+  return shards === HASH_RANGE ? hash : (hash % (shards >>> 0)) >>> 0;
+}
+
+/** Returns the routing hash as a signed word. */
+function hashOfKey(key: string): number {
   if (typeof key !== 'string' || key.length === 0) failKey();
   let hash = FNV_OFFSET;
   let size = 0;
@@ -53,7 +60,7 @@ export function groupOfKey(key: string, shards: number): GroupId {
     size += code < TWO_BYTES ? 2 : code < SUPPLEMENTARY ? 3 : 4;
   }
   if (size > KEY_BYTES_MAX) failKey();
-  return (finalize(hash) >>> 0) % shards;
+  return finalize(hash);
 }
 
 /**
@@ -134,7 +141,7 @@ export function tagOf(key: string): string {
 export function routeHashOf(key: string): number {
   // An invalid key is left for the call to refuse.
   const tag = typeof key === 'string' ? tagOf(key) : '';
-  return tag === '' || 3 * tag.length > KEY_BYTES_MAX ? 0 : groupOfKey(tag, HASH_RANGE) | 0;
+  return tag === '' || 3 * tag.length > KEY_BYTES_MAX ? 0 : hashOfKey(tag);
 }
 
 export function shardOf(key: string, { shards, byTag }: Routing): number {

@@ -4,7 +4,7 @@
  * change.
  */
 import { inspect } from 'node:util';
-import { writeSmallJson } from '../api/small-json.ts';
+import { writeSmallPair } from '../api/small-json.ts';
 import { StagingBuffer } from '../api/staging-buffer.ts';
 import { SynodError } from '../base/errors.ts';
 import { ONCE_ID_BYTES } from '../machine/kv/protocol/layout.ts';
@@ -22,16 +22,19 @@ export function hashWriteId(id: string, route: string, to: Uint8Array = new Uint
   return sha256Prefix(staging.view(end + 1 + staging.write(route, end + 1)), to);
 }
 
-/** The stored form of the id of a machine's command. Its first byte is not valid UTF-8, so it is never a write's id. */
-export function hashCommandId(id: string, tag: string, to: Uint8Array = new Uint8Array(ONCE_ID_BYTES)): Uint8Array {
-  const small = writeSmallJson([id, tag], 1);
-  if (small !== undefined) {
-    small[0] = 0xff;
-    return sha256Prefix(small, to);
+/** The stored form of the id of a machine's command. */
+export const hashCommandId = (id: string, tag: string): Uint8Array =>
+  sha256Prefix(commandIdBytes(id, tag), new Uint8Array(ONCE_ID_BYTES));
+
+/** The input of `hashCommandId`, in a reused buffer. Its first byte is not valid UTF-8, so it is never a write's id. */
+export function commandIdBytes(id: string, tag: string): Uint8Array {
+  let bytes = writeSmallPair(id, tag, 1);
+  if (bytes === undefined) {
+    staging.begin();
+    bytes = staging.view(1 + staging.write(JSON.stringify([id, tag]), 1));
   }
-  staging.begin();
-  staging.bytes[0] = 0xff;
-  return sha256Prefix(staging.view(1 + staging.write(JSON.stringify([id, tag]), 1)), to);
+  bytes[0] = 0xff;
+  return bytes;
 }
 
 type Call = 'write' | 'command';

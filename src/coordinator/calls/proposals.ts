@@ -212,8 +212,13 @@ export class Proposals {
     if (isUrgent(options)) this.#meter();
     const mayEnter = this.#isMetered ? isUrgent(options) : this.#queue.size === 0;
     if (mayEnter && this.#write(bytes)) this.#register(target, context, deadline);
-    else if (mayEnter && this.#isMetered) this.#waitFirst(() => this.#wait(bytes, target, context, deadline));
+    else if (mayEnter && this.#isMetered) this.#waitUrgently(bytes, target, context, deadline);
     else this.#wait(bytes, target, context, deadline);
+  }
+
+  /** This closure must stay out of `send`, which would otherwise allocate its variables for every call. */
+  #waitUrgently(bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown, deadline: number): void {
+    this.#waitFirst(() => this.#wait(bytes, receiver, context, deadline));
   }
 
   /** If calls wait for the worker's window, moves them from the lane to the queue. */

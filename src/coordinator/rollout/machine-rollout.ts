@@ -249,7 +249,10 @@ export class MachineRollout {
    */
   hold(command: Uint8Array, options: ProposeOptions | undefined, timeoutMs: number): Promise<void> | undefined {
     if (!this.#isEarly(command) || validateCallOptions(options ?? null) !== undefined) return undefined;
-    if (this.#isClosed) return Promise.reject(closed());
+    return this.#isClosed ? Promise.reject(closed()) : this.#untilSwitch(options, timeoutMs);
+  }
+
+  #untilSwitch(options: ProposeOptions | undefined, timeoutMs: number): Promise<void> {
     let end: (error?: SynodError) => void;
     const switched = new Promise<void>((resolve, reject) => {
       end = (error) => (error === undefined ? resolve() : reject(error));

@@ -13,7 +13,7 @@ function sha256(...parts: (string | Uint8Array)[]): number[] {
 }
 
 test('ids are hashed as in release 0.4, whatever their characters and length', () => {
-  for (const id of ['order-17', 'Zoë 🎟', 'lone \ud800', '"\0\\', 'x'.repeat(70_000)]) {
+  for (const id of ['order-17', 'Zoë 🎟', 'lone \ud800', '"\0\\', 'x'.repeat(1016), 'x'.repeat(70_000)]) {
     assert.equal([...hashWriteId(id, 'é')], sha256(`${id}\0é`));
     assert.equal([...hashCommandId(id, 'é')], sha256(Uint8Array.of(0xff), JSON.stringify([id, 'é'])));
   }
