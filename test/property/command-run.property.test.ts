@@ -48,11 +48,9 @@ function sliceOf(gaps: number[]): TimeSlice {
 
 const counter = defineMachine({
   state: 'store',
-  apply(state, names: string[], context) {
+  apply(state, names: string[]) {
     for (const name of names) state.put(name, (state.get<number>(name) ?? 0) + 1);
-    if (names.includes('timer')) context.setTimer('later', 60_000);
   },
-  onTimer() {},
   query: (state) => state.get('count'),
 });
 
@@ -98,14 +96,18 @@ withAddon('replies, digests, changes and snapshots are the same with runs, where
 });
 
 /** Returns a replica that has learned which names its commands read, and the log of its calls to the addon. */
-function counted(): { replica: AppliedMachine; calls: string[]; command(key: string, ...names: string[]): Uint8Array } {
+function counted(machine: Defined = counter): {
+  replica: AppliedMachine;
+  calls: string[];
+  command(key: string, ...names: string[]): Uint8Array;
+} {
   const calls: string[] = [];
   const addon = { ...binding } as Record<string, (...args: unknown[]) => unknown>;
   for (const name of ['ReadAhead', 'ApplyPending', 'PortQuery', 'PortApply']) {
     const call = addon[`machine${name}`];
     addon[`machine${name}`] = (...args) => calls.push(name) && call(...args);
   }
-  const replica = open(counter, addon as unknown as NativeBinding);
+  const replica = open(machine, addon as unknown as NativeBinding);
   replica.raiseRules(LATEST_RULES);
   const command = (key: string, ...names: string[]): Uint8Array => replica.protocol.encodeCommand(key, names);
   replica.apply(encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, command('k')));
@@ -125,9 +127,15 @@ withAddon('a group of commands with ids costs two calls, and so does a single co
 });
 
 withAddon('a timer with a delay does not end the run', () => {
-  const { replica, calls, command } = counted();
-  replica.apply(command('a', 'count', 'timer'), command('b', 'count'), command('c', 'count'));
-  assert.not.ok(calls.includes('PortApply'), calls.join());
+  const { replica, calls, command } = counted(
+    defineMachine({
+      state: 'store',
+      apply: (_state, _command, context) => context.setTimer('later', 60_000),
+      onTimer() {},
+    }),
+  );
+  replica.apply(command('a'), command('b'), command('a'));
+  assert.equal([calls.includes('ApplyPending'), calls.includes('PortApply')], [true, false]);
 });
 
 withAddon('another name waits only for the writes under its own routing key', () => {
