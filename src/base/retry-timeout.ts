@@ -10,7 +10,8 @@ export class RetryTimeout {
   readonly #timeMin: number;
   readonly #timeMax: number;
   #answerTime = 0;
-  #losses = 0;
+  /** The backoff, which doubles with each consecutive loss. */
+  #factor = 1;
 
   constructor(timeMin: number, timeMax: number) {
     assert(timeMin > 0 && timeMin <= timeMax, 'the minimum timeout must not exceed the maximum');
@@ -28,7 +29,7 @@ export class RetryTimeout {
    */
   get time(): number {
     const twice = 2 * this.#answerTime < this.#timeMin ? this.#timeMin : 2 * this.#answerTime;
-    const backedOff = twice * 2 ** this.#losses;
+    const backedOff = twice * this.#factor;
     return backedOff < this.#timeMax ? backedOff : this.#timeMax;
   }
 
@@ -36,11 +37,11 @@ export class RetryTimeout {
   answered(time: number): void {
     assert(time >= 0, 'a round-trip time must not be negative');
     this.#answerTime = time;
-    this.#losses = 0;
+    this.#factor = 1;
   }
 
   lost(): void {
-    if (this.time < this.#timeMax) this.#losses += 1;
+    if (this.time < this.#timeMax) this.#factor *= 2;
   }
 
   /**
@@ -48,6 +49,6 @@ export class RetryTimeout {
    * its timeout.
    */
   begin(): void {
-    this.#losses = 0;
+    this.#factor = 1;
   }
 }

@@ -48,7 +48,7 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'base/retry-timeout',
-    'const backedOff = twice * 2 ** this.#losses;',
+    'const backedOff = twice * this.#factor;',
     'return this.#timeMin;',
     'retries always use the minimum timeout',
     ['unit/base/utilities', 'unit/paxos/catch-up'],

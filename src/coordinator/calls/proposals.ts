@@ -310,7 +310,7 @@ export class Proposals {
   #poll(): number {
     const work = this.lane.poll(this.#onCompleted, POLL_LIMIT);
     if (this.lane.endStatus !== 0 && this.#failure === undefined) this.#end();
-    if (this.#nextDeadline < NEVER) this.#expire();
+    if (this.#nextDeadline < NEVER && this.lane.inFlight + this.#queue.size > 0) this.#expire();
     if (this.lane.isFenced || this.lane.isReviewDue) this.#review();
     const isQuiet = work === 0 && this.lane.inFlight > 0;
     const served = isQuiet || this.#queue.size > 0 ? this.#serveQueue() : 0;

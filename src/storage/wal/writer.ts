@@ -382,8 +382,10 @@ export class WalWriter implements Wal {
       this.#offset = this.#open;
     } else {
       const end = align(this.#offset, LOG_BLOCK_BYTES);
-      // Zero the padding as 32-bit words rather than as bytes, because V8 fills shared memory one element at a time.
-      this.#store.words[this.#chunk].fill(0, this.#offset >> 2, align(this.#offset, this.#unitBytes) >> 2);
+      // A loop zeroes the padding, because `fill` writes shared memory with one atomic store per element.
+      const words = this.#store.words[this.#chunk];
+      const paddedEnd = align(this.#offset, this.#unitBytes) >> 2;
+      for (let word = this.#offset >> 2; word < paddedEnd; word++) words[word] = 0;
       this.#queue.push(this.#chunk, this.#open, this.#offset - this.#open, this.#openRecords, this.#segment);
       this.#store.extend(this.#chunk, end);
       this.#offset = end;
