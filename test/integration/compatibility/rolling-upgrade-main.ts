@@ -1,6 +1,7 @@
 /**
- * `npm run verify -- upgrade --from PATH [--rtt MS]`: a rolling upgrade under load, from an earlier release that is built
- * in PATH. It runs with the store alone, and with each kind of user's machine. `--rtt` is the round trip between the nodes.
+ * `npm run verify -- upgrade --from PATH [--rtt MS] [--machine none|plain|store]`: a rolling upgrade under load from an
+ * earlier release that is built in PATH, and the way back. By default it runs with the store alone, and with each kind of
+ * user's machine. `--rtt` is the round trip between the nodes.
  * Exits with 1 if an acknowledged write is missing, or if a lock, queue, lease or cursor misbehaved.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -11,9 +12,18 @@ import { loadRelease } from './release-api.ts';
 import { upgradeUnderLoad } from './rolling-upgrade.ts';
 
 const { values } = parseArgs({
-  options: { from: { type: 'string', default: '../synod-before' }, rtt: { type: 'string', default: '0' } },
+  options: {
+    from: { type: 'string', default: '../synod-before' },
+    rtt: { type: 'string', default: '0' },
+    machine: { type: 'string' },
+  },
 });
-for (const machine of [undefined, 'plain', 'store'] as const) {
+const machines = ([undefined, 'plain', 'store'] as const).filter(
+  (kind) => values.machine === undefined || values.machine === (kind ?? 'none'),
+);
+if (machines.length === 0)
+  throw new Error(`Invalid --machine: expected none, plain or store, got '${values.machine}'.`);
+for (const machine of machines) {
   console.log(machine === undefined ? 'with the store alone' : `with a user's machine of the kind '${machine}'`);
   const directory = mkdtempSync(join(tmpdir(), 'synod-upgrade-'));
   const { acknowledged, silentMs, lost, recipeFaults } = await upgradeUnderLoad({

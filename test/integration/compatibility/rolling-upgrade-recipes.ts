@@ -122,7 +122,7 @@ export class MixedRecipes {
         this.#unfinishedJobs.delete(id);
         this.#count(`${id.split('-')[0]} jobs run by ${name} workers`);
       },
-      { ttlMs: HOLD_MS, signal: this.#stopConsuming.signal },
+      { ttlMs: HOLD_MS, signal: this.#stopConsuming.signal, onError: () => {} },
     );
   }
 
