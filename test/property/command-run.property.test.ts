@@ -131,6 +131,7 @@ withAddon('a timer with a delay does not end the run', () => {
     defineMachine({
       state: 'store',
       apply: (_state, _command, context) => context.setTimer('later', 60_000),
+      query: () => null,
       onTimer() {},
     }),
   );
