@@ -1,4 +1,4 @@
-/** Formats the table of the README from the saved runs of the default run and of the suites `service` and `distance`. */
+/** Formats the table of the README from the saved runs of the default run and of the suites `service`, `distance` and `overload`. */
 import type { Row } from '../harness/row.ts';
 import { PEERS } from '../suites/headline/cases.ts';
 import { cell, rounded, timesText, timeText } from './text.ts';
@@ -30,6 +30,12 @@ export const README_PARTS: readonly Part[] = [
     cases: ['put-60ms', 'get-60ms', 'update-60ms', 'transaction-60ms'],
     cells: tripCells,
   },
+  {
+    heading: 'Overload: three nodes, commands of 2 ms',
+    suite: 'overload',
+    cases: ['costly-commands'],
+    cells: goodputCells,
+  },
 ];
 
 function rateCells(row: Row): string[] {
@@ -50,6 +56,16 @@ function tripCells(row: Row): string[] {
     cell(row['followerTrips'], trips),
     cell(row['followerP50Us'], timeText),
     etcd === undefined ? '' : `etcd takes ${cell(etcd, (count) => count.toFixed(2))}`,
+  ];
+}
+
+function goodputCells(row: Row): string[] {
+  const share = Number(row['at1000Goodput']);
+  return [
+    'ten times the capacity',
+    `${rounded(share * Number(row.opsPerSecond))}/s`,
+    '',
+    `${timesText(share)} the capacity`,
   ];
 }
 

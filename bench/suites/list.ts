@@ -77,7 +77,7 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     cases: async () => (await import('./nodes/nodes.bench.ts')).nodesCases(),
   },
   shards: {
-    about: 'lanes and puts for each shard count in --sweep',
+    about: 'lanes and puts for each shard count in --sweep, and puts and a machine for each number of workers',
     cases: async (settings) => (await import('./shards/shards.bench.ts')).shardsCases(settings),
   },
   reshard: {

@@ -3,6 +3,7 @@
  *
  *   shards-<count>   maximum throughput through the low-level lane API; these results are also printed as a table
  *   put-<count>      `store.put` on three durable replicas, with 1, 64 and 4,096 callers in turn
+ *   pairs-<load>     each count with each number of workers (pairs.bench.ts)
  */
 import { Histogram } from '../../../src/base/histogram.ts';
 import { kv, openCluster, text } from '../../../src/index.ts';
@@ -11,12 +12,14 @@ import { type BenchCase, type Context, windowed } from '../../harness/harness.ts
 import type { Figures } from '../../harness/row.ts';
 import { PromiseLoad } from '../../loads/promise-load.ts';
 import { laneSubject } from '../engine/engine.bench.ts';
+import { pairsCases } from './pairs.bench.ts';
 
 const CALLERS = [4096, 64, 1];
 const VALUE = 'v'.repeat(64);
 const WARM_UP_SHARE = 0.5;
 
-export function shardsCases({ sweep, durability, smoke }: Settings): BenchCase[] {
+export function shardsCases(settings: Settings): BenchCase[] {
+  const { sweep, durability, smoke } = settings;
   return [
     ...sweep.map((shards) =>
       windowed('shards', `shards-${shards}`, (context) => laneSubject(context, durability, shards)),
@@ -26,6 +29,7 @@ export function shardsCases({ sweep, durability, smoke }: Settings): BenchCase[]
       name: `put-${shards}`,
       run: (context: Context) => puts(context, shards),
     })),
+    ...pairsCases(settings),
   ];
 }
 

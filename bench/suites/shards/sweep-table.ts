@@ -6,7 +6,7 @@ import { grouped, type Row } from '../../harness/row.ts';
  * programs' CPU use are eligible as fastest only if all were disturbed.
  */
 export function sweepTable(rows: readonly Row[]): string[] {
-  const measured = rows.filter((row) => row.suite === 'shards' && row.ok && !row.case.startsWith('put-'));
+  const measured = rows.filter((row) => row.suite === 'shards' && row.ok && row.case.startsWith('shards-'));
   if (measured.length === 0) return [];
   const head = ['shards', 'commands/s', 'p50 µs', 'p99 µs', 'leaders per replica'];
   const body = measured.map((row) => [

@@ -37,6 +37,7 @@ const rows = README_PARTS.flatMap(({ suite, cases }) =>
       setup: 'defaults',
       ...figures,
       ...trips,
+      at1000Goodput: 0.9,
     }),
   ),
 );
@@ -51,17 +52,21 @@ test('the table has every figure for Synod and for its peer', () => {
   assert.equal(lines[4], ['Redis', '4,000', '1,300', '500 µs', '900 µs', '20 µs', '0.50 ×']);
 });
 
-test("the README's table has peak rates, the service and distance, and needs all its cases", () => {
+test("the README's table has peak rates, the service, distance and overload, and needs all its cases", () => {
   const lines = readmeTable(rows.toReversed());
   assert.equal(lines.slice(2, 4), [
     '| **Peak throughput: three replicas in one process, 64-byte values** | | | |',
     '| lanes | 2,000/s | 2 ms | 0.50 × Redis |',
   ]);
-  assert.is(lines.at(-1), '| transaction | 1.06 round trips | 64 ms | etcd takes 2.05 |');
+  assert.is(lines.at(-3), '| transaction | 1.06 round trips | 64 ms | etcd takes 2.05 |');
+  assert.is(lines.at(-1), '| ten times the capacity | 1,800/s | | 0.90 × the capacity |');
   assert.throws(() => readmeTable(rows.slice(1)), /lack headline\/lanes/);
   const names = [...HEADLINE_CASES, ...SERVICE_CASES]
     .map(({ name }) => name)
-    .concat(CALLS.map((call) => `${call}-60ms`));
+    .concat(
+      CALLS.map((call) => `${call}-60ms`),
+      'costly-commands',
+    );
   assert.ok(rows.every((row) => names.includes(row.case)));
 });
 
