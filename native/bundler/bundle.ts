@@ -13,6 +13,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { inBlockScope } from './block-scope.ts';
 import { withoutDocComments } from './comments.ts';
 import { inlineConstants } from './constants.ts';
 import { pruneDeclarations } from './declarations.ts';
@@ -50,7 +51,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
     metafile: true,
   });
   for (const path of Object.keys(metafile.outputs).map((output) => join(dist, output)))
-    writeFileSync(path, withoutDocComments(readFileSync(path, 'utf8')));
+    writeFileSync(path, inBlockScope(withoutDocComments(readFileSync(path, 'utf8'))));
 }
 
 /** Returns the source of the stub that replaces an entry module and forwards to that module's bundle. */

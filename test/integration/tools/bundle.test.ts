@@ -2,10 +2,11 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { inBlockScope } from '../../../native/bundler/block-scope.ts';
 import { withoutDocComments } from '../../../native/bundler/comments.ts';
 import { ENTRIES, MACHINES } from '../../../native/bundler/entries.ts';
 
@@ -62,6 +63,21 @@ test('doc comments are removed, but not text that looks like one', () => {
   assert.is(withoutDocComments('class A {\n  /**\n   * B\n   */\n  b = 1;\n}\n'), 'class A {\n  b = 1;\n}\n');
   const template = 'export const a = `\n  /** B */\n`;\n';
   assert.is(withoutDocComments(template), template);
+});
+
+test('a bundle in a block keeps its exports, its variables, and text that looks like a statement', async () => {
+  const text = '\nvar x;\nimport y from "z";\nexport { x };\n';
+  const code = `import { sep } from "node:path";\nvar n = 0;\nvar t = \`${text}\`;\nfunction f() {\n  return sep + ++n;\n}\nexport {\n  f as default,\n  t\n};\n`;
+  const { default: f, t } = await import(`data:text/javascript,${encodeURIComponent(inBlockScope(code))}`);
+  assert.equal([f(), f(), t], [`${sep}1`, `${sep}2`, text]);
+});
+
+test('no module exports a variable, because a bundle copies its exports once', () => {
+  for (const folder of ['src', 'workers'].map((name) => join(MODULES, '..', name)))
+    for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) =>
+      name.endsWith('.ts'),
+    ))
+      assert.not.match(readFileSync(join(folder, file), 'utf8'), /^export (let|var) /m, file);
 });
 
 test.run();
