@@ -1,6 +1,7 @@
 #include "kv_order.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 namespace synod {
@@ -42,6 +43,40 @@ uint64_t ordinalOf(double expiry) { return static_cast<uint64_t>(static_cast<int
 
 __attribute__((always_inline)) inline void prefetchBytes(const void* from, size_t bytes) {
   for (size_t at = 0; at < bytes; at += kLineBytes) __builtin_prefetch(static_cast<const char*>(from) + at);
+}
+
+struct Item {
+  uint64_t time;
+  uint64_t head;
+  int32_t block;
+};
+
+// Comparisons of random keys, such as hashed ids, are mispredicted half of the time. Items with one time are therefore
+// first distributed to buckets by their heads, which leaves little to compare.
+template <class IsBefore>
+void sortItems(Item* items, Item* end, Item* spare, const IsBefore& isBefore) {
+  constexpr int32_t kBucketsMax = 256;
+  uint64_t otherTimes = 0;
+  uint64_t otherHeads = 1;
+  for (const Item* item = items; item < end; item++) {
+    otherTimes |= item->time ^ items->time;
+    otherHeads |= item->head ^ items->head;
+  }
+  if (otherTimes != 0 || end - items < 32) return std::sort(items, end, isBefore);
+  const int32_t common = __builtin_clzll(otherHeads);
+  const auto bucketOf = [common](const Item& item) { return (item.head << common) >> 56; };
+  int32_t ends[kBucketsMax + 1] = {};
+  for (const Item* item = items; item < end; item++) ends[bucketOf(*item) + 1] += 1;
+  const int32_t largest = *std::max_element(ends, ends + kBucketsMax + 1);
+  if (largest > 16) return std::sort(items, end, isBefore);
+  std::partial_sum(ends, ends + kBucketsMax, ends);
+  for (const Item* item = items; item < end; item++) spare[ends[bucketOf(*item)]++] = *item;
+  for (Item* next = items; next < end; next++) {
+    const Item& item = spare[next - items];
+    Item* to = next;
+    for (; to > items && isBefore(item, to[-1]); to--) *to = to[-1];
+    *to = item;
+  }
 }
 
 }  // namespace
@@ -386,11 +421,6 @@ bool KvOrder::sort(Leaf* leaf, int32_t size) const {
 
 // Sorts `size` blocks, of which the first `sorted` are in order. Returns true if all of them were.
 bool KvOrder::sortBlocks(int32_t* blocks, int32_t sorted, int32_t size) const {
-  struct Item {
-    uint64_t time;
-    uint64_t head;
-    int32_t block;
-  };
   for (int32_t i = 0; i < size; i++) __builtin_prefetch(memory_ + blocks[i]);
   std::string_view shared = bytesOf(keyIn(memory_ + blocks[0]));
   for (int32_t i = 1; i < size; i++) shared = shared.substr(0, commonBytes(shared, bytesOf(keyIn(memory_ + blocks[i]))));
@@ -405,8 +435,8 @@ bool KvOrder::sortBlocks(int32_t* blocks, int32_t sorted, int32_t size) const {
   Item* const end = items + size;
   Item* const middle = std::is_sorted_until(items + std::max(0, sorted - 1), end, isBefore);
   if (middle == end) return true;
-  std::sort(middle, end, isBefore);
   Item merged[kWaitingMax];
+  sortItems(middle, end, merged, isBefore);
   std::merge(items, middle, middle, end, merged, isBefore);
   for (int32_t i = 0; i < size; i++) blocks[i] = merged[i].block;
   return false;
