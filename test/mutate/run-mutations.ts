@@ -42,8 +42,8 @@ export const RUN_MUTATIONS: readonly Mutation[] = [
   ]),
   m(
     'api/small-json',
-    'if (end > TINY_JSON_BYTES || !isAscii)',
-    'if (false)',
+    '(end > TINY_JSON_BYTES || !isAscii)',
+    'false',
     'run: a longer value is no longer checked for losses',
     ['unit/api/small-json'],
   ),

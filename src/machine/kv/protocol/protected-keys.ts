@@ -27,6 +27,7 @@ import {
   SIDECAR_PREFIX_BYTES,
   sidecarPrefix,
 } from './layout.ts';
+import { KV_REQUEST } from './request.ts';
 import { reservedKey } from './reserved-keys.ts';
 import { KV_OPCODES_END } from './sidecar-mark.ts';
 import { KV_GET, kvCommandBytes } from './single-key.ts';
@@ -53,7 +54,8 @@ export function afterMarks(bytes: Uint8Array, from: number, end: number): number
 export function writesProtectedKey(bytes: Uint8Array, at: number, end: number): boolean {
   const op = bytes[at];
   // Most commands are a user's own, or have a single key that is not reserved.
-  if (op >= KV_OPCODES_END || (isSingleKey(op) && bytes[at + kvCommandBytes(op, 0, 0)] !== 0xff)) return false;
+  if (op >= KV_OPCODES_END || op === KV_REQUEST) return false;
+  if (isSingleKey(op) && bytes[at + kvCommandBytes(op, 0, 0)] !== 0xff) return false;
   return commandCursor.walk(bytes, at, end, isInCommands);
 }
 
