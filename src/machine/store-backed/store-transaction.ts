@@ -9,7 +9,7 @@
 
 import { inspect } from 'node:util';
 import type { Codec } from '../../api/codecs.ts';
-import { writeInteger } from '../../api/small-json.ts';
+import { SMALL_JSON_BYTES, writeInteger } from '../../api/small-json.ts';
 import type { Command, StateMachine } from '../../api/state-machine.ts';
 import { encodeBriefly } from '../../api/structured-codec.ts';
 import { decodeAt } from '../../api/typed-protocol.ts';
@@ -104,6 +104,8 @@ export class StoreTransaction implements StoreState {
   #routeAt = 0;
   #prefixLength = 0;
   #isWritable = false;
+  /** The last value in this transaction that `get` has decoded from a text too long for api/small-json. */
+  #long: unknown = undefined;
   /** The offsets of the prepared transaction. It is in the run's buffer, or in the request if it starts at 0. */
   #start = 0;
   #end = 0;
@@ -149,6 +151,7 @@ export class StoreTransaction implements StoreState {
   }
 
   #forgetWrites(): void {
+    this.#long = undefined;
     this.#stored = undefined;
     this.#puts = undefined;
     if (this.#count === 0) return;
@@ -188,7 +191,13 @@ export class StoreTransaction implements StoreState {
     if (run === undefined || cell === 0) return this.#read(name);
     const at = run.words[cell + VALUE_AT];
     const length = run.words[cell + VALUE_LENGTH];
-    return length === MISSING ? undefined : (decodeAt(this.#codec, run.bytes, at, at + length) as Value);
+    return length === MISSING ? undefined : this.#decodeStored(run.bytes, at, at + length);
+  }
+
+  #decodeStored<Value>(bytes: Uint8Array, from: number, to: number): Value {
+    const value = decodeAt(this.#codec, bytes, from, to);
+    if (to - from > SMALL_JSON_BYTES) this.#long = value;
+    return value as Value;
   }
 
   #read<Value>(name: string): Value | undefined {
@@ -198,9 +207,7 @@ export class StoreTransaction implements StoreState {
     request.offset = 0;
     request.length = KV_HEADER_BYTES + align(keyLength, 4);
     this.#port.query(this.#run?.isRouteApplied);
-    return reply.words[0] === KV_OK
-      ? (decodeAt(this.#codec, reply.bytes, KV_REPLY_BYTES, reply.length) as Value)
-      : undefined;
+    return reply.words[0] === KV_OK ? this.#decodeStored(reply.bytes, KV_REPLY_BYTES, reply.length) : undefined;
   }
 
   ttlMs(name: string): number | undefined {
@@ -243,7 +250,13 @@ export class StoreTransaction implements StoreState {
     const keepsTtl = this.#migration?.keepsTtl === true;
     const ttlMs = options === undefined ? (keepsTtl ? TTL_KEPT : 0) : ttlOf(options, keepsTtl);
     // The encoded bytes are copied, because a codec may return its argument or reuse a buffer.
-    this.#write(name, this.#isJson ? storedJson(value) : new Uint8Array(encodeBriefly(this.#codec, value)), ttlMs);
+    this.#write(
+      name,
+      this.#isJson
+        ? storedJson(value, typeof value === 'object' && value === this.#long)
+        : new Uint8Array(encodeBriefly(this.#codec, value)),
+      ttlMs,
+    );
   }
 
   delete(name: string): void {

@@ -4,18 +4,19 @@
  */
 import { json } from '../../api/codecs.ts';
 import { refuseJsonLoss } from '../../api/json-loss.ts';
-import { writeSmallJson } from '../../api/small-json.ts';
+import { SMALL_JSON_BYTES, writeSmallJson } from '../../api/small-json.ts';
 import { spareCopy } from '../definition/spare-bytes.ts';
 
 /**
  * Returns the UTF-8 bytes of the value's JSON text. As a shortcut, a 32-bit integer is returned as a number, which the
- * caller later formats with `writeInteger`.
+ * caller later formats with `writeInteger`. `wasLong` spares a value that is probably too long the attempt of the small writer.
  */
-export function storedJson(value: unknown): Uint8Array | number {
+export function storedJson(value: unknown, wasLong = false): Uint8Array | number {
   if (typeof value === 'number' && (value | 0) === value) return value | 0;
-  const small = writeSmallJson(value);
+  const early = wasLong ? (JSON.stringify(value) as string | undefined) : undefined;
+  const small = early !== undefined && early.length > SMALL_JSON_BYTES ? undefined : writeSmallJson(value);
   if (small !== undefined) return spareCopy(small, 0, small.length);
-  const text = JSON.stringify(value) as string | undefined;
+  const text = early ?? (JSON.stringify(value) as string | undefined);
   // JSON cannot represent this value, so call the codec, which throws its usual error.
   if (text === undefined) return json.encode(value);
   refuseJsonLoss(value, 'The value');

@@ -105,4 +105,26 @@ test('an unknown option is refused', () => {
   assert.throws(() => transaction.list('', 5 as never), /expected { limit, after, reverse }, got 5/);
 });
 
+test('a long value that was read is stored and checked like any other, also after it has shrunk', () => {
+  const transaction = new StoreTransaction(new KvMachine(), json);
+  const store = (change: (value: { text: string; odd?: unknown }) => void): unknown => {
+    begin(transaction);
+    const value = transaction.get<{ text: string }>('v') ?? { text: '' };
+    change(value);
+    transaction.put('v', value);
+    transaction.prepare();
+    transaction.commit();
+    return transaction.get('v');
+  };
+  for (const length of [2000, 1500, 500, 2000, 5, 2000]) {
+    const text = 'x'.repeat(length);
+    assert.equal(
+      store((value) => Object.assign(value, { text })),
+      { text },
+    );
+  }
+  for (const text of ['', 'x'.repeat(2000)])
+    assert.throws(() => store((value) => Object.assign(value, { text, odd: new Set() })), /contains a Set/);
+});
+
 test.run();
