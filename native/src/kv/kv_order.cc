@@ -228,7 +228,7 @@ void KvOrder::add(int32_t block) {
   if (front_ != 0 && compareTo(keyIn(memory_ + block), expiry, front_) < 0) front_ = block;
   // Blocks with one expiry stay together, because those that come later may sort first.
   const bool isTied = by_ != kByKey && expiry == lastExpiry_;
-  if (waiting_.size() >= size_t{isTied ? kWaitingMax : kGroupBlocks}) addWaiting();
+  if (waiting_.size() >= static_cast<size_t>(isTied ? kWaitingMax : kGroupBlocks)) addWaiting();
   isAscending_ = waiting_.empty() ? by_ != kByKey : isAscending_ && expiry >= lastExpiry_;
   lastExpiry_ = expiry;
   waiting_.push_back(block);
