@@ -58,6 +58,9 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(POOL, "error.message.includes('overload')", 'false', 'load: a refused call is sent to the other nodes', OVERLOAD),
   m('client/remote/client', 'isUrgent(options)', 'false', "load: a renewal waits behind its holder's calls", OVERLOAD),
   m('client/store/keep-alive', 'held.isAwaited', 'false', 'load: a release misses a key whose write waits', OVERLOAD),
+  m('client/remote/client', 'this.#renewals < HTTP_RENEWALS_MAX', 'true', 'load: each renewal is an HTTP request', [
+    'unit/client/remote/write-queue.test',
+  ]),
   m(POOL, 'this.#request.isUrgent', 'false', 'load: a renewal waits long for a silent node', OVERLOAD),
   m(
     'server/resp/run-connection',

@@ -61,6 +61,8 @@ export interface ClientOptions {
 
 const TIMEOUT_MS = 10_000;
 const CONNECTIONS = 64;
+/** Over HTTP, each renewal that overtakes is a request of its own. Beyond this many at once, they share the runs. */
+const HTTP_RENEWALS_MAX = 16;
 /** The nodes that a call may try, so that one address is as good as a list of three. */
 const NODES_MIN = 3;
 /**
@@ -97,6 +99,8 @@ export class Client implements ByteHost, AsyncDisposable {
   };
   /** Serves `openClient<typeof machine>`, whose commands and queries are values instead of bytes. */
   readonly #values = new ValueCalls(this);
+  /** The number of unanswered renewals that overtake the other writes. */
+  #renewals = 0;
   #routingRequest: Promise<Routing> | undefined;
   /** The calls that are waiting for a node to report the key-to-shard routing, in the order in which they were made. */
   readonly #routingWaiters = new Set<(routing: Routing) => void>();
@@ -231,7 +235,8 @@ export class Client implements ByteHost, AsyncDisposable {
       const moved = builtFor === undefined || builtFor === routing.shards ? undefined : kvPart(bytes, routing);
       if (moved !== undefined) checkReroute(moved, key, routing);
       const mode = kind === 'query' ? readMode(options?.consistency) : 'write';
-      const delivery = kind === 'query' ? 'repeatable' : isUrgent(options) ? 'urgent' : deliveryOf(bytes, routing);
+      const overtakes = isUrgent(options) && (this.protocol !== 'http' || this.#renewals < HTTP_RENEWALS_MAX);
+      const delivery = kind === 'query' ? 'repeatable' : overtakes ? 'urgent' : deliveryOf(bytes, routing);
       const keyed = lacksKey(this.#transport.machine, bytes) ? withKey(key, bytes) : bytes;
       const payload = delivery === 'run' && routing.isKvBeside === true ? bytes.subarray(SIDECAR_PREFIX_BYTES) : keyed;
       const timeoutMs = checkTimeout(options?.timeout ?? this.timeoutMs);
@@ -239,6 +244,7 @@ export class Client implements ByteHost, AsyncDisposable {
       const batch = this.#batcher.batchFor(this.#targetOf(key, routing), mode, delivery, payload, timeoutMs, signal);
       batch.add(key, payload, to, context);
       if (mode === 'write') batch.serials.push(this.#order.begin(generation));
+      if (delivery === 'urgent') this.#renewals += 1;
     } catch (error) {
       to.fail(context, error);
     }
@@ -260,6 +266,7 @@ export class Client implements ByteHost, AsyncDisposable {
     const { target, mode } = batch;
     if (batch.delivery === 'urgent') {
       void this.#transport.read(target, mode, batch.payloads, batch).then((results) => {
+        this.#renewals -= results.length;
         for (const [i, result] of results.entries()) this.#settle(batch, i, result);
       });
       return;

@@ -3,12 +3,13 @@ import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { isUrgent } from '../../../../src/api/calls.ts';
+import { isUrgent, URGENT } from '../../../../src/api/calls.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
+import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_RUN } from '../../../../src/machine/kv/protocol/layout.ts';
 import { encodeRequest } from '../../../../src/machine/kv/protocol/request.ts';
 import { codeOf } from '../../../support/code-of.ts';
@@ -121,6 +122,23 @@ for (const [protocol, options] of [
       });
       await store.put('key', '');
       await held.release();
+    });
+
+  if (protocol === 'HTTP')
+    test('many renewals at once share their requests, and a later one overtakes again', async () => {
+      const cluster = new KvCluster();
+      const { client, intercept } = await open(cluster);
+      const renewal = encodeAtomic([], [item.touch(Buffer.from('k'), 1000, 1)]);
+      const urgencies: boolean[] = [];
+      intercept(async (key, command, options) => {
+        urgencies.push(isUrgent(options));
+        return cluster.apply(key, command);
+      });
+      const renew = (): Promise<Uint8Array> => client.propose('k', renewal, { [URGENT]: true } as object);
+      await Promise.all(Array.from({ length: 200 }, renew));
+      assert.ok(urgencies.length < 20, `${urgencies.length} requests`);
+      await renew();
+      assert.is(urgencies.at(-1), true);
     });
 
   test('a large batch adds one listener to its signal', async () => {
