@@ -86,4 +86,31 @@ withNginx("the manual's nginx applies a write once if its node dies before the r
   }
 });
 
+withNginx("the manual's nginx keeps serving while the nodes restart one after the other", async () => {
+  const { endpoint } = await serve();
+  let restarting = 0;
+  const nodes = [0, 1].map((index) =>
+    createServer((near) => {
+      near.on('error', () => {});
+      if (index === restarting) near.resetAndDestroy();
+      else near.pipe(connect(endpoint.address.port, '127.0.0.1').on('error', () => {})).pipe(near);
+    }).listen(0, '127.0.0.1'),
+  );
+  await Promise.all(nodes.map((node) => once(node, 'listening')));
+  const site = blockOf('http.md', 'nginx').replace(/server 127\.0\.0\.1:7200.*/, (line) =>
+    nodes.map((node) => line.replace(':7200', `:${(node.address() as AddressInfo).port}`)).join('\n'),
+  );
+  await using nginx = await startNginx((own) => site.replace(':8080', `:${own}`));
+  try {
+    for (restarting of [0, 0, 1, 1]) {
+      const response = await fetch(`${nginx.url}/synod/kv/key`, { method: 'PUT' });
+      await response.text();
+      assert.is(response.status, 200);
+    }
+  } finally {
+    for (const node of nodes) node.close();
+    await endpoint.close(10);
+  }
+});
+
 test.run();
