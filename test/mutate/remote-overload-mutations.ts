@@ -55,6 +55,8 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(WRITES, 'this.#openRunBytes >= this.#runWindow.size', 'false', 'load: runs have no window', OVERLOAD),
   m(WRITES, 'this.#groupWindow.isLoaded', 'false', 'load: a command is executed long after its deadline', OVERLOAD),
   m('client/remote/read-queue', 'this.#inFlight < this.#window.size', 'true', 'load: reads have no window', OVERLOAD),
+  m('client/remote/read-queue', 'QUERIES_MIN = 1;', 'QUERIES_MIN = 16;', 'load: large answers fill a link', OVERLOAD),
+  m('client/remote/read-queue', 'this.#window.shrink(amount)', '', 'load: late reads are replaced at once', OVERLOAD),
   m(POOL, "error.message.includes('overload')", 'false', 'load: a refused call is sent to the other nodes', OVERLOAD),
   m('client/remote/client', 'isUrgent(options)', 'false', "load: a renewal waits behind its holder's calls", OVERLOAD),
   m('client/store/keep-alive', 'held.isAwaited', 'false', 'load: a release misses a key whose write waits', OVERLOAD),

@@ -5,9 +5,9 @@ import type { Batch } from './batcher.ts';
 import { isServed, RequestWindow } from './request-window.ts';
 import type { Result, Transport } from './transport.ts';
 
-/** The first and the smallest window, in queries. */
+/** The first and the smallest window, in queries. A few large answers per shard can fill a link. */
 const QUERIES_FIRST = 4096;
-const QUERIES_MIN = 16;
+const QUERIES_MIN = 1;
 
 export class ReadQueue {
   readonly #transport: Transport;
@@ -49,7 +49,8 @@ export class ReadQueue {
     const results = await this.#transport.read(target, mode, payloads, batch);
     this.#inFlight -= payloads.length;
     if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch.timeoutMs);
-    else this.#window.onFailure(sentAtMs, batch.deadline);
+    // A late answer still takes its time on the link, so the window must not be filled again.
+    else if (this.#window.onFailure(sentAtMs, batch.deadline)) this.#window.shrink(amount);
     for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
     this.#advance();
   }

@@ -69,6 +69,26 @@ test('at twice the capacity of a link, puts are served or refused unsent', async
   assertGoodput(await offer(service, 2, 8000, () => store.put('k', 'x'.repeat(10_000), { timeout: 1000 })), 80);
 });
 
+test('reads of large values recover from the backlog that their first window has left in a link', async () => {
+  await using service = new VirtualService();
+  const store = kv(service.client);
+  await service.settle(store.put('k', 'x'.repeat(20_000)));
+  const get = () => store.get('k', { timeout: 1000 });
+  await service.settle(get());
+  service.downlink.bytesPerMs = 200;
+  const served = (await offer(service, 2, 8000, get)).slice(160).filter((outcome) => outcome === 'ok').length;
+  assert.ok(served >= 28, `${served} of 40`);
+});
+
+test('after reads have missed their deadline, fewer follow them into the link', async () => {
+  await using service = new VirtualService();
+  const { client, calls } = service;
+  await service.settle(client.read('k', plain(0)));
+  service.downlink.bytesPerMs = 0;
+  await offer(service, 1, 3000, (n) => client.read('k', plain(n), { timeout: 500 }));
+  assert.ok(new Set(calls.map(({ n }) => n)).size < 30);
+});
+
 test('a burst that fits its timeout completes whole, and a first burst of cheap commands is one request', async () => {
   await using service = new VirtualService();
   const { client, servers } = service;
