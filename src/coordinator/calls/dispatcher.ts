@@ -433,7 +433,7 @@ export class Dispatcher implements LaneHost, SessionHost {
     this.applySignals.interruptAll();
     while (this.inFlight > 0 && performance.now() < deadline) await this.completionLoop.nextWake();
     for (const proposals of this.#active)
-      proposals.fail(proposals.lane.isReads ? closed() : unknown('handle'), closed());
+      proposals.withdrawAndFail(proposals.lane.isReads ? closed() : unknown('handle'), closed());
     this.lanes.endAll();
     const last = Math.min(deadline, performance.now() + ENDING_MS);
     while (this.lanes.ending > 0 && performance.now() < last) await this.completionLoop.nextWake();
@@ -466,7 +466,7 @@ export class Dispatcher implements LaneHost, SessionHost {
     this.retire();
     while (this.#turn() > 0);
     for (const proposals of this.#active)
-      proposals.fail(proposals.lane.isReads ? interruptedByPause() : unknownAtPause(), interruptedByPause());
+      proposals.withdrawAndFail(proposals.lane.isReads ? interruptedByPause() : unknownAtPause(), interruptedByPause());
     this.#active.clear();
     this.#polled.clear();
     for (const table of this.#tables) table.length = 0;

@@ -476,6 +476,12 @@ export class Proposals {
     this.fail(error, error);
   }
 
+  /** Like `fail`, but the commands that no worker has taken are withdrawn first, so that their outcome is known. */
+  withdrawAndFail(published: SynodError, later: SynodError): void {
+    if (!this.isOver) this.#withdraw();
+    this.fail(published, later);
+  }
+
   /**
    * Fails all calls. Calls already written to the lane get the error `published`; queued and future calls get the error
    * `later`.

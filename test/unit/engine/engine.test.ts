@@ -149,14 +149,17 @@ test('close waits for commands in flight, then stops the workers and releases th
     assert.is(await codeOf(cluster.inspect(0, 0, bytes(1))), 'ERR_SYNOD_CLOSED');
   }));
 
-test('close times out, and unanswered commands get an unknown outcome', () =>
+test('close times out, and only the commands that a worker has taken get an unknown outcome', () =>
   FakeCluster.run(
     async ({ cluster, groups }) => {
       await cluster.propose('a', bytes(1));
-      groups[0].leader = -1;
+      groups[0].work = () => {};
       const sent = codeOf(cluster.propose('a', bytes(2)));
+      await Promise.resolve();
+      groups[0].take();
+      const waiting = codeOf(cluster.propose('a', bytes(3)));
       await cluster.close();
-      assert.is(await sent, 'ERR_SYNOD_OUTCOME_UNKNOWN');
+      assert.equal([await sent, await waiting], ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_CLOSED']);
     },
     1,
     { closeTimeoutMs: 1 },
