@@ -106,4 +106,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'overload: a first burst loses large replies',
     CALLS,
   ),
+  m('replica/worker/active-groups', ' || group.hasTicked', '', 'overload: idle shards keep the WAL from shrinking', [
+    'unit/replica/worker/active-groups',
+  ]),
 ];

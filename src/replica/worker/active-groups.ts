@@ -205,7 +205,8 @@ export class ActiveGroups {
         this.#isKnown[group.groupId] = false;
         continue;
       }
-      if (group.isRunning && this.#isKnown[group.groupId] !== true) {
+      // A long iteration is followed by two ticks, and a swept group must be executed before it is released again.
+      if (group.isRunning && (this.#isKnown[group.groupId] !== true || group.hasTicked)) {
         this.#isKnown[group.groupId] = true;
         continue;
       }

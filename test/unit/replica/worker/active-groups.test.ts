@@ -146,4 +146,17 @@ test('a quiesced group that blocks truncation is activated when the log has grow
   assert.equal([swept(4096), swept(1 << 22), swept(1 << 22), swept(1 << 22, true)], [[], [1], [], [1]]);
 });
 
+test('a swept group stays active through consecutive ticks until it has been executed', () => {
+  const { groups, attention, active, release } = make();
+  for (const group of groups) group.quiet = [true];
+  release();
+  const swept = Object.assign(groups[1], { snapshots: { isBlockingTruncation: () => true }, hasTicked: true });
+  attention.sweep({ appendedPosition: 1 << 22, firstPosition: 0, isFull: false });
+  release();
+  assert.equal(active(), [1]);
+  swept.hasTicked = false;
+  attention.release();
+  assert.equal(active(), []);
+});
+
 test.run();
