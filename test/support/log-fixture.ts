@@ -12,7 +12,7 @@ import {
   M_VALUE_CRC,
   M_VALUE_LENGTH,
 } from '../../src/paxos/message.ts';
-import { ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE } from '../../src/storage/wal/format.ts';
+import { ENTRY_HEADER_BYTES, KIND_FLOOR, KIND_PROMISE, KIND_VOTE } from '../../src/storage/wal/format.ts';
 import type { LogIdentity } from '../../src/storage/wal/headers.ts';
 import { kindHasValue } from '../../src/storage/wal/headers.ts';
 import { openWal } from '../../src/storage/wal/open.ts';
@@ -97,6 +97,15 @@ export function appendVote(log: Wal, slot: number, value: string | Uint8Array): 
 /** Appends a record without value. */
 export function appendPromise(log: Wal, slot: number): number {
   fill(KIND_PROMISE, slot);
+  header[M_VALUE_LENGTH] = 0;
+  header[M_VALUE_CRC] = 0;
+  return log.append(header);
+}
+
+/** Appends a checkpoint with the hash of a plain state, as replica/worker/replay-check does. */
+export function appendCheckpoint(log: Wal, slot: number, stateHash: number): number {
+  fill(KIND_FLOOR, slot);
+  header[M_BALLOT] = stateHash + 1;
   header[M_VALUE_LENGTH] = 0;
   header[M_VALUE_CRC] = 0;
   return log.append(header);

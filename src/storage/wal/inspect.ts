@@ -15,7 +15,15 @@ import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { ballotNode, ballotRound } from '../../paxos/ballot.ts';
 import { bytesOfValue } from '../../paxos/message.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
-import { KIND_EPOCH_MARK, KIND_LEARNED, KIND_MARK, KIND_PROMISE, KIND_VOTE, KIND_VOTE_AGAIN } from './format.ts';
+import {
+  KIND_EPOCH_MARK,
+  KIND_FLOOR,
+  KIND_LEARNED,
+  KIND_MARK,
+  KIND_PROMISE,
+  KIND_VOTE,
+  KIND_VOTE_AGAIN,
+} from './format.ts';
 import type { LogIdentity } from './headers.ts';
 import { type LogDamage, recoverWal } from './recovery.ts';
 import { FileSegmentReader, type SegmentReader } from './segment-reader.ts';
@@ -27,6 +35,8 @@ const KIND_NAMES: Readonly<Record<number, string>> = {
   [KIND_VOTE_AGAIN]: 'vote-again',
   [KIND_PROMISE]: 'promise',
   [KIND_LEARNED]: 'learned',
+  // Recovery skips the floor records that are not checkpoints.
+  [KIND_FLOOR]: 'checkpoint',
   [KIND_MARK]: 'mark',
   [KIND_EPOCH_MARK]: 'epoch-mark',
 };
@@ -189,7 +199,7 @@ class GroupTracker {
     const isMark = record.kind === KIND_MARK || record.kind === KIND_EPOCH_MARK;
     group.records += 1;
     group.commitWatermark = Math.max(group.commitWatermark, record.commitWatermark);
-    if (record.kind !== KIND_LEARNED && record.ballot > 0) {
+    if (record.kind !== KIND_LEARNED && ballotOf(record) > 0) {
       group.ballot = Math.max(group.ballot, record.ballot);
       if (!isMark) group.isRejoining = false;
     }
@@ -234,7 +244,7 @@ class GroupTracker {
 }
 
 function dumped(record: RecoveredRecord, kind: string, reader: SegmentReader): DumpedRecord {
-  const { position, group, epoch, ballot, slot, sequence, commitWatermark, valueLength } = record;
+  const { position, group, epoch, slot, sequence, commitWatermark, valueLength } = record;
   const offset = position % LOG_SEGMENT_BYTES;
   assert(offset >= 0, 'a record must be inside its segment');
   const valueBytes = record.kind === KIND_VOTE || record.kind === KIND_LEARNED ? bytesOfValue(valueLength) : 0;
@@ -246,13 +256,16 @@ function dumped(record: RecoveredRecord, kind: string, reader: SegmentReader): D
     kind,
     group,
     epoch,
-    ballot: ballotText(ballot),
+    ballot: ballotText(ballotOf(record)),
     slot,
     sequence,
     commitWatermark,
     valueBytes,
   };
 }
+
+/** A checkpoint has no ballot, and keeps the hash of a plain state in that field. */
+const ballotOf = ({ kind, ballot }: RecoveredRecord): number => (kind === KIND_FLOOR ? 0 : ballot);
 
 const ballotText = (ballot: number): string => `${ballotRound(ballot)}.${ballotNode(ballot)}`;
 

@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { type DumpedRecord, findLogs, inspectLog } from '../../../../src/storage/wal/inspect.ts';
 import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
-import { appendDurably, appendPromise, IDENTITY, open } from '../../../support/log-fixture.ts';
+import { appendCheckpoint, appendDurably, appendPromise, IDENTITY, open } from '../../../support/log-fixture.ts';
 import { TestMedium } from '../../../support/test-device.ts';
 
 const test = suite<{ directory: string }>('storage/wal/inspect');
@@ -67,6 +67,17 @@ test('an inspection reports the segments, the records by kind, the end, and the 
   ]);
   assert.is(log.endPosition, LOG_SEGMENT_BYTES + 2 * LOG_BLOCK_BYTES);
   assert.equal([log.tornTail, log.damage], [false, undefined]);
+});
+
+test('a checkpoint has a name, and its hash of a plain state is not taken for a ballot', ({ directory }) => {
+  const fixture = open(new TestMedium());
+  appendCheckpoint(fixture.log, 3, 2 ** 32 - 1);
+  fixture.log.submit(true);
+  fixture.device.completeAll();
+  save(fixture.medium, directory);
+  const dump: string[] = [];
+  const { groups } = inspectLog(directory, ({ kind, ballot }) => dump.push(`${kind} ${ballot}`));
+  assert.equal([groups[0].promisedBallot, groups[0].commitWatermark, dump], ['0.0', 3, ['checkpoint 0.0']]);
 });
 
 test('a torn tail is reported, but not as damage', ({ directory }) => {
