@@ -53,7 +53,7 @@ export interface WindowSurroundings {
   readonly clockMs: Float64Array;
   /** The time for which the worker has run users' machines. It is undefined for the kv machine alone. */
   readonly machineMs: Float64Array | undefined;
-  /** The time of a small write to the WAL and of the round trips of a call, in whole milliseconds. */
+  /** The time of two small writes to the WAL and of the round trips of a call, in whole milliseconds. */
   readonly idleLatencyMs: number;
   /** The time of the most recently sampled write to the WAL, in whole milliseconds. */
   readonly flushMs: number;

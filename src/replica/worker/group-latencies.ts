@@ -24,7 +24,8 @@ export class GroupLatencies implements WindowSurroundings {
   get idleLatencyMs(): number {
     const { isLeader, state } = this.#driver.replica;
     const toLeaderUs = isLeader || state.leaderHint < 0 ? 0 : state.roundTripsUs[state.leaderHint];
-    return ((toLeaderUs + state.quorumRoundTripUs) / 1000 + this.flushTimes.smallFlushTicks * this.tickMs) | 0;
+    // However few the calls are, a write may first wait for the one in flight.
+    return ((toLeaderUs + state.quorumRoundTripUs) / 1000 + 2 * this.flushTimes.smallFlushTicks * this.tickMs) | 0;
   }
 
   get flushMs(): number {
