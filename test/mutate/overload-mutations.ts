@@ -98,6 +98,12 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'overload: a renewal is not urgent',
     ['unit/client/store/keep-alive'],
   ),
+  m('coordinator/calls/dispatcher', '!usual.isCongested', 'true', 'overload: renewals share a congested lane', [
+    'integration/calls/renewal-lane',
+  ]),
+  m('replica/worker/group-latencies', '2 * this.flushTimes', 'this.flushTimes', 'overload: a write never waits', [
+    'unit/replica/worker/group-latencies',
+  ]),
   m('replica/worker/courier', ', limit, this.#messagesMax)', ', limit)', 'overload: a parcel has no window', COURIER),
   m(
     'replica/requests/reply-overflow',

@@ -5,7 +5,7 @@
  *   send ─▶ Proposals ─▶ lane ─▶ worker (chosen by the router) ─▶ completion ring ─▶ receiver
  */
 
-import type { Receiver } from '../../api/calls.ts';
+import { isUrgent, type Receiver } from '../../api/calls.ts';
 import type { EngineEvents } from '../../api/events.ts';
 import type { LaneOptions, ProposeOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY } from '../../api/routing.ts';
@@ -25,6 +25,7 @@ import {
   LANE_READS_SESSION,
   LANE_READS_STALE,
   LANE_WRITES,
+  REPLY_SESSIONS_FULL,
 } from '../../rings/layout.ts';
 import { GroupDoorbell } from '../../rings/wakeup-bitmap.ts';
 import { mintId } from '../../storage/datadir/files.ts';
@@ -43,6 +44,9 @@ import { Router } from './router.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from './session.ts';
 import { CallTracer } from './tracing.ts';
 import { laneKindOf, resolveTimeout } from './validate.ts';
+
+/** The index of the table of the write lanes for renewals. It follows those of the kinds of lanes. */
+const RENEWALS = LANE_READS_STALE + 1;
 
 /**
  * How long `close` waits for the shards to apply the commands that end this handle's sessions. A session that has not
@@ -132,7 +136,7 @@ export class Dispatcher implements LaneHost, SessionHost {
    * The pending calls of each lane, indexed by the lane's kind (writes, or reads of
    * one consistency) and then by group.
    */
-  readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: LANE_READS_STALE + 1 }, () => []);
+  readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: RENEWALS + 1 }, () => []);
   readonly #active = new Set<Proposals>();
   /**
    * The lanes that have been used recently. Only these lanes are polled for replies,
@@ -208,8 +212,24 @@ export class Dispatcher implements LaneHost, SessionHost {
       return;
     }
     const payload = lacksKey(this.#machineForm, bytes) ? withKey(key, bytes) : bytes;
-    if (kind === LANE_WRITES) this.tracer.send('propose', proposals, payload, to, context, options);
-    else this.tracer.send('read', this.#localReads?.calleeFor(proposals) ?? proposals, payload, to, context, options);
+    if (kind === LANE_WRITES) {
+      const lane = isUrgent(options) ? this.#laneForRenewal(proposals) : proposals;
+      this.tracer.send('propose', lane, payload, to, context, options);
+    } else this.tracer.send('read', this.#localReads?.calleeFor(proposals) ?? proposals, payload, to, context, options);
+  }
+
+  /**
+   * Renewals get a lane of their own while `usual` is congested. Its window fits costly commands, so hundreds of renewals
+   * would first wait for it, and then widen it for those commands. If no lane can be had, they overtake within `usual`.
+   */
+  #laneForRenewal(usual: Proposals): Proposals {
+    const isRefused = this.#tables[RENEWALS][usual.shard]?.lane.endStatus === REPLY_SESSIONS_FULL;
+    if (!usual.isCongested || isRefused) return usual;
+    try {
+      return this.#laneOf(RENEWALS, usual.shard);
+    } catch {
+      return usual;
+    }
   }
 
   /**
@@ -309,7 +329,7 @@ export class Dispatcher implements LaneHost, SessionHost {
   }
 
   #open(kind: number, group: GroupId): Proposals {
-    const proposals = this.#attach(this.lanes.make(group, kind));
+    const proposals = this.#attach(this.lanes.make(group, kind === RENEWALS ? LANE_WRITES : kind));
     (this.#tables[kind] as Proposals[])[group] = proposals;
     return proposals;
   }

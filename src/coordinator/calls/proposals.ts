@@ -166,6 +166,11 @@ export class Proposals {
     return this.isOver || this.#isParked ? 0 : this.lane.inFlight + this.#claimed + this.#queue.size;
   }
 
+  /** True if a new call would have to wait for the worker's window. */
+  get isCongested(): boolean {
+    return this.#isMetered || (this.lane.isOpen && this.lane.writer.isWindowFull);
+  }
+
   /** Marks the lane as idle unless a reply is outstanding, and returns whether it is idle. */
   becomeIdle(): boolean {
     this.isIdle = this.isOver || (this.lane.isOpen && this.pending === 0);
