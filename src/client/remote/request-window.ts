@@ -54,14 +54,15 @@ export class RequestWindow {
     const wasSlow = this.#slow !== undefined;
     if (ms > this.#baseMs + queueMs) this.#noteSlow(amount, ms);
     const targetMs = this.#baseMs + queueMs;
-    const fits = Math.max(this.#sizeMin, Math.floor((amount * targetMs) / ms));
+    const fits = (amount * targetMs) / ms;
     if (ms <= targetMs) {
       this.#slow = undefined;
-      this.size = Math.max(this.size, fits);
+      // Rounding up lets a window of one grow on a long route.
+      this.size = Math.max(this.size, Math.ceil(fits));
       return;
     }
     // One slow answer does not show its cause. Twice the work does, by taking longer or not.
-    this.size = Math.min(this.size, wasSlow ? fits : Math.max(this.#sizeMin, 2 * amount));
+    this.size = Math.min(this.size, Math.max(this.#sizeMin, wasSlow ? Math.floor(fits) : 2 * amount));
   }
 
   #endRound(ms: number): void {

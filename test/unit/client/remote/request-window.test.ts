@@ -1,0 +1,16 @@
+/** The window of a remote client's requests to one shard. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { RequestWindow } from '../../../../src/client/remote/request-window.ts';
+
+const test = suite('client/remote/request-window');
+
+test('a window of one grows again on a route that is longer than the allowed queue', () => {
+  const window = new RequestWindow(4096, 1);
+  window.shrink(1);
+  assert.is(window.size, 1);
+  for (let round = 0; round < 3; round++) window.onAnswer(window.size, performance.now() - 60_000, 200_000);
+  assert.ok(window.size > 1, `the window is ${window.size}`);
+});
+
+test.run();
