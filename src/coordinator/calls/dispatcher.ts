@@ -220,10 +220,12 @@ export class Dispatcher implements LaneHost, SessionHost {
 
   /**
    * Renewals get a lane of their own while `usual` is congested. Its window fits costly commands, so hundreds of renewals
-   * would first wait for it, and then widen it for those commands. If no lane can be had, they overtake within `usual`.
+   * would first wait for it, and then widen it for those commands. If no lane is spare, they overtake within `usual`.
    */
   #laneForRenewal(usual: Proposals): Proposals {
-    const isRefused = this.#tables[RENEWALS][usual.shard]?.lane.endStatus === REPLY_SESSIONS_FULL;
+    const own = this.#tables[RENEWALS][usual.shard];
+    const isRefused =
+      own === undefined ? !this.lanes.hasSpare(usual.shard) : own.lane.endStatus === REPLY_SESSIONS_FULL;
     if (!usual.isCongested || isRefused) return usual;
     try {
       return this.#laneOf(RENEWALS, usual.shard);

@@ -15,15 +15,20 @@ async function open() {
   const cluster = await openCluster({ durability: 'memory', replicas: 1, shards: 1 });
   await cluster.propose('held', command('held', 1));
   let lanes = 0;
+  const addLane = (): void => {
+    cluster.lane('k');
+    lanes += 1;
+  };
   return {
     [Symbol.asyncDispose]: () => cluster.close(),
+    addLane,
     renew: () => cluster.propose('held', command('held', 1), URGENTLY),
     /** The writes exceed the first window of bytes. */
     congest: () => Array.from({ length: 100 }, () => cluster.propose('k', command('k', 4000))),
     /** Opens all lanes that are left, and returns the number that the handle itself has. */
     useUpLanes(): number {
       assert.throws(() => {
-        for (; ; lanes++) cluster.lane('k');
+        for (;;) addLane();
       }, /maximum of/);
       return LANES_PER_GROUP_MAX - lanes;
     },
@@ -42,10 +47,11 @@ test('renewals share one further lane while the usual one is congested', async (
   assert.is(kit.useUpLanes(), 2);
 });
 
-test('a renewal succeeds in the usual lane if the shard has no lane left', async () => {
+test("a renewal leaves the shard's last lanes to the application", async () => {
   await using kit = await open();
-  assert.is(kit.useUpLanes(), 1);
+  for (let n = 0; n < LANES_PER_GROUP_MAX / 2; n++) kit.addLane();
   await Promise.all([...kit.congest(), kit.renew()]);
+  assert.is(kit.useUpLanes(), 1);
 });
 
 test.run();
