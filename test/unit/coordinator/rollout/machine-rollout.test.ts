@@ -70,7 +70,7 @@ test('release 0.8 is accepted before its cluster has switched to its rules', asy
   assert.is(refusal(announced, { rules: RULES_08, activeRules: RULES_06 }), '');
 });
 
-test('the rules of 0.8 are agreed from the start, whoever is absent or outdated', async () => {
+test('the rules of 0.8 apply from the start, even if a member is down or outdated', async () => {
   const first = await prepareMachine(validateOptions({ durability: 'memory' }), true);
   const { rollout, setup, announced } = await rolloutOf();
   rollout.onHandshake(3, { ...announced, ...RELEASE_07 });
