@@ -23,8 +23,8 @@ async function open() {
     [Symbol.asyncDispose]: () => cluster.close(),
     addLane,
     renew: () => cluster.propose('held', command('held', 1), URGENTLY),
-    /** The writes exceed the first window of bytes. */
-    congest: () => Array.from({ length: 100 }, () => cluster.propose('k', command('k', 4000))),
+    /** The writes exceed the first window of bytes, but are too few to be published early, which would let it grow. */
+    congest: () => Array.from({ length: 40 }, () => cluster.propose('k', command('k', 4000))),
     /** Opens all lanes that are left, and returns the number that the handle itself has. */
     useUpLanes(): number {
       assert.throws(() => {
