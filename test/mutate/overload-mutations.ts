@@ -55,12 +55,14 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(RUNNER, 'takesCommands && !isBehind', 'takesCommands', 'overload: a lagging leader takes commands', SLICES),
   m(
     WINDOW,
-    'reader.callsLeft = (values[CALLS] - inFlight) | 0;',
+    'reader.callsLeft = (calls - inFlight) | 0;',
     'reader.callsLeft = 1e6;',
     'overload: calls have no window',
     CALLS,
   ),
-  m(WINDOW, 'extra = (WORK_MS_MIN *', 'extra = (0 *', 'overload: busy lanes keep unequal shares', CALLS),
+  m(WINDOW, 'extra = WORK_MS_MIN *', 'extra = 0 *', 'overload: busy lanes keep unequal shares', CALLS),
+  m(WINDOW, 'this.#isOverdue(around);', 'false;', 'overload: the first windows of many shards add up', CALLS),
+  m(WINDOW, ', latest);', ');', 'overload: earlier cheap calls keep a window wide', CALLS),
   m(
     WINDOW,
     'values[TAKEN_END] = 0;',

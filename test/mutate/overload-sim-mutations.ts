@@ -18,7 +18,7 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m('machine/hosted-machine', 'call.takesSteps !== true', 'true', 'costly timers silence a simulated leader', LOAD),
   m('replica/worker/scheduler', 'this.#firstToExecute = i + 1;', ';', 'a simulated shard never gets its turn', LOAD),
   m('replica/worker/group-runner', ' && !isBehind', '', 'a slow simulated leader falls ever further behind', LOAD),
-  m(WINDOW, '(values[CALLS] - inFlight) | 0', '1 << 20', 'a simulated node takes all calls into its log', LOAD),
+  m(WINDOW, '(calls - inFlight) | 0', '1 << 20', 'a simulated node takes all calls into its log', LOAD),
   m(WINDOW, 'FIRST_CALLS = 256', 'FIRST_CALLS = 32', 'a first simulated burst takes several round trips', LOAD),
   m(WINDOW, '2 * values[BASE_LATENCY]) / ms', '0) / ms', 'a slow simulated disk shrinks the windows', LOAD),
   m(PROPOSALS, 'LATENCIES_LEFT_MIN = 2', 'LATENCIES_LEFT_MIN = 0', 'simulated calls enter at their deadline', LOAD),

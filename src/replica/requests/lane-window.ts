@@ -80,7 +80,10 @@ const LATENCY = 12;
 /** The least latency of a small amount while the machine was mostly idle, or 0. It covers the disks of other members. */
 const LEAST_LATENCY = 13;
 const BASE_LATENCY = 14;
-const FIELDS = 15;
+/** The part of `workMs` and of WORK_CALLS that precedes the last adaptation. */
+const EARLIER_WORK_MS = 15;
+const EARLIER_CALLS = 16;
+const FIELDS = 17;
 
 export class LaneWindow {
   /** The time that the machine has spent on the lane's recent calls. The applier and the read queue add to it. */
@@ -113,8 +116,8 @@ export class LaneWindow {
 
   #fadeCost(): void {
     const kept = Math.min(1, RECENT_WORK_MS / this.workMs[0], RECENT_CALLS / this.#values[WORK_CALLS]);
-    this.workMs[0] *= kept;
-    this.#values[WORK_CALLS] *= kept;
+    this.#values[EARLIER_WORK_MS] = this.workMs[0] *= kept;
+    this.#values[EARLIER_CALLS] = this.#values[WORK_CALLS] *= kept;
   }
 
   /**
@@ -144,13 +147,16 @@ export class LaneWindow {
     if (inFlight < before || inFlight === 0) reader.takenBytes = ((reader.takenBytes * inFlight) / (before || 1)) | 0;
     if (values[PROBE_END] !== 0 && values[PROBE_END] <= values[DONE_END]) this.#adapt(around);
     if (values[PROBE_END] === 0) values[PROBE_MACHINE_MS] = around.machineMs?.[0] ?? 0;
+    const isOverdue = this.#isOverdue(around);
+    if (isOverdue) values[USED_AT] = values[UPDATED_AT];
     if (values[UPDATED_AT] - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY]))
       this.#startOver(around);
     // The cost of the calls is known long before the timed one returns.
     values[CALLS] = Math.min(values[CALLS], this.#callsIn(QUEUE_MS + 2 * values[BASE_LATENCY]));
-    reader.callsLeft = (values[CALLS] - inFlight) | 0;
+    const calls = (isOverdue ? Math.min(values[CALLS], inFlight) : values[CALLS]) | 0;
+    reader.callsLeft = (calls - inFlight) | 0;
     reader.bytesLeft = (values[BYTES] - reader.takenBytes) | 0;
-    this.#publish(LANE_WINDOW_CALLS_WORD, isShut ? 0 : values[CALLS] | 0);
+    this.#publish(LANE_WINDOW_CALLS_WORD, isShut ? 0 : calls);
     // A lane that has no space must count as overloaded too.
     this.#publish(LANE_WINDOW_BYTES_WORD, Math.min(values[BYTES], reader.capacity >>> 1) | 0);
     if (isShut) this.#publish(LANE_BOTTLENECK_WORD, BOTTLENECK_MACHINE);
@@ -168,6 +174,22 @@ export class LaneWindow {
     return true;
   }
 
+  /**
+   * True if the machine holds up the timed call beyond the target. The lane may then not add to its calls in flight.
+   * Otherwise each of a worker's many lanes could take a whole window before it learns of the work of the others.
+   */
+  #isOverdue(around: WindowSurroundings): boolean {
+    const values = this.#values;
+    const isLate = values[UPDATED_AT] - values[PROBE_AT] > QUEUE_MS + 2 * values[BASE_LATENCY];
+    return values[PROBE_END] !== 0 && isLate && this.#isMachineBusy(around);
+  }
+
+  /** True if the machine has run for most of the time since the timed call was taken. */
+  #isMachineBusy({ machineMs }: WindowSurroundings): boolean {
+    const values = this.#values;
+    return 2 * ((machineMs?.[0] ?? 0) - values[PROBE_MACHINE_MS]) > values[UPDATED_AT] - values[PROBE_AT];
+  }
+
   #startOver({ machineMs }: WindowSurroundings): void {
     const values = this.#values;
     const first = Math.min(FIRST_CALLS, this.#callsIn(FIRST_WORK_MS + values[BASE_LATENCY]));
@@ -183,16 +205,18 @@ export class LaneWindow {
   #adapt(around: WindowSurroundings): void {
     const values = this.#values;
     const ms = Math.max(values[UPDATED_AT] - values[PROBE_AT], 0.001);
-    const isMachine = 2 * ((around.machineMs?.[0] ?? 0) - values[PROBE_MACHINE_MS]) > ms;
+    const isMachine = this.#isMachineBusy(around);
     values[PROBE_END] = 0;
     if (!isMachine && values[PROBE_BYTES] <= 2 * BYTES_MIN)
       values[LEAST_LATENCY] = Math.min(values[LEAST_LATENCY] || ms, ms);
     values[BASE_LATENCY] = Math.max(values[LEAST_LATENCY], around.idleLatencyMs);
     const share = (QUEUE_MS + 2 * values[BASE_LATENCY]) / ms;
+    // A lane that gets few turns would keep the average of its earlier, cheap calls for a long time.
+    const latest = (values[WORK_CALLS] - values[EARLIER_CALLS]) / (this.workMs[0] - values[EARLIER_WORK_MS]);
     this.#fadeCost();
     // A full window counts with its fraction of a call, or a small one could never grow.
     const calls = Math.max(values[PROBE_CALLS], values[PROBE_CALLS] + 1 > values[CALLS] ? values[CALLS] : 0);
-    const extra = (WORK_MS_MIN * values[WORK_CALLS]) / this.workMs[0];
+    const extra = WORK_MS_MIN * Math.min(values[WORK_CALLS] / this.workMs[0], latest);
     if (share >= 1) {
       const growth = Math.min(share, GROWTH_MAX);
       values[CALLS] = Math.max(values[CALLS], Math.min(share * calls + extra, GROWTH_MAX * calls));

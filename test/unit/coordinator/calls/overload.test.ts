@@ -133,6 +133,24 @@ test('a call that is aborted while it waits has no effect, nor has one whose cal
   assert.equal(worker.machines[0].applied, range(500).toSpliced(400, 1));
 });
 
+test('calls whose signals time out while they wait count as refused, and name the remedy', async () => {
+  using worker = new CostlyWorker();
+  const caller = await worker.caller();
+  let refused = 0;
+  caller.onRefused = (count) => void (refused += count);
+  await warmUp(worker, caller);
+  const [timed, cancelled] = [new AbortController(), new AbortController()];
+  const signals: Record<number, AbortSignal> = { 400: timed.signal, 401: timed.signal, 402: cancelled.signal };
+  const settled = worker.settle(range(500).map((id) => caller.propose(call(id, 5), { signal: signals[id] })));
+  timed.abort(new DOMException('The operation timed out.', 'TimeoutError'));
+  cancelled.abort();
+  const errors = (await settled).slice(400, 403) as Error[];
+  assert.equal(new Set(errors.map(codeOf)), new Set(['ERR_SYNOD_ABORTED']));
+  assert.match(errors[0].message, /not sent, because shard 0 is overloaded.*the option timeout/);
+  assert.is(errors[2].message, 'The call was aborted and had no effect.');
+  assert.is(refused, 2);
+});
+
 test('a timeout during an outage names its cause, and does not count as overload', async () => {
   using worker = new CostlyWorker();
   const caller = await worker.caller({ timeoutMs: 100 });
