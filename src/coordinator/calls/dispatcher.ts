@@ -223,10 +223,11 @@ export class Dispatcher implements LaneHost, SessionHost {
    * would first wait for it, and then widen it for those commands. If no lane is spare, they overtake within `usual`.
    */
   #laneForRenewal(usual: Proposals): Proposals {
+    if (!usual.isCongested) return usual;
     const own = this.#tables[RENEWALS][usual.shard];
     const isRefused =
       own === undefined ? !this.lanes.hasSpare(usual.shard) : own.lane.endStatus === REPLY_SESSIONS_FULL;
-    if (!usual.isCongested || isRefused) return usual;
+    if (isRefused) return usual;
     try {
       return this.#laneOf(RENEWALS, usual.shard);
     } catch {
