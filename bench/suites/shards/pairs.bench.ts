@@ -6,15 +6,13 @@
  *   pairs-machine   `propose` on a machine that computes for each command, which the workers limit
  */
 import { availableParallelism } from 'node:os';
-import { Histogram } from '../../../src/base/histogram.ts';
 import { kv, openCluster, text } from '../../../src/index.ts';
 import { middle } from '../../harness/compare.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
-import { type Contender, type Round, runRounds, valuesOf } from '../../harness/rounds.ts';
+import { type Contender, runRounds, valuesOf } from '../../harness/rounds.ts';
 import type { Figures } from '../../harness/row.ts';
-import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
-import { type Call, PromiseLoad } from '../../loads/promise-load.ts';
+import { type Call, closedLoop } from '../calls/load.ts';
 import { type Closers, closing } from '../calls/setup.ts';
 import { loans } from './loans.ts';
 
@@ -47,8 +45,10 @@ export function pairsCases(settings: Settings): BenchCase[] {
 async function measure(load: (typeof LOADS)[number], context: Context, stack: Closers): Promise<Figures> {
   const { settings } = context;
   const turns = new Map<Pair, Contender>();
-  for (const pair of pairsOf(settings))
-    turns.set(pair, { round: roundOf(await open(load, pair, context, stack)), readings: [] });
+  for (const pair of pairsOf(settings)) {
+    const call = await open(load, pair, context, stack);
+    turns.set(pair, { round: async (ms) => ({ perSecond: await closedLoop(call, CALLERS, ms) }), readings: [] });
+  }
   // The first pass is the warm-up. It takes turns too, because a thread that idles for long loses compiled code.
   for (let pass = settings.smoke ? 1 : 0; pass < 2; pass++) await runRounds([...turns.values()], settings);
   const figures: Figures = { replicas: settings.replicas };
@@ -62,29 +62,13 @@ async function measure(load: (typeof LOADS)[number], context: Context, stack: Cl
 async function open(load: string, pair: Pair, { settings, scratch }: Context, stack: Closers): Promise<Call> {
   const keys = Array.from({ length: settings.keys }, (_, n) => `key-${n}`);
   const options = { directory: scratch(), replicas: settings.replicas, ...pair };
-  let turn = 0;
   if (load === 'put') {
     const cluster = await openCluster(options);
     stack.push(() => cluster.close());
     const store = kv(cluster, { codec: text });
-    return () => store.put(keys[turn++ % keys.length], VALUE);
+    return (n) => store.put(keys[n % keys.length], VALUE);
   }
   const cluster = await openCluster({ ...options, machine: loans });
   stack.push(() => cluster.close());
-  return () => cluster.propose(keys[turn++ % keys.length], { payment: 1000 + (turn % 500) });
-}
-
-function roundOf(call: Call): Round {
-  return async (ms) => {
-    const load = new PromiseLoad(call, CALLERS, new Histogram());
-    let counted = 0;
-    const takeCount = (): number => {
-      const fresh = load.completed - counted;
-      counted += fresh;
-      return fresh;
-    };
-    const window = (): Promise<number> => load.window(Math.min(ms, WINDOW_MS)).then(takeCount);
-    load.start();
-    return { perSecond: await sampleRate(window, ms, () => load.stop().then(takeCount)).finally(() => load.stop()) };
-  };
+  return (n) => cluster.propose(keys[n % keys.length], { payment: 1000 + (n % 500) });
 }
