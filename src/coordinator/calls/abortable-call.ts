@@ -54,6 +54,11 @@ export class AbortableCall implements Receiver<unknown> {
     if (this.#unsubscribe()) this.#receiver.fail(this.#context, error);
   }
 
+  /** True if the signal was aborted by a timer, as with `AbortSignal.timeout`. */
+  get hasTimedOut(): boolean {
+    return this.#signal.reason?.name === 'TimeoutError';
+  }
+
   isGone(): boolean {
     return this.#signal.aborted || this.#receiver.isGone?.(this.#context) === true;
   }

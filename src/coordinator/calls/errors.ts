@@ -85,6 +85,14 @@ export function overloaded(shard: number, bottleneck: number): SynodError {
   );
 }
 
+/** A signal does not reveal its deadline, so calls that will miss it cannot be refused early. */
+export function abortedInOverload(shard: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_ABORTED',
+    `The call was aborted and had no effect. It was not sent, because shard ${shard} is overloaded, and its signal timed out. Use the option timeout instead of AbortSignal.timeout, so that the shard serves the calls that can still succeed.`,
+  );
+}
+
 export function sessionsFull(): SynodError {
   return new SynodError(
     'ERR_SYNOD_SESSIONS_FULL',

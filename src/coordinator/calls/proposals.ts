@@ -21,7 +21,7 @@ import { SynodError } from '../../base/errors.ts';
 import { isCalendarUpgrade } from '../../machine/kv/protocol/calendar-upgrade.ts';
 import { LANE_BOTTLENECK_WORD, LANE_LATENCY_MS_WORD, REPLY_OK, REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { AbortableCall } from './abortable-call.ts';
-import { expired, overloaded, replyError, sessionsFull } from './errors.ts';
+import { abortedInOverload, expired, overloaded, replyError, sessionsFull } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
 import { DEFAULT_DEADLINE, type PendingCall, PendingCalls } from './pending-calls.ts';
 import { validateCallOptions, validatePayload } from './validate.ts';
@@ -119,8 +119,11 @@ export class Proposals {
   };
   readonly #onAbort = (call: AbortableCall): void => {
     this.#meter();
-    const isHarmless = this.#queue.delete(call) || this.lane.isReads;
-    call.fail(undefined, isHarmless ? aborted() : unknown('was aborted'));
+    const wasQueued = this.#queue.delete(call);
+    if (wasQueued && this.#isMetered && call.hasTimedOut && this.timeoutCause() === undefined) {
+      this.#refused += 1;
+      call.fail(undefined, abortedInOverload(this.shard));
+    } else call.fail(undefined, wasQueued || this.lane.isReads ? aborted() : unknown('was aborted'));
   };
 
   /**

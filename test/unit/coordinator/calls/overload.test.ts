@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { URGENT } from '../../../../src/api/calls.ts';
 import type { ProposeOptions } from '../../../../src/api/options.ts';
+import { Prng } from '../../../../src/base/prng.ts';
 import type { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { OverloadReport } from '../../../../src/coordinator/overload-report.ts';
 import { BOTTLENECK_DISK, BOTTLENECK_MACHINE } from '../../../../src/rings/layout.ts';
@@ -47,6 +48,29 @@ for (const isReads of [false, true])
       assert.is(warnings.length, 1);
       assert.match(warnings[0], /^Shard 0 is overloaded.*saturated by the machine/);
     });
+
+for (const times of [2, 10])
+  test(`128 shards of one worker are served at its capacity under ${times} times as many commands`, async () => {
+    using worker = new CostlyWorker(128);
+    const callers: Proposals[] = [];
+    for (const shard of range(128)) callers.push(await worker.caller({ shard, timeoutMs: 2000 }));
+    await worker.settle(callers.map((caller) => caller.propose(call(-1, 0))));
+    const [beganMs, calls, prng] = [worker.clockMs[0], [] as Promise<Uint8Array>[], new Prng(1)];
+    await worker.until(() => {
+      while (calls.length < ((worker.clockMs[0] - beganMs) * times) / 5) {
+        calls.push(prng.pick(callers).propose(call(calls.length, 5)));
+        calls.at(-1)?.catch(() => {});
+      }
+      return worker.clockMs[0] > beganMs + 8000;
+    });
+    const codes = (await worker.settle(calls)).map(codeOf);
+    const count = (code: string) => codes.filter((each) => each === code).length;
+    assert.ok(count('ok') >= 0.85 * 1600, `${count('ok')} calls were answered`);
+    assert.ok(
+      count('ERR_SYNOD_OUTCOME_UNKNOWN') < 0.05 * calls.length,
+      `${count('ERR_SYNOD_OUTCOME_UNKNOWN')} unknown`,
+    );
+  });
 
 test('a burst that fits its timeout completes in order, and another caller waits only for a window', async () => {
   using worker = new CostlyWorker();
