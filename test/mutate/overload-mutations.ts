@@ -61,7 +61,9 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     CALLS,
   ),
   m(WINDOW, 'extra = WORK_MS_MIN *', 'extra = 0 *', 'overload: busy lanes keep unequal shares', CALLS),
-  m(WINDOW, 'this.#isOverdue(around);', 'false;', 'overload: the first windows of many shards add up', CALLS),
+  m(WINDOW, 'this.#isOverdue();', 'false;', 'overload: the first windows of many shards add up', CALLS),
+  m(WINDOW, ' || values[PROBE_END] > values[TAKEN_END]', '', 'overload: a lost call is never sent again', WINDOWS),
+  m(WINDOW, 'LONG_STEP_MS = 50', 'LONG_STEP_MS = 1e9', 'overload: long commands shrink the windows of others', CALLS),
   m(WINDOW, ', latest);', ');', 'overload: earlier cheap calls keep a window wide', CALLS),
   m(
     WINDOW,

@@ -20,7 +20,7 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m('replica/worker/group-runner', ' && !isBehind', '', 'a slow simulated leader falls ever further behind', LOAD),
   m(WINDOW, '(calls - inFlight) | 0', '1 << 20', 'a simulated node takes all calls into its log', LOAD),
   m(WINDOW, 'FIRST_CALLS = 256', 'FIRST_CALLS = 32', 'a first simulated burst takes several round trips', LOAD),
-  m(WINDOW, '2 * values[BASE_LATENCY]) / ms', '0) / ms', 'a slow simulated disk shrinks the windows', LOAD),
+  m(WINDOW, 'this.#targetMs() / ms', 'QUEUE_MS / ms', 'a slow simulated disk shrinks the windows', LOAD),
   m(PROPOSALS, 'LATENCIES_LEFT_MIN = 2', 'LATENCIES_LEFT_MIN = 0', 'simulated calls enter at their deadline', LOAD),
   m(
     PROPOSALS,

@@ -46,6 +46,8 @@ const RECENT_WORK_MS = 250;
 const RECENT_CALLS = 1024;
 /** A new lane counts as having had this many free calls, because the first real ones are slow until they are compiled. */
 const PRIOR_CALLS = 64;
+/** An iteration in which the machine runs for longer than this holds a command or a timer that cannot be interrupted. */
+const LONG_STEP_MS = 50;
 
 /** What the windows of a group need to know besides their lanes. */
 export interface WindowSurroundings {
@@ -83,7 +85,10 @@ const BASE_LATENCY = 14;
 /** The part of `workMs` and of WORK_CALLS that precedes the last adaptation. */
 const EARLIER_WORK_MS = 15;
 const EARLIER_CALLS = 16;
-const FIELDS = 17;
+/** The machine time at the last update, and the most that one iteration has added since the timed call was taken. */
+const MACHINE_MS = 17;
+const LONGEST_STEP_MS = 18;
+const FIELDS = 19;
 
 export class LaneWindow {
   /** The time that the machine has spent on the lane's recent calls. The applier and the read queue add to it. */
@@ -134,7 +139,11 @@ export class LaneWindow {
       values[PROBE_AT] = values[UPDATED_AT];
       values[PROBE_CALLS] = before;
       values[PROBE_BYTES] = reader.takenBytes;
+      values[LONGEST_STEP_MS] = 0;
     }
+    const machineMs = around.machineMs?.[0] ?? 0;
+    values[LONGEST_STEP_MS] = Math.max(values[LONGEST_STEP_MS], machineMs - values[MACHINE_MS]);
+    values[MACHINE_MS] = machineMs;
     values[TAKEN_END] = takenEnd;
     values[UPDATED_AT] = around.clockMs[0];
     if (2 * GROWTH_MAX * before >= values[CALLS] && before > 0) values[USED_AT] = values[UPDATED_AT];
@@ -146,8 +155,8 @@ export class LaneWindow {
     // The sizes of single calls are not kept, so each counts as an equal share.
     if (inFlight < before || inFlight === 0) reader.takenBytes = ((reader.takenBytes * inFlight) / (before || 1)) | 0;
     if (values[PROBE_END] !== 0 && values[PROBE_END] <= values[DONE_END]) this.#adapt(around);
-    if (values[PROBE_END] === 0) values[PROBE_MACHINE_MS] = around.machineMs?.[0] ?? 0;
-    const isOverdue = this.#isOverdue(around);
+    if (values[PROBE_END] === 0) values[PROBE_MACHINE_MS] = machineMs;
+    const isOverdue = this.#isOverdue();
     if (isOverdue) values[USED_AT] = values[UPDATED_AT];
     if (values[UPDATED_AT] - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY]))
       this.#startOver(around);
@@ -177,17 +186,24 @@ export class LaneWindow {
   /**
    * True if the machine holds up the timed call beyond the target. The lane may then not add to its calls in flight.
    * Otherwise each of a worker's many lanes could take a whole window before it learns of the work of the others.
+   * After a rewind the timed call may be lost, so it does not count until it has been taken again.
    */
-  #isOverdue(around: WindowSurroundings): boolean {
+  #isOverdue(): boolean {
     const values = this.#values;
-    const isLate = values[UPDATED_AT] - values[PROBE_AT] > QUEUE_MS + 2 * values[BASE_LATENCY];
-    return values[PROBE_END] !== 0 && isLate && this.#isMachineBusy(around);
+    if (values[PROBE_END] === 0 || values[PROBE_END] > values[TAKEN_END]) return false;
+    return values[UPDATED_AT] - values[PROBE_AT] > this.#targetMs() && this.#isMachineBusy();
+  }
+
+  /** The latency that the timed call may have. A smaller window would not shorten its wait for a long command. */
+  #targetMs(): number {
+    const values = this.#values;
+    return QUEUE_MS + 2 * (values[BASE_LATENCY] + Math.max(0, values[LONGEST_STEP_MS] - LONG_STEP_MS));
   }
 
   /** True if the machine has run for most of the time since the timed call was taken. */
-  #isMachineBusy({ machineMs }: WindowSurroundings): boolean {
+  #isMachineBusy(): boolean {
     const values = this.#values;
-    return 2 * ((machineMs?.[0] ?? 0) - values[PROBE_MACHINE_MS]) > values[UPDATED_AT] - values[PROBE_AT];
+    return 2 * (values[MACHINE_MS] - values[PROBE_MACHINE_MS]) > values[UPDATED_AT] - values[PROBE_AT];
   }
 
   #startOver({ machineMs }: WindowSurroundings): void {
@@ -205,12 +221,12 @@ export class LaneWindow {
   #adapt(around: WindowSurroundings): void {
     const values = this.#values;
     const ms = Math.max(values[UPDATED_AT] - values[PROBE_AT], 0.001);
-    const isMachine = this.#isMachineBusy(around);
+    const isMachine = this.#isMachineBusy();
     values[PROBE_END] = 0;
     if (!isMachine && values[PROBE_BYTES] <= 2 * BYTES_MIN)
       values[LEAST_LATENCY] = Math.min(values[LEAST_LATENCY] || ms, ms);
     values[BASE_LATENCY] = Math.max(values[LEAST_LATENCY], around.idleLatencyMs);
-    const share = (QUEUE_MS + 2 * values[BASE_LATENCY]) / ms;
+    const share = this.#targetMs() / ms;
     // A lane that gets few turns would keep the average of its earlier, cheap calls for a long time.
     const latest = (values[WORK_CALLS] - values[EARLIER_CALLS]) / (this.workMs[0] - values[EARLIER_WORK_MS]);
     this.#fadeCost();

@@ -72,6 +72,21 @@ for (const times of [2, 10])
     );
   });
 
+test('cheap calls are all answered beside a caller that sends one long command after another', async () => {
+  using worker = new CostlyWorker(2);
+  const [cheap, costly] = [await worker.caller({ timeoutMs: 2000 }), await worker.caller({ shard: 1 })];
+  const [beganMs, calls] = [worker.clockMs[0], [] as Promise<Uint8Array>[]];
+  await worker.until(() => {
+    if (costly.pending === 0) void costly.propose(call(-1, 300));
+    while (calls.length < (worker.clockMs[0] - beganMs) / 2) {
+      calls.push(cheap.propose(call(calls.length, 0.05)));
+      calls.at(-1)?.catch(() => {});
+    }
+    return worker.clockMs[0] > beganMs + 8000;
+  });
+  assert.equal(new Set((await worker.settle(calls)).map(codeOf)), new Set(['ok']));
+});
+
 test('a burst that fits its timeout completes in order, and another caller waits only for a window', async () => {
   using worker = new CostlyWorker();
   const [caller, other] = [await worker.caller({ timeoutMs: 11_000 }), await worker.caller()];

@@ -118,4 +118,14 @@ test('commands that must be sent again do not find their window full', () => {
   assert.is(reader.takenEnd[0], taken);
 });
 
+test('lost commands are sent again while the commands of others keep the machine busy', () => {
+  const path = new Path();
+  path.around.machineMs = path.around.clockMs;
+  path.delayMs = 1e9;
+  path.run(2 * QUEUE_MS, 10);
+  path.reader.rewind();
+  path.run(2, 10);
+  assert.is(path.reader.takenEnd[0], 11);
+});
+
 test.run();
