@@ -65,7 +65,7 @@ function goodputCells(row: Row): string[] {
     'ten times the capacity',
     `${rounded(share * Number(row.opsPerSecond))}/s`,
     '',
-    `${timesText(share)} the capacity`,
+    `${timesText(share)} callers that wait`,
   ];
 }
 

@@ -37,7 +37,7 @@ export function pairsCases(settings: Settings): BenchCase[] {
   return LOADS.map((load) => ({
     suite: 'shards',
     name: `pairs-${load}`,
-    times: 2.5 * pairsOf(settings).length,
+    times: 7 * pairsOf(settings).length,
     run: (context) => closing((stack) => measure(load, context, stack)),
   }));
 }
