@@ -31,7 +31,7 @@ export const README_PARTS: readonly Part[] = [
     cells: tripCells,
   },
   {
-    heading: 'Overload: three nodes, commands of 2 ms',
+    heading: 'Overload: three nodes, commands that sleep 2 ms',
     suite: 'overload',
     cases: ['costly-commands'],
     cells: goodputCells,
@@ -65,7 +65,7 @@ function goodputCells(row: Row): string[] {
     'ten times the capacity',
     `${rounded(share * Number(row.opsPerSecond))}/s`,
     '',
-    `${timesText(share)} callers that wait`,
+    `${timesText(share)} the closed-loop rate`,
   ];
 }
 
