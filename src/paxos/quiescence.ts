@@ -189,7 +189,8 @@ export class Quiescence {
    * Handles a response to this leader's heartbeat.
    *
    * requires Z3: this replica leads
-   * ensures  Z4: a leader quiesces only if all live members have, and they form a quorum
+   * ensures  Z4: a leader quiesces only if all live members have, and they form a quorum. It stays awake if the response
+   *              shows that another member should lead, because only its ticks transfer leadership.
    */
   onReply(message: Float64Array): void {
     const state = this.#state;
@@ -198,7 +199,7 @@ export class Quiescence {
     const isMeant = state.quiesceRound > 0 && message[HEARTBEAT_ROUND] >= state.quiesceRound;
     const rests = isMeant && (message[HEARTBEAT_REPLY_FLAGS] & REPLY_QUIESCED) !== 0;
     this.#quiescedMembers = rests ? this.#quiescedMembers | (1 << from) : this.#quiescedMembers & ~(1 << from);
-    state.isQuiesced = isMeant && this.#areAllQuiesced();
+    state.isQuiesced = isMeant && this.#areAllQuiesced() && !this.#roles.preferredLeader.isMoving;
     if (CONTRACTS)
       ensures(
         !state.isQuiesced || rests || this.#quiescedMembers !== 0,

@@ -13,6 +13,13 @@ const placement = (find: string, replace: string, why: string): Mutation =>
   m('coordinator/workers/leader-placement', find, replace, why, PLACEMENT);
 
 export const PLACEMENT_MUTATIONS: readonly Mutation[] = [
+  m(
+    'paxos/quiescence',
+    ' && !this.#roles.preferredLeader.isMoving',
+    '',
+    'an idle shard misses a returning leader (Z4)',
+    ['unit/paxos/quiescence.test'],
+  ),
   core('!this.#isDistant(member) && ', '', 'leadership returns to a distant voter (C5)'),
   core('this.#isDistant(self) &&', 'false &&', 'a distant leader stays (C6)'),
   core(' && this.#notices.areAvailable', '', 'a distant leader steps aside without vote notices (C6)'),

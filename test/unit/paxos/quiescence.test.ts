@@ -42,6 +42,14 @@ test('Z4: a leader quiesces only after all live members have', () => {
   assert.not(answer(1, 9, 0), 'one has something to do');
 });
 
+test('Z4: a leader stays awake if the last response comes from a member that should lead', () => {
+  const { rest, roles, answer } = make();
+  rest.onTick(7);
+  answer(1);
+  roles.preferredLeader.isMoving = true;
+  assert.not(answer(2));
+});
+
 test('Z4: a leader waits for a quorum, but not for dead members', () => {
   const { rest, alive, answer } = make();
   rest.onTick(7);
