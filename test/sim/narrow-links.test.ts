@@ -10,6 +10,8 @@ import { type SimOptions, Simulator } from './simulator.ts';
 const TICKS = 1500;
 /** A large command takes up to 30 ticks, which is longer than the least retry timeout. */
 const BYTES_PER_TICK = 200;
+/** A member that restarts at the end may need a snapshot, which has up to 256 KiB. */
+const SNAPSHOT_TICKS = Math.ceil((1 << 18) / BYTES_PER_TICK);
 const FAULTS = { ...NO_FAULTS, realTiming: 1, distanceTicks: 3, largeCommand: 0.3, linkBytesPerTick: BYTES_PER_TICK };
 
 /** Returns the value bytes that were sent before the load ended, with and without copies, and who led at each tick. */
@@ -21,6 +23,7 @@ function play(seed: number, shape: Partial<SimOptions>, transferTick = -1) {
   let isLoaded = true;
   const { violation, acknowledgedLeast } = new Simulator({
     ...{ seed, ticks: TICKS, replicas: 3, clients: 3, swarm: false, faults: FAULTS, ...shape },
+    extraHealTicks: SNAPSHOT_TICKS,
     onFrame(to, words, start) {
       decodeFrame(words, start, to, message);
       if (!isLoaded || (message[M_KIND] !== ACCEPT && message[M_KIND] !== LEARNED)) return;

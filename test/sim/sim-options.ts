@@ -5,6 +5,8 @@ import type { FaultMix } from './faults.ts';
 import type { SimMember } from './sim-member.ts';
 
 export interface SimOptions {
+  /** Extends the deadline after healing, for links that are too narrow to carry a snapshot in time. */
+  extraHealTicks?: number;
   seed: number;
   ticks: number;
   replicas: number;

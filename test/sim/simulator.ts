@@ -230,7 +230,7 @@ export class Simulator {
   }
 
   get #healTicks(): number {
-    return HEAL_TICKS + HEAL_WAYS * this.#network.ways.ticksMax;
+    return HEAL_TICKS + HEAL_WAYS * this.#network.ways.ticksMax + (this.#options.extraHealTicks ?? 0);
   }
 
   /** True during the random periods in which clients send nothing, so that groups can quiesce. */

@@ -11,14 +11,15 @@ import { Simulator } from './simulator.ts';
 import { swarmShape } from './swarm-shape.ts';
 import { Trace } from './trace.ts';
 
-const SEEDS = effort(2, 36);
+/** Seed 44 is the first one in which a group stops at a poison command. */
+const SEEDS = effort([1, 2], [...Array.from({ length: 36 }, (_, i) => i + 1), 44]);
 const TICKS = 2500;
 
 const test = suite('sim smoke');
 
 test('whole clusters survive the faults of a fixed set of seeds, and every kind of fault occurs', () => {
   const total = new FaultCounts();
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     const options = { seed, ticks: TICKS, ...swarmShape(seed), swarm: true };
     const result = new Simulator(options).run();
     assert.is(result.violation, '', `npm run sim -- ${runArguments(options).join(' ')}`);

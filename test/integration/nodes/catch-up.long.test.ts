@@ -29,6 +29,8 @@ test('a follower serves old log from its disk, and the returning node is ready o
       nodes[index] = await open(index + 1);
     }
     await kv(nodes[0]).put('last', 'write', { timeout });
+    // Otherwise leadership could return to node 1 while node 3 catches up.
+    await nodes[0].transferLeadership(0, 1);
     const [{ commitWatermark, leader }] = nodes[0].status().shards;
     nodes[2] = await open(3);
     await nodes[2].ready(timeout);

@@ -130,7 +130,9 @@ scripted('on an idle cluster, a message waits for no heartbeat', async (operator
     return performance.now() - start;
   };
   await exchange(operator, host, 1);
-  const proposeMs = await timed(() => call(host, (node) => node.propose(BOB, { type: 'scale', n: 1 })));
+  // The simulated delays are random, so a single command can be much faster than usual.
+  const scale = () => call(host, (node) => node.propose(BOB, { type: 'scale', n: 1 }));
+  const proposeMs = ((await timed(scale)) + (await timed(scale)) + (await timed(scale))) / 3;
   const deliveryMs = await timed(async () => {
     await call(host, (node) => node.propose(ANN, { type: 'forward', to: BOB, n: 2 }));
     while (((await call(host, (node) => node.read(BOB, null, { consistency: 'stale' }))) as number[]).length < 2)
