@@ -171,10 +171,11 @@ export class PreferredLeader {
     return near >= 0 ? near : best;
   }
 
-  /** Returns true if `member` is caught up, responsive and willing to lead. */
+  /** Returns true if `member` is caught up, responsive and willing to lead. One that needs a snapshot is not caught up. */
   isFit(member: MemberIndex): boolean {
+    const { commitWatermark, timing, truncationPoint } = this.#state;
     const isCaughtUp =
-      this.#catchUp.commitOf(member) + this.#state.timing.windowSlotsMax >= this.#state.commitWatermark;
+      this.#catchUp.commitOf(member) >= Math.max(commitWatermark - timing.windowSlotsMax, truncationPoint);
     return isCaughtUp && this.#heartbeats.isFit(member);
   }
 }

@@ -21,6 +21,7 @@ export const PLACEMENT_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/quiescence.test'],
   ),
   core('!this.#isDistant(member) && ', '', 'leadership returns to a distant voter (C5)'),
+  core(', truncationPoint);', ');', 'leadership returns to a member that needs a snapshot'),
   core('this.#isDistant(self) &&', 'false &&', 'a distant leader stays (C6)'),
   core(' && this.#notices.areAvailable', '', 'a distant leader steps aside without vote notices (C6)'),
   core(' || preferred === self', '', 'a distant leader steps aside although it is preferred (C6)'),

@@ -68,6 +68,13 @@ test('leadership does not return to a member that is unfit or lags by more than 
   assert.is(wait(), -1);
 });
 
+test('leadership does not return to a member that needs a snapshot, however few slots it lacks', () => {
+  const { state, wait } = make();
+  state.window.advance(1);
+  state.truncationPoint = 1;
+  assert.is(wait(), -1);
+});
+
 test('an ineligible leader transfers at once, retries a lost transfer, and stays if no member is fit', () => {
   const { state, wait } = make(0);
   state.tick = 1000;
