@@ -22,13 +22,7 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m(WINDOW, 'FIRST_CALLS = 256', 'FIRST_CALLS = 32', 'a first simulated burst takes several round trips', LOAD),
   m(WINDOW, 'this.#targetMs() / ms', 'QUEUE_MS / ms', 'a slow simulated disk shrinks the windows', LOAD),
   m(PROPOSALS, 'LATENCIES_LEFT_MIN = 2', 'LATENCIES_LEFT_MIN = 0', 'simulated calls enter at their deadline', LOAD),
-  m(
-    PROPOSALS,
-    'this.#isMetered ? isUrgent(options)',
-    'this.#isMetered ? false',
-    "a simulated lock is lost behind its holder's burst",
-    LOAD,
-  ),
+  m('api/calls', 'URGENT in options', 'false', "a simulated lock is lost behind its holder's burst", LOAD),
   m('coordinator/relay', 'PARCELS_US = 500_000', 'PARCELS_US = 1e9', 'simulated messages hold up all calls', LOAD),
   m(
     'replica/apply/applier',

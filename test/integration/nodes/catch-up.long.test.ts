@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert';
 import { VOTING_LAG_SLOTS_MAX } from '../../../src/base/limits.ts';
 import { kv, openNode } from '../../../src/index.ts';
 import { freePorts } from '../../support/node-process.ts';
+import { until } from '../../support/until.ts';
 
 const MISSED = 4000;
 const timeout = 60_000;
@@ -30,12 +31,13 @@ test('a follower serves old log from its disk, and the returning node is ready o
     }
     await kv(nodes[0]).put('last', 'write', { timeout });
     // Otherwise leadership could return to node 1 while node 3 catches up.
-    await nodes[0].transferLeadership(0, 1);
+    await until(() => nodes[0].status().shards[0].leader === 1, timeout);
     const [{ commitWatermark, leader }] = nodes[0].status().shards;
     nodes[2] = await open(3);
     await nodes[2].ready(timeout);
     const lag = commitWatermark - nodes[2].status().shards[0].appliedWatermark;
     assert.ok(lag <= VOTING_LAG_SLOTS_MAX, `ready while ${lag} slots behind`);
+    assert.is(nodes[0].status().shards[0].leader, leader);
     const fromFollower = nodes[2].links.find(({ node }) => node !== leader)?.framesIn ?? 0;
     assert.ok(fromFollower > MISSED / 4, `the follower sent ${fromFollower} frames`);
     assert.is((await kv(nodes[2]).get('count', { timeout }))?.value, String(MISSED));
