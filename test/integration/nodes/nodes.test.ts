@@ -46,8 +46,10 @@ test('a command proposed at any node is read at any other', async () => {
 
 test('a blocked main thread does not cost its node the leadership', async () => {
   await cluster.node(0).propose('k', kv.put('k', '1'));
-  const leader = await cluster.leaderOf(0, 0);
+  // Any other leader would hand over to the preferred node in time.
+  const leader = OPTIONS.preferredNodes[0] - 1;
   const other = (leader + 1) % 3;
+  await until(async () => (await cluster.leaderOf(0, other)) === leader);
   const before = (await cluster.node(other).status()).shards[0].ballot;
   await Promise.all([cluster.node(leader).block(2000), cluster.node(other).propose('k', kv.put('k', '2'))]);
   assert.is((await cluster.node(other).status()).shards[0].ballot, before);
