@@ -49,10 +49,12 @@ test('a blocked main thread does not cost its node the leadership', async () => 
   // Any other leader would hand over to the preferred node in time.
   const leader = OPTIONS.preferredNodes[0] - 1;
   const other = (leader + 1) % 3;
-  await until(async () => (await cluster.leaderOf(0, other)) === leader);
-  const before = (await cluster.node(other).status()).shards[0].ballot;
+  const shardAt = async (at: number) => (await cluster.node(at).status()).shards[0];
+  await until(async () => (await Promise.all([0, 1, 2].map(shardAt))).every((shard) => shard.leader === leader + 1));
+  const before = (await shardAt(leader)).ballot;
   await Promise.all([cluster.node(leader).block(2000), cluster.node(other).propose('k', kv.put('k', '2'))]);
-  assert.is((await cluster.node(other).status()).shards[0].ballot, before);
+  assert.is((await shardAt(leader)).ballot, before);
+  assert.is(await cluster.leaderOf(0, other), leader);
 });
 
 test('with clients on all nodes and leaders killed, every history is linearizable and no call hangs', async () => {
