@@ -54,7 +54,7 @@ const counter = defineMachine({
   query: (state) => state.get('count'),
 });
 
-withAddon('replies, digests, changes and snapshots are the same with runs, wherever they end', () => {
+function compareStories(): void {
   const gaps = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 });
   const property = fc.property(stories, gaps, (story, gaps) => {
     const scope = new BindingScope(binding as NativeBinding);
@@ -91,9 +91,13 @@ withAddon('replies, digests, changes and snapshots are the same with runs, where
     scope.release();
     for (const image of images) assert.ok(image.equals(expected), 'the snapshots differ');
   });
-  // Shrinking a story takes minutes.
-  fc.assert(property, { numRuns: effort(40, 2000), endOnFailure: effort(true, false) });
-});
+  // Shrinking a story takes minutes, and the runner would report a hang instead of the seed.
+  fc.assert(property, { numRuns: effort(40, 100), endOnFailure: true });
+}
+
+// Each round is a test of its own, because the runner measures progress in finished tests.
+for (let round = 1; round <= effort(1, 20); round++)
+  withAddon(`replies, digests, changes and snapshots are the same with runs (round ${round})`, compareStories);
 
 /** Returns a replica that has learned which names its commands read, and the log of its calls to the addon. */
 function counted(machine: Defined = counter): {
