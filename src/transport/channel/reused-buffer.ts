@@ -10,6 +10,8 @@
 import type { Duplex } from 'node:stream';
 import { engineCallback } from '../../base/engine-failure.ts';
 
+const KEPT_BUFFER = Symbol('kept buffer');
+
 interface SocketFields {
   _handle?: { useUserBuffer?(buffer: Uint8Array): void } | null;
   [field: symbol]: unknown;
@@ -31,7 +33,9 @@ export function readIntoOneBuffer(stream: Duplex, buffer: Uint8Array, onRead: (s
   if (bufferField === undefined || callbackField === undefined || generatorField === undefined) return false;
   if (typeof socket._handle?.useUserBuffer !== 'function') return false;
   // The handle holds only the buffer's address. This field keeps the buffer alive for as long as the socket.
-  socket[bufferField] = buffer;
+  socket[KEPT_BUFFER] = buffer;
+  // Node.js only passes this field to the callback. It is a placeholder, because 26.15 throws on shared memory here.
+  socket[bufferField] = new Uint8Array(0);
   socket[callbackField] = engineCallback(onRead);
   socket._handle.useUserBuffer(buffer);
   return true;
