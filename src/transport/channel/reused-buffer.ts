@@ -34,7 +34,8 @@ export function readIntoOneBuffer(stream: Duplex, buffer: Uint8Array, onRead: (s
   if (typeof socket._handle?.useUserBuffer !== 'function') return false;
   // The handle holds only the buffer's address. This field keeps the buffer alive for as long as the socket.
   socket[KEPT_BUFFER] = buffer;
-  // Node.js only passes this field to the callback. It is a placeholder, because 26.15 throws on shared memory here.
+  // Reads, `pause` and `resume` need this field to be set. It holds a placeholder, because Node.js 26.15 throws on
+  // shared memory here. The socket must not be reconnected, because its new handle would read into the placeholder.
   socket[bufferField] = new Uint8Array(0);
   socket[callbackField] = engineCallback(onRead);
   socket._handle.useUserBuffer(buffer);
