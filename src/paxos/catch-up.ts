@@ -90,6 +90,17 @@ export class CatchUp {
     return this.#peerCommit[member] as Slot;
   }
 
+  /** Returns true if the member can catch up from this replica only through a snapshot. */
+  needsSnapshot(member: MemberIndex): boolean {
+    return this.commitOf(member) < this.#firstServed;
+  }
+
+  /** The first slot that a FETCH can get from the log (K3, K12). */
+  get #firstServed(): Slot {
+    const { truncationPoint, switchEnd, snapshotWatermark } = this.#state;
+    return Math.max(truncationPoint, Math.min(switchEnd, snapshotWatermark));
+  }
+
   /**
    * Returns true if the candidate that sent this PREPARE lacks slots that this replica cannot supply, because this
    * replica has truncated them and has no snapshot. Other members may still elect the candidate.
@@ -337,7 +348,7 @@ export class CatchUp {
     this.note(message[M_FROM] as MemberIndex, message[M_COMMIT] as Slot);
     const first = message[M_SLOT] as Slot;
     const isProbe = message[FETCH_END] === first;
-    if (first < state.truncationPoint || first < Math.min(state.switchEnd, state.snapshotWatermark)) {
+    if (first < this.#firstServed) {
       if (!isProbe) this.#offer(message[M_FROM] as MemberIndex);
       return;
     }

@@ -164,18 +164,19 @@ export class PreferredLeader {
    * The best member to transfer leadership to, or -1 if none is suitable.
    *
    * ensures C7: a distant member is the successor only if no other member is fit
+   * ensures C10: a member that needs a snapshot is not the successor, because it cannot lead until it has installed one
    */
   get successor(): MemberIndex {
     const best = this.#heartbeats.successor(this.#catchUp);
-    const near = best >= 0 && this.#isDistant(best) ? this.#firstNear(this.#state.configuration.nodeIds.length) : -1;
+    if (best < 0 || this.#catchUp.needsSnapshot(best)) return -1;
+    const near = this.#isDistant(best) ? this.#firstNear(this.#state.configuration.nodeIds.length) : -1;
     return near >= 0 ? near : best;
   }
 
   /** Returns true if `member` is caught up, responsive and willing to lead. One that needs a snapshot is not caught up. */
   isFit(member: MemberIndex): boolean {
-    const { commitWatermark, timing, truncationPoint } = this.#state;
-    const isCaughtUp =
-      this.#catchUp.commitOf(member) >= Math.max(commitWatermark - timing.windowSlotsMax, truncationPoint);
-    return isCaughtUp && this.#heartbeats.isFit(member);
+    const { commitWatermark, timing } = this.#state;
+    const isCaughtUp = this.#catchUp.commitOf(member) + timing.windowSlotsMax >= commitWatermark;
+    return isCaughtUp && !this.#catchUp.needsSnapshot(member) && this.#heartbeats.isFit(member);
   }
 }

@@ -1,4 +1,4 @@
-/** Follows the leadership of a group from any leader, for any mix of distant, unfit and preferred members. */
+/** Follows the leadership of a group from any leader, for any mix of distant, unfit, lagging and preferred members. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -17,15 +17,16 @@ const groups = fc.constantFrom(3, 5).chain((members) =>
     preferred: fc.oneof(fc.constantFrom(FIRST_FIT, -1), fc.nat(members - 1)),
     distant: fc.nat(2 ** members - 1),
     unfit: fc.nat(2 ** members - 1),
+    behind: fc.oneof(fc.constant(0), fc.nat(2 ** members - 1)),
     areAvailable: fc.boolean(),
   }),
 );
 
 const test = suite('property/preferred-leader');
 
-test('leadership avoids distant members and comes to rest (C5, C6, C7)', () => {
+test('leadership avoids distant members and comes to rest (C5, C6, C7, C10)', () => {
   fc.assert(
-    fc.property(groups, ({ members, first, preferred, distant, unfit, areAvailable }) => {
+    fc.property(groups, ({ members, first, preferred, distant, unfit, behind, areAvailable }) => {
       const all = Array.from({ length: members }, (_, member) => member);
       const has = (mask: number, member: number): boolean => member >= 0 && (mask & (1 << member)) !== 0;
       for (let [leader, moves] = [first, 0]; leader >= 0; moves++) {
@@ -35,16 +36,19 @@ test('leadership avoids distant members and comes to rest (C5, C6, C7)', () => {
         heartbeats.reset();
         const others = all.filter((member) => member !== leader);
         for (const member of others) heartbeats.onReply(member, 0, has(unfit, member));
-        const { target, successor } = new PreferredLeader(state, heartbeats, new CatchUp(state), new Prng(1), {
-          areAvailable,
-        });
-        const fit = others.filter((member) => !has(unfit, member));
+        state.window.advance(1);
+        state.truncationPoint = 1;
+        const catchUp = new CatchUp(state);
+        for (const member of others) catchUp.note(member, has(behind, member) ? 0 : 1);
+        const { target, successor } = new PreferredLeader(state, heartbeats, catchUp, new Prng(1), { areAvailable });
+        const fit = others.filter((member) => !has(unfit | behind, member));
         const isAnyNear = fit.some((member) => !has(distant, member));
         assert.ok(!has(distant, target) || target === preferred, 'C5');
         if (has(distant, leader) && leader !== preferred && areAvailable && isAnyNear)
           assert.ok(fit.includes(target), 'C6');
         assert.is(fit.includes(successor), fit.length > 0);
         assert.not(has(distant, successor) && isAnyNear, 'C7');
+        assert.not(has(behind, successor) || has(behind, target), 'C10');
         leader = target;
       }
     }),

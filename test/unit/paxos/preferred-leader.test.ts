@@ -31,7 +31,7 @@ function make(preferred = 2) {
     }
     return -1;
   };
-  return { state, wait, place, contact, notices };
+  return { state, wait, place, contact, catchUp, notices };
 }
 
 const test = suite('paxos/preferred-leader');
@@ -68,12 +68,22 @@ test('leadership does not return to a member that is unfit or lags by more than 
   assert.is(wait(), -1);
 });
 
-test('leadership does not return to a member that needs a snapshot, however few slots it lacks', () => {
-  const { state, wait } = make();
-  state.window.advance(1);
-  state.truncationPoint = 1;
-  assert.is(wait(), -1);
-});
+for (const [cause, fields] of Object.entries({
+  truncation: { truncationPoint: 1 },
+  'a version switch': { switchEnd: 1, snapshotWatermark: 1 },
+})) {
+  for (const mayLead of [true, false]) {
+    test(`a leader that ${mayLead ? 'may' : 'may not'} lead waits for a member that needs a snapshot after ${cause}`, () => {
+      const { state, wait, place, catchUp } = make();
+      state.window.advance(1);
+      Object.assign(state, fields, { mayLead });
+      assert.is(wait(), -1);
+      assert.is(place.successor, -1, 'C10');
+      catchUp.note(2, 1);
+      assert.ok(wait() > 0);
+    });
+  }
+}
 
 test('an ineligible leader transfers at once, retries a lost transfer, and stays if no member is fit', () => {
   const { state, wait } = make(0);
