@@ -17,12 +17,14 @@ import { until } from '../../support/until.ts';
 const test = suite('integration/cli/kubernetes-steps');
 
 const COMMAND_MS_MAX = 120_000;
+const STATUS_MS_MAX = 10_000;
 
 class Stalled extends Error {}
 
 const home = mkdtempSync(join(tmpdir(), 'synod-k8s-'));
 const ports = await freePorts(12);
 const pods: ChildProcess[] = [];
+const logs = ['', '', '', ''];
 const PATH = `${home}:${process.env['PATH']}`;
 const generate = (more: Partial<Deployment>): string =>
   kubernetesFile({ name: 'orders', nodes: 3, shards: 2, image: 'synod', storage: '1Gi', ...more });
@@ -51,8 +53,21 @@ function startPod(file: string, ordinal: number): void {
   pods[ordinal] = spawn('sh', ['-c', localize(args[0], ordinal)], {
     cwd: home,
     env: { PATH, HOSTNAME: `orders-${ordinal}`, ...Object.fromEntries(variables) },
-    stdio: 'ignore',
+    stdio: ['ignore', 'ignore', 'pipe'],
   });
+  pods[ordinal].stderr?.on('data', (text) => {
+    logs[ordinal] += text;
+  });
+}
+
+/** Returns a pod's exit code, status and log, which show why a command waits. */
+async function describePod({ exitCode, signalCode }: ChildProcess, ordinal: number): Promise<string> {
+  const status = await fetch(`http://127.0.0.1:${ports[4 + ordinal]}/status`, {
+    signal: AbortSignal.timeout(STATUS_MS_MAX),
+  })
+    .then((response) => response.text())
+    .catch(String);
+  return `pod ${ordinal} (exit: ${exitCode ?? signalCode ?? 'none'}): ${status}\n${logs[ordinal]}`;
 }
 
 async function stopPod(ordinal: number): Promise<void> {
@@ -75,9 +90,10 @@ async function run(command: string, ordinal = 0): Promise<string> {
     return (await promisify(execFile)('sh', ['-c', `exec ${localize(command, ordinal)}`], options)).stdout;
   } catch (error) {
     const { killed, stdout, stderr } = error as { killed: boolean; stdout: string; stderr: string };
+    if (!killed) throw error;
+    const states = await Promise.all(pods.map(describePod));
     // The output tells a command that still waits from a process that does not exit.
-    if (killed) throw new Stalled(`${command} did not end, and had written: ${stdout}${stderr}`);
-    throw error;
+    throw new Stalled([`${command} did not end, and had written: ${stdout}${stderr}`, ...states].join('\n'));
   }
 }
 
