@@ -1,6 +1,6 @@
 /**
  * Finds out before the workers start whether the servers can open. They open last, and a start that is refused then may
- * already have recorded the machine's name or switched a shard to its new version.
+ * already have recorded the machine's name, switched a shard to its new version, or been added to the cluster.
  */
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -11,17 +11,18 @@ import { type Address, type Config, type NodeConfig, readAccessFile } from '../c
 import { listenError } from '../server/listen-error.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 
-/** Rejects with the error that opening the servers would give. A start without stored data has nothing to protect. */
+/** Rejects with the error that opening the servers would give. Only stored data and a join need this protection. */
 export async function checkServers(config: Config | NodeConfig): Promise<void> {
   const { directory, durability, monitorListen } = config;
-  if (directory === undefined || durability === 'memory' || !existsSync(directory)) return;
-  const { listen, client, resp } = config as Partial<NodeConfig>;
+  const { listen, client, resp, join } = config as Partial<NodeConfig>;
+  const isStored = directory !== undefined && durability !== 'memory' && existsSync(directory);
+  if (!isStored && join !== true) return;
   if (client?.access !== undefined && (client.listen ?? resp?.listen) !== undefined && !isPipe(client.access))
     await readAccessFile(client.access);
   const addresses = { listen, 'client.listen': client?.listen, 'resp.listen': resp?.listen, monitorListen };
   await tryListening(addresses).catch(() => {
     // The addresses may belong to a process that holds the directory, which is then the error to report.
-    lockDirectory(directory).release();
+    if (isStored) lockDirectory(directory).release();
     return tryListening(addresses);
   });
 }
