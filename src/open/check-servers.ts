@@ -6,25 +6,31 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { bindServer } from '../api/bind-server.ts';
-import { isPipe } from '../api/pipes.ts';
-import { type Address, type Config, type NodeConfig, readAccessFile } from '../config/index.ts';
+import type { Address, Config, NodeConfig } from '../config/index.ts';
+import { AccessFile } from '../server/access-file.ts';
 import { listenError } from '../server/listen-error.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 
-/** Rejects with the error that opening the servers would give. Only stored data and a join need this protection. */
+/** Rejects with the error that listening would give. Only stored data and a join need this protection. */
 export async function checkServers(config: Config | NodeConfig): Promise<void> {
   const { directory, durability, monitorListen } = config;
   const { listen, client, resp, join } = config as Partial<NodeConfig>;
   const isStored = directory !== undefined && durability !== 'memory' && existsSync(directory);
   if (!isStored && join !== true) return;
-  if (client?.access !== undefined && (client.listen ?? resp?.listen) !== undefined && !isPipe(client.access))
-    await readAccessFile(client.access);
   const addresses = { listen, 'client.listen': client?.listen, 'resp.listen': resp?.listen, monitorListen };
-  await tryListening(addresses).catch(() => {
+  await tryListening(addresses).catch((error: unknown) => {
+    if (!isStored) throw error;
     // The addresses may belong to a process that holds the directory, which is then the error to report.
-    if (isStored) lockDirectory(directory).release();
+    lockDirectory(directory).release();
     return tryListening(addresses);
   });
+}
+
+/** Rejects if the access file is invalid. Returns it if it is a pipe, which the servers cannot read a second time. */
+export async function checkAccess({ client, resp, cluster }: NodeConfig): Promise<AccessFile | undefined> {
+  if (client.access === undefined || (client.listen ?? resp.listen) === undefined) return undefined;
+  const file = await AccessFile.read(client.access, cluster);
+  return file.wasPipe ? file : undefined;
 }
 
 async function tryListening(addresses: Record<string, Address | 'off' | undefined>): Promise<void> {

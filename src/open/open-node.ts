@@ -26,13 +26,14 @@ import { RollingResharding } from '../engine/resharding/nodes/rolling.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/environment/import-cycle.ts';
 import { definitionOf, describeMachine } from '../machine/hosting/load.ts';
+import type { AccessFile } from '../server/access-file.ts';
 import { openNodeEndpoint } from '../server/open.ts';
 import { loadNodeTls } from '../server/tls.ts';
 import { prepareDirectory } from '../storage/datadir/files.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 import { isResharding } from '../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
-import { checkServers } from './check-servers.ts';
+import { checkAccess, checkServers } from './check-servers.ts';
 import { checkMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
 import { startNodeMonitor } from './start-monitor.ts';
 import { type NodeStart, startNode } from './start-node.ts';
@@ -67,8 +68,10 @@ export async function openNode<M = unknown>(options: WithMachine<NodeOptions, M>
   await checkServers(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {
     const material = await loadNodeTls(config);
+    // One writer may fill the pipes in turn, so the certificates stay first.
+    const pipedAccess = await checkAccess(config);
     const opened = await openWithLayout(located, config, material, probes);
-    return closeOnFailure(opened, () => serve(opened, probes, material));
+    return closeOnFailure(opened, () => serve(opened, probes, material, pipedAccess));
   });
   return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;
 }
@@ -134,12 +137,17 @@ async function openWithLayout(
 }
 
 /** Opens the servers for clients and for monitoring, and warns of doubtful settings. */
-async function serve(node: Node, probes: StartProbes, material: TlsCertificates | undefined): Promise<void> {
+async function serve(
+  node: Node,
+  probes: StartProbes,
+  material: TlsCertificates | undefined,
+  pipedAccess: AccessFile | undefined,
+): Promise<void> {
   const { config } = node.peers;
   const warn = (text: string | undefined): void => {
     if (text !== undefined) node.peers.warn(text);
   };
-  node.endpoint = await openNodeEndpoint(node, config, warn, material?.files);
+  node.endpoint = await openNodeEndpoint(node, config, warn, material?.files, pipedAccess);
   void hiddenWarning(config).then(warn);
   warn(movedWarning(config.members, node.status().members));
   warn(disposableWarning(config));

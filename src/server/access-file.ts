@@ -11,11 +11,11 @@ export class AccessFile {
   problem: string | undefined;
   readonly #cluster: string;
   /** A pipe is not checked again, so it may be closed or deleted. */
-  readonly #wasPipe: boolean;
+  readonly wasPipe: boolean;
   #version: string;
 
   private constructor(path: string, cluster: string, version: string, access: Authorizer, wasPipe: boolean) {
-    this.#wasPipe = wasPipe;
+    this.wasPipe = wasPipe;
     this.path = path;
     this.#cluster = cluster;
     this.#version = version;
@@ -41,7 +41,7 @@ export class AccessFile {
 
   /** Reads the file again if it has changed or could not be used. Returns true if that has replaced `access`. */
   async refresh(): Promise<boolean> {
-    if (this.#wasPipe) return false;
+    if (this.wasPipe) return false;
     const version = await versionOf(this.path);
     if (version === this.#version && this.problem === undefined) return false;
     this.#version = version;

@@ -27,6 +27,7 @@ export async function openNodeEndpoint(
   config: NodeConfig,
   warn: (text: string) => void,
   tlsFiles?: TlsFiles,
+  pipedAccess?: AccessFile,
 ): Promise<NodeEndpoint | undefined> {
   const { client, payloadBytesMax, timeoutMs } = config;
   const { listen, insecure, streamsMax } = client;
@@ -38,7 +39,8 @@ export async function openNodeEndpoint(
   const material = isRemote(listen) || isRemote(respListen) ? await loadNodeTls(config, tlsFiles) : undefined;
   const tlsAt = (address: typeof listen) => (isRemote(address) ? material?.options : undefined);
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
-  const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
+  const file =
+    client.access === undefined ? undefined : (pipedAccess ?? (await AccessFile.read(client.access, config.cluster)));
   const lineage = target.peers?.members.lineage;
   const cluster = lineage && {
     name: config.cluster,

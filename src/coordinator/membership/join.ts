@@ -12,6 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import { checkMembers, formatMember, type NodeConfig } from '../../config/index.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
+import { loadNative } from '../../platform/addon/binding.ts';
 import { directoryState } from '../../storage/datadir/directory-state.ts';
 import { ExcludedMembers } from '../../storage/datadir/excluded-members.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
@@ -19,6 +20,7 @@ import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
 import { type NodeFile, readNodeFile } from '../../storage/datadir/stored-formats.ts';
+import { checkDurability } from '../../storage/wal/open-device.ts';
 import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { type AboutCluster, hasTrustedSet } from './description.ts';
@@ -57,7 +59,10 @@ export async function joinCluster(
     if (stored !== undefined && found !== undefined) directory.noteMembers(found.set, formerOf(stored, found.set));
     else if (found?.isBack === 'member' && directory.isJoined) directory.noteMembers(found.set);
     inheritExclusions(directory, [...(stored?.inheritedExclusions ?? []), ...(found?.exclusions ?? [])]);
-    if (directory.state === 'waiting') await waitForPlace(config, material, directory);
+    if (directory.state === 'waiting') {
+      checkHost(config, directory);
+      await waitForPlace(config, material, directory);
+    }
     return directory;
   } catch (error) {
     directory.release();
@@ -167,6 +172,12 @@ async function awaitMembers(config: NodeConfig, material: TlsCertificates | unde
     `Node ${config.id} cannot ${config.join ? 'join' : 'rejoin'}, because no member answers at ` +
       `${others.join(', ')}. Start one of them. Nothing was written.`,
   );
+}
+
+/** Checks `native` and `durability` ahead of the workers, which start only after the node has been added. */
+function checkHost({ native, durability }: NodeConfig, directory: OpenedNodeDirectory): void {
+  const { binding } = loadNative(native);
+  if (directory.dataDir !== undefined) checkDurability(durability, directory.dataDir, binding);
 }
 
 async function waitForPlace(

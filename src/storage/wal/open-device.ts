@@ -61,13 +61,7 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
     const slowDisk = slowDiskPorts({ block, isNative: options.binding !== undefined });
     return { device: new FsDevice(directory, chunks, durable, nodeFs, FSYNC_STRATEGY, slowDisk), durable, reason };
   }
-  if (binding === undefined) {
-    throw new SynodError(
-      'ERR_SYNOD_DURABILITY',
-      `durability '${durability}' needs the native addon on Linux. Build it with npm run build, or use 'fs' or ` +
-        "'auto'.",
-    );
-  }
+  if (binding === undefined) throw needsAddon(durability);
   const probe = binding.probePath(directory);
   const mode = durability === 'auto' ? bestMode(probe) : durability;
   refuseUnless(probe, mode, directory);
@@ -77,6 +71,25 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
   return probe.locks === false
     ? { device, durable, reason, warning: withoutLocks(directory) }
     : { device, durable, reason };
+}
+
+/** Throws the error that `openDevice` would give for a mode that the host lacks. The directory must exist. */
+export function checkDurability(
+  durability: DeviceOptions['durability'],
+  directory: string,
+  addon: NativeBinding | undefined,
+): void {
+  if (durability === 'auto' || durability === 'fs' || durability === 'memory') return;
+  const binding = linuxPart(addon);
+  if (binding === undefined) throw needsAddon(durability);
+  refuseUnless(binding.probePath(directory), durability, directory);
+}
+
+function needsAddon(durability: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_DURABILITY',
+    `durability '${durability}' needs the native addon on Linux. Build it with npm run build, or use 'fs' or 'auto'.`,
+  );
 }
 
 /** Returns undefined on the main thread, where offline tools may block and simulators must stay deterministic. */
