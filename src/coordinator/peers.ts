@@ -102,6 +102,7 @@ export class Peers implements StampedNode {
       },
       transport: (message) => this.#transport.post(message),
       isUp: (memberIndex) => this.#isUp(memberIndex),
+      links: () => this.links,
       slots: () => this.#statuses().reduce((sum, { commit }) => sum + commit, 0),
       warn: reporter.warn,
     });

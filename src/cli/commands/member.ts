@@ -4,6 +4,7 @@
  *   GET /status ─▶ apply one change to its members ─▶ POST /members ─▶ poll /status until the change is complete
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { describeLearners, isPendingChange, pendingChangeError } from '../../api/pending-change.ts';
 import type { MemberStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
@@ -156,7 +157,9 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   } catch (error) {
     failure = error;
   }
-  const status = await settled(client, deadline, failure);
+  const status = await settled(client, deadline, failure, values['json'] === true);
+  // A change that was pending has now been completed or replaced.
+  if (isPendingChange(failure) && status.epoch > epoch) failure = undefined;
   const name = (present: Present): string =>
     present
       .map((member) => `${formatMember(member)} ${member.votes}`)
@@ -200,23 +203,23 @@ async function requestChange(
 
 /**
  * Polls the node's status until no membership change is in progress. `failure` is the error of the change request, if
- * any. It is thrown immediately unless the change may still complete.
+ * any. It is thrown immediately unless the change may still complete. Meanwhile, each state of a learner is reported
+ * once, unless the output is JSON.
  */
-async function settled(client: HttpClient, deadline: number, failure: unknown): Promise<NodeStatus> {
+async function settled(client: HttpClient, deadline: number, failure: unknown, isJson: boolean): Promise<NodeStatus> {
   const isOver =
     failure instanceof SynodError && !['ERR_SYNOD_MEMBERS_BUSY', 'ERR_SYNOD_OUTCOME_UNKNOWN'].includes(failure.code);
   if (isOver) throw failure;
+  const reported = new Set<string>();
   for (;;) {
     const status = await statusOf(client);
     if (!status.isChanging) return status;
     if (performance.now() > deadline)
-      throw (
-        failure ??
-        new SynodError(
-          'ERR_SYNOD_MEMBERS_BUSY',
-          'The membership change is still in progress. Follow it with synod member list.',
-        )
-      );
+      throw failure === undefined || isPendingChange(failure) ? pendingChangeError(status) : failure;
+    for (const text of isJson ? [] : describeLearners(status)) {
+      if (!reported.has(text)) console.error(`synod: ${text}`);
+      reported.add(text);
+    }
     await delay(POLL_MS);
   }
 }

@@ -7,7 +7,8 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import type { MemberStatus } from '../../api/status.ts';
+import { describeLearners, pendingChangeError } from '../../api/pending-change.ts';
+import type { LinkStatus, MemberStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { remembers } from '../../base/generation-stamp.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
@@ -58,6 +59,7 @@ export interface MembersHost {
   postEach(message: (worker: number) => ControlMessage): void;
   transport(message: TransportControl): void;
   isUp(memberIndex: MemberIndex): boolean;
+  links(): LinkStatus[];
   /** The number of slots that this node knows to be chosen, summed over all shards. */
   slots(): number;
   warn(text: string): void;
@@ -356,11 +358,8 @@ export class MembershipChanges {
   }
 
   async #wait(wanted: readonly WantedMember[], timeLimitMs: number): Promise<void> {
-    const late = (): void => {
-      const text =
-        'The membership change has not finished yet, and continues. Repeat the request, or check status().members. A change needs a majority of the voters; without one, see synod recover.';
-      this.#membership.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', text));
-    };
+    const late = (): void =>
+      this.#membership.giveUp(pendingChangeError({ members: this.members, links: this.#host.links() }));
     const timer = Number.isFinite(timeLimitMs) ? setTimeout(late, Math.min(timeLimitMs, TIMER_MS_MAX)) : undefined;
     try {
       await this.#membership.change(wanted);
@@ -414,8 +413,10 @@ export class MembershipChanges {
   #requireQuorum(members: readonly Pick<MemberEntry, 'id' | 'isVoter'>[], present: MemberSet, why: string): void {
     const voters = members.filter(({ isVoter }) => isVoter);
     const away = voters.filter(({ id }) => !this.#isAlive(id, present));
-    if (voters.length > 0 && 2 * away.length >= voters.length)
-      throw impossible(`${why}: no link to ${away.map(({ id }) => id).join(', ')}.`);
+    if (voters.length === 0 || 2 * away.length < voters.length) return;
+    const ids = away.map(({ id }) => id);
+    const view = { members: this.members.filter(({ id }) => ids.includes(id)), links: this.#host.links() };
+    throw impossible([`${why}: no link to ${ids.join(', ')}.`, ...describeLearners(view)].join(' '));
   }
 
   #isAlive(id: number, { members }: MemberSet): boolean {

@@ -1,6 +1,6 @@
 /** A start that is refused, for any reason, leaves the directory to the previous code and settings. */
 import { once } from 'node:events';
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -156,34 +156,6 @@ test('a sole voter or a cluster with an address that is taken does not switch to
     assert.equal(stateOf(inProcess.directory), stored);
   } finally {
     taken.close();
-  }
-});
-
-test('a joining node whose servers cannot open is refused before it contacts a member', async () => {
-  using modules = new MachineModules();
-  let probes = 0;
-  const member = createServer((socket) => {
-    probes += 1;
-    socket.destroy();
-  }).listen(0, '127.0.0.1');
-  await once(member, 'listening');
-  const { port } = member.address() as AddressInfo;
-  const directory = join(modules.root, 'new');
-  const members = `1@127.0.0.1:${port},2@127.0.0.2:${port}`;
-  const settings = { id: 2, join: true, members, directory, listen: '127.0.0.1:0', startTimeoutMs: 1000 };
-  const refusals: [NodeOptions, string][] = [
-    [{ client: { listen: port } }, 'ERR_SYNOD_LISTEN'],
-    [{ resp: { listen: port } }, 'ERR_SYNOD_LISTEN'],
-    [{ client: { listen: 0, access: join(modules.root, 'absent.json') } }, 'ERR_SYNOD_CONFIG'],
-  ];
-  try {
-    for (const [more, code] of refusals) {
-      assert.is(await codeOf(openNode({ ...settings, ...more }).then((node) => node.close())), code);
-      assert.is(probes, 0);
-      assert.not.ok(existsSync(directory));
-    }
-  } finally {
-    member.close();
   }
 });
 

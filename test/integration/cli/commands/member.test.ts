@@ -1,6 +1,7 @@
 /** Changes of members as an operator types them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { pendingChangeError } from '../../../../src/api/pending-change.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
@@ -114,6 +115,45 @@ test('a change waits for a new node that does not listen yet, and says so', asyn
   const { code, stderr } = await run('add', '4@127.0.0.1:7104');
   assert.equal([code, target.calls.length], [0, 1]);
   assert.match(stderr, 'Node 4 at 127.0.0.1:7104 does not answer yet');
+});
+
+/** Leaves node 4 a learner for one poll per entry of `links`, and then ends the change with the members `after`. */
+function learn(links: { state: string; reason: string }[], after = target.members): void {
+  const status = target.status();
+  const members = [...status.members, { id: 4, host: '127.0.0.1', port: 7104, votes: false, isLearning: true }];
+  target.changeMembers = async () => {
+    target.status = () => {
+      const link = links.shift();
+      if (link === undefined) return { ...status, epoch: 5, members: after };
+      return { ...status, epoch: 4, isChanging: true, members, links: [{ node: 4, ...link }] };
+    };
+    throw pendingChangeError({ members, links: [] });
+  };
+}
+const REFUSED = { state: 'down', reason: 'machine' };
+
+test('a change reports each state of its learner once, and succeeds when the learner recovers', async () => {
+  const added = [...target.members, { id: 4, host: '127.0.0.1', port: 7104, votes: true }];
+  learn([REFUSED, { ...REFUSED, state: 'connecting' }, { ...REFUSED, state: 'up' }], added);
+  const { code, stderr } = await run('add', '4@127.0.0.1:7104');
+  const lines = stderr.trim().split('\n');
+  assert.equal([code, lines.length], [0, 2]);
+  assert.match(lines[0], /Node 4 is not connected \(the state machines differ\).*synod member remove 4/);
+  assert.match(lines[1], 'Node 4 is still a learner');
+});
+
+test('a wait that times out reports the latest state of the learner', async () => {
+  learn([REFUSED]);
+  const { code, stderr } = await run('add', '4@127.0.0.1:7104', '--wait', '0');
+  assert.is(code, 3);
+  assert.match(stderr, /ERR_SYNOD_MEMBERS_BUSY.*the state machines differ/);
+});
+
+test('a change that is abandoned meanwhile is not reported as continuing, and --json prints only the error', async () => {
+  learn([REFUSED]);
+  const { code, stderr } = await run('add', '4@127.0.0.1:7104', '--json');
+  assert.is(code, 3);
+  assert.match(JSON.parse(stderr).error.message, 'changed again by another request');
 });
 
 test('no node replaces itself, though it may move or be added again', async () => {

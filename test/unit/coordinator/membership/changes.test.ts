@@ -48,6 +48,7 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
       postEach: (message) => void posted.push(message(0)),
       transport: (message) => void told.push(message),
       isUp: (place) => !down.has(place),
+      links: () => [...down].map((place) => ({ node: place + 1, state: 'down', reason: 'machine' }) as never),
       slots: () => 0,
       warn: (text) => void warnings.push(text),
     },
@@ -99,6 +100,15 @@ test('the member list of the status can be edited and passed back, keeping stand
   members.onGroup({ kind: 'members', groupId: 0, set: asked(posted), isFounded: true });
   await change;
   assert.match(await whyNot(members.change([{ ...first, vote: false } as MemberStatus])), /is invalid/);
+});
+
+test('a change that times out names the learner that is not connected, and the reason', async () => {
+  const { members, posted, down } = make({ 4: { nodeId: 4, clusterId: CLUSTER, incarnation: 9 } });
+  const change = members.change('1@:7001,2@:7002,3@:7003,4@:7004', { timeout: 1 });
+  while (posted.length === 0) await Promise.resolve();
+  down.add(3);
+  members.onGroup({ kind: 'members', groupId: 0, set: asked(posted), isFounded: true });
+  assert.match(await whyNot(change), 'and continues. Node 4 is not connected (the state machines differ).');
 });
 
 test('an invalid timeout or standby list changes nothing', async () => {
