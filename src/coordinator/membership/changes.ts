@@ -7,7 +7,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { describeLearners, pendingChangeError } from '../../api/pending-change.ts';
+import { pendingChangeError, unpromotedError } from '../../api/pending-change.ts';
 import type { LinkStatus, MemberStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { remembers } from '../../base/generation-stamp.ts';
@@ -351,15 +351,24 @@ export class MembershipChanges {
         'The members have changed since this request was made. Check them and try again.',
       );
     this.#requireQuorum(present.members, present, 'A change needs a majority of the current members');
-    this.#requireQuorum(looked, present, 'Too few of the new voters are reachable');
+    // A repeated request only waits, so its learners need not be connected.
+    if (!this.#membership.isUnderWay(looked))
+      this.#requireQuorum(looked, present, 'Too few of the new voters are reachable');
     const warning = evenWarning(looked.filter(({ isVoter }) => isVoter).length);
     if (warning !== undefined) this.#host.warn(warning);
     await this.#wait(looked, timeLimitMs);
   }
 
   async #wait(wanted: readonly WantedMember[], timeLimitMs: number): Promise<void> {
-    const late = (): void =>
-      this.#membership.giveUp(pendingChangeError({ members: this.members, links: this.#host.links() }));
+    const late = (): void => {
+      const [members, links] = [this.members, this.#host.links()];
+      const standbys = members.filter(
+        (one) => isStandby(one) && wanted.some(({ id, isVoter }) => isVoter && id === one.id),
+      );
+      this.#membership.giveUp(
+        standbys.length > 0 ? unpromotedError({ members: standbys, links }) : pendingChangeError({ members, links }),
+      );
+    };
     const timer = Number.isFinite(timeLimitMs) ? setTimeout(late, Math.min(timeLimitMs, TIMER_MS_MAX)) : undefined;
     try {
       await this.#membership.change(wanted);
@@ -413,10 +422,8 @@ export class MembershipChanges {
   #requireQuorum(members: readonly Pick<MemberEntry, 'id' | 'isVoter'>[], present: MemberSet, why: string): void {
     const voters = members.filter(({ isVoter }) => isVoter);
     const away = voters.filter(({ id }) => !this.#isAlive(id, present));
-    if (voters.length === 0 || 2 * away.length < voters.length) return;
-    const ids = away.map(({ id }) => id);
-    const view = { members: this.members.filter(({ id }) => ids.includes(id)), links: this.#host.links() };
-    throw impossible([`${why}: no link to ${ids.join(', ')}.`, ...describeLearners(view)].join(' '));
+    if (voters.length > 0 && 2 * away.length >= voters.length)
+      throw impossible(`${why}: no link to ${away.map(({ id }) => id).join(', ')}.`);
   }
 
   #isAlive(id: number, { members }: MemberSet): boolean {

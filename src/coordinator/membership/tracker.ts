@@ -103,6 +103,11 @@ export class MembershipTracker {
     return this.#newest.wanted === undefined && this.#groupsBehind === 0 && this.#unfounded === 0;
   }
 
+  /** True if the log holds a pending change to the `wanted` members. */
+  isUnderWay(wanted: readonly WantedMember[]): boolean {
+    return this.#newest.wanted !== undefined && hasSameVotingRights(this.#newest.wanted, wanted);
+  }
+
   /** Adopts a member set that another node has announced, and that is newer than any that a local shard has learned. */
   adopt(set: MemberSet): void {
     this.#newest = set;
@@ -147,7 +152,7 @@ export class MembershipTracker {
       );
     if (!wanted.some(({ isVoter }) => isVoter))
       return refuse('The new members include no voter. Name at least one voting member.');
-    const isUnderWay = present.wanted !== undefined && hasSameVotingRights(present.wanted, wanted);
+    const isUnderWay = this.isUnderWay(wanted);
     if (isUnderWay && !hasAddresses(present, wanted)) return busy(present);
     // A pending change whose new members are still catching up has not altered the voters yet, so a request for
     // different members may replace that change.

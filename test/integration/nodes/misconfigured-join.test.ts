@@ -53,7 +53,7 @@ test('a change names a learner that has exited or runs another machine, and ends
     until(() =>
       first.changeMembers(members, { timeout: 100 }).then(
         () => assert.unreachable('the node became a voter') as never,
-        ({ message }) => message.includes(text),
+        ({ code, message }) => code === 'ERR_SYNOD_MEMBERS_BUSY' && message.includes(text),
       ),
     );
   const throwing = join(modules.root, 'throwing.mjs');
@@ -66,7 +66,8 @@ test('a change names a learner that has exited or runs another machine, and ends
   await reports('Node 2 is not connected (the state machines differ)').finally(() => other.close());
 
   await using corrected = await joining();
-  await until(() => [first, corrected].every((node) => !node.status().isChanging));
+  await first.changeMembers(members, { timeout: 60_000 });
+  await until(() => !corrected.status().isChanging);
   assert.equal(
     first.status().members.map(({ votes }) => votes),
     [true, true],

@@ -111,6 +111,18 @@ test('a change that times out names the learner that is not connected, and the r
   assert.match(await whyNot(change), 'and continues. Node 4 is not connected (the state machines differ).');
 });
 
+test('a promotion that times out names the standby, and does not claim to continue', async () => {
+  const { members, posted, down } = make();
+  const all = '1@:7001,2@:7002,3@:7003';
+  const change = members.change(all, { standbys: [3] });
+  while (posted.length === 0) await Promise.resolve();
+  members.onGroup({ kind: 'members', groupId: 0, set: asked(posted), isFounded: true });
+  await change;
+  assert.match(await whyNot(members.change(all, { timeout: 1 })), 'has not begun yet. Node 3 is still a standby.');
+  down.add(2);
+  assert.match(await whyNot(members.change(all, { timeout: 1 })), 'has not begun yet. Node 3 is not connected');
+});
+
 test('an invalid timeout or standby list changes nothing', async () => {
   const { members, posted, warnings } = make();
   for (const options of [{ timeout: -1 }, { timeout: 'soon' }, { standbys: '3' }])
