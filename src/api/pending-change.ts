@@ -7,6 +7,9 @@ type View = Pick<NodeStatus, 'members' | 'links'>;
 
 /** Nodes of earlier releases begin their error with the same sentence. */
 const PENDING = 'The membership change has not finished yet, and continues.';
+const ADVICE =
+  'Repeat the request, or check synod member list or status().members. A change needs a majority of the voters; ' +
+  'without one, see synod recover.';
 
 /** Returns undefined if node `id` is connected, or is the reporting node itself. */
 function describeAbsence(id: number, links: View['links']): string | undefined {
@@ -28,21 +31,18 @@ export function describeLearners({ members, links }: View): string[] {
     });
 }
 
-/** Returns the error for a caller that has stopped waiting for its change. */
+/** Returns the error for a caller that has stopped waiting for a change that is in the log. */
 export function pendingChangeError(view: View): SynodError {
-  const advice =
-    'Repeat the request, or follow it with synod member list or status().members. A change needs a majority of the ' +
-    'voters; without one, see synod recover.';
-  return new SynodError('ERR_SYNOD_MEMBERS_BUSY', [PENDING, ...describeLearners(view), advice].join(' '));
+  return new SynodError('ERR_SYNOD_MEMBERS_BUSY', [PENDING, ...describeLearners(view), ADVICE].join(' '));
 }
 
-/** Returns the timeout error for the promotion of the standbys `members`, which is logged only once they have caught up. */
-export function unpromotedError({ members, links }: View): SynodError {
-  const states = members.map(({ id }) => describeAbsence(id, links) ?? `Node ${id} is still a standby.`);
-  return new SynodError(
-    'ERR_SYNOD_MEMBERS_BUSY',
-    `The membership change has not begun yet. ${states.join(' ')} A standby must catch up before it can vote, so repeat the request then.`,
-  );
+/** Returns the timeout error for a change that is not in the log yet. `members` are the voters that it asks for. */
+export function unloggedChangeError({ members, links }: View): SynodError {
+  const states = members
+    .filter(({ votes }) => !votes)
+    .map(({ id }) => describeAbsence(id, links) ?? `Node ${id} is connected, but does not vote yet.`);
+  const outcome = 'The request timed out before the membership change was seen to begin.';
+  return new SynodError('ERR_SYNOD_MEMBERS_BUSY', [outcome, ...states, ADVICE].join(' '));
 }
 
 /** Recognizes a `pendingChangeError`, also after it has crossed the network. */

@@ -7,7 +7,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { pendingChangeError, unpromotedError } from '../../api/pending-change.ts';
+import { pendingChangeError, unloggedChangeError } from '../../api/pending-change.ts';
 import type { LinkStatus, MemberStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { remembers } from '../../base/generation-stamp.ts';
@@ -361,13 +361,9 @@ export class MembershipChanges {
 
   async #wait(wanted: readonly WantedMember[], timeLimitMs: number): Promise<void> {
     const late = (): void => {
-      const [members, links] = [this.members, this.#host.links()];
-      const standbys = members.filter(
-        (one) => isStandby(one) && wanted.some(({ id, isVoter }) => isVoter && id === one.id),
-      );
-      this.#membership.giveUp(
-        standbys.length > 0 ? unpromotedError({ members: standbys, links }) : pendingChangeError({ members, links }),
-      );
+      const members = this.members.filter((one) => wanted.some(({ id, isVoter }) => isVoter && id === one.id));
+      const view = { members, links: this.#host.links() };
+      this.#membership.giveUp(this.#membership.isRequestLogged ? pendingChangeError(view) : unloggedChangeError(view));
     };
     const timer = Number.isFinite(timeLimitMs) ? setTimeout(late, Math.min(timeLimitMs, TIMER_MS_MAX)) : undefined;
     try {

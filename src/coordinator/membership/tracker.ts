@@ -108,6 +108,11 @@ export class MembershipTracker {
     return this.#newest.wanted !== undefined && hasSameVotingRights(this.#newest.wanted, wanted);
   }
 
+  /** True if the change for which a caller waits is known to be in the log, and so continues without that caller. */
+  get isRequestLogged(): boolean {
+    return this.#request !== undefined && this.#request.set.epoch <= this.#newest.epoch;
+  }
+
   /** Adopts a member set that another node has announced, and that is newer than any that a local shard has learned. */
   adopt(set: MemberSet): void {
     this.#newest = set;
@@ -164,7 +169,7 @@ export class MembershipTracker {
       return Promise.reject(error);
     }
     const isSame = isUnderWay || next === undefined;
-    if (replacesPending && this.#request !== undefined && this.#request.set.epoch <= present.epoch)
+    if (replacesPending && this.isRequestLogged)
       this.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'A later request replaced this membership change.'));
     if (this.#request !== undefined || (!this.isSettled && !isSame && !replacesPending)) return busy(present);
     if (next === undefined && this.#late !== undefined && performance.now() < this.#late.untilMs)

@@ -109,6 +109,8 @@ test('a change that times out names the learner that is not connected, and the r
   down.add(3);
   members.onGroup({ kind: 'members', groupId: 0, set: asked(posted), isFounded: true });
   assert.match(await whyNot(change), 'and continues. Node 4 is not connected (the state machines differ).');
+  const replacement = members.change('1@:7001,2@:7002,4@:7004', { timeout: 1 });
+  assert.match(await whyNot(replacement), 'seen to begin. Node 4 is not connected');
 });
 
 test('a promotion that times out names the standby, and does not claim to continue', async () => {
@@ -118,9 +120,9 @@ test('a promotion that times out names the standby, and does not claim to contin
   while (posted.length === 0) await Promise.resolve();
   members.onGroup({ kind: 'members', groupId: 0, set: asked(posted), isFounded: true });
   await change;
-  assert.match(await whyNot(members.change(all, { timeout: 1 })), 'has not begun yet. Node 3 is still a standby.');
+  assert.match(await whyNot(members.change(all, { timeout: 1 })), 'seen to begin. Node 3 is connected, but');
   down.add(2);
-  assert.match(await whyNot(members.change(all, { timeout: 1 })), 'has not begun yet. Node 3 is not connected');
+  assert.match(await whyNot(members.change(all, { timeout: 1 })), 'seen to begin. Node 3 is not connected');
 });
 
 test('an invalid timeout or standby list changes nothing', async () => {
@@ -129,7 +131,7 @@ test('an invalid timeout or standby list changes nothing', async () => {
     assert.match(await whyNot(members.change(['1@:7001'], options as never)), /^Invalid (standbys|timeout)/);
   assert.equal(posted, []);
   const change = members.change(['1@:7001', '2@:7002'], { timeout: 1 });
-  assert.match(await whyNot(change), /and continues/);
+  assert.match(await whyNot(change), /seen to begin.*synod recover/);
   assert.match(warnings[0] ?? '', /the failure of either one/);
 });
 
