@@ -50,7 +50,7 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
     const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', timeout: RUN_MS_MAX });
     rmSync(root, { recursive: true, force: true });
     assert.is(status, 0, stderr);
-    assert.equal(JSON.parse(stdout), { filled: 'ERR_SYNOD_DISK_FULL', kept: 'kept', errors: [] });
+    assert.equal(JSON.parse(stdout), { kept: 'kept', errors: [] });
   });
 
   test(`${durability}: a log that has hardly been written starts again on a full disk`, () => {

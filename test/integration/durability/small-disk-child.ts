@@ -16,8 +16,17 @@ const options = { directory: join(root, 'data'), durability, spinUs: 0, closeTim
 
 let cluster = await openCluster({ ...options, snapshotLogBytes: 0 });
 await kv(cluster).put('first', 'kept');
-let filled: string | undefined;
-while (filled !== 'ERR_SYNOD_DISK_FULL') filled = await overwrite(2000);
+for (let isFilled = false; !isFilled; ) {
+  const code = await overwrite(2000);
+  const fullReplicas = new Set(
+    cluster
+      .status()
+      .workers.filter(({ log }) => log === 'full')
+      .map(({ replica }) => replica),
+  );
+  // If the leader got the last segment, only its followers are full, and writes time out for lack of a majority.
+  isFilled = code === 'ERR_SYNOD_DISK_FULL' || (code === 'ERR_SYNOD_TIMEOUT' && fullReplicas.size >= 2);
+}
 await cluster.close();
 // A segment would fit into the space that remains, and leave too little for the snapshots.
 const { bavail, bsize } = statfsSync(root);
@@ -31,7 +40,7 @@ for (let round = 0; round < ROUNDS; round++) errors.add(await overwrite(30_000))
 errors.delete(undefined);
 const kept = (await kv(cluster).get('first'))?.value;
 await cluster.close();
-console.log(JSON.stringify({ filled, kept, errors: [...errors] }));
+console.log(JSON.stringify({ kept, errors: [...errors] }));
 
 /** Returns the code of the first error, if a write failed. */
 function overwrite(timeout: number): Promise<string | undefined> {
