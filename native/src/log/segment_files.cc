@@ -40,7 +40,7 @@ int SegmentFiles::reserve(int64_t base, int64_t from) {
   SegmentFile file;
   int error = acquire(base, false, &file);
   if (error != 0) return error;
-  if (fallocate(file.fd, 0, from, kSegmentBytes - from) != 0) error = errno;
+  error = pool_.reserve(file.fd, from);
   release(base);
   return error;
 }

@@ -16,6 +16,7 @@ const CHILD = fileURLToPath(new URL('./full-disk-child.js', import.meta.url));
 const NODE_CHILD = fileURLToPath(new URL('./full-node-child.js', import.meta.url));
 const RESTART_CHILD = fileURLToPath(new URL('./full-restart-child.js', import.meta.url));
 const SMALL_CHILD = fileURLToPath(new URL('./small-disk-child.js', import.meta.url));
+const GROWTH_CHILD = fileURLToPath(new URL('./growth-child.js', import.meta.url));
 const NAMESPACE = ['--user', '--map-root-user', '--mount'];
 const SPACE = '360m';
 const NODE_SPACE = '150m';
@@ -51,6 +52,16 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
     rmSync(root, { recursive: true, force: true });
     assert.is(status, 0, stderr);
     assert.equal(JSON.parse(stdout), { kept: 'kept', errors: [] });
+  });
+
+  test(`${durability}: the growth of a first segment is refused at once or not at all`, () => {
+    const root = mkdtempSync(join(tmpdir(), 'synod-growth-'));
+    const script = 'mount -t tmpfs -o size=64m tmpfs "$1" && exec "$2" "$3" "$1" "$4"';
+    const args = [...NAMESPACE, 'sh', '-c', script, 'sh', root, process.execPath, GROWTH_CHILD, durability];
+    const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', timeout: RUN_MS_MAX });
+    rmSync(root, { recursive: true, force: true });
+    assert.is(status, 0, stderr);
+    assert.equal(JSON.parse(stdout), ['refused at once', 'refused at once', 'grown']);
   });
 
   test(`${durability}: a log that has hardly been written starts again on a full disk`, () => {
