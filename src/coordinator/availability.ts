@@ -15,7 +15,7 @@ const LISTED_MAX = 16;
  */
 const LEADER_BATCH_MS = 100;
 
-/** A node logs an error if it is still not connected to a majority of the voters this long after its start. */
+/** A node logs an error if it is still not connected to a majority of the voters this long after its transport started. */
 const FIRST_MAJORITY_MS = 10_000;
 /** A change of members can restore the majority although no link changes, so a node without one checks this often. */
 const RECHECK_MS = 1000;
@@ -71,7 +71,7 @@ export class AvailabilityLog {
   readonly #linked = new Set<number>();
   /** The new leader of each shard whose change has not been logged yet. */
   readonly #leaders = new Map<number, number>();
-  readonly #startTimer: NodeJS.Timeout;
+  #startTimer: NodeJS.Timeout | undefined;
   #timer: NodeJS.Timeout | undefined;
   #recheckTimer: NodeJS.Timeout | undefined;
   #majority: 'not yet' | 'reached' | 'lost' = 'not yet';
@@ -82,6 +82,11 @@ export class AvailabilityLog {
     this.#setCutOff = setCutOff;
     this.#logger = logger;
     this.#view = view;
+  }
+
+  /** Starts the wait for the first majority. Call it once the transport runs, because no link is up during recovery. */
+  start(): void {
+    if (this.#isClosed) return;
     this.#startTimer = setTimeout(() => this.#checkMajority(true), FIRST_MAJORITY_MS).unref();
   }
 

@@ -111,6 +111,7 @@ export class Peers implements StampedNode {
   /** Starts listening for other nodes. The workers must have been launched. */
   async start(): Promise<void> {
     await this.#transport.start();
+    this.availability.start();
     this.stamps.startWarnings();
     this.#host.rollout?.update();
   }

@@ -294,6 +294,25 @@ test('a node that restarts without a majority logs that, and a removed node does
   assert.equal(reporters, ['1']);
 });
 
+test('a node whose workers start slowly reports a missing majority only if its peers are down', async () => {
+  for (const hasPeers of [true, false]) {
+    const script: Script = async (operator) => {
+      const { world } = operator.around;
+      const [one] = await operator.bootstrap([1, 2, 3]);
+      for (const host of hasPeers ? [one] : operator.members) host.kill();
+      const process = one.start();
+      const startedAt = world.now + 12_000;
+      process.blockedUntil = (thread) => (thread === process.main ? 0 : startedAt);
+      await world.sleep(11_000);
+      assert.is(one.node, undefined);
+      await world.sleep(12_000);
+      assert.ok(one.node);
+    };
+    const [{ trace }] = await expectToPass([1], script, { startTimeoutMs: 30_000 });
+    assert.is(trace.filter((line) => line.includes('cannot reach a majority')).length, hasPeers ? 0 : 1);
+  }
+});
+
 scripted('a majority serves although one of its members missed a change', async (operator) => {
   await operator.bootstrap([1, 2, 3]);
   await EPISODES['missed change'].run(operator);
