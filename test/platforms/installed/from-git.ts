@@ -1,12 +1,15 @@
 /**
  * `npm run verify -- git [npm pnpm yarn]`: each package manager clones the last commit of this repository, builds it
- * and installs it. This takes a minute or two per manager, so CI does not run it.
+ * and installs it. This takes a few minutes per manager, so CI does not run it.
  */
 import * as assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { install, ROOT, readmeExample, run, Steps, withFolder } from './kit.ts';
+import { install, ROOT, readmeExample, run, runWithin, Steps, withFolder } from './kit.ts';
+
+/** An installation compiles the sources and the addon. npm prints nothing meanwhile, so its output cannot show progress. */
+const INSTALL_MS_MAX = 15 * 60_000;
 
 const steps = new Steps();
 withFolder((folder) => {
@@ -19,7 +22,8 @@ withFolder((folder) => {
       writeFileSync(join(app, 'package.json'), '{ "private": true }');
       writeFileSync(join(app, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "synod@${url}"\n`);
       writeFileSync(join(app, 'app.mjs'), readmeExample());
-      run(app, manager === 'npm' ? manager : join(folder, 'tools', 'node_modules', '.bin', manager), 'add', url);
+      const command = manager === 'npm' ? manager : join(folder, 'tools', 'node_modules', '.bin', manager);
+      runWithin(INSTALL_MS_MAX, app, command, 'add', url);
       assert.equal(run(app, process.execPath, 'app.mjs'), 'hello\n');
       assert.match(run(app, join(app, 'node_modules', '.bin', 'synod'), '--help'), /manifests/);
     });

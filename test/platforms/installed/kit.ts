@@ -35,8 +35,12 @@ export class Steps {
 
 /** The output of a command that must succeed. */
 export function run(directory: string, command: string, ...args: string[]): string {
-  const options = { cwd: directory, encoding: 'utf8', timeout: COMMAND_MS_MAX, stdio: 'pipe' } as const;
-  return execFileSync(command, args, options);
+  return runWithin(COMMAND_MS_MAX, directory, command, ...args);
+}
+
+/** Like `run`, for a command that needs a time limit of its own. */
+export function runWithin(timeoutMs: number, directory: string, command: string, ...args: string[]): string {
+  return execFileSync(command, args, { cwd: directory, encoding: 'utf8', timeout: timeoutMs, stdio: 'pipe' });
 }
 
 /** Returns true if the command is available. As root, it first installs a missing one with apt-get. */
