@@ -58,11 +58,11 @@ export class Relay {
   readonly #ports: RelayPorts;
   /** The channels that are in use or delayed. */
   readonly #channels = new Map<string, Channel>();
-  readonly #startMs = Date.now();
   readonly #timers = new Set<NodeJS.Timeout>();
   readonly #running = new Set<Promise<void>>();
   /** The recent peak of the number of parcels in flight. */
   #parcels = 1;
+  #firstParcelMs: number | undefined;
   #isStopped = false;
 
   constructor(ports: RelayPorts) {
@@ -71,6 +71,7 @@ export class Relay {
 
   carry(sender: Sender, source: number, parcels: readonly Parcel[]): void {
     if (this.#isStopped) return;
+    this.#firstParcelMs ??= Date.now();
     for (const parcel of parcels) {
       const channel = this.#channelOf(source, parcel.target);
       const unanswered = this.#after(WARNING_MS, () => this.#report(channel, 'One of the two shards does not answer.'));
@@ -122,9 +123,9 @@ export class Relay {
     return { hasMoved: commands[0]?.length !== DELIVER_HEADER_BYTES || channel.deferred !== deferredBefore };
   }
 
-  /** The time during which this process was down does not count. */
+  /** The time before the first parcel does not count, because this process may have been down or recovering. */
   #checkAge(channel: Channel, { oldestMs }: Parcel, { obstacle }: Attempt): void {
-    const ageMs = Date.now() - Math.max(oldestMs, this.#startMs);
+    const ageMs = Date.now() - Math.max(oldestMs, this.#firstParcelMs ?? 0);
     if (ageMs < WARNING_MS / 2) channel.isReported = false;
     if (ageMs < WARNING_MS) return;
     const delay =

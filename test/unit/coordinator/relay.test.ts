@@ -44,7 +44,7 @@ for (const [cause, answer] of [
   test(`a message that has waited for ten seconds is logged once: ${cause}`, async () => {
     using timers = new VirtualTimers();
     const { warnings, carry } = scene(timers);
-    await carry({ ...answer, afterMs: 9999, oldestMs: 1 });
+    for (const afterMs of [0, 9999]) await carry({ ...answer, afterMs, oldestMs: 1 });
     assert.equal(warnings, []);
     for (const afterMs of [10_000, 20_000]) await carry({ ...answer, afterMs });
     assert.is(warnings.length, 1);
@@ -52,6 +52,15 @@ for (const [cause, answer] of [
     for (const afterMs of [20_000, 30_000]) await carry({ ...answer, afterMs, oldestMs: START_MS + 20_000 });
     assert.is(warnings.length, 2);
   });
+
+test('a long recovery does not count as the wait of a message', async () => {
+  using timers = new VirtualTimers();
+  const { warnings, carry } = scene(timers);
+  for (const afterMs of [40_000, 49_999]) await carry({ afterMs });
+  assert.equal(warnings, []);
+  await carry({ afterMs: 50_000 });
+  assert.is(warnings.length, 1);
+});
 
 test('a channel whose messages are all deferred pauses only while their number stays the same', async () => {
   using timers = new VirtualTimers();
