@@ -1,13 +1,14 @@
 /**
- * Bundles the modules of every thread and entry point from dist/{src,workers} into a few files in dist/joined. A thread
- * takes three times as long to load 130 modules as to load the same code from a bundle.
+ * Makes dist from the compiler's output in .compiled, and bundles every thread and entry point into a few files in
+ * dist/joined. A thread takes three times as long to load 130 modules as to load the same code from a bundle.
  *
- *   dist/workers/group-worker.js ── esbuild ──▶ dist/joined/workers/group-worker.js, and shared chunks
- *              ▲                                            │
- *              └────────── becomes `export * from` ◀────────┘
+ *   .compiled/workers/group-worker.js ── esbuild ──▶ dist/joined/workers/group-worker.js, and shared chunks
+ *                                                         ▲ `export * from`
+ *                                                    dist/workers/group-worker.js
+ *   .compiled/<any other module>      ─── copy ────▶ dist/<that module>
  *
- * This is part of `npm run build`, after tsc. Running tsc alone restores the unbundled entries, so a stale bundle is
- * never used.
+ * This is part of `npm run build`. It never changes .compiled, so the compiler can work incrementally there. A plain
+ * `tsc` writes unbundled entries to dist, so it cannot leave a stale bundle in use either.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -16,20 +17,23 @@ import { build } from 'esbuild';
 import { inBlockScope } from './block-scope.ts';
 import { withoutDocComments } from './comments.ts';
 import { inlineConstants } from './constants.ts';
-import { pruneDeclarations } from './declarations.ts';
+import { findUsedDeclarations } from './declarations.ts';
 import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
 import { shipLua } from './lua-package.ts';
+import { hasContent, hashBundleInputs, readOutputs, writeOutputs } from './outputs.ts';
 import { TRACED, tracedReference, tracedSource } from './traced.ts';
 
-const dist = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
+const compiled = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
+const root = dirname(compiled);
+const dist = join(root, 'dist');
 const joined = join(dist, 'joined');
 const constants = inlineConstants();
 
 async function bundle(entries: readonly string[]): Promise<void> {
   const { metafile } = await build({
-    absWorkingDir: dist,
+    absWorkingDir: compiled,
     entryPoints: entries.map((entry) => `${entry}.js`),
-    outbase: dist,
+    outbase: compiled,
     outdir: joined,
     // Some modules find the package's files by a path relative to their own location, so the shared chunks must be at
     // the same directory depth as those modules.
@@ -50,7 +54,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
     logLevel: 'warning',
     metafile: true,
   });
-  for (const path of Object.keys(metafile.outputs).map((output) => join(dist, output)))
+  for (const path of Object.keys(metafile.outputs).map((output) => join(compiled, output)))
     writeFileSync(path, inBlockScope(withoutDocComments(readFileSync(path, 'utf8'))));
 }
 
@@ -61,15 +65,17 @@ function linkOf(entry: string): string {
   return link + tracedReference(entry, folder);
 }
 
-if (readFileSync(join(dist, `${COMMAND}.js`), 'utf8') !== linkOf(COMMAND)) {
+const publicEntries = ENTRIES.filter((entry) => entry.startsWith('src/'));
+const outputs = readOutputs(root, compiled, findUsedDeclarations(compiled, publicEntries));
+const hash = Buffer.from(hashBundleInputs(root, outputs));
+const hashFile = join(joined, 'inputs.sha256');
+if (!hasContent(hashFile, hash)) {
   rmSync(joined, { recursive: true, force: true });
   await bundle([...ENTRIES.filter((entry) => entry !== COMMAND), ...MACHINES]);
   // The CLI is bundled separately, because its lazy imports would split the other entry points into many chunks.
   await bundle([COMMAND]);
   writeFileSync(join(joined, TRACED), tracedSource());
-  for (const entry of ENTRIES) writeFileSync(join(dist, `${entry}.js`), linkOf(entry));
+  writeFileSync(hashFile, hash);
 }
-pruneDeclarations(
-  dist,
-  ENTRIES.filter((entry) => entry.startsWith('src/')),
-);
+for (const entry of ENTRIES) outputs.set(`${entry}.js`, Buffer.from(linkOf(entry)));
+writeOutputs(dist, outputs);

@@ -19,7 +19,7 @@ const PROTOCOL = join(ROOT, 'src/paxos/PROTOCOL.md');
 const LAYOUT_GENERATOR = join(ROOT, 'dist/native/generate-layout.js');
 
 const TOP_LEVEL = ['package.json', 'tsconfig.json', 'src', 'workers', 'native', 'bench', 'test', 'README.md'];
-const TOP_LEVEL_ALSO = ['package-lock.json', 'biome.json', 'CHANGELOG.md', 'LICENSE'];
+const TOP_LEVEL_ALSO = ['package-lock.json', 'CHANGELOG.md', 'LICENSE'];
 
 const sources = loadTree(ROOT, ['src', 'workers'], ['.ts']);
 const tests = loadTree(ROOT, ['test'], ['.ts']);

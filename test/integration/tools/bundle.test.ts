@@ -1,6 +1,16 @@
 /** Tests the bundler in a temporary package with minimal entry points. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -15,12 +25,13 @@ const MODULES = fileURLToPath(new URL('../../../../node_modules', import.meta.ur
 
 const test = suite('bundle');
 
-test('an entry point re-exports its bundle until tsc rewrites it', () => {
+test('the bundle follows every change of the compiled modules, and leaves them intact', () => {
   const root = mkdtempSync(join(tmpdir(), 'synod-bundle-'));
   const dist = join(root, 'dist');
+  const compiled = join(root, '.compiled');
   const index = join(dist, 'src/index.js');
   const bundle = (): void => {
-    const { status, stderr } = spawnSync(process.execPath, [join(dist, 'native/bundler/bundle.js')], {
+    const { status, stderr } = spawnSync(process.execPath, [join(compiled, 'native/bundler/bundle.js')], {
       encoding: 'utf8',
     });
     assert.equal([status, stderr], [0, '']);
@@ -29,30 +40,33 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
     spawnSync(process.execPath, ['-e', `import(${JSON.stringify(index)}).then(({ a }) => console.log(a))`], {
       encoding: 'utf8',
     }).stdout.trim();
-  const compile = (value: string): void => {
-    for (const entry of [...ENTRIES, ...MACHINES, 'src/shared', 'src/platform/real-timers']) {
-      mkdirSync(dirname(join(dist, entry)), { recursive: true });
-      writeFileSync(
-        join(dist, `${entry}.js`),
-        entry === 'src/shared' ? `export const a = ${value};\n` : 'export {};\n',
-      );
+  const compile = (module: string, code: string): void => {
+    for (const file of [join(root, `${module}.ts`), join(compiled, `${module}.js`)]) {
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, code);
     }
-    writeFileSync(index, "export { a } from './shared.js';\n");
   };
+  const entry = "export { a } from './shared.js';\n";
   try {
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
     symlinkSync(MODULES, join(root, 'node_modules'));
-    cpSync(PROGRAMS, join(dist, 'native/bundler'), { recursive: true });
-    compile('1');
-    for (let run = 0; run < 2; run++) {
+    cpSync(PROGRAMS, join(compiled, 'native/bundler'), { recursive: true });
+    for (const module of [...ENTRIES, ...MACHINES, 'src/platform/real-timers', 'test/old'])
+      compile(module, 'export {};\n');
+    compile('src/index', entry);
+    for (const value of [1, 2]) {
+      // An incremental compilation writes only the module that has changed.
+      compile('src/shared', `export const a = 'value ${value}';\n`);
       bundle();
-      assert.ok(readFileSync(index, 'utf8').startsWith("export * from '../joined/src/index.js';\n"));
-      assert.match(loads(), /1$/);
+      assert.is(loads(), `value ${value}`);
+      assert.is(readFileSync(join(compiled, 'src/index.js'), 'utf8'), entry);
     }
-    compile('2');
-    assert.match(loads(), /2$/);
+    assert.ok(existsSync(join(dist, 'test/old.js')));
+    rmSync(join(root, 'test/old.ts'));
+    writeFileSync(index, entry); // as a plain `tsc` does
     bundle();
-    assert.match(loads(), /2$/);
+    assert.ok(readFileSync(index, 'utf8').startsWith("export * from '../joined/src/index.js';\n"));
+    assert.not(existsSync(join(dist, 'test/old.js')), 'the output of a deleted source is removed');
     assert.ok(readdirSync(join(dist, 'joined/workers')).length >= 3);
   } finally {
     rmSync(root, { recursive: true });
