@@ -5,6 +5,7 @@
  *
  *   parcel ─ DELIVER ─▶ target ─ cursor ─▶ TRIM ─▶ source ─▶ 'relayed', after a pause if something has to wait
  */
+import { PARCELS_MS } from '../base/queueing.ts';
 import {
   DELIVER_HEADER_BYTES,
   DONE,
@@ -21,9 +22,6 @@ const PAUSE_MS_FIRST = 2;
 const PAUSE_MS_MAX = 250;
 /** A channel is reported once its oldest message has waited this long. Failovers and backups take less. */
 const WARNING_MS = 10_000;
-
-/** The parcels in flight hold about this much work together, which is how long other calls may wait behind them. */
-const PARCELS_US = 500_000;
 
 export interface RelayPorts {
   /** Proposes a command that no caller may send, and resolves with its reply. */
@@ -144,7 +142,7 @@ export class Relay {
 
   #finish(sender: Sender, channel: Channel, { hasMoved, obstacle }: Attempt): void {
     const { source: groupId, target } = channel;
-    const messagesMax = Math.ceil(PARCELS_US / this.#parcels / (this.#ports.messageUs?.(target) ?? 0));
+    const messagesMax = Math.ceil((1000 * PARCELS_MS) / this.#parcels / (this.#ports.messageUs?.(target) ?? 0));
     const limit = hasMoved && { messagesMax };
     const release = (): void =>
       sender.post({ kind: 'relayed', groupId, target, isStalled: obstacle !== undefined, ...limit });

@@ -20,10 +20,10 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m('replica/worker/group-runner', ' && !isBehind', '', 'a slow simulated leader falls ever further behind', LOAD),
   m(WINDOW, '(calls - inFlight) | 0', '1 << 20', 'a simulated node takes all calls into its log', LOAD),
   m(WINDOW, 'FIRST_CALLS = 256', 'FIRST_CALLS = 32', 'a first simulated burst takes several round trips', LOAD),
-  m(WINDOW, 'this.#targetMs() / ms', 'QUEUE_MS / ms', 'a slow simulated disk shrinks the windows', LOAD),
+  m(WINDOW, 'this.#targetMs() / ms', 'LOG_QUEUE_MS / ms', 'a slow simulated disk shrinks the windows', LOAD),
   m(PROPOSALS, 'LATENCIES_LEFT_MIN = 2', 'LATENCIES_LEFT_MIN = 0', 'simulated calls enter at their deadline', LOAD),
   m('api/calls', 'URGENT in options', 'false', "a simulated lock is lost behind its holder's burst", LOAD),
-  m('coordinator/relay', 'PARCELS_US = 500_000', 'PARCELS_US = 1e9', 'simulated messages hold up all calls', LOAD),
+  m('coordinator/relay', '1000 * PARCELS_MS', '1e9', 'simulated messages hold up all calls', LOAD),
   m(
     'replica/apply/applier',
     'this.isPaused = false;\n        this.scanner?.cancel();',

@@ -7,13 +7,10 @@
  */
 import { timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
+import { REMOTE_QUEUE_MS_MAX, REMOTE_QUEUE_MS_MIN, REMOTE_QUEUE_SHARE } from '../../base/queueing.ts';
 import type { Batch } from './batcher.ts';
 import { NODE_SHARE } from './http-client.ts';
 
-/** Requests may queue for this share of their timeout, within the two bounds. */
-const QUEUE_SHARE = 1 / 4;
-const QUEUE_MS_MIN = 200;
-const QUEUE_MS_MAX = 1000;
 /** The most time that is set aside for a request that queues longer than the recent ones. */
 const MARGIN_MS_MAX = 500;
 
@@ -40,14 +37,14 @@ export class RequestWindow {
 
   /** True if recent requests have spent a noticeable time in a queue. */
   get isLoaded(): boolean {
-    return this.#latencyMs - this.#baseMs > QUEUE_MS_MIN / 2;
+    return this.#latencyMs - this.#baseMs > REMOTE_QUEUE_MS_MIN / 2;
   }
 
   /** Notes that the shard has served a request. `amount` was in flight once that request was sent. */
   onAnswer(amount: number, sentAtMs: number, timeoutMs: number): void {
     this.#answeredAtMs = performance.now();
     const ms = Math.max(1, this.#answeredAtMs - sentAtMs);
-    const queueMs = Math.min(Math.max(QUEUE_SHARE * timeoutMs, QUEUE_MS_MIN), QUEUE_MS_MAX);
+    const queueMs = Math.min(Math.max(REMOTE_QUEUE_SHARE * timeoutMs, REMOTE_QUEUE_MS_MIN), REMOTE_QUEUE_MS_MAX);
     this.#baseMs = Math.min(this.#baseMs, ms);
     this.#hasMissed = false;
     if (sentAtMs >= this.#roundEndMs) this.#endRound(ms);

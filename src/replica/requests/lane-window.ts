@@ -1,15 +1,16 @@
 /**
  * Limits the calls and bytes of one lane that its worker has taken and not yet applied or answered, so that a call waits
- * in the log for about QUEUE_MS at most. The others stay in the lane, from which the client can still withdraw them
+ * in the log for about LOG_QUEUE_MS at most. The others stay in the lane, from which the client can still withdraw them
  * (coordinator/calls/proposals.ts). One call at a time is timed, and each limit follows Little's law:
  *
- *   limit = amount in flight × target / latency          target = QUEUE_MS + 2 × the latency without load
+ *   limit = amount in flight × target / latency          target = LOG_QUEUE_MS + 2 × the latency without load
  *
  * The limit of calls protects the machine, and that of bytes the links and disks. The worker decides, and not the client,
  * so the pipeline stays full while the calling thread is busy.
  * @hot
  */
 import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
+import { LOG_QUEUE_MS } from '../../base/queueing.ts';
 import type { LaneReader } from '../../rings/lane-reader.ts';
 import {
   BOTTLENECK_DISK,
@@ -21,7 +22,6 @@ import {
   LANE_WINDOW_CALLS_WORD,
 } from '../../rings/layout.ts';
 
-export const QUEUE_MS = 200;
 /** A limit grows to at most this multiple of an amount that has been in flight. */
 const GROWTH_MAX = 4;
 /** A burst begins with this many calls, or with as many as took FIRST_WORK_MS recently if those are fewer. */
@@ -161,7 +161,7 @@ export class LaneWindow {
     if (values[UPDATED_AT] - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY]))
       this.#startOver(around);
     // The cost of the calls is known long before the timed one returns.
-    values[CALLS] = Math.min(values[CALLS], this.#callsIn(QUEUE_MS + 2 * values[BASE_LATENCY]));
+    values[CALLS] = Math.min(values[CALLS], this.#callsIn(LOG_QUEUE_MS + 2 * values[BASE_LATENCY]));
     const calls = (isOverdue ? Math.min(values[CALLS], inFlight) : values[CALLS]) | 0;
     reader.callsLeft = (calls - inFlight) | 0;
     reader.bytesLeft = (values[BYTES] - reader.takenBytes) | 0;
@@ -197,7 +197,7 @@ export class LaneWindow {
   /** The latency that the timed call may have. A smaller window would not shorten its wait for a long command. */
   #targetMs(): number {
     const values = this.#values;
-    return QUEUE_MS + 2 * (values[BASE_LATENCY] + Math.max(0, values[LONGEST_STEP_MS] - LONG_STEP_MS));
+    return LOG_QUEUE_MS + 2 * (values[BASE_LATENCY] + Math.max(0, values[LONGEST_STEP_MS] - LONG_STEP_MS));
   }
 
   /** True if the machine has run for most of the time since the timed call was taken. */
@@ -243,10 +243,10 @@ export class LaneWindow {
     }
     values[CALLS] = Math.max(1, Math.min(values[CALLS], SESSION_INFLIGHT_MAX));
     // A single stall must not make the client refuse the calls that have waited for its end.
-    values[LATENCY] = Math.max(0.8 * values[LATENCY], Math.min(ms, QUEUE_MS + 2 * values[LATENCY]));
+    values[LATENCY] = Math.max(0.8 * values[LATENCY], Math.min(ms, LOG_QUEUE_MS + 2 * values[LATENCY]));
     this.#publish(LANE_LATENCY_MS_WORD, values[LATENCY] | 0);
     const other = 2 * around.flushMs > ms ? BOTTLENECK_DISK : BOTTLENECK_PEERS;
-    if (4 * ms > QUEUE_MS) this.#publish(LANE_BOTTLENECK_WORD, isMachine ? BOTTLENECK_MACHINE : other);
+    if (4 * ms > LOG_QUEUE_MS) this.#publish(LANE_BOTTLENECK_WORD, isMachine ? BOTTLENECK_MACHINE : other);
   }
 
   /** An unchanged word is not written, so that its cache line stays shared with the client. */

@@ -1,7 +1,8 @@
 /** The window of a lane whose calls pass a link or a disk, which the test plays in virtual time. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FIRST_CALLS, LaneWindow, QUEUE_MS } from '../../../../src/replica/requests/lane-window.ts';
+import { LOG_QUEUE_MS } from '../../../../src/base/queueing.ts';
+import { FIRST_CALLS, LaneWindow } from '../../../../src/replica/requests/lane-window.ts';
 import { LaneReader } from '../../../../src/rings/lane-reader.ts';
 import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
@@ -70,7 +71,7 @@ test('a narrow link stays full, but holds only about the target, also after it h
     path.run(bytesPerMs === 256 ? 20_000 : 100, 2000);
     const { perSecond, slowestMs } = path.run(bytesPerMs > 10_000 ? 200 : 6000, 2000);
     assert.ok(perSecond > (0.9 * 1000 * bytesPerMs) / 1024, `${perSecond} calls per second at ${bytesPerMs}`);
-    assert.ok(slowestMs < 2 * QUEUE_MS, `a call took ${slowestMs} ms at ${bytesPerMs}`);
+    assert.ok(slowestMs < 2 * LOG_QUEUE_MS, `a call took ${slowestMs} ms at ${bytesPerMs}`);
   }
   assert.is(path.writer.words[LANE_BOTTLENECK_WORD], BOTTLENECK_PEERS);
 });
@@ -94,7 +95,7 @@ test('a single stall does not count as the latency that waiting calls must expec
   path.run(100, 1);
   path.delayMs = 5000;
   path.run(5100, 1);
-  assert.ok(path.writer.words[LANE_LATENCY_MS_WORD] < 2 * QUEUE_MS);
+  assert.ok(path.writer.words[LANE_LATENCY_MS_WORD] < 2 * LOG_QUEUE_MS);
 });
 
 test('a limit of calls that has grown starts over when it is no longer used', () => {
@@ -122,7 +123,7 @@ test('lost commands are sent again while the commands of others keep the machine
   const path = new Path();
   path.around.machineMs = path.around.clockMs;
   path.delayMs = 1e9;
-  path.run(2 * QUEUE_MS, 10);
+  path.run(2 * LOG_QUEUE_MS, 10);
   path.reader.rewind();
   path.run(2, 10);
   assert.is(path.reader.takenEnd[0], 11);

@@ -1,0 +1,24 @@
+/**
+ * The time for which work may wait at each stage between a caller and a machine. Calls have no fixed cost, so each stage
+ * measures how much work fits into its time. ARCHITECTURE.md draws the stages. The relations between the targets are
+ * asserted when the module loads.
+ */
+import { assert } from './assert.ts';
+
+/** A call may wait this long in the log, from which it cannot be withdrawn. The calls beyond that stay in their lane. */
+export const LOG_QUEUE_MS = 200;
+
+/** A leader takes no commands while a chosen slot has waited this long for its machine. */
+export const APPLY_LAG_MS_MAX = 250;
+
+/** The parcels of messages in flight hold about this much work together, so other calls may wait this long behind them. */
+export const PARCELS_MS = 500;
+
+/** The requests of a remote client may wait in the link and the node for this share of their timeout, within two bounds. */
+export const REMOTE_QUEUE_SHARE = 1 / 4;
+export const REMOTE_QUEUE_MS_MIN = 200;
+export const REMOTE_QUEUE_MS_MAX = 1000;
+
+assert(LOG_QUEUE_MS < APPLY_LAG_MS_MAX, 'lanes that keep to their windows must not stop the leader');
+assert(LOG_QUEUE_MS <= REMOTE_QUEUE_MS_MIN, "a remote client must be able to fill its lane's window");
+assert(LOG_QUEUE_MS + PARCELS_MS <= REMOTE_QUEUE_MS_MAX, "messages alone must not close a patient client's window");
