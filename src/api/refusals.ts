@@ -89,9 +89,11 @@ export interface WireDetails {
   /** The data of a query's error in the machine's codec, as base64. */
   encodedData?: string;
   issues?: readonly SchemaIssue[];
+  entry?: number;
+  overloaded?: true;
 }
 
-export function wireDetailsOf({ machineCode, issues, [ENCODED_DATA]: data }: Refusal): WireDetails {
+export function wireDetailsOf({ machineCode, issues, entry, overloaded, [ENCODED_DATA]: data }: Refusal): WireDetails {
   let length = 0;
   const fits = (issue: SchemaIssue): boolean => {
     if (length <= ISSUES_LENGTH_MAX) length += JSON.stringify(issue).length;
@@ -101,14 +103,18 @@ export function wireDetailsOf({ machineCode, issues, [ENCODED_DATA]: data }: Ref
     ...(machineCode !== undefined && { machineCode }),
     ...(data !== undefined && { encodedData: Buffer.from(data).toString('base64') }),
     ...(issues !== undefined && { issues: issues.filter(fits) }),
+    ...(entry !== undefined && { entry }),
+    ...(overloaded && { overloaded }),
   };
 }
 
 /** Adds the details that a node has sent to the error that stands for its answer. */
 export function withWireDetails(error: SynodError, details: WireDetails | null): SynodError {
-  const { machineCode, encodedData, issues } = details ?? {};
+  const { machineCode, encodedData, issues, entry, overloaded } = details ?? {};
   if (typeof machineCode === 'string' || typeof machineCode === 'number') error.machineCode = machineCode;
   if (Array.isArray(issues)) error.issues = issues;
+  if (typeof entry === 'number') error.entry = entry;
+  if (overloaded === true) error.overloaded = true;
   if (typeof encodedData !== 'string') return error;
   return withEncodedData(error, new Uint8Array(Buffer.from(encodedData, 'base64')));
 }

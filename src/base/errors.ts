@@ -143,6 +143,13 @@ export class SynodError extends Error {
   declare machineData?: unknown;
   /** For `ERR_SYNOD_VALUE`: why a command or value does not match its schema. */
   declare issues?: readonly SchemaIssue[];
+  /** For a call with several entries: the index of the entry that was refused. */
+  declare entry?: number;
+  /**
+   * True if the call had no effect because of overload: the shard is serving, but gets more calls than it can answer in
+   * time. It is absent during an outage.
+   */
+  declare overloaded?: true;
 
   constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
     super(message, options);
@@ -155,6 +162,12 @@ export class SynodError extends Error {
 /** Marks one error as retryable although its code is not. */
 export function asRetryable(error: SynodError): SynodError {
   return Object.assign(error, { retryable: true });
+}
+
+/** Marks a refusal as caused by overload. */
+export function asOverloaded(error: SynodError): SynodError {
+  error.overloaded = true;
+  return error;
 }
 
 /** True for the codes of a stopped replica, whose errors say individually whether a retry can succeed. */

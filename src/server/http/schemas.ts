@@ -174,6 +174,8 @@ export const SCHEMAS = {
         machineCode: { type: ['string', 'number'] },
         encodedData: STRING,
         issues: arrayOf(object({ message: STRING }, { path: arrayOf({ type: ['string', 'number'] }) })),
+        entry: INTEGER,
+        overloaded: BOOLEAN,
       },
     ),
   }),
