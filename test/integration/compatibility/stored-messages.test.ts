@@ -48,8 +48,9 @@ test('after a kill, pending messages and timers have their effect once, and ids 
 
 more('the same holds after a clean close', () => assertWhole('closed'));
 
-more('the same holds for release 0.7', async () => {
-  for (const form of ['killed', 'closed']) await assertWhole(form, {}, 'fd9428e6');
+more('the same holds for releases 0.7 and 0.9', async () => {
+  for (const commit of ['fd9428e6', '6128d894'])
+    for (const form of ['killed', 'closed']) await assertWhole(form, {}, commit);
 });
 
 more('the same holds if the first start changes the shard count', () =>

@@ -1,4 +1,4 @@
-/** Release 0.8 wrote this fixture through stored-refusals-main.ts. It must never be regenerated. */
+/** Releases 0.8 and 0.9 wrote these fixtures through stored-refusals-main.ts. They must never be regenerated. */
 import { rejects } from 'node:assert';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,11 +13,11 @@ import { LOTS, ROUNDS, writeAuctions } from './stored-refusals.ts';
 
 const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 
-const test = suite('terms, refusals and the time of a restore stored by release 0.8');
+const test = suite('terms, refusals and the time of a restore stored by releases 0.8 and 0.9');
 const more = effort(test.skip, test);
 
-function unpack({ root }: MachineModules) {
-  unpackFixture('refusals-27dd90b7.br', root);
+function unpack({ root }: MachineModules, commit: string) {
+  unpackFixture(`refusals-${commit}.br`, root);
   return { machine: writeAuctions(root, ENTRY), shards: 2, timeoutMs: 120_000, spinUs: 0 };
 }
 
@@ -34,23 +34,25 @@ async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>, round
   }
 }
 
-test('a restored node continues the terms of its snapshots, and keeps its refusals and the time of the restore', async () => {
-  using scratch = new MachineModules();
-  const options = { ...unpack(scratch), directory: scratch.data };
-  const { format, restoredAt } = JSON.parse(readFileSync(join(scratch.data, 'node.json'), 'utf8'));
-  assert.equal([format, typeof restoredAt], [6, 'number']);
-  const [port] = await freePorts(1);
-  await using node = await openNode<UntypedMachine>({ ...options, id: 1, members: `1@127.0.0.1:${port}` });
-  await assertWhole(node, ROUNDS);
-  assert.is(node.peers.members.restoredAt, restoredAt);
-});
+for (const commit of ['27dd90b7', '6128d894']) {
+  test(`a restored node of ${commit} continues the terms of its snapshots, and keeps its refusals and the time of the restore`, async () => {
+    using scratch = new MachineModules();
+    const options = { ...unpack(scratch, commit), directory: scratch.data };
+    const { format, restoredAt } = JSON.parse(readFileSync(join(scratch.data, 'node.json'), 'utf8'));
+    assert.equal([format, typeof restoredAt], [6, 'number']);
+    const [port] = await freePorts(1);
+    await using node = await openNode<UntypedMachine>({ ...options, id: 1, members: `1@127.0.0.1:${port}` });
+    await assertWhole(node, ROUNDS);
+    assert.is(node.peers.members.restoredAt, restoredAt);
+  });
 
-more('a backup restores with the data of its refusals', async () => {
-  using scratch = new MachineModules();
-  const options = { ...unpack(scratch), directory: join(scratch.root, 'restored'), replicas: 1 };
-  await restore(join(scratch.root, 'auctions.synod'), options.directory);
-  await using cluster = await openCluster<UntypedMachine>(options);
-  await assertWhole(cluster, ROUNDS.slice(0, 1));
-});
+  more(`a backup of ${commit} restores with the data of its refusals`, async () => {
+    using scratch = new MachineModules();
+    const options = { ...unpack(scratch, commit), directory: join(scratch.root, 'restored'), replicas: 1 };
+    await restore(join(scratch.root, 'auctions.synod'), options.directory);
+    await using cluster = await openCluster<UntypedMachine>(options);
+    await assertWhole(cluster, ROUNDS.slice(0, 1));
+  });
+}
 
 test.run();
