@@ -39,7 +39,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   ),
   m(APPLIER, 'this.#at += offset - this.#offset;', '', 'overload: a paused slot continues at its old address', PAUSES),
   m(APPLIER, 'this.commands = commands;', '', 'overload: a paused slot shows in the count of commands', SLICES),
-  m(RUNNER, ' && !applier.isPaused;', ';', 'overload: the commands of a paused slot are answered', SLICES),
+  m(RUNNER, ' && !isPaused;', ';', 'overload: the commands of a paused slot are answered', SLICES),
   m(
     'replica/worker/control-handler',
     'group.afterSlot(task)',
@@ -47,10 +47,20 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'overload: a paused slot is inspected',
     SLICES,
   ),
-  m('replica/snapshot/manager', ' || this.driver.applier.isMidSlot', '', 'overload: a paused slot cancels a snapshot', [
-    'unit/replica/snapshot/manager',
-  ]),
-  m('replica/worker/courier', ' || applier.isMidSlot', '', 'overload: the messages of a paused slot leave', COURIER),
+  m(
+    'replica/snapshot/manager',
+    ' || !this.driver.applier.isObservable',
+    '',
+    'overload: a paused slot cancels a snapshot',
+    ['unit/replica/snapshot/manager'],
+  ),
+  m(
+    'replica/worker/courier',
+    ' || !applier.isObservable',
+    '',
+    'overload: the messages of a paused slot leave',
+    COURIER,
+  ),
   m('replica/group/driver', 'wasPaused || ', '', 'overload: replies wait for the slots after theirs', SLICES),
   m(RUNNER, 'takesCommands && !isBehind', 'takesCommands', 'overload: a lagging leader takes commands', SLICES),
   m(

@@ -26,8 +26,8 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m('coordinator/relay', '1000 * PARCELS_MS', '1e9', 'simulated messages hold up all calls', LOAD),
   m(
     'replica/apply/applier',
-    'this.isPaused = false;\n        this.scanner?.cancel();',
-    'this.scanner?.cancel();',
+    "this.term = termOfImage(value);\n        this.phase = 'complete';",
+    "this.term = termOfImage(value); this.phase = this.#batch.count > 0 ? 'paused' : 'complete';",
     'a simulated restore continues the paused slot',
     PAUSES,
   ),

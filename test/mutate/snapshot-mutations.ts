@@ -155,7 +155,7 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/snapshot/manager',
-    'if (driver.applier.isRestoring)',
+    "if (driver.applier.phase === 'restoring')",
     'if (false)',
     'the log is applied to a machine that a damaged snapshot left half restored (S16)',
     ['unit/replica/snapshot/manager'],
@@ -210,7 +210,7 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     ['unit/storage/snapshot/file-store'],
   ),
   m(
-    'replica/snapshot/writer',
+    'replica/snapshot/restore',
     "code === 'ERR_SYNOD_SNAPSHOT_DAMAGED' || code === 'EIO'",
     'true',
     'an intact snapshot is discarded because the machine rejects it (S16)',

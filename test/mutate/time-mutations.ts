@@ -74,8 +74,8 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
   m(GUARD, ' || calendarEnd > this.#firstFreshSlot', '', 'a read at a node with a wrong clock never ends', GUARD_TESTS),
   m(
     GUARD,
-    'applier.takeEarliestDate();\n        applier.query',
-    'applier.query',
+    'applier.takeEarliestDate();\n        applier.queries.run',
+    'applier.queries.run',
     "a read is refused for another's key",
     GUARD_TESTS,
   ),

@@ -77,10 +77,10 @@ function compareStories(): void {
           if (cursor !== undefined) replica.apply(encodeTrim(0, cursor, deferred));
         const query = historyAfter(0);
         const bytes = Uint8Array.of(...query, ...new Uint8Array(-query.length & 7));
-        replica.applier.query(bytes, new Int32Array(bytes.buffer), 0, query.length, 1 << 20);
+        replica.applier.queries.run(bytes, new Int32Array(bytes.buffer), 0, query.length, 1 << 20);
         return [
           replica.applier.digest,
-          Buffer.from(replica.applier.queryBytes.subarray(0, replica.applier.queryLength)),
+          Buffer.from(replica.applier.queries.bytes.subarray(0, replica.applier.queries.length)),
         ];
       });
       for (const other of others) deepStrictEqual(other, changes);

@@ -42,7 +42,7 @@ function pausing(shard: MessageShard, sliceMs: number, meanwhile: () => void): M
   const slice = new TimeSlice(clock, sliceMs);
   const applyValue = applier.applyValue.bind(applier);
   Object.assign(applier, { slice }).applyValue = (bytes, _words, offset, length, slot) => {
-    for (let at = 0; at === 0 || applier.isPaused; at += 8) {
+    for (let at = 0; at === 0 || applier.phase === 'paused'; at += 8) {
       const moved = new Uint8Array(at + length + 8);
       moved.set(bytes.subarray(offset, offset + length), at);
       const [before, beganMs] = [[applier.digest, applier.commands], clock.ms[0]];
@@ -50,7 +50,7 @@ function pausing(shard: MessageShard, sliceMs: number, meanwhile: () => void): M
       applyValue(moved, new Int32Array(moved.buffer), at, length, slot, true);
       assert.ok(clock.ms[0] - beganMs <= sliceMs + 4, 'a call has overrun its slice');
       moved.fill(0xee);
-      if (!applier.isPaused) break;
+      if (applier.phase !== 'paused') break;
       assert.equal([applier.digest, applier.commands], before);
       meanwhile();
     }

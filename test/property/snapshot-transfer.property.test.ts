@@ -106,7 +106,7 @@ class Transfer {
     assert.ok(kept.equals(this.bytes.subarray(0, kept.length)), 'V2');
     assert.ok(this.medium.targets.filter(({ isAbandoned }) => !isAbandoned).length <= 1, 'V1');
     assert.is(this.kit.driver.appliedWatermark, this.receiver.installed > 0 ? WATERMARK : 0, 'V3, V4');
-    if (this.kit.applier.isRestoring) assert.throws(() => this.kit.applier.image(), /V6/);
+    if (this.kit.applier.phase === 'restoring') assert.throws(() => this.kit.applier.image(), /V6/);
     assert.is(this.kit.driver.replica.state.hasState, !this.receiver.isRestoring, 'V6');
   }
 }

@@ -40,7 +40,7 @@ export function addCosts(
 /** Call this before an iteration, and its result afterwards, to count what has happened to paused slots meanwhile. */
 export function countCrossings(groups: readonly LifeGroup[], counts: FaultCounts): () => void {
   const paused = groups
-    .filter(({ driver }) => driver.applier.isPaused)
+    .filter(({ driver }) => driver.applier.phase === 'paused')
     .map(({ driver }) => ({
       driver,
       role: driver.replica.state.role,
@@ -51,7 +51,7 @@ export function countCrossings(groups: readonly LifeGroup[], counts: FaultCounts
       counts.pausedSlot += 1;
       if (driver.replica.state.role !== role) counts.roleWhilePaused += 1;
       if (driver.replica.state.configuration.epoch !== epoch) counts.epochWhilePaused += 1;
-      if (driver.applier.isRestoring) counts.restoreWhilePaused += 1;
+      if (driver.applier.phase === 'restoring') counts.restoreWhilePaused += 1;
     }
   };
 }

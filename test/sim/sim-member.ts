@@ -311,7 +311,7 @@ export class SimMember {
     this.life?.device.crash();
     this.snapshots.crash(this.life?.groups);
     for (const { driver, forwarding } of this.life?.groups ?? []) {
-      if (driver.applier.isPaused) this.#counts.crashWhilePaused += 1;
+      if (driver.applier.phase === 'paused') this.#counts.crashWhilePaused += 1;
       this.#onWayBack[driver.groupId] = isOnWayBack(driver);
       this.#counts.forwardedRun += forwarding?.forwarder.sent ?? 0;
       this.#counts.forwardRewind += forwarding?.forwarder.rewinds ?? 0;

@@ -107,8 +107,8 @@ export class AppliedMachine {
     const payload = this.protocol.encodeQuery(key, query);
     const bytes = new Uint8Array((payload.length + 7) & ~7);
     bytes.set(payload);
-    this.applier.query(bytes, new Int32Array(bytes.buffer), 0, payload.length, Number.MAX_SAFE_INTEGER);
-    return this.protocol.decodeReply(this.applier.queryBytes.slice(0, this.applier.queryLength));
+    this.applier.queries.run(bytes, new Int32Array(bytes.buffer), 0, payload.length, Number.MAX_SAFE_INTEGER);
+    return this.protocol.decodeReply(this.applier.queries.bytes.slice(0, this.applier.queries.length));
   }
 
   /** Applies a switch to `version`, and calls `onPause` whenever the migration gives way to other work. */
@@ -136,7 +136,7 @@ export class AppliedMachine {
   #applyBatch({ bytes, words, offset, length }: BatchWriter, onPause = this.onPause): void {
     for (;;) {
       this.applier.applyValue(bytes, words, offset, length, this.#slot, true);
-      if (!this.applier.isMidSlot) break;
+      if (this.applier.isObservable) break;
       onPause();
       this.#slice?.reset();
     }

@@ -38,9 +38,9 @@ export class MarkedFollower {
   readonly #marker = new SlotMarker(this.#marks);
   readonly #log: Uint8Array[] = [];
   readonly #unapplied = new UnappliedSlots(this.#marks, {
-    answer: this.#follower.queryBytes,
+    answer: this.#follower.queries.bytes,
     run: (bytes, words, length) => {
-      this.#follower.query(bytes, words, 0, length, 1 << 10);
+      this.#follower.queries.run(bytes, words, 0, length, 1 << 10);
       return this.applied;
     },
   });
@@ -103,8 +103,8 @@ export class MarkedFollower {
   isCurrent(key: Uint8Array): boolean {
     const query = singleKey(KV_GET, key);
     const [own, current] = [this.#follower, this.#leader].map((applier) => {
-      applier.query(query, new Int32Array(query.buffer), 0, query.length, 1 << 10);
-      return applier.queryBytes.subarray(0, applier.queryLength).join();
+      applier.queries.run(query, new Int32Array(query.buffer), 0, query.length, 1 << 10);
+      return applier.queries.bytes.subarray(0, applier.queries.length).join();
     });
     return own === current;
   }

@@ -52,8 +52,8 @@ export class MessageShard extends AppliedMachine {
   #range({ from, to }: KeyRange, flags = 0): ReturnType<typeof readRange> {
     const query = Buffer.concat([sidecarPrefix(), encodeRange(from, to, 0, flags)]);
     const bytes = Uint8Array.of(...query, ...new Uint8Array(-query.length & 7));
-    this.applier.query(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
-    return readRange(this.applier.queryBytes.slice(0, this.applier.queryLength));
+    this.applier.queries.run(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
+    return readRange(this.applier.queries.bytes.slice(0, this.applier.queries.length));
   }
 
   /** Returns the first page of the failed messages. */

@@ -59,14 +59,14 @@ export class DateGuard {
     return false;
   }
 
-  /** Runs `Applier.query`. Returns REPLY_OK if its answer stands, WAIT, or the status with which it is refused. */
+  /** Runs `QueryRunner.run`. Returns REPLY_OK if its answer stands, WAIT, or the status with which it is refused. */
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): number {
     const driver = this.#driver;
     const { applier } = driver;
     const { calendarEnd } = applier;
     // Commands and other lanes have also left dates.
     applier.takeEarliestDate();
-    applier.query(bytes, words, offset, length, room);
+    applier.queries.run(bytes, words, offset, length, room);
     this.#waitedAt = -1;
     if (!this.#sawOverdueKey() || calendarEnd > this.#firstFreshSlot) return REPLY_OK;
     if (calendarEnd !== this.#lastCalendarEnd) {

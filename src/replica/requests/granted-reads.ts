@@ -43,10 +43,10 @@ export class GrantedReads implements GrantReaders {
     this.#marker = new SlotMarker(marks);
     this.#isKv = isKv;
     this.#unapplied = new UnappliedSlots(marks, {
-      answer: applier.queryBytes,
+      answer: applier.queries.bytes,
       run: (bytes, words, length) => {
-        applier.query(bytes, words, 0, length, REPLY_BYTES_MAX);
-        return applier.queryStatus === REPLY_OK ? driver.appliedWatermark : -1;
+        applier.queries.run(bytes, words, 0, length, REPLY_BYTES_MAX);
+        return applier.queries.status === REPLY_OK ? driver.appliedWatermark : -1;
       },
     });
   }
@@ -62,7 +62,7 @@ export class GrantedReads implements GrantReaders {
   onApplied(): void {
     const { appliedWatermark, applier, replica } = this.#driver;
     if (!this.#isKv || !replica.grant.hasAsked || appliedWatermark === this.#described) return;
-    if (!replica.state.hasState || applier.isRestoring || applier.isMidSlot) return;
+    if (!replica.state.hasState || !applier.isObservable) return;
     this.#described = appliedWatermark;
     this.#marker.describe(applier, appliedWatermark);
   }

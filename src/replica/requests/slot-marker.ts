@@ -117,6 +117,6 @@ function writesNoKey(type: number): boolean {
 }
 
 function parksOnlyJobs(applier: Applier): boolean {
-  applier.query(ONLY_JOBS, ONLY_JOBS_WORDS, 0, ONLY_JOBS.length, REPLY_BYTES_MAX);
-  return applier.queryStatus === REPLY_OK && applier.queryBytes[0] === KV_OK;
+  applier.queries.run(ONLY_JOBS, ONLY_JOBS_WORDS, 0, ONLY_JOBS.length, REPLY_BYTES_MAX);
+  return applier.queries.status === REPLY_OK && applier.queries.bytes[0] === KV_OK;
 }

@@ -40,10 +40,11 @@ import type { SnapshotStore } from '../../storage/snapshot/store.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { SnapshotReceiver } from './receiver.ts';
+import { isDamage, readContext, readMachine, restoreSnapshot } from './restore.ts';
 import { SnapshotSchedule } from './schedule.ts';
 import { FETCH_FROM, SnapshotSender } from './sender.ts';
 import type { SnapshotThrottle } from './throttle.ts';
-import { isDamage, readContext, readMachine, restoreSnapshot, SnapshotWriter } from './writer.ts';
+import { SnapshotWriter } from './writer.ts';
 
 /**
  * A replica that is missing the snapshot for its truncated log asks a peer for a snapshot at this interval, in ticks.
@@ -204,7 +205,7 @@ export class SnapshotManager {
     }
     if (isWhole) {
       // A damaged snapshot may have been partly restored, so reset the machine before the log is replayed.
-      if (driver.applier.isRestoring) {
+      if (driver.applier.phase === 'restoring') {
         if (!Array.isArray(blank)) throw blank.failure;
         for (const _step of driver.applier.restore(blank.values()));
       }
@@ -378,7 +379,7 @@ export class SnapshotManager {
     this.#awaitsPermit = false;
     if (!isDue && !this.#isAsked) return;
     const isReceiving = this.receiver.isBusy && !this.receiver.isSilent;
-    if (this.writer.isBusy || isReceiving || replica.state.lacksImage || this.driver.applier.isMidSlot) return;
+    if (this.writer.isBusy || isReceiving || replica.state.lacksImage || !this.driver.applier.isObservable) return;
     // Just after startup, the slots that follow the last snapshot are not applied yet, so a new snapshot would look
     // unnecessary. Wait for them to be applied instead of skipping the snapshot.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;

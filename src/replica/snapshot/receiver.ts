@@ -30,8 +30,9 @@ import {
   type SnapshotTarget,
 } from '../../storage/snapshot/store.ts';
 import type { GroupDriver } from '../group/driver.ts';
+import { isDamage, readContext, readMachine, restoreSnapshot, type SnapshotContext } from './restore.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PARTS } from './sender.ts';
-import { giveUp, isDamage, readContext, readMachine, restoreSnapshot, type SnapshotContext } from './writer.ts';
+import { giveUp } from './writer.ts';
 
 /**
  * The bounds of the timeout after which snapshot parts are requested again. The timeout adapts to the round-trip time.

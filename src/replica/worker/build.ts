@@ -127,7 +127,7 @@ export async function buildWorker(
       clockMs: clock.ms,
       ringClient,
       report: () => {
-        builder.report(hosts);
+        builder.reporter.report(hosts);
         verification.look(hosts);
       },
       tickMs: data.tuning.tickMs,

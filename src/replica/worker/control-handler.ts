@@ -107,9 +107,10 @@ export class ControlHandler {
     }
   }
 
+  /** Only a pause is awaited. A migration or a restore may take long, so a task reports those to its caller. */
   #betweenSlots(groupId: number, task: () => void): void {
     const group = this.#worker.host.group(groupId);
-    if (group?.driver.applier.isPaused === true && group.isRunning) group.afterSlot(task);
+    if (group?.driver.applier.phase === 'paused' && group.isRunning) group.afterSlot(task);
     else task();
   }
 
@@ -152,7 +153,7 @@ export class ControlHandler {
     let shard: TrackedShard | undefined;
     if (driver !== undefined) {
       const { applier, appliedWatermark: applied, border } = driver;
-      const isWhole = !applier.isRestoring && !applier.isMidSlot && !driver.replica.state.lacksImage;
+      const isWhole = applier.isObservable && !driver.replica.state.lacksImage;
       if (isFinal) applier.beforeFinalSnapshot();
       const changes = wantsChanges && isWhole ? applier.changes() : undefined;
       if (bytesMax !== undefined) applier.trackChanges(isWhole ? bytesMax : 0);
@@ -188,15 +189,21 @@ export class ControlHandler {
     const driver = this.#worker.host.group(groupId)?.driver;
     if (driver === undefined) return;
     const applier = driver.applier;
-    if (applier.isRestoring) {
+    if (applier.phase === 'restoring') {
       const reply = new TextEncoder().encode(REPLICA_IS_RESTORING);
       this.#post({ kind: 'inspected', requestId, status: REPLY_QUERY_FAILED, applied: driver.appliedWatermark, reply });
       return;
     }
     const bytes = new Uint8Array((query.length + 7) & ~7);
     bytes.set(query);
-    applier.query(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
-    const reply = applier.queryBytes.slice(0, applier.queryLength);
-    this.#post({ kind: 'inspected', requestId, status: applier.queryStatus, applied: driver.appliedWatermark, reply });
+    applier.queries.run(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
+    const reply = applier.queries.bytes.slice(0, applier.queries.length);
+    this.#post({
+      kind: 'inspected',
+      requestId,
+      status: applier.queries.status,
+      applied: driver.appliedWatermark,
+      reply,
+    });
   }
 }

@@ -60,7 +60,7 @@ export class Courier {
     if (this.#unconfirmed !== undefined) return this.#handOver(this.#unconfirmed);
     const outbox = this.#outbox;
     const { applier, replica } = this.#parts.driver;
-    if (outbox.pending === 0 || applier.isMidSlot) return 0;
+    if (outbox.pending === 0 || !applier.isObservable) return 0;
     if (this.#isTakeoverDue) return this.#takeOver();
     if (outbox.sent === this.#seen || !replica.isLeader) return 0;
     this.#seen = outbox.sent;
@@ -99,8 +99,8 @@ export class Courier {
 
   #collect(targets: Iterable<number>): number {
     const { driver, source, payloadBytesMax } = this.#parts;
-    const { applier, replica } = driver;
-    if (applier.isRestoring || !replica.state.configuration.isMember) return 0;
+    const { replica } = driver;
+    if (!replica.state.configuration.isMember) return 0;
     const parcels: Parcel[] = [];
     for (const target of targets) {
       if (this.#busy.has(target)) continue;
@@ -120,7 +120,7 @@ export class Courier {
   #handOver({ parcels, restores }: { parcels: Parcel[]; restores: number }): number {
     const { driver, source, post } = this.#parts;
     // Agreement after a snapshot was installed says nothing about the state that it replaced.
-    const isReplaced = driver.applier.isRestoring || source.restores !== restores;
+    const isReplaced = driver.applier.phase === 'restoring' || source.restores !== restores;
     if (!isReplaced && !driver.confirmation.isConfirmed) return 0;
     this.#unconfirmed = undefined;
     if (isReplaced) for (const { target } of parcels) this.onRelayed(target, false);

@@ -1,18 +1,12 @@
 /**
- * Builds a worker's groups and reports their status. Each group first gets a driver with its machine and sessions, and,
+ * Builds a worker's groups. Each group first gets a driver with its machine and sessions, and,
  * once the WAL is recovered, a runner with its lanes and snapshots.
  */
 
 import { join } from 'node:path';
 import { isMainThread } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
-import {
-  KEY_HEADROOM_BYTES,
-  LOG_SEGMENT_BYTES,
-  MEMORY_PERCENT_MAX,
-  QUIESCE_TICKS,
-  RETRY_TICKS,
-} from '../../base/limits.ts';
+import { KEY_HEADROOM_BYTES, LOG_SEGMENT_BYTES, QUIESCE_TICKS, RETRY_TICKS } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
@@ -25,22 +19,9 @@ import { measureVolume, type VolumeSpace } from '../../platform/free-space.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../rings/doorbell.ts';
 import { KeyMarks } from '../../rings/key-marks.ts';
-import {
-  DOUBT_NONE,
-  DOUBT_UNCONFIRMED,
-  GROUP_ERROR_FORKED,
-  GROUP_ERROR_INVARIANT,
-  GROUP_ERROR_LOG,
-  GROUP_ERROR_MACHINE,
-  GROUP_ERROR_NONDETERMINISTIC,
-  ROLE_FOLLOWER,
-  ROLE_JOINING,
-  ROLE_REJOINING,
-  ROLE_REMOVED,
-} from '../../rings/layout.ts';
-import { MemoryGauge } from '../../rings/memory-gauge.ts';
+import { DOUBT_NONE, DOUBT_UNCONFIRMED, ROLE_FOLLOWER, ROLE_REJOINING } from '../../rings/layout.ts';
 import { StageTimes } from '../../rings/stage-times.ts';
-import { StatusReader, StatusWriter, windowIdOf } from '../../rings/status-block.ts';
+import { StatusReader, type StatusWriter, windowIdOf } from '../../rings/status-block.ts';
 import { FileSnapshotStore } from '../../storage/snapshot/file-store.ts';
 import type { Crc, SnapshotName } from '../../storage/snapshot/format.ts';
 import { MemorySnapshotStore, volatileInterval } from '../../storage/snapshot/memory-store.ts';
@@ -52,7 +33,6 @@ import { SessionTable } from '../apply/session-table.ts';
 import { SLICE_MS, TimeSlice } from '../apply/time-slice.ts';
 import { DivergenceError } from '../group/divergence-guard.ts';
 import { GroupDriver } from '../group/driver.ts';
-import { ForkError, forkWarning } from '../group/history-guard.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { Forwarding } from '../requests/forwarding.ts';
@@ -65,16 +45,13 @@ import { busyInterval, durableInterval } from '../snapshot/schedule.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { fittingInterval } from '../snapshot/volume.ts';
 import { Courier } from './courier.ts';
-import { DivergenceRecord } from './divergence-record.ts';
+import { GroupReporter } from './group-reporter.ts';
 import { GroupRunner } from './group-runner.ts';
-import { HeapMeter, threadHeap } from './heap-meter.ts';
 import { MachineReporter } from './machine-reporter.ts';
 import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
 import { CheckpointWriter, verifyReplay } from './replay-check.ts';
-import { type GroupScheduler, LogFailure } from './scheduler.ts';
 import { StageTimer } from './stage-timer.ts';
-import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
-import { StoreMeter } from './store-meter.ts';
+import type { StartProgress } from './status-reporter.ts';
 import { VersionSwitcher } from './version-switcher.ts';
 export interface WorkerClock extends DriverClock {
   /**
@@ -83,12 +60,6 @@ export interface WorkerClock extends DriverClock {
   countsSuspend: boolean;
 }
 
-/**
- * A membership change is reported twice: when the new epoch begins, and when the epoch is "founded", meaning that
- * removed members may shut down. `#founded` stores the last reported epoch number, plus this fraction after the second
- * report.
- */
-const FOUNDED = 0.5;
 /**
  * Each start of a worker has its own range of this many snapshot task ids, so a late response to a task from before a
  * restart matches no new task.
@@ -177,7 +148,7 @@ export class GroupBuilder {
   readonly #bulk: BulkCopy;
   readonly #clock: WorkerClock;
   readonly #createMachine: HostedFactory;
-  readonly #notifyClient: () => void;
+  readonly reporter: GroupReporter;
   readonly #post: Post;
   readonly progress: StartProgress;
   readonly #replyMemory: ReplyMemory;
@@ -190,29 +161,12 @@ export class GroupBuilder {
   readonly #simulation: SimulationPorts;
   /** Undefined outside a simulation. */
   readonly #hasCosts: boolean | undefined;
-  readonly #hasOwnHeap: boolean;
   #publishIds = 0;
   #volume: VolumeSpace | undefined;
   #volumeAtMs = Number.NEGATIVE_INFINITY;
-  readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, HostedMachine>();
-  readonly #gauge: MemoryGauge;
   readonly #idleBudget = new IdleBudget();
-  readonly #divergences = new Map<GroupId, DivergenceRecord>();
-  readonly #stores = new Map<GroupId, StoreMeter>();
-  /** Undefined unless the machine has a plain state. */
-  #heap: HeapMeter | undefined;
-  readonly #storeBytes = (): number => {
-    let bytes = 0;
-    for (const store of this.#stores.values()) bytes += store.bytes;
-    return bytes;
-  };
-  /**
-   * For each group, the number of the last membership epoch that was reported to the application thread. FOUNDED (0.5)
-   * is added if the report said that removed members may shut down.
-   */
-  readonly #founded = new Map<GroupId, number>();
 
   constructor(options: GroupBuilderOptions) {
     const { data, clock } = options;
@@ -220,19 +174,18 @@ export class GroupBuilder {
     this.#clock = clock;
     // Each WAL's scheduler uses the slice once per iteration.
     this.#slice = new TimeSlice(clock, SLICE_MS / data.logs.length);
-    this.#gauge = new MemoryGauge(data.clientDoorbell);
     this.#stages = data.tuning.timeStages === false ? undefined : new StageTimer(clock, new StageTimes(data.block));
     this.#turn = new SnapshotThrottle(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
     this.#simulation = options.simulation ?? {};
     this.#hasCosts = options.simulation && options.simulation.hasCosts === true;
-    this.#hasOwnHeap = !isMainThread && options.simulation === undefined && data.given === undefined;
+    const hasOwnHeap = !isMainThread && options.simulation === undefined && data.given === undefined;
+    this.reporter = new GroupReporter(options, hasOwnHeap);
     this.#checksum = options.checksum;
     this.#addon = options.addon;
     this.#replyMemory = options.replyMemory ?? makeReplyMemory();
     this.#transport = options.transport;
     this.#bulk = options.bulk;
     this.#createMachine = options.createMachine;
-    this.#notifyClient = options.notifyClient;
     this.#post = options.post;
     this.progress = options.progress;
   }
@@ -250,9 +203,7 @@ export class GroupBuilder {
     const { heartbeatTicks, electionTimeoutTicks, electionJitterTicks, windowSlotsMax } = data.tuning;
     const { leaseMs, clockDriftPpm: driftPpm, countsSuspend = this.#clock.countsSuspend } = data.tuning;
     const { timing, prngOf, outboxOf, observerOf } = this.#simulation;
-    const status = this.#observer(groupId, group.status);
-    status.measure = this.#meter(group, machine);
-    status.onFork = (nodeId) => this.#post({ kind: 'warning', message: forkWarning(groupId, nodeId) });
+    const status = this.reporter.add(group, machine);
     const marks = KeyMarks.of(group.status);
     // The kv machine alone never pauses, because callers read it on their own threads between slots.
     const slice = (this.#hasCosts ?? machine.user !== undefined) ? this.#slice : undefined;
@@ -289,21 +240,6 @@ export class GroupBuilder {
     return driver;
   }
 
-  /** Returns the function that measures the memory of a group's state. */
-  #meter({ groupId, status }: GroupData, machine: HostedMachine): StatusObserver['measure'] {
-    const { snapshots } = this.#data;
-    const store = new StoreMeter(machine, status, this.#gauge, snapshots.directory !== '' && snapshots.everyBytes > 0);
-    this.#stores.set(groupId, store);
-    // Only a thread of its own has a heap that says something about the state. Simulated workers share one.
-    if (machine.user?.plainState !== undefined && this.#hasOwnHeap)
-      this.#heap ??= new HeapMeter(threadHeap(), status, this.#gauge);
-    store.measure(0);
-    return (appliedWatermark) => {
-      store.measure(appliedWatermark);
-      this.#heap?.onApplied();
-    };
-  }
-
   /**
    * Creates a group's runner after WAL recovery. Serial numbers of leaderships continue from the value in the group's
    * shared status block, so that clients never mistake a leadership from before a worker restart for a new one.
@@ -312,7 +248,7 @@ export class GroupBuilder {
     const { tuning } = this.#data;
     this.progress.goOn();
     const serial = new StatusReader(group.status).leadership;
-    const status = this.#status.get(group.groupId) as StatusWriter;
+    const status = this.reporter.statusOf(group.groupId);
     status.clear();
     status.setRole(driver.replica.state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
     driver.attachLog(log);
@@ -327,7 +263,7 @@ export class GroupBuilder {
     status.setDoubt(
       driver.divergence.isInDoubt || replayFailure instanceof DivergenceError ? DOUBT_UNCONFIRMED : DOUBT_NONE,
     );
-    this.#stores.get(group.groupId)?.measure(driver.appliedWatermark);
+    this.reporter.storeOf(group.groupId).measure(driver.appliedWatermark);
     const host = new GroupRunner({
       switcher: new VersionSwitcher(driver, log, setup),
       reporter: new MachineReporter(driver, snapshots, this.#post, this.#makeIdleSnapshots(driver)),
@@ -360,7 +296,7 @@ export class GroupBuilder {
    * group is returned: the machine has thrown, or the replica had diverged and still has the same state.
    */
   *#replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): Generator<void, Error | undefined> {
-    const record = this.#openDivergenceRecord(driver);
+    const record = this.reporter.openDivergenceRecord(driver);
     const isAccepted = this.#data.machineSetup?.acceptChangedReplies === true;
     // The snapshot keeps the next start from replaying those commands and finding the mismatch again.
     if (isAccepted) snapshots?.request();
@@ -377,15 +313,6 @@ export class GroupBuilder {
     }
   }
 
-  #openDivergenceRecord(driver: GroupDriver): DivergenceRecord | undefined {
-    const { directory } = this.#data.snapshots;
-    if (directory === '') return undefined;
-    const warn = (message: string): void => this.#post({ kind: 'warning', message });
-    const record = new DivergenceRecord(driver, join(directory, `group-${driver.groupId}`), warn);
-    this.#divergences.set(driver.groupId, record);
-    return record;
-  }
-
   #makeCourier(driver: GroupDriver, status: StatusWriter): Courier | undefined {
     const source = this.#machines.get(driver.groupId)?.user?.messages;
     if (source === undefined) return undefined;
@@ -398,7 +325,7 @@ export class GroupBuilder {
   #makeIdleSnapshots(driver: GroupDriver): IdleSnapshots | undefined {
     const { machineSetup, snapshots } = this.#data;
     if (machineSetup?.checksReplay !== true || snapshots.everyBytes + snapshots.everyMs === 0) return undefined;
-    const store = this.#stores.get(driver.groupId) as StoreMeter;
+    const store = this.reporter.storeOf(driver.groupId);
     return new IdleSnapshots(driver, this.#idleBudget, () => store.bytes);
   }
 
@@ -494,7 +421,7 @@ export class GroupBuilder {
       warn: (message) => this.#post({ kind: 'warning', message }),
       claimKeys: (watermark) => this.#claimKeys({ clusterId, group: groupId, watermark }),
       onRestoring: (bytes, total) => this.progress.report('snapshot', bytes, total),
-      onFailure: (reason) => this.#status.get(groupId)?.setSnapshotFailure(reason),
+      onFailure: (reason) => this.reporter.statusOf(groupId).setSnapshotFailure(reason),
       ...where,
     });
   }
@@ -506,110 +433,7 @@ export class GroupBuilder {
     return loaded && (() => store.adoptAtRestore(loaded));
   }
 
-  #observer(groupId: GroupId, block: SharedArrayBuffer): StatusObserver {
-    const status = new StatusWriter(block);
-    this.#status.set(groupId, status);
-    return new StatusObserver(status, this.#notifyClient, (memberIndex, slot) => {
-      if (memberIndex < 0) this.#divergences.get(groupId)?.note('dispute');
-      this.#post({ kind: 'deviates', groupId, memberIndex, slot });
-    });
-  }
-
   sessionsOf(groupId: GroupId): SessionTable {
     return this.#sessions.get(groupId) as SessionTable;
   }
-
-  stopped(group: GroupRunner, error: unknown): void {
-    const status = this.#status.get(group.groupId) as StatusWriter;
-    const slot = group.stoppedAt;
-    if (error instanceof MachineFailure) {
-      status.setFailureDetails(error.details);
-      group.driver.onOvertaken = () => this.#divergences.get(group.groupId)?.note('replies');
-    }
-    if (error instanceof MachineFailure) status.setError(GROUP_ERROR_MACHINE, slot, -1);
-    else if (error instanceof LogFailure) status.setError(GROUP_ERROR_LOG, slot, -1);
-    else if (error instanceof ForkError) status.setError(GROUP_ERROR_FORKED, slot, -1);
-    else if (error instanceof DivergenceError) {
-      this.#divergences.get(group.groupId)?.note(error.evidence);
-      status.setError(GROUP_ERROR_NONDETERMINISTIC, error.slot, this.#data.memberIndex);
-    } else status.setError(GROUP_ERROR_INVARIANT, slot, -1);
-    const message = error instanceof Error ? `${error.message} ${String(error.cause ?? '')}` : String(error);
-    this.#post({
-      kind: 'warning',
-      message: `shard ${group.groupId} stopped on replica ${this.#data.memberIndex} at slot ${slot}: ${message}`,
-    });
-    this.#notifyClient();
-  }
-
-  makeLogReporter({ log, groups }: HostedLog): LogReporter {
-    const { memberIndex } = this.#data;
-    const name = `replica ${memberIndex} (${log.directory === '' ? 'in memory' : log.directory})`;
-    const statuses = groups.map(({ groupId }) => this.#status.get(groupId) as StatusWriter);
-    return new LogReporter(statuses, name, this.#clock, (message) => this.#post({ kind: 'warning', message }));
-  }
-
-  /**
-   * Called once per tick. Updates the groups' status in shared memory, and writes the digests of their state machine
-   * replies to the WAL when that is due.
-   */
-  report(hosts: readonly GroupScheduler[]): void {
-    for (let i = 0; i < hosts.length; i++) this.#reportLog(hosts[i] as GroupScheduler);
-    this.#heap?.measure(this.#storeBytes);
-  }
-
-  /** Writes the statistics of one WAL, and the state of each of its active groups, to the shared status blocks. */
-  #reportLog({ log, groups, active }: GroupScheduler): void {
-    // The WAL's statistics are stored only in the status block of its first group. Idle groups are not visited below,
-    // so their status keeps its previous values.
-    const first = this.#status.get((groups[0] as GroupRunner).groupId) as StatusWriter;
-    first.setLog(log.submissions, log.appendedPosition);
-    first.setLogKept(log.appendedPosition - log.firstPosition);
-    for (let i = 0; i < active.length; i++) {
-      const group = active[i] as GroupRunner;
-      this.#reportGroup(group);
-      if (!group.isRunning) continue;
-      group.reporter?.report(this.#clock.ms);
-      group.courier?.tick();
-      group.checkpoints?.write(this.#clock.ms);
-      this.#divergences.get(group.groupId)?.tick(group.snapshots);
-    }
-  }
-
-  #reportGroup({ groupId, driver, snapshots, isRunning }: GroupRunner): void {
-    const status = this.#status.get(groupId) as StatusWriter;
-    if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
-    if ((this.#stores.get(groupId) as StoreMeter).tick()) snapshots?.request();
-    if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
-    if (isRunning) status.setForked(driver.history.checkMismatch());
-    const { leaderHint } = driver.replica.state;
-    if (status.leaderHint !== leaderHint) {
-      status.setLeaderHint(leaderHint);
-      this.#notifyClient();
-    }
-    if (driver.replica.isLeader) status.setPayloads(driver.replica.state.payloads);
-    if (isRunning) this.#reportEpoch(driver, status);
-  }
-
-  /**
-   * Reports a group's membership to the application thread. Each membership change is reported when it takes effect,
-   * and again once the removed members may shut down.
-   */
-  #reportEpoch({ groupId, replica, border }: GroupDriver, status: StatusWriter): void {
-    const { state, epochs } = replica;
-    const isNewlyRemoved = state.hasLeft && status.role !== ROLE_REMOVED;
-    if (!state.configuration.isMember) status.setRole(state.hasLeft ? ROLE_REMOVED : ROLE_JOINING);
-    else if (status.role === ROLE_JOINING) status.setRole(state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
-    if (isNewlyRemoved) this.#notifyClient();
-    const { members } = border;
-    if (members === undefined) return;
-    const epochWord = members.epoch + (epochs.isFounded ? FOUNDED : 0);
-    if (this.#founded.get(groupId) === epochWord) return;
-    this.#founded.set(groupId, epochWord);
-    this.#post({ kind: 'members', groupId, set: members, isFounded: epochs.isFounded });
-  }
-}
-
-/** True if the state machine uses more than MEMORY_PERCENT_MAX of the most that one shard can hold. */
-function isStateFull(machine: HostedMachine): boolean {
-  return 100 * machine.memoryShare() > MEMORY_PERCENT_MAX;
 }

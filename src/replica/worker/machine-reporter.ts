@@ -105,7 +105,7 @@ export class MachineReporter {
   /** Ends a request for a hash if the last one is current, or if there can be none. */
   #answerWithoutHashing(scanner: StateScanner): void {
     const { applier, appliedWatermark: watermark, groupId } = this.#driver;
-    if (applier.isRestoring || applier.isMidSlot) return;
+    if (!applier.isObservable) return;
     const hasNone = !applier.isComparable || !scanner.isHashable;
     if (hasNone) this.#post({ kind: 'stateHash', groupId, watermark, hash: undefined });
     if (hasNone || scanner.hasShared(watermark)) scanner.isAsked = false;

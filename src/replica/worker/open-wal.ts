@@ -83,12 +83,12 @@ export function* openHostedLog(
   const groups: GroupRunner[] = [];
   for (const group of hosted.groups)
     groups.push(yield* builder.makeHost(group, drivers.get(group.groupId) as GroupDriver, log.log, hosted.log));
-  const reporter = builder.makeLogReporter(hosted);
+  const reporter = builder.reporter.makeLogReporter(hosted);
   const host = new GroupScheduler(
     log.log,
     transport,
     groups,
-    (group, error) => builder.stopped(group, error),
+    (group, error) => builder.reporter.stopped(group, error),
     reporter,
     new WakeupBitmap(data.block),
     data.shards,

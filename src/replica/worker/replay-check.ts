@@ -44,8 +44,10 @@ export class CheckpointWriter {
   write(clockMs: Float64Array): void {
     const { appliedWatermark, applier } = this.#driver;
     const { scanner } = applier;
+    // The digest of the last complete slot can be logged during a pause or a migration, but a restore replaces it.
+    if (applier.phase === 'restoring') return;
     // A hash does not wait, because it may stop this replica. Only its checkpoint shows that a rollback has repaired it.
-    if ((clockMs[0] < this.#dueMs[0] && scanner?.unlogged === undefined) || applier.isRestoring) return;
+    if (clockMs[0] < this.#dueMs[0] && scanner?.unlogged === undefined) return;
     if (applier.isComparable) scanner?.hashIfCheap(appliedWatermark, clockMs);
     if (scanner?.unlogged !== undefined) {
       this.#append(scanner.unlogged.watermark, (scanner.unlogged.hash >>> 0) + 1, clockMs);

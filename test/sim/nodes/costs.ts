@@ -48,7 +48,7 @@ export function costHooks(world: () => World): [target: object, methods: Record<
   const runnerHooks = {
     execute(this: GroupRunner) {
       const done = execute.call(this);
-      if (this.driver.applier.isPaused) world().onPause?.(this);
+      if (this.driver.applier.phase === 'paused') world().onPause?.(this);
       return done;
     },
   };

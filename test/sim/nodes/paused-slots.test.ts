@@ -42,7 +42,7 @@ class Scene {
   }
 
   isPaused(host: Host): boolean {
-    return this.runnerAt(host)?.driver.applier.isPaused === true;
+    return this.runnerAt(host)?.driver.applier.phase === 'paused';
   }
 
   send(host: Host, count: number): Promise<void> {

@@ -123,7 +123,7 @@ export class ReplicaOracle {
         const { commands } = this;
         const result = applyValue.apply(this, value);
         const oracle = ReplicaOracle.current;
-        if (oracle === undefined || driver?.applier !== this || this.isPaused) return result;
+        if (oracle === undefined || driver?.applier !== this || this.phase === 'paused') return result;
         // A migration may set a time to live, as a command may.
         const isSwitch = this.version.switchSlot === value[4];
         oracle.#checkTime(this, driver.groupId, value, this.commands > commands || isSwitch);

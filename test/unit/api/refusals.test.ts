@@ -40,7 +40,7 @@ function errorsOf(replica: AppliedMachine): SynodError[] {
   const { applier, protocol } = replica;
   // The helper reads the text of a failed query as a reply.
   caught(() => replica.read('a'));
-  const ofQuery = () => replyError(applier.queryStatus, true, applier.queryBytes, 0, applier.queryLength);
+  const ofQuery = () => replyError(applier.queries.status, true, applier.queries.bytes, 0, applier.queries.length);
   const ofQueries = [ofQuery(), readError(encodeError(ofQuery()))].map(protocol.decodeError) as SynodError[];
   return [caught(() => replica.propose('a', 1)), ...ofQueries];
 }

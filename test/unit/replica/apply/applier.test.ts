@@ -312,8 +312,8 @@ test('a SynodError that the machine throws is wrapped in one MachineFailure', ()
 test('any thrown value or invalid reply length fails only that query', () => {
   const ask = (query: StateMachine['query']): [number, number] => {
     const applier = new Applier(hosted({ ...noMachine, query }), new SessionTable());
-    applier.query(new Uint8Array(8), new Int32Array(2), 0, 1, 100);
-    return [applier.queryStatus, applier.queryLength];
+    applier.queries.run(new Uint8Array(8), new Int32Array(2), 0, 1, 100);
+    return [applier.queries.status, applier.queries.length];
   };
   for (const length of [-1, 2.5, 101, Number.NaN]) {
     const answer = (_query: Command, reply: Reply): void => {
@@ -365,7 +365,7 @@ test('V6: during a restore, applying, querying and taking an image are refused',
   assert.not(steps.next().done);
   assert.equal([rig.applier.digest, rig.applier.logTimeMs, rig.applier.knowsDigestAt(1)], [0, 3, false]);
   assert.throws(() => rig.apply(batch(80)), /V6/);
-  assert.throws(() => rig.applier.query(bytes(1), new Int32Array(1), 0, 1, 8), /V6/);
+  assert.throws(() => rig.applier.queries.run(bytes(1), new Int32Array(1), 0, 1, 8), /V6/);
   assert.throws(() => rig.applier.image(), /V6/);
   assert.ok(steps.next().done);
   const { digest, logTimeMs, commands } = rig.applier;
@@ -383,8 +383,8 @@ test('a query bypasses the log, and one that throws or has an oversized reply fa
   const ask = (question: Uint8Array, room: number): [number, string] => {
     const memory = new Uint8Array(64);
     memory.set(question, 16);
-    rig.applier.query(memory, new Int32Array(memory.buffer), 16, question.length, room);
-    const { queryBytes, queryLength, queryStatus } = rig.applier;
+    rig.applier.queries.run(memory, new Int32Array(memory.buffer), 16, question.length, room);
+    const { bytes: queryBytes, length: queryLength, status: queryStatus } = rig.applier.queries;
     return [queryStatus, Buffer.from(queryBytes.slice(0, queryLength)).toString('latin1')];
   };
   assert.equal(ask(bytes(65, 66, 67), 100), [REPLY_OK, 'ABC']);

@@ -61,7 +61,7 @@ test('replies, reads, inspections and the published figures wait for the end of 
   const before = [applier.digest, applier.commands];
   let replies = 0;
   const commands = range(100).map((id) => writer.propose(call(id, 1)).finally(() => replies++));
-  await worker.until(() => applier.isPaused);
+  await worker.until(() => applier.phase === 'paused');
   const read = reader.propose(call(0, 0));
   const posted: WorkerMessage[] = [];
   const waiting: ControlMessage[] = [{ kind: 'inspect', requestId: 1, groupId: 0, query: call(0, 0) }];
@@ -87,7 +87,7 @@ test('a slot is answered before the next one begins', async () => {
   using worker = new CostlyWorker();
   const writer = await worker.caller();
   const first = range(25).map((id) => writer.propose(call(id, 1)));
-  await worker.until(() => worker.host.groups[0].driver.applier.isPaused);
+  await worker.until(() => worker.host.groups[0].driver.applier.phase === 'paused');
   const second = range(100).map((id) => writer.propose(call(id, 1)));
   await worker.settle(first);
   assert.is(worker.machines[0].applied.length, 25);

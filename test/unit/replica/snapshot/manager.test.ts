@@ -480,10 +480,10 @@ test('a snapshot becomes due earlier if the free space shrinks while the log gro
 test('a snapshot that is requested during a paused slot is taken after it', () => {
   const { kit, medium, snapshots } = lived();
   const before = kit.driver.replica.state.snapshotWatermark;
-  kit.driver.applier.isPaused = true;
+  kit.driver.applier.phase = 'paused';
   take({ snapshots, medium });
   assert.is(kit.driver.replica.state.snapshotWatermark, before);
-  kit.driver.applier.isPaused = false;
+  kit.driver.applier.phase = 'complete';
   while (snapshots.work(0) > 0);
   medium.settle('');
   snapshots.work(0);

@@ -299,7 +299,7 @@ test('V3, V6: a snapshot that is damaged after publishing is never installed', (
   bytes[bytes.length - 80] = bytes[bytes.length - 80] ^ 1;
   restore();
   assert.match(receiver.failure, /at slot 9 is damaged/);
-  assert.equal([kit.driver.appliedWatermark, kit.applier.isRestoring, receiver.installed], [0, true, 0]);
+  assert.equal([kit.driver.appliedWatermark, kit.applier.phase === 'restoring', receiver.installed], [0, true, 0]);
   assert.throws(() => kit.applier.image(), /V6/);
 });
 

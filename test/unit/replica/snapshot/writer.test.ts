@@ -3,7 +3,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { firstMembers } from '../../../../src/paxos/member-set.ts';
-import { readContext, restoreSnapshot, SnapshotWriter } from '../../../../src/replica/snapshot/writer.ts';
+import { readContext, restoreSnapshot } from '../../../../src/replica/snapshot/restore.ts';
+import { SnapshotWriter } from '../../../../src/replica/snapshot/writer.ts';
 import { readSnapshot } from '../../../../src/storage/snapshot/format.ts';
 import { SNAPSHOT_FAILED } from '../../../../src/storage/snapshot/store.ts';
 import { batchOf, DriverKit, GROUP } from '../../../support/driver-kit.ts';
@@ -160,9 +161,9 @@ test('a restore proceeds in steps, reports progress, and closes the snapshot at 
   const { kit, steps, told, bytes, closed } = makeRestore();
   const running = steps();
   running.next();
-  assert.equal([kit.applier.isRestoring, closed()], [true, 0]);
+  assert.equal([kit.applier.phase === 'restoring', closed()], [true, 0]);
   runSteps(running);
-  assert.equal([kit.applier.isRestoring, closed()], [false, 1]);
+  assert.equal([kit.applier.phase === 'restoring', closed()], [false, 1]);
   const last = told.at(-1) as number[];
   assert.ok(last[0] > 0 && last[0] <= bytes.length && last[1] === bytes.length, JSON.stringify(told));
 });
@@ -170,7 +171,7 @@ test('a restore proceeds in steps, reports progress, and closes the snapshot at 
 test('a snapshot of another cluster is rejected and closed', () => {
   const { kit, steps, closed } = makeRestore();
   assert.throws(() => runSteps(steps(8)), /belongs to another cluster/);
-  assert.equal([kit.applier.isRestoring, closed()], [true, 1]);
+  assert.equal([kit.applier.phase === 'restoring', closed()], [true, 1]);
 });
 
 test('an abandoned restore closes the snapshot', () => {

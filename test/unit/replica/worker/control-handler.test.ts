@@ -198,7 +198,7 @@ test('the answer to an inspection is a copy: the next one does not change it', (
 
 test('an inspection during a snapshot restore is rejected without crashing the worker', () => {
   const { groups, handle, posted } = make();
-  groups[0].driver.applier.isRestoring = true;
+  groups[0].driver.applier.phase = 'restoring';
   handle({ kind: 'inspect', requestId: 1, groupId: 3, query: new Uint8Array(4) });
   const [answer] = posted as Extract<WorkerMessage, { kind: 'inspected' }>[];
   assert.equal([answer?.status, answer?.applied], [REPLY_QUERY_FAILED, 43]);

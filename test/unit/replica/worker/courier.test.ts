@@ -61,9 +61,9 @@ test('after a small first parcel, each holds half a second of work', async () =>
 
 test('no message is read from a paused slot, and they leave as soon as it is complete', async () => {
   const { source, carry } = scene(0);
-  source.applier.isPaused = true;
+  source.applier.phase = 'paused';
   const before = carry();
-  source.applier.isPaused = false;
+  source.applier.phase = 'complete';
   assert.equal([await before, await carry()], [0, 64]);
 });
 

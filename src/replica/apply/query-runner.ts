@@ -1,0 +1,88 @@
+/**
+ * Runs queries on a group's state machine, and holds the last answer.
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import { heartbeat } from '../../base/heartbeat.ts';
+import { emptyCommand, emptyReply, isLength, type ReplyMemory } from '../../machine/command-batch.ts';
+import type { HostedCommand, HostedMachine, HostedReply } from '../../machine/hosted-machine.ts';
+import { NativeMachine } from '../../machine/native-machine.ts';
+import { REPLY_OK, REPLY_QUERY_FAILED, REPLY_TOO_LARGE } from '../../rings/layout.ts';
+import type { MachineVersion } from './machine-version.ts';
+import type { ApplyPhase } from './phase.ts';
+import { encodeMessage } from './query-error.ts';
+import type { StateScanner } from './state-scanner.ts';
+
+/** The parts of the applier that a query reads. */
+export interface QueriedState {
+  readonly phase: ApplyPhase;
+  readonly isObservable: boolean;
+  readonly version: MachineVersion;
+  readonly scanner: StateScanner | undefined;
+}
+
+export class QueryRunner {
+  /** The length and the status of the last answer. */
+  length = 0;
+  status = REPLY_OK;
+  readonly #machine: HostedMachine;
+  readonly #state: QueriedState;
+  readonly #logTime: Float64Array;
+  readonly #query: HostedCommand = emptyCommand();
+  readonly #reply: HostedReply;
+
+  /** `logTime[0]` is the group's current log time. */
+  constructor(machine: HostedMachine, state: QueriedState, logTime: Float64Array, memory: ReplyMemory) {
+    this.#machine = machine;
+    this.#state = state;
+    this.#logTime = logTime;
+    this.#reply = emptyReply(memory.answer);
+  }
+
+  /** The buffer that holds the last answer in its first `length` bytes. */
+  get bytes(): Uint8Array {
+    return this.#reply.bytes;
+  }
+
+  /**
+   * Lets a native machine answer several queries in one call (`NativeMachine.queryRun`), and returns how many it
+   * answered. The caller passes any unanswered queries to `run`.
+   */
+  runMany(queries: Uint8Array, replies: Uint8Array, places: Int32Array): number {
+    if (!this.#state.isObservable || !(this.#machine instanceof NativeMachine)) return 0;
+    return this.#machine.queryRun(queries, replies, this.bytes, places, this.#logTime[0]);
+  }
+
+  /**
+   * Runs the query of `length` bytes at `offset` on the state machine. The reply may have at most `room` bytes, and is
+   * left in `bytes`. No restore may be in progress (V6).
+   */
+  run(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): void {
+    const { phase, scanner, version } = this.#state;
+    assert(phase !== 'restoring', 'V6: a query must not run during a restore');
+    heartbeat.beat();
+    if (scanner !== undefined) scanner.isRead = true;
+    const query = this.#query;
+    query.bytes = bytes;
+    query.words = words;
+    query.offset = offset;
+    query.length = length;
+    query.version = version.visibleVersion;
+    query.rules = version.rules;
+    query.logTimeMs = this.#logTime[0];
+    const reply = this.#reply;
+    reply.capacity = room < reply.bytes.length ? room : reply.bytes.length;
+    reply.length = 0;
+    try {
+      if (phase === 'migrating') throw new Error('The replica is migrating its state.');
+      if (phase === 'paused') throw new Error('The replica has stopped in the middle of a slot.');
+      this.#machine.query(query, reply);
+      const fits = isLength(reply.length, reply.capacity);
+      this.status = fits ? REPLY_OK : REPLY_TOO_LARGE;
+      this.length = fits ? reply.length : 0;
+    } catch (error) {
+      this.status = REPLY_QUERY_FAILED;
+      this.length = encodeMessage(error, reply.bytes, reply.capacity);
+    }
+  }
+}
