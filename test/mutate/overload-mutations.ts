@@ -4,7 +4,7 @@ import { type Mutation, m } from './mutation.ts';
 const APPLIER = 'replica/apply/applier';
 const RUNNER = 'replica/worker/group-runner';
 const WINDOW = 'replica/requests/lane-window';
-const PROPOSALS = 'coordinator/calls/proposals';
+const QUEUE = 'coordinator/calls/wait-queue';
 const SLICES = ['unit/replica/apply/time-slice'];
 const PAUSES = ['property/paused-slots'];
 const CALLS = ['unit/coordinator/calls/overload'];
@@ -72,7 +72,13 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   ),
   m(WINDOW, 'extra = WORK_MS_MIN *', 'extra = 0 *', 'overload: busy lanes keep unequal shares', CALLS),
   m(WINDOW, 'this.#isOverdue();', 'false;', 'overload: the first windows of many shards add up', CALLS),
-  m(WINDOW, ' || values[PROBE_END] > values[TAKEN_END]', '', 'overload: a lost call is never sent again', WINDOWS),
+  m(
+    WINDOW,
+    'timed.isBefore(this.#reader.takenEnd)',
+    'timed.isRunning',
+    'overload: a lost call is never sent again',
+    WINDOWS,
+  ),
   m(WINDOW, 'LONG_STEP_MS = 50', 'LONG_STEP_MS = 1e9', 'overload: long commands shrink the windows of others', CALLS),
   m(WINDOW, ', latest);', ');', 'overload: earlier cheap calls keep a window wide', CALLS),
   m(
@@ -90,21 +96,15 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'overload: a slow disk shrinks the window',
     WINDOWS,
   ),
-  m(PROPOSALS, 'call.deadline < soonest', 'false', 'overload: a call is sent just before its deadline', CALLS),
+  m(QUEUE, 'call.deadline < soonest', 'false', 'overload: a call is sent just before its deadline', CALLS),
   m(
-    PROPOSALS,
-    'this.#isMetered && this.lane.writer.isWindowFull',
+    QUEUE,
+    'this.#isMetered && this.#lane.writer.isWindowFull',
     'false',
     'overload: a metered lane takes every call',
     CALLS,
   ),
-  m(
-    PROPOSALS,
-    'this.#isMetered ? isUrgent(options)',
-    'this.#isMetered ? false',
-    'overload: an urgent command waits',
-    CALLS,
-  ),
+  m(QUEUE, 'this.#isMetered ? isUrgent', 'this.#isMetered ? false', 'overload: an urgent command waits', CALLS),
   m(
     'client/store/keep-alive',
     'urgent({ timeout: this.ttlMs })',

@@ -162,3 +162,48 @@ export function replyError(
       return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}. Please report this.`);
   }
 }
+
+export function aborted(): SynodError {
+  return new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted and had no effect.');
+}
+
+const RETRY = 'Retry it or raise the timeout.';
+
+export function notTaken(shard: number, cause = RETRY): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    `The call to shard ${shard} timed out before a replica took it, and had no effect. ${cause}`,
+  );
+}
+
+export function unanswered(shard: number, cause = RETRY): SynodError {
+  return new SynodError('ERR_SYNOD_TIMEOUT', `The read of shard ${shard} timed out. ${cause}`);
+}
+
+export function unconfirmed(shard: number, cause: string | undefined): SynodError {
+  const { code, message } = unknownAfterSending(`for shard ${shard} timed out`);
+  return new SynodError(code, cause === undefined ? message : `${message} ${cause}`);
+}
+
+export function full(queueMax: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_FULL',
+    `The lane is full and ${queueMax} calls are already queued (waitersMax). Send fewer calls at once, or use tryPropose.`,
+  );
+}
+
+export function unknownAfterSending(what: string, cause?: SynodError): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    `The command ${what} after it was sent, so it may or may not take effect, even later. Repeat it only if that is harmless, or with a condition or an id.`,
+    cause && { cause },
+  );
+}
+
+export function broken(error: unknown): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_INVARIANT',
+    `The session stopped on an internal error, and commands in flight may or may not take effect. Please report this: ${error}`,
+    { cause: error },
+  );
+}

@@ -21,6 +21,10 @@ const INITIAL_CAPACITY = 64;
 const NEVER = Number.POSITIVE_INFINITY;
 const NOOP_RECEIVER: Receiver<unknown> = { reply() {}, fail() {}, isGone: () => true };
 
+export function failAll(calls: readonly PendingCall[], error: unknown): void {
+  for (const { receiver, context } of calls) receiver.fail(context, error);
+}
+
 export class PendingCalls {
   #mask = INITIAL_CAPACITY - 1;
   /**

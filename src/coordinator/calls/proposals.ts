@@ -4,14 +4,10 @@
  * hands the replies to their receivers in request-number order.
  *
  *   send ─▶ capacity? ─▶ claim, copy ─▶ (end of the job) publish ─▶ poll ─▶ receiver
- *              └▶ bounded wait queue
+ *              └▶ wait queue (wait-queue.ts)
  *
  * Before a worker sends commands late, the calls that have timed out, were aborted or lost their connection are taken
  * out of the lane (lane-client.ts).
- *
- * Under overload, the worker leaves the calls beyond its window in the lane (replica/requests/lane-window.ts), which costs
- * a burst nothing. If one of them nears its deadline or is aborted, or an urgent call arrives, they move to the wait queue.
- * The lane is then *metered*: it gets only what the worker takes at once, and a call that would be late is refused unsent.
  */
 
 import { BYTES_RECEIVER, copyBytes, isUrgent, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
@@ -19,16 +15,22 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isCalendarUpgrade } from '../../machine/kv/protocol/calendar-upgrade.ts';
-import { LANE_BOTTLENECK_WORD, LANE_LATENCY_MS_WORD, REPLY_OK, REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
+import { REPLY_OK, REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { AbortableCall } from './abortable-call.ts';
-import { abortedInOverload, expired, overloaded, replyError, sessionsFull } from './errors.ts';
+import {
+  aborted,
+  broken,
+  expired,
+  replyError,
+  sessionsFull,
+  unanswered,
+  unconfirmed,
+  unknownAfterSending,
+} from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
-import { DEFAULT_DEADLINE, type PendingCall, PendingCalls } from './pending-calls.ts';
+import { DEFAULT_DEADLINE, failAll, PendingCalls } from './pending-calls.ts';
 import { validateCallOptions, validatePayload } from './validate.ts';
-
-interface QueuedCall extends PendingCall {
-  bytes: Uint8Array;
-}
+import { type QueuedCall, WaitQueue } from './wait-queue.ts';
 
 /**
  * The maximum number of replies delivered per poll. With a higher limit, the first replies would be evicted from the
@@ -47,13 +49,6 @@ const PUBLISH_BYTES = 1 << 18;
  * call times out. Each attempt scans all waiting commands, so repeating it for every timeout would be too slow.
  */
 const WITHDRAW_PAUSE_MS = 25;
-/**
- * A call that has had to wait is sent only if it has this many recent latencies left. Otherwise the oldest call would
- * always enter the log just before its deadline, and none would succeed.
- */
-const LATENCIES_LEFT_MIN = 2;
-/** A caller that has only stopped sending looks as if it were gone, so its calls are dropped only after this long. */
-const GONE_AFTER_MS = 1000;
 const NEVER = Number.POSITIVE_INFINITY;
 /** Used to schedule microtasks. This is cheaper than `queueMicrotask`, which creates an async resource. */
 const RESOLVED = Promise.resolve();
@@ -78,19 +73,10 @@ export class Proposals {
   /** Called with the number of calls that were refused because of overload, and with one of BOTTLENECK_*. */
   onRefused: (count: number, bottleneck: number) => void = () => {};
   readonly #pending = new PendingCalls();
-  /**
-   * Calls that wait for space in the lane, oldest first. A call with an abort signal is keyed by its `AbortableCall`,
-   * so that it can be removed when it is aborted.
-   */
-  #queue = new Map<object, QueuedCall>();
+  readonly #queue: WaitQueue;
   #nextDeadline = NEVER;
-  /** True from a withdrawal under overload until the queue is empty. */
-  #isMetered = false;
-  #meteredAt = 0;
   /** The earliest time at which the calls in the lane are next checked for a near deadline. */
   #nextCheck = 0;
-  /** The calls that were refused because of overload and that `onRefused` has not been told of. */
-  #refused = 0;
   #claimed = 0;
   #claimedCalls = 0;
   #claimedBytes = 0;
@@ -99,7 +85,6 @@ export class Proposals {
   #isParked = false;
   #failure: SynodError | undefined;
   readonly #timeoutMs: number;
-  readonly #queueMax: number;
   readonly #refusal: (command?: Uint8Array) => SynodError | undefined;
   /**
    * Makes the commands written so far visible to the worker, and wakes the worker one microtask later. The delay lets
@@ -119,11 +104,8 @@ export class Proposals {
   };
   readonly #onAbort = (call: AbortableCall): void => {
     this.#meter();
-    const wasQueued = this.#queue.delete(call);
-    if (wasQueued && this.#isMetered && call.hasTimedOut && this.timeoutCause() === undefined) {
-      this.#refused += 1;
-      call.fail(undefined, abortedInOverload(this.shard));
-    } else call.fail(undefined, wasQueued || this.lane.isReads ? aborted() : unknown('was aborted'));
+    if (!this.#queue.abort(call))
+      call.fail(undefined, this.lane.isReads ? aborted() : unknownAfterSending('was aborted'));
   };
 
   /**
@@ -141,7 +123,12 @@ export class Proposals {
     this.lane = lane;
     lane.enableReviews();
     this.#timeoutMs = timeoutMs === 0 ? NEVER : timeoutMs;
-    this.#queueMax = queueMax;
+    this.#queue = new WaitQueue(lane, queueMax, {
+      enter: (call) => this.#enter(call),
+      refusal,
+      timeoutCause: () => this.timeoutCause(),
+      onRefused: (count, bottleneck) => this.onRefused(count, bottleneck),
+    });
     this.#refusal = refusal;
   }
 
@@ -171,7 +158,7 @@ export class Proposals {
 
   /** True if a new call would have to wait for the worker's window. */
   get isCongested(): boolean {
-    return this.#isMetered || (this.lane.isOpen && this.lane.writer.isWindowFull);
+    return this.#queue.isMetered || (this.lane.isOpen && this.lane.writer.isWindowFull);
   }
 
   /** Marks the lane as idle unless a reply is outstanding, and returns whether it is idle. */
@@ -217,30 +204,17 @@ export class Proposals {
     const deadline = timeout === undefined ? DEFAULT_DEADLINE : this.#deadlineIn(timeout);
     const target = signal === undefined ? receiver : new AbortableCall(receiver, context, signal, this.#onAbort);
     this.#use();
-    if (isUrgent(options)) this.#meter();
-    const mayEnter = this.#isMetered ? isUrgent(options) : this.#queue.size === 0;
-    if (mayEnter && this.#write(bytes)) this.#register(target, context, deadline);
-    else if (mayEnter && this.#isMetered) this.#waitUrgently(bytes, target, context, deadline);
-    else this.#wait(bytes, target, context, deadline);
-  }
-
-  /** This closure must stay out of `send`, which would otherwise allocate its variables for every call. */
-  #waitUrgently(bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown, deadline: number): void {
-    this.#waitFirst(() => this.#wait(bytes, receiver, context, deadline));
+    const mayOvertake = isUrgent(options);
+    if (mayOvertake) this.#meter();
+    if (this.#queue.letsPass(mayOvertake) && this.#write(bytes)) this.#register(target, context, deadline);
+    else this.#wait({ receiver: target, context, deadline, bytes }, mayOvertake);
   }
 
   /** If calls wait for the worker's window, moves them from the lane to the queue. */
   #meter(): void {
-    if (this.#isMetered || this.keepsNumbers || !this.lane.writer.isWindowFull) return;
+    if (this.#queue.isMetered || this.keepsNumbers || !this.lane.writer.isWindowFull) return;
     if (this.#claimed > 0) this.#flush();
     this.#withdraw();
-  }
-
-  /** Queues the calls that `enqueue` adds ahead of those that wait. */
-  #waitFirst(enqueue: () => void): void {
-    const later = this.#takeQueue();
-    enqueue();
-    for (const call of later) this.#enqueue(call);
   }
 
   #validate(bytes: Uint8Array): SynodError | undefined {
@@ -267,19 +241,15 @@ export class Proposals {
     this.lane.ring();
   }
 
-  #wait(bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown, given: number): void {
-    // The calls that wait in place of the lane's free space do not count.
-    if (this.#queue.size >= this.#queueMax + (this.#isMetered ? this.lane.writer.roomFor(bytes.length) : 0)) {
-      this.#refused += 1;
-      receiver.fail(context, full(this.#queueMax));
-      return;
-    }
-    const deadline = given === DEFAULT_DEADLINE ? this.#deadlineIn(this.#timeoutMs) : given;
-    this.#enqueue({ receiver, context, deadline, bytes: copyForQueue(bytes) });
+  #enter({ bytes, receiver, context, deadline }: QueuedCall): boolean {
+    if (!this.#write(bytes)) return false;
+    this.#register(receiver, context, deadline);
+    return true;
   }
 
-  #enqueue(call: QueuedCall): void {
-    this.#queue.set(call.receiver instanceof AbortableCall ? call.receiver : call, call);
+  #wait(call: QueuedCall, mayOvertake: boolean): void {
+    if (call.deadline === DEFAULT_DEADLINE) call.deadline = this.#deadlineIn(this.#timeoutMs);
+    this.#queue.add(call, mayOvertake);
   }
 
   #deadlineIn(timeoutMs: number): number {
@@ -310,7 +280,7 @@ export class Proposals {
       return this.#poll();
     } catch (error) {
       const failure = broken(error);
-      this.fail(this.lane.isReads ? failure : unknown('lost its session', failure), failure);
+      this.fail(this.lane.isReads ? failure : unknownAfterSending('lost its session', failure), failure);
       return 1;
     }
   }
@@ -322,26 +292,8 @@ export class Proposals {
     if (this.lane.isFenced || this.lane.isReviewDue) this.#review();
     const isQuiet = work === 0 && this.lane.inFlight > 0;
     const served = isQuiet || this.#queue.size > 0 ? this.#serveQueue() : 0;
-    this.#isMetered &&= this.#queue.size > 0;
-    if (this.#refused > 0) this.#reportRefused();
+    this.#queue.endPoll();
     return work + served;
-  }
-
-  #reportRefused(): void {
-    if (this.timeoutCause() === undefined) this.onRefused(this.#refused, this.lane.words[LANE_BOTTLENECK_WORD]);
-    this.#refused = 0;
-  }
-
-  /** The least time that a call which has had to wait must have left. */
-  #marginMs(): number {
-    return LATENCIES_LEFT_MIN * this.lane.words[LANE_LATENCY_MS_WORD];
-  }
-
-  /** Returns the error for `count` queued calls whose time is up. An outage fills the window too, but has a known cause. */
-  #refuseLate(count: number, cause: string | undefined): SynodError {
-    if (!this.#isMetered || cause !== undefined) return notTaken(this.shard, cause);
-    this.#refused += count;
-    return overloaded(this.shard, this.lane.words[LANE_BOTTLENECK_WORD]);
   }
 
   /** Answers a worker that is about to send commands late, or ends the fence that an earlier review began. */
@@ -362,61 +314,16 @@ export class Proposals {
       if (countGone() === 0) lane.approve();
       else lane.fence();
     }
-    this.#dropGone();
-  }
-
-  /** Fails the waiting calls whose callers have left. */
-  #dropGone(): void {
-    const gone: QueuedCall[] = [];
-    for (const [key, call] of this.#queue)
-      if (call.receiver.isGone?.(call.context) === true && this.#queue.delete(key)) gone.push(call);
-    if (gone.length > 0) failAll(gone, aborted());
+    this.#queue.dropGone();
   }
 
   #serveQueue(): number {
     const refusal = this.#refusal();
-    if (refusal === undefined) return this.#queue.size > 0 ? this.#admit() : 0;
+    if (refusal === undefined) return this.#queue.size > 0 ? this.#queue.admit() : 0;
     this.#withdraw();
-    const refused = this.#takeQueue();
+    const refused = this.#queue.takeAll();
     failAll(refused, refusal);
     return refused.length;
-  }
-
-  /**
-   * Moves calls from the wait queue into the lane's shared memory for as long as they fit. A call is refused if the state
-   * has filled up while it waited, or if the lane is metered and the call has too little time left. Returns the number of calls handled.
-   */
-  #admit(): number {
-    let handled = 0;
-    const refused: [QueuedCall, SynodError][] = [];
-    const late: QueuedCall[] = [];
-    const now = performance.now();
-    const soonest = this.#isMetered ? now + this.#marginMs() : 0;
-    const dropsGone = this.#isMetered && now - this.#meteredAt > GONE_AFTER_MS;
-    for (const [key, call] of this.#queue) {
-      if (call.deadline < soonest) {
-        this.#queue.delete(key);
-        late.push(call);
-        continue;
-      }
-      if (this.#isMetered && this.lane.writer.isWindowFull) break;
-      const isGone = dropsGone && call.receiver.isGone?.(call.context) === true;
-      const refusal = isGone ? aborted() : this.#refusal(call.bytes);
-      if (refusal === undefined && !this.#write(call.bytes)) break;
-      this.#queue.delete(key);
-      if (refusal === undefined) this.#register(call.receiver, call.context, call.deadline);
-      else refused.push([call, refusal]);
-      handled += 1;
-    }
-    for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
-    if (late.length > 0) failAll(late, this.#refuseLate(late.length, this.timeoutCause()));
-    return handled + late.length;
-  }
-
-  #takeQueue(): QueuedCall[] {
-    const calls = [...this.#queue.values()];
-    this.#queue = new Map();
-    return calls;
   }
 
   /**
@@ -425,10 +332,9 @@ export class Proposals {
    */
   #withdraw(): boolean {
     if (this.#claimed > 0 || this.keepsNumbers) return false;
-    const isOverloaded = this.lane.writer.isWindowFull;
+    const { isWindowFull } = this.lane.writer;
     const hasWithdrawn = this.#requeue((onCommand) => this.lane.withdraw(onCommand));
-    if (!this.#isMetered) this.#meteredAt = performance.now();
-    this.#isMetered ||= isOverloaded && this.#queue.size > 0;
+    if (isWindowFull) this.#queue.meter();
     return hasWithdrawn;
   }
 
@@ -438,9 +344,7 @@ export class Proposals {
     takeBack((offset, length) => commands.push(copyBytes(this.lane.memory, offset, length)));
     if (commands.length === 0) return false;
     const first = this.lane.lastNumber + 1;
-    this.#waitFirst(() => {
-      for (const [i, bytes] of commands.entries()) this.#enqueue({ ...this.#pending.remove(first + i), bytes });
-    });
+    this.#queue.addFirst(commands.map((bytes, i) => ({ ...this.#pending.remove(first + i), bytes })));
     return true;
   }
 
@@ -450,29 +354,24 @@ export class Proposals {
    */
   #expire(): void {
     const now = performance.now();
-    if (!this.#isMetered && now + this.#marginMs() >= this.#nextDeadline) this.#meterIfLate(now);
+    if (!this.#queue.isMetered && now + this.#queue.marginMs >= this.#nextDeadline) this.#meterIfLate(now);
     if (now < this.#nextDeadline) return;
     const earliest = this.#withdraw() ? now + WITHDRAW_PAUSE_MS : 0;
     const published = this.#pending.removeExpired(this.lane.writer.oldestNumber, now);
-    const queued: QueuedCall[] = [];
-    let next = this.#pending.nextDeadline;
-    for (const [key, call] of this.#queue) {
-      if (call.deadline > now) next = Math.min(next, call.deadline);
-      else if (this.#queue.delete(key)) queued.push(call);
-    }
-    this.#nextDeadline = Math.max(next, earliest);
-    if (published.length + queued.length === 0) return;
+    const { late, nextDeadline } = this.#queue.removeExpired(now);
+    this.#nextDeadline = Math.max(Math.min(this.#pending.nextDeadline, nextDeadline), earliest);
+    if (published.length + late.length === 0) return;
     const cause = this.timeoutCause();
     const timedOut = this.lane.isReads ? unanswered : unconfirmed;
     for (const call of published) call.receiver.fail(call.context, timedOut(this.shard, cause));
-    if (queued.length > 0) failAll(queued, this.#refuseLate(queued.length, cause));
+    this.#queue.refuseLate(late);
   }
 
   /** `#nextDeadline` may be that of a call which has been answered, so the calls themselves are checked. */
   #meterIfLate(now: number): void {
     if (now < this.#nextCheck || !this.lane.writer.isWindowFull) return;
     this.#nextCheck = now + WITHDRAW_PAUSE_MS;
-    if (this.#pending.nextDeadline <= now + this.#marginMs()) this.#meter();
+    if (this.#pending.nextDeadline <= now + this.#queue.marginMs) this.#meter();
   }
 
   /**
@@ -499,22 +398,8 @@ export class Proposals {
     this.lane.isAbandoned = true;
     this.#nextDeadline = NEVER;
     failAll(this.#pending.removeExpired(this.lane.writer.oldestNumber, NEVER), published);
-    failAll(this.#takeQueue(), later);
+    failAll(this.#queue.takeAll(), later);
   }
-}
-
-function failAll(calls: readonly PendingCall[], error: SynodError): void {
-  for (const { receiver, context } of calls) receiver.fail(context, error);
-}
-
-/**
- * Copies the payload of a call that has to wait. The copy is allocated from Node's buffer pool, which avoids a `malloc`
- * per call.
- */
-function copyForQueue(bytes: Uint8Array): Uint8Array {
-  const copy = Buffer.allocUnsafe(bytes.length);
-  copy.set(bytes);
-  return copy;
 }
 
 function validateOptions(options: ProposeOptions | undefined): SynodError | undefined {
@@ -527,50 +412,5 @@ function validateOptions(options: ProposeOptions | undefined): SynodError | unde
   return new SynodError(
     'ERR_SYNOD_TIMEOUT',
     `The call was not sent, because its timeout is negative: ${options.timeout} ms.`,
-  );
-}
-
-function aborted(): SynodError {
-  return new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted and had no effect.');
-}
-
-const RETRY = 'Retry it or raise the timeout.';
-
-function notTaken(shard: number, cause = RETRY): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_TIMEOUT',
-    `The call to shard ${shard} timed out before a replica took it, and had no effect. ${cause}`,
-  );
-}
-
-function unanswered(shard: number, cause = RETRY): SynodError {
-  return new SynodError('ERR_SYNOD_TIMEOUT', `The read of shard ${shard} timed out. ${cause}`);
-}
-
-function unconfirmed(shard: number, cause: string | undefined): SynodError {
-  const { code, message } = unknown(`for shard ${shard} timed out`);
-  return new SynodError(code, cause === undefined ? message : `${message} ${cause}`);
-}
-
-function full(queueMax: number): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_FULL',
-    `The lane is full and ${queueMax} calls are already queued (waitersMax). Send fewer calls at once, or use tryPropose.`,
-  );
-}
-
-function unknown(what: string, cause?: SynodError): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_OUTCOME_UNKNOWN',
-    `The command ${what} after it was sent, so it may or may not take effect, even later. Repeat it only if that is harmless, or with a condition or an id.`,
-    cause && { cause },
-  );
-}
-
-function broken(error: unknown): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_INVARIANT',
-    `The session stopped on an internal error, and commands in flight may or may not take effect. Please report this: ${error}`,
-    { cause: error },
   );
 }

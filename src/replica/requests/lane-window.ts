@@ -1,7 +1,8 @@
 /**
  * Limits the calls and bytes of one lane that its worker has taken and not yet applied or answered, so that a call waits
  * in the log for about LOG_QUEUE_MS at most. The others stay in the lane, from which the client can still withdraw them
- * (coordinator/calls/proposals.ts). One call at a time is timed, and each limit follows Little's law:
+ * (coordinator/calls/wait-queue.ts). timed-call.ts measures the latency, and call-cost.ts the cost of a call.
+ * Each limit follows Little's law:
  *
  *   limit = amount in flight × target / latency          target = LOG_QUEUE_MS + 2 × the latency without load
  *
@@ -21,6 +22,8 @@ import {
   LANE_WINDOW_BYTES_WORD,
   LANE_WINDOW_CALLS_WORD,
 } from '../../rings/layout.ts';
+import { CallCost } from './call-cost.ts';
+import { TimedCall } from './timed-call.ts';
 
 /** A limit grows to at most this multiple of an amount that has been in flight. */
 const GROWTH_MAX = 4;
@@ -41,11 +44,6 @@ const BYTES_MAX = 1 << 30;
  */
 const UNUSED_MS = 250;
 const UNUSED_LATENCIES = 100;
-/** The cost of a call is an average over this much work or this many calls. */
-const RECENT_WORK_MS = 250;
-const RECENT_CALLS = 1024;
-/** A new lane counts as having had this many free calls, because the first real ones are slow until they are compiled. */
-const PRIOR_CALLS = 64;
 /** An iteration in which the machine runs for longer than this holds a command or a timer that cannot be interrupted. */
 const LONG_STEP_MS = 50;
 
@@ -64,35 +62,22 @@ export interface WindowSurroundings {
 // Indexes into `#values`.
 const CALLS = 0;
 const BYTES = 1;
-/** One more than the number of the last call that was applied or answered, and of the last one that was taken. */
-const DONE_END = 2;
-const TAKEN_END = 3;
-/** The times of the last update, and of the last one that found the limit of calls in use. */
-const UPDATED_AT = 4;
-const USED_AT = 5;
-/** The timed call: one more than its number, or 0, then its start, and the amounts in flight and the machine time then. */
-const PROBE_END = 6;
-const PROBE_AT = 7;
-const PROBE_CALLS = 8;
-const PROBE_BYTES = 9;
-const PROBE_MACHINE_MS = 10;
-/** The recent calls whose time is in `workMs`. */
-const WORK_CALLS = 11;
-const LATENCY = 12;
+/** One more than the number of the last call that was taken. */
+const TAKEN_END = 2;
+/** The time of the last update that found the limit of calls in use. */
+const USED_AT = 3;
+const LATENCY = 4;
 /** The least latency of a small amount while the machine was mostly idle, or 0. It covers the disks of other members. */
-const LEAST_LATENCY = 13;
-const BASE_LATENCY = 14;
-/** The part of `workMs` and of WORK_CALLS that precedes the last adaptation. */
-const EARLIER_WORK_MS = 15;
-const EARLIER_CALLS = 16;
-/** The machine time at the last update, and the most that one iteration has added since the timed call was taken. */
-const MACHINE_MS = 17;
-const LONGEST_STEP_MS = 18;
-const FIELDS = 19;
+const LEAST_LATENCY = 5;
+const BASE_LATENCY = 6;
+const FIELDS = 7;
 
 export class LaneWindow {
-  /** The time that the machine has spent on the lane's recent calls. The applier and the read queue add to it. */
-  readonly workMs = new Float64Array(1);
+  readonly #cost = new CallCost();
+  readonly #timed = new TimedCall();
+  readonly workMs = this.#cost.workMs;
+  /** One more than the number of the last call that was applied or answered. */
+  readonly #doneEnd = new Float64Array(1);
   readonly #reader: LaneReader;
   readonly #values = new Float64Array(FIELDS);
   /** True if the last update found no call in flight, and left the client's window open. */
@@ -101,7 +86,6 @@ export class LaneWindow {
   constructor(reader: LaneReader) {
     this.#reader = reader;
     this.#values[BYTES] = FIRST_BYTES;
-    this.#values[WORK_CALLS] = PRIOR_CALLS;
     this.restart();
   }
 
@@ -110,19 +94,13 @@ export class LaneWindow {
     const values = this.#values;
     const { routedNumber } = this.#reader;
     // `workMs` includes the commands that were applied here while another replica served the lane.
-    if (this.workMs[0] > 0) values[WORK_CALLS] += Math.max(0, routedNumber - values[DONE_END]);
-    this.#fadeCost();
-    values[DONE_END] = routedNumber;
+    if (this.workMs[0] > 0) this.#cost.calls[0] += Math.max(0, routedNumber - this.#doneEnd[0]);
+    this.#cost.fade();
+    this.#doneEnd[0] = routedNumber;
     values[TAKEN_END] = 0;
-    values[PROBE_END] = 0;
+    this.#timed.isRunning = false;
     values[USED_AT] = Number.NEGATIVE_INFINITY;
     this.#isSettled = false;
-  }
-
-  #fadeCost(): void {
-    const kept = Math.min(1, RECENT_WORK_MS / this.workMs[0], RECENT_CALLS / this.#values[WORK_CALLS]);
-    this.#values[EARLIER_WORK_MS] = this.workMs[0] *= kept;
-    this.#values[EARLIER_CALLS] = this.#values[WORK_CALLS] *= kept;
   }
 
   /**
@@ -132,34 +110,26 @@ export class LaneWindow {
   update(doneEnd: Float64Array, around: WindowSurroundings, isShut: boolean): void {
     const values = this.#values;
     const reader = this.#reader;
+    const timed = this.#timed;
     const takenEnd = reader.takenEnd[0];
-    const before = Math.max(0, takenEnd - values[DONE_END]);
-    if (values[PROBE_END] === 0 && takenEnd > values[TAKEN_END] && before > 0) {
-      values[PROBE_END] = takenEnd;
-      values[PROBE_AT] = values[UPDATED_AT];
-      values[PROBE_CALLS] = before;
-      values[PROBE_BYTES] = reader.takenBytes;
-      values[LONGEST_STEP_MS] = 0;
-    }
-    const machineMs = around.machineMs?.[0] ?? 0;
-    values[LONGEST_STEP_MS] = Math.max(values[LONGEST_STEP_MS], machineMs - values[MACHINE_MS]);
-    values[MACHINE_MS] = machineMs;
+    const before = Math.max(0, takenEnd - this.#doneEnd[0]);
+    if (!timed.isRunning && takenEnd > values[TAKEN_END] && before > 0)
+      timed.start(reader.takenEnd, before | 0, reader.takenBytes);
+    timed.advance(around.clockMs, around.machineMs);
     values[TAKEN_END] = takenEnd;
-    values[UPDATED_AT] = around.clockMs[0];
-    if (2 * GROWTH_MAX * before >= values[CALLS] && before > 0) values[USED_AT] = values[UPDATED_AT];
-    if (doneEnd[0] > values[DONE_END]) {
-      values[WORK_CALLS] += doneEnd[0] - values[DONE_END];
-      values[DONE_END] = doneEnd[0];
+    const now = around.clockMs[0];
+    if (2 * GROWTH_MAX * before >= values[CALLS] && before > 0) values[USED_AT] = now;
+    if (doneEnd[0] > this.#doneEnd[0]) {
+      this.#cost.calls[0] += doneEnd[0] - this.#doneEnd[0];
+      this.#doneEnd[0] = doneEnd[0];
     }
-    const inFlight = Math.max(0, takenEnd - values[DONE_END]);
+    const inFlight = Math.max(0, takenEnd - this.#doneEnd[0]);
     // The sizes of single calls are not kept, so each counts as an equal share.
     if (inFlight < before || inFlight === 0) reader.takenBytes = ((reader.takenBytes * inFlight) / (before || 1)) | 0;
-    if (values[PROBE_END] !== 0 && values[PROBE_END] <= values[DONE_END]) this.#adapt(around);
-    if (values[PROBE_END] === 0) values[PROBE_MACHINE_MS] = machineMs;
+    if (timed.isBefore(this.#doneEnd)) this.#adapt(around);
     const isOverdue = this.#isOverdue();
-    if (isOverdue) values[USED_AT] = values[UPDATED_AT];
-    if (values[UPDATED_AT] - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY]))
-      this.#startOver(around);
+    if (isOverdue) values[USED_AT] = now;
+    if (now - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY])) this.#startOver(around);
     // The cost of the calls is known long before the timed one returns.
     values[CALLS] = Math.min(values[CALLS], this.#callsIn(LOG_QUEUE_MS + 2 * values[BASE_LATENCY]));
     const calls = (isOverdue ? Math.min(values[CALLS], inFlight) : values[CALLS]) | 0;
@@ -169,7 +139,7 @@ export class LaneWindow {
     // A lane that has no space must count as overloaded too.
     this.#publish(LANE_WINDOW_BYTES_WORD, Math.min(values[BYTES], reader.capacity >>> 1) | 0);
     if (isShut) this.#publish(LANE_BOTTLENECK_WORD, BOTTLENECK_MACHINE);
-    this.#isSettled = inFlight === 0 && values[PROBE_END] === 0 && !isShut;
+    this.#isSettled = inFlight === 0 && !timed.isRunning && !isShut;
   }
 
   /**
@@ -189,21 +159,14 @@ export class LaneWindow {
    * After a rewind the timed call may be lost, so it does not count until it has been taken again.
    */
   #isOverdue(): boolean {
-    const values = this.#values;
-    if (values[PROBE_END] === 0 || values[PROBE_END] > values[TAKEN_END]) return false;
-    return values[UPDATED_AT] - values[PROBE_AT] > this.#targetMs() && this.#isMachineBusy();
+    const timed = this.#timed;
+    return timed.isBefore(this.#reader.takenEnd) && timed.isMachineBusy && timed.elapsedMs > this.#targetMs();
   }
 
   /** The latency that the timed call may have. A smaller window would not shorten its wait for a long command. */
   #targetMs(): number {
     const values = this.#values;
-    return LOG_QUEUE_MS + 2 * (values[BASE_LATENCY] + Math.max(0, values[LONGEST_STEP_MS] - LONG_STEP_MS));
-  }
-
-  /** True if the machine has run for most of the time since the timed call was taken. */
-  #isMachineBusy(): boolean {
-    const values = this.#values;
-    return 2 * (values[MACHINE_MS] - values[PROBE_MACHINE_MS]) > values[UPDATED_AT] - values[PROBE_AT];
+    return LOG_QUEUE_MS + 2 * (values[BASE_LATENCY] + Math.max(0, this.#timed.longestStepMs - LONG_STEP_MS));
   }
 
   #startOver({ machineMs }: WindowSurroundings): void {
@@ -214,32 +177,32 @@ export class LaneWindow {
 
   /** The number of calls that take the machine `ms`, by their recent cost, but at least 1. */
   #callsIn(ms: number): number {
-    return Math.max(1, (ms * this.#values[WORK_CALLS]) / this.workMs[0]);
+    return Math.max(1, ms * this.#cost.callsPerMs);
   }
 
   /** Sets both limits from the latency of the timed call. */
   #adapt(around: WindowSurroundings): void {
     const values = this.#values;
-    const ms = Math.max(values[UPDATED_AT] - values[PROBE_AT], 0.001);
-    const isMachine = this.#isMachineBusy();
-    values[PROBE_END] = 0;
-    if (!isMachine && values[PROBE_BYTES] <= 2 * BYTES_MIN)
-      values[LEAST_LATENCY] = Math.min(values[LEAST_LATENCY] || ms, ms);
+    const timed = this.#timed;
+    const ms = Math.max(timed.elapsedMs, 0.001);
+    const isMachine = timed.isMachineBusy;
+    timed.isRunning = false;
+    if (!isMachine && timed.bytes <= 2 * BYTES_MIN) values[LEAST_LATENCY] = Math.min(values[LEAST_LATENCY] || ms, ms);
     values[BASE_LATENCY] = Math.max(values[LEAST_LATENCY], around.idleLatencyMs);
     const share = this.#targetMs() / ms;
     // A lane that gets few turns would keep the average of its earlier, cheap calls for a long time.
-    const latest = (values[WORK_CALLS] - values[EARLIER_CALLS]) / (this.workMs[0] - values[EARLIER_WORK_MS]);
-    this.#fadeCost();
+    const latest = this.#cost.latestCallsPerMs;
+    this.#cost.fade();
     // A full window counts with its fraction of a call, or a small one could never grow.
-    const calls = Math.max(values[PROBE_CALLS], values[PROBE_CALLS] + 1 > values[CALLS] ? values[CALLS] : 0);
-    const extra = WORK_MS_MIN * Math.min(values[WORK_CALLS] / this.workMs[0], latest);
+    const calls = Math.max(timed.calls, timed.calls + 1 > values[CALLS] ? values[CALLS] : 0);
+    const extra = WORK_MS_MIN * Math.min(this.#cost.callsPerMs, latest);
     if (share >= 1) {
       const growth = Math.min(share, GROWTH_MAX);
       values[CALLS] = Math.max(values[CALLS], Math.min(share * calls + extra, GROWTH_MAX * calls));
-      values[BYTES] = Math.min(Math.max(values[BYTES], growth * values[PROBE_BYTES]), BYTES_MAX);
+      values[BYTES] = Math.min(Math.max(values[BYTES], growth * timed.bytes), BYTES_MAX);
     } else {
       values[CALLS] = Math.min(Math.min(values[CALLS], share * calls) + extra, GROWTH_MAX * values[CALLS]);
-      values[BYTES] = Math.min(values[BYTES], Math.max(share * values[PROBE_BYTES], BYTES_MIN));
+      values[BYTES] = Math.min(values[BYTES], Math.max(share * timed.bytes, BYTES_MIN));
     }
     values[CALLS] = Math.max(1, Math.min(values[CALLS], SESSION_INFLIGHT_MAX));
     // A single stall must not make the client refuse the calls that have waited for its end.
