@@ -19,6 +19,17 @@ export const REMOTE_QUEUE_SHARE = 1 / 4;
 export const REMOTE_QUEUE_MS_MIN = 200;
 export const REMOTE_QUEUE_MS_MAX = 1000;
 
+/** A shard that has shown no progress for this long, beyond its usual latency, has an outage and is not overloaded. */
+export const PROGRESS_GAP_MS_MAX = 1000;
+
+/**
+ * Returns the bytes that may be in flight before the rate of a link is known. Measuring it costs round trips, so a long
+ * link is assumed to carry about 32 Mbit/s.
+ */
+export function firstWindowBytes(roundTripMs: number): number {
+  return Math.min(Math.max(4096 * roundTripMs, 1 << 16), 1 << 20);
+}
+
 assert(LOG_QUEUE_MS < APPLY_LAG_MS_MAX, 'lanes that keep to their windows must not stop the leader');
 assert(LOG_QUEUE_MS <= REMOTE_QUEUE_MS_MIN, "a remote client must be able to fill its lane's window");
 assert(LOG_QUEUE_MS + PARCELS_MS <= REMOTE_QUEUE_MS_MAX, "messages alone must not close a patient client's window");

@@ -7,6 +7,7 @@
 import type { Receiver } from '../../api/calls.ts';
 import type { Limits } from '../../api/deadline.ts';
 import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/resp-runs.ts';
+import { SignalUse } from '../../api/signal-timeout.ts';
 import { type CommandCursor, commandCursor, isSingleKey } from '../../machine/kv/protocol/cursor.ts';
 import {
   ITEM_APPEND,
@@ -48,6 +49,7 @@ export class Batch implements Limits {
   readonly receivers: Receiver<unknown>[] = [];
   readonly contexts: unknown[] = [];
   bytes = 0;
+  signalUse: SignalUse | undefined;
 
   constructor(target: Target, mode: RunMode, delivery: Delivery, timeoutMs: number, signal: AbortSignal | undefined) {
     this.target = target;
@@ -67,6 +69,11 @@ export class Batch implements Limits {
     this.receivers.push(receiver);
     this.contexts.push(context);
     this.bytes += payload.length;
+  }
+
+  /** Records that the call which was just added uses the batch's signal. */
+  noteSignal(ownTimeout: number | undefined): void {
+    if (this.signal !== undefined) this.signalUse = new SignalUse(this.signal, ownTimeout);
   }
 
   settle(index: number, result: Result): void {
