@@ -95,6 +95,8 @@ export const BATCH_HEADER_BYTES = 16;
  *        LANE_TAKEN      workers: ring position after the last record that any worker may have passed on
  *        LANE_WITHDRAWN  client: odd while it withdraws the records after that position
  *        ROUTE_FENCES    client: 1 if the replica must pass on the record at LANE_FENCE instead of the ring's records
+ *        LANE_SURE_LATENCY_MS      worker: the lower latency of the last two timed calls
+ *        LANE_LOAD_SIGNS worker: counts the times that the shard has made progress while calls queued
  *   256  LANE_SESSION    client: 0 until the session is open
  *        LANE_NONCE_LOW, _HIGH     client: identifies the session before it has an id
  *        LANE_KIND       LANE_WRITES, or one of LANE_READS_*
@@ -125,6 +127,8 @@ export const LANE_ROUTE_CHANGE_WORD = LINE_WORDS + 5;
 export const LANE_TAKEN_WORD = LINE_WORDS + 6;
 export const LANE_WITHDRAWN_WORD = LINE_WORDS + 7;
 export const LANE_ROUTE_FENCES_WORD = LINE_WORDS + 8;
+export const LANE_SURE_LATENCY_MS_WORD = LINE_WORDS + 9;
+export const LANE_LOAD_SIGNS_WORD = LINE_WORDS + 10;
 export const LANE_SESSION_WORD = 2 * LINE_WORDS;
 export const LANE_NONCE_WORD = 2 * LINE_WORDS + 1;
 export const LANE_KIND_WORD = 2 * LINE_WORDS + 3;
