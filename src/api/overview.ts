@@ -82,6 +82,13 @@ export interface MessagesOverview {
   failed: number;
 }
 
+/** The indexes of the reporting process, in all shards. `progress` is the share of their build that is done. */
+export interface IndexesOverview {
+  isBuilding: boolean;
+  isFull: boolean;
+  progress: number;
+}
+
 export interface Problem {
   level: 'warn' | 'bad';
   since: number;
@@ -141,6 +148,8 @@ export interface Overview extends Verdict {
   memory?: MemoryOverview;
   /** Present if the machine is store-backed. */
   messages?: MessagesOverview;
+  /** Present if the machine declares indexes. */
+  indexes?: IndexesOverview;
   rate: number;
   inFlight: number;
   p50: number | null;

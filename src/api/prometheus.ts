@@ -95,8 +95,10 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   ...snapshotDescriptions('shard'),
   ...snapshotDescriptions('replica'),
   ...messageDescriptions('shard'),
+  ...indexDescriptions('shard'),
   ...grantDescriptions('shard'),
   ...messageDescriptions('replica'),
+  ...indexDescriptions('replica'),
   ...grantDescriptions('replica'),
   'cluster.level': {
     type: 'gauge',
@@ -192,6 +194,18 @@ function messageDescriptions(kind: string): Record<string, Description> {
   return Object.fromEntries(
     Object.entries(helps).map(([field, help]) => [`${kind}.messages.${field}`, { type: 'gauge', help }]),
   );
+}
+
+function indexDescriptions(kind: string): Record<string, Description> {
+  return {
+    [`${kind}.indexes.isBuilding`]: { type: 'gauge', help: '1 = an index is being built, and its queries wait' },
+    [`${kind}.indexes.progress`]: { type: 'gauge', help: 'share of the build that is done, from 0 to 1' },
+    [`${kind}.indexes.isAwaited`]: { type: 'gauge', help: '1 = the build after a start makes progress' },
+    [`${kind}.indexes.isFull`]: { type: 'gauge', help: '1 = an index does not fit in memory, and its queries fail' },
+    [`${kind}.indexes.entries`]: { type: 'gauge', help: 'entries in all indexes' },
+    [`${kind}.indexes.bytes`]: { type: 'gauge', help: 'memory of the indexes' },
+    [`${kind}.indexes.failures`]: { type: 'counter', help: 'times that a value was unreadable or by failed' },
+  };
 }
 
 function grantDescriptions(kind: string): Record<string, Description> {

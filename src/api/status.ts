@@ -56,8 +56,28 @@ export interface ReplicaStatus {
   snapshot: SnapshotStatus;
   /** The messages and jobs of a store-backed machine. Other machines lack this field. */
   messages?: MessagesStatus;
+  /** Present if the machine declares indexes. */
+  indexes?: IndexesStatus;
   /** Present at a node with the setting `readGrants`. */
   readGrants?: ReadGrantsStatus;
+}
+
+/** The indexes of one shard on one replica. */
+export interface IndexesStatus {
+  /** True while the replica builds an index, whose queries wait. */
+  isBuilding: boolean;
+  /** The share of the build that is done, from 0 to 1. It is 1 without a build. */
+  progress: number;
+  /** True while the build after a start or a received snapshot makes progress. `/readyz` waits for it. */
+  isAwaited: boolean;
+  /** True while an index does not fit in memory. Its queries fail with `ERR_SYNOD_STATE_FULL`. */
+  isFull: boolean;
+  /** The number of entries in all indexes. */
+  entries: number;
+  /** Their memory. `memory.usedBytes` includes an index once it is built. */
+  bytes: number;
+  /** How often a value was left out since the worker started, because it was unreadable or `by` failed. */
+  failures: number;
 }
 
 /** The read grants of one shard at one node. */
@@ -88,7 +108,7 @@ export interface MessagesStatus {
 
 /** The memory of the state, summed over all replicas in this process. */
 export interface MemoryStatus {
-  /** The bytes of the kv stores, plus twice the heap of a plain state. */
+  /** The bytes of the kv stores and of a machine's indexes, plus twice the heap of a plain state. */
   usedBytes: number;
   /** The most that `usedBytes` may reach on the member with the smallest budget; 0 if there is no limit. */
   limitBytes: number;

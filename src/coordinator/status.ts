@@ -124,6 +124,7 @@ function describeWorkers({ topology, router, slots }: StatusParts): WorkerStatus
 }
 
 function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
+  const { indexes } = status;
   return {
     replica,
     role: ROLES[status.role] ?? 'starting',
@@ -139,6 +140,7 @@ function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
     stateBytes: status.storeBytes,
     snapshot: describeSnapshot(status),
     ...describeMessages(status),
+    ...(indexes !== undefined && { indexes }),
     ...(status.marks !== undefined && { readGrants: status.marks.figures }),
   };
 }

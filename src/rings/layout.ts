@@ -266,6 +266,14 @@ export const CLIENT_MEMORY_BUFFERS_WORD = 23;
 export const CLIENT_MEMORY_SHARD_WORD = 24;
 /** The opening thread sets this word to 1 while its node has no links to a majority of the voters. */
 export const CLIENT_CUT_OFF_WORD = 25;
+/**
+ * Workers: the memory of indexes that is not yet in MEMORY_USED, a bit for each index that does not fit, and the numbers
+ * of replicas that build an index and that have a suspended one.
+ */
+export const CLIENT_INDEX_PENDING_WORD = 26;
+export const CLIENT_INDEX_SUSPENDED_WORD = 27;
+export const CLIENT_INDEX_BUILDS_WORD = 28;
+export const CLIENT_INDEX_WAITING_WORD = 29;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
@@ -407,7 +415,22 @@ export const STATUS_MESSAGES_ORPHANED_WORD = STATUS_KEYS_WORD + 22;
 export const STATUS_MESSAGE_US_WORD = STATUS_KEYS_WORD + 24;
 export const REUSES_FOR_KEYS = 1;
 export const REUSES_ALWAYS = 2;
-export const STATUS_WORDS = STATUS_KEYS_WORD + LINE_WORDS;
+/** The INDEXES_* flags. The figures of the machine's indexes follow, and then their contributions to the memory gauge. */
+export const STATUS_INDEXES_WORD = STATUS_KEYS_WORD + LINE_WORDS;
+export const STATUS_INDEX_PROGRESS_WORD = STATUS_INDEXES_WORD + 1;
+export const STATUS_INDEX_ENTRIES_WORD = STATUS_INDEXES_WORD + 2;
+export const STATUS_INDEX_BYTES_WORD = STATUS_INDEXES_WORD + 4;
+export const STATUS_INDEX_FAILURES_WORD = STATUS_INDEXES_WORD + 6;
+export const STATUS_INDEX_SHARE_WORD = STATUS_INDEXES_WORD + 8;
+export const STATUS_INDEX_PENDING_WORD = STATUS_INDEXES_WORD + 9;
+export const STATUS_INDEX_BUILD_WORD = STATUS_INDEXES_WORD + 10;
+export const STATUS_INDEX_WAITING_WORD = STATUS_INDEXES_WORD + 11;
+export const INDEXES_DECLARED = 1;
+export const INDEXES_BUILDING = 2;
+export const INDEXES_AWAITED = 4;
+export const INDEXES_FULL = 8;
+export const INDEX_PROGRESS_UNITS = 10_000;
+export const STATUS_WORDS = STATUS_INDEXES_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
 export const ROLE_FOLLOWER = 1;
 export const ROLE_CANDIDATE = 2;

@@ -4,6 +4,10 @@
  * @hot
  */
 import {
+  CLIENT_INDEX_BUILDS_WORD,
+  CLIENT_INDEX_PENDING_WORD,
+  CLIENT_INDEX_SUSPENDED_WORD,
+  CLIENT_INDEX_WAITING_WORD,
   CLIENT_MEMORY_BUDGET_WORD,
   CLIENT_MEMORY_BUFFERS_WORD,
   CLIENT_MEMORY_FREED_WORD,
@@ -159,6 +163,47 @@ export class MemoryGauge {
   /** Sets whether a worker's heap is full, as in `setShare`. */
   setHeapFull(flags: Int32Array, flag: number, isFull: boolean): void {
     this.#contribute(CLIENT_MEMORY_FULL_HEAPS_WORD, flags, flag, isFull ? 1 : 0);
+  }
+
+  /** The memory of the indexes that some shard still builds. It is not a part of `usedBytes`. */
+  get pendingBytes(): number {
+    return this.#bytes(CLIENT_INDEX_PENDING_WORD);
+  }
+
+  /** A bit for each index that does not fit, by its position in the machine modulo 32. */
+  get suspendedIndexes(): number {
+    return Atomics.load(this.#words, CLIENT_INDEX_SUSPENDED_WORD);
+  }
+
+  get hasBuilds(): boolean {
+    return Atomics.load(this.#words, CLIENT_INDEX_BUILDS_WORD) > 0;
+  }
+
+  /** True if no shard builds indexes or is about to, and this index is not suspended. */
+  hasBuiltIndex(position: number): boolean {
+    if (this.suspendedIndexes === 0 && Atomics.load(this.#words, CLIENT_INDEX_WAITING_WORD) > 0) return false;
+    // A build that fails sets its bit before it ends, so the bit is read last.
+    return !this.hasBuilds && (this.suspendedIndexes & (1 << position)) === 0;
+  }
+
+  /** Returns false, and changes nothing, if another worker has changed `suspendedIndexes` first. */
+  replaceSuspended(before: number, bits: number): boolean {
+    return Atomics.compareExchange(this.#words, CLIENT_INDEX_SUSPENDED_WORD, before, bits) === before;
+  }
+
+  /** Sets a shard's part of `pendingBytes`, as in `setShare`. */
+  setPending(shares: Int32Array, share: number, units: number): void {
+    this.#contribute(CLIENT_INDEX_PENDING_WORD, shares, share, units);
+  }
+
+  /** Sets whether a shard builds an index, as in `setShare`. */
+  setBuilding(flags: Int32Array, flag: number, isBuilding: boolean): void {
+    this.#contribute(CLIENT_INDEX_BUILDS_WORD, flags, flag, isBuilding ? 1 : 0);
+  }
+
+  /** Sets whether a shard has a suspended index, as in `setShare`. */
+  setWaiting(flags: Int32Array, flag: number, isWaiting: boolean): void {
+    this.#contribute(CLIENT_INDEX_WAITING_WORD, flags, flag, isWaiting ? 1 : 0);
   }
 
   #reaches(units: number): boolean {

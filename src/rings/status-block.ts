@@ -8,6 +8,10 @@ import { assert } from '../base/assert.ts';
 import { loadNumber, storeNumber } from './counters.ts';
 import { KEY_MARKS_BYTES, KeyMarks } from './key-marks.ts';
 import {
+  INDEX_PROGRESS_UNITS,
+  INDEXES_AWAITED,
+  INDEXES_BUILDING,
+  INDEXES_FULL,
   LOG_FAILED,
   LOG_HEALTHY,
   ROLE_LEADER,
@@ -34,6 +38,11 @@ import {
   STATUS_FLUSHES_WORD,
   STATUS_FORKED_WORD,
   STATUS_HEAP_BYTES_WORD,
+  STATUS_INDEX_BYTES_WORD,
+  STATUS_INDEX_ENTRIES_WORD,
+  STATUS_INDEX_FAILURES_WORD,
+  STATUS_INDEX_PROGRESS_WORD,
+  STATUS_INDEXES_WORD,
   STATUS_KEYS_WORD,
   STATUS_LEADER_COMMIT_WORD,
   STATUS_LEADER_HINT_WORD,
@@ -66,6 +75,9 @@ import {
 export function createStatusBlock(hasMarks = false): SharedArrayBuffer {
   return new SharedArrayBuffer(STATUS_WORDS * 4 + (hasMarks ? KEY_MARKS_BYTES : 0));
 }
+
+type IndexFigures = Record<'isBuilding' | 'isAwaited' | 'isFull', boolean> &
+  Record<'progress' | 'entries' | 'bytes' | 'failures', number>;
 
 /** The figures of a shard's messages. `oldestMs` is the date of the oldest pending one. */
 interface MessageFigures {
@@ -306,6 +318,22 @@ export class StatusReader {
     const outbox = { pending: load(STATUS_MESSAGES_PENDING_WORD), oldestMs: load(STATUS_MESSAGES_OLDEST_WORD) }; // reason: as above
     const failed = load(STATUS_MESSAGES_FAILED_WORD);
     return { outbox, failed, lost: load(STATUS_MESSAGES_LOST_WORD), orphaned: load(STATUS_MESSAGES_ORPHANED_WORD) }; // reason: as above
+  }
+
+  /** Undefined unless the machine declares indexes. */
+  get indexes(): IndexFigures | undefined {
+    const { words } = this;
+    const flags = Atomics.load(words, STATUS_INDEXES_WORD);
+    if (flags === 0) return undefined;
+    return {
+      isBuilding: (flags & INDEXES_BUILDING) !== 0,
+      progress: words[STATUS_INDEX_PROGRESS_WORD] / INDEX_PROGRESS_UNITS,
+      isAwaited: (flags & INDEXES_AWAITED) !== 0,
+      isFull: (flags & INDEXES_FULL) !== 0,
+      entries: loadNumber(words, STATUS_INDEX_ENTRIES_WORD),
+      bytes: loadNumber(words, STATUS_INDEX_BYTES_WORD),
+      failures: loadNumber(words, STATUS_INDEX_FAILURES_WORD),
+    };
   }
 
   get messageUs(): number {

@@ -9,6 +9,7 @@ const REASONS = {
   withoutLeader: 'a leader in',
   withoutSpace: 'free space in',
   withoutVote: 'its own vote in',
+  withoutIndexes: 'the build of its indexes in',
 } as const;
 
 /** The body of a 503 response of `/readyz`. */

@@ -40,6 +40,8 @@ export const CALL_OPTIONS = {
   'atomic.delete': [],
   'atomic.increment': ['ttlMs'],
   'atomic.commit': ['held', 'id'],
+  'index.list': ['from', 'to', 'after', 'limit', 'reverse'],
+  'index.count': ['from', 'to'],
   lock: ['ttlMs', 'mode', 'ifAvailable'],
   barrier: ['ttlMs', 'parties'],
   election: ['ttlMs'],

@@ -128,8 +128,10 @@ export async function buildWorker(
       ringClient,
       report: () => {
         builder.reporter.report(hosts);
+        builder.reporter.indexes.tick();
         verification.look(hosts);
       },
+      background: builder.reporter.indexes,
       tickMs: data.tuning.tickMs,
       pauseMs: (data.tuning.electionTimeoutTicks * data.tuning.tickMs) / 2,
     },

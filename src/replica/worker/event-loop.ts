@@ -36,6 +36,8 @@ export interface LoopPorts {
   ringClient(): void;
   /** Called once per tick to write the groups' statistics to their shared status blocks. */
   report(): void;
+  /** Work that belongs to no group's turn, and that also runs while all groups are quiesced. */
+  background?: { work(): number };
   tickMs: number;
   /** If a tick runs at least this many milliseconds late, the thread is considered to have been paused. */
   pauseMs: number;
@@ -113,7 +115,7 @@ export class WorkerLoop {
     }
     const work = this.#host.doWork() + this.#tick();
     if (this.#host.takeCompleted() > 0) ports.ringClient();
-    return work;
+    return work + (ports.background?.work() ?? 0);
   }
 
   /** Returns true if the worker has been released. The time that it was held causes no ticks. */

@@ -2,7 +2,7 @@
  * The routes of the client endpoint.
  *
  *   GET  /healthz    200 while the process runs
- *   GET  /readyz     200 if every shard has a leader, accepts commands and has this voter's vote; else 503
+ *   GET  /readyz     200 if every shard has a leader, accepts commands, and has its indexes and this voter's vote; else 503
  *   GET  /status     status() as JSON
  *   GET  /overview   the health summary and the dashboard's figures
  *   GET  /metrics    Prometheus text
@@ -17,11 +17,13 @@
  *   POST /backup[?timeout=]                            all shards, each at one slot (engine/backup/format.ts)
  *   POST /members?members=[&standbys=][&epoch=]        replaces the members; responds when the change is complete
  */
+
 import { pipeline } from 'node:stream/promises';
 import { URGENT } from '../../api/calls.ts';
 import { limitsOf, optionsWithin } from '../../api/deadline.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
+import type { ReplicaStatus } from '../../api/status.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
@@ -120,6 +122,21 @@ export function routeOf(
   return { run: route.run, role: route.role ?? 'operate', isStream: route.isStream === true };
 }
 
+type IndexedReplica = Partial<Pick<ReplicaStatus, 'indexes' | 'snapshot'>>;
+type IndexedShard = IndexedReplica & { shard: number; replicas?: readonly IndexedReplica[] };
+
+const readyOnce = new WeakSet<object>();
+
+/**
+ * The shards whose indexes readiness waits for. All nodes build together after resharding, so a node that has been ready
+ * waits only if it has fallen behind and received a snapshot.
+ */
+function indexingShards({ shards }: { shards: readonly IndexedShard[] }, wasReady: boolean): number[] {
+  const isAwaited = ({ indexes, snapshot }: IndexedReplica): boolean =>
+    indexes?.isAwaited === true && (!wasReady || (snapshot?.installed ?? 0) > 0);
+  return shards.filter((shard) => (shard.replicas ?? [shard]).some(isAwaited)).map(({ shard }) => shard);
+}
+
 function ready(exchange: HttpExchange, { target }: RouteContext): void {
   const status = target.status();
   const [withoutLeader, withoutSpace] = [unreadyShards(status), fullShards(status)];
@@ -127,9 +144,13 @@ function ready(exchange: HttpExchange, { target }: RouteContext): void {
   // node is therefore ready only if it can vote in every shard.
   const { withoutVote = [] } = status;
   const isPaused = status.reshard?.isPaused === true;
-  const isReady = withoutLeader.length + withoutSpace.length + withoutVote.length === 0 && !isPaused;
+  const withoutIndexes = indexingShards(status, readyOnce.has(target));
+  const isReady =
+    withoutLeader.length + withoutSpace.length + withoutVote.length + withoutIndexes.length === 0 && !isPaused;
+  if (isReady) readyOnce.add(target);
   const more = {
     ...(withoutVote.length > 0 && { withoutVote }),
+    ...(withoutIndexes.length > 0 && { withoutIndexes }),
     ...(isPaused && { resharding: status.reshard?.detail }),
   };
   const body = { ready: isReady, withoutLeader, withoutSpace, ...more };

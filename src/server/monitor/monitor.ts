@@ -9,6 +9,7 @@
 
 import type {
   HappenedEvent,
+  IndexesOverview,
   MemberOverview,
   MemoryOverview,
   MessagesOverview,
@@ -18,6 +19,7 @@ import type {
 import { addToHistory } from '../dashboard/history.ts';
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
+import { withIndexes } from './index-health.ts';
 import { withMemory } from './memory-health.ts';
 import { withMessages } from './message-health.ts';
 
@@ -33,6 +35,7 @@ export interface Observation {
   commands: number;
   memory?: MemoryOverview;
   messages?: MessagesOverview;
+  indexes?: IndexesOverview;
   inFlight: number;
   /** Call latencies of the last second in milliseconds; null if no call was timed. */
   p50: number | null;
@@ -84,6 +87,8 @@ export class Monitor {
   #memorySince: number | undefined;
   /** Since when messages are delayed or have failed. */
   #messagesSince: number | undefined;
+  /** Since when an index does not fit. */
+  #indexesSince: number | undefined;
   #startedAt: number | undefined;
 
   constructor(source: MonitorSource) {
@@ -138,11 +143,13 @@ export class Monitor {
     const isStarting = !this.#hasServed && at - this.#startedAt < startMs;
     const isPaused = observation.isPaused === true;
     const own = { isStarting, isRemoved, isPaused, isExcluded: observation.isExcluded === true };
-    const { memory, messages } = observation;
+    const { memory, indexes, messages } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
-    const ofState = withMemory(health, memory, this.#memorySince ?? at);
-    this.#memorySince = ofState === health ? undefined : (this.#memorySince ?? at);
+    this.#indexesSince = indexes?.isFull === true ? (this.#indexesSince ?? at) : undefined;
+    const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);
+    const ofState = withMemory(ofIndexes, memory, this.#memorySince ?? at);
+    this.#memorySince = ofState === ofIndexes ? undefined : (this.#memorySince ?? at);
     const verdict = withMessages(ofState, messages, this.#messagesSince ?? at);
     this.#messagesSince = verdict === ofState ? undefined : (this.#messagesSince ?? at);
     const isSame = before?.overview.title === verdict.title;
@@ -151,6 +158,7 @@ export class Monitor {
       ...(isRemoved && { isRemoved }),
       ...(isPaused && { isPaused }),
       ...(memory && { memory }),
+      ...(indexes && { indexes }),
       ...(messages && { messages }),
       at,
       since: isSame ? before.overview.since : at,

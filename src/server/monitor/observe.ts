@@ -9,6 +9,7 @@ import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
 import { GROUP_ERROR_FORKED, GROUP_ERROR_NONDETERMINISTIC } from '../../rings/layout.ts';
 import { faultOf } from './faults.ts';
+import { sumIndexes } from './index-health.ts';
 import { sumMessages } from './message-health.ts';
 import type { Observation } from './monitor.ts';
 import { describeRefusal } from './refusal-remedies.ts';
@@ -60,6 +61,7 @@ export function observeCluster(
       status.shards.map(({ replicas }) => Math.max(0, ...replicas.map(({ keys }) => keys))),
     ),
     ...sumMessages(status.shards.map(({ leader, replicas }) => (replicas[leader] ?? replicas[0])?.messages)),
+    ...sumIndexes(status.shards.flatMap(({ replicas }) => replicas.map(({ indexes }) => indexes))),
     nodes,
     commands,
     leaders: lettersOf(status.shards.map(({ leader }) => leader)),
@@ -124,6 +126,7 @@ export function observeNode(
       status.shards.map(({ keys }) => keys),
     ),
     ...sumMessages(status.shards.map(({ messages }) => messages)),
+    ...sumIndexes(status.shards.map(({ indexes }) => indexes)),
     stages,
     nodes,
     commands,

@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
+import { openIndex } from '../../../../src/client/index-reader.ts';
 import { barrier } from '../../../../src/client/recipes/barrier.ts';
 import { election } from '../../../../src/client/recipes/election.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
@@ -48,6 +49,8 @@ async function setUp() {
     'atomic.delete': (options) => Reflect.apply(store.atomic().delete, store.atomic(), ['k', options]),
     'atomic.increment': (options) => store.atomic().increment('k', 1, options).commit(),
     'atomic.commit': (options) => store.atomic().increment('k').commit(options),
+    'index.list': (options) => openIndex(host, 'all', async () => json).list([], options),
+    'index.count': (options) => openIndex(host, 'all', async () => json).count([], options),
     lock: (options) => lock(host, 'job', options),
     barrier: (options) => barrier(host, 'start', options),
     election: (options) => election(host, 'boss', options),

@@ -1,0 +1,164 @@
+/**
+ * The entries of one index in one shard, at most one for each stored key. It is a counted B+ tree of three levels, whose
+ * root grows without a limit. Its arguments are records (leaf.ts).
+ *
+ *   entry ─▶ branches ─▶ leaves ◀─ tables ◀─ stored key
+ * @hot
+ */
+import { type Branch, compareRecords, HASH_WORD, Leaf, PAGE_WORDS, recordWords } from './leaf.ts';
+import { LeafTable } from './leaf-table.ts';
+
+const LEAVES_PER_BRANCH = 128;
+/** A leaf below the first size joins a neighbor, unless both exceed the second and would soon split again. */
+const SPARSE_WORDS = PAGE_WORDS / 3;
+const JOINED_WORDS_MAX = (7 * PAGE_WORDS) / 8;
+/** The hashes are spread over several tables, so that the growth of one is a short pause. */
+const TABLE_BITS = 4;
+/** The memory of an entry apart from its record: its slot, its cell and its share of the leaf's objects. */
+const OVERHEAD_BYTES = 36;
+
+export class EntryTree {
+  count = 0;
+  /**
+   * The memory in use if the leaves are half full, as entries that arrive in order leave them. It depends only on the
+   * entries, so an index that fitted before a restart fits after it.
+   */
+  bytes = 0;
+  readonly #branches: Branch[] = [{ low: new Int32Array(2), count: 0, leaves: [] }];
+  /** The leaves by id. The id 0 is not used. */
+  readonly #leaves: (Leaf | undefined)[] = [undefined];
+  readonly #freeIds: number[] = [];
+  readonly #tables = new Array<LeafTable | undefined>(1 << TABLE_BITS).fill(undefined);
+
+  constructor() {
+    const [branch] = this.#branches;
+    branch.leaves.push(this.#addLeaf(branch.low, branch));
+  }
+
+  /** Makes `record` the entry of its stored key. */
+  set(record: Int32Array): void {
+    if (this.#removeKey(record, true)) return;
+    const size = recordWords(record, 0);
+    let leaf = this.leafOf(record);
+    for (; leaf.usedWords + size >= PAGE_WORDS; leaf = this.leafOf(record)) this.#split(leaf);
+    leaf.insert(leaf.rank(record), record, 0);
+    this.#tableOf(record[HASH_WORD]).add(record[HASH_WORD], leaf.id);
+    this.count += 1;
+    this.bytes += 8 * size + OVERHEAD_BYTES;
+  }
+
+  /** Removes the entry that has the stored key of `record`, if there is one. */
+  delete(record: Int32Array): void {
+    this.#removeKey(record, false);
+  }
+
+  /** Returns the leaf in which `record` belongs. */
+  leafOf(record: Int32Array): Leaf {
+    const { leaves } = this.#branches[search(this.#branches, record)];
+    return leaves[search(leaves, record)];
+  }
+
+  /** Returns the number of entries that precede `record`. */
+  rank(record: Int32Array): number {
+    const leaf = this.leafOf(record);
+    const { branch } = leaf;
+    let rank = leaf.rank(record);
+    for (let i = 0; branch.leaves[i] !== leaf; i++) rank += branch.leaves[i].count;
+    for (let i = 0; this.#branches[i] !== branch; i++) rank += this.#branches[i].count;
+    return rank;
+  }
+
+  /** With `keepsEqual`, an entry that equals `record` stays, and only then the result is true. */
+  #removeKey(record: Int32Array, keepsEqual: boolean): boolean {
+    const hash = record[HASH_WORD];
+    const table = this.#tableOf(hash);
+    for (let cell = table.find(hash); cell >= 0; cell = table.find(hash, cell)) {
+      const leaf = this.#leaves[table.leafAt(cell)] as Leaf;
+      const slot = leaf.findKey(record);
+      if (slot < 0) continue;
+      if (keepsEqual && compareRecords(leaf.words, leaf.positionOf(slot), record) === 0) return true;
+      this.count -= 1;
+      this.bytes -= 8 * recordWords(leaf.words, leaf.positionOf(slot)) + OVERHEAD_BYTES;
+      leaf.remove(slot);
+      table.remove(cell);
+      if (leaf.usedWords < SPARSE_WORDS && !this.#join(leaf.previous, leaf)) this.#join(leaf, leaf.next);
+      break;
+    }
+    return false;
+  }
+
+  #tableOf(hash: number): LeafTable {
+    return (this.#tables[hash >>> (32 - TABLE_BITS)] ??= new LeafTable());
+  }
+
+  #addLeaf(low: Int32Array, branch: Branch): Leaf {
+    const leaf = new Leaf(this.#freeIds.pop() ?? this.#leaves.length, low, branch);
+    this.#leaves[leaf.id] = leaf;
+    return leaf;
+  }
+
+  #split(leaf: Leaf): void {
+    const { words, branch, next } = leaf;
+    const middle = leaf.count >> 1;
+    const at = leaf.positionOf(middle);
+    const right = this.#addLeaf(words.slice(at, at + recordWords(words, at)), branch);
+    this.#move(leaf, middle, right);
+    link(leaf, right);
+    link(right, next);
+    branch.leaves.splice(branch.leaves.indexOf(leaf) + 1, 0, right);
+    if (branch.leaves.length > LEAVES_PER_BRANCH) this.#splitBranch(branch);
+  }
+
+  #splitBranch(branch: Branch): void {
+    const leaves = branch.leaves.splice(LEAVES_PER_BRANCH / 2);
+    const right: Branch = { low: leaves[0].low, count: 0, leaves };
+    for (let i = 0; i < leaves.length; i++) {
+      leaves[i].branch = right;
+      right.count += leaves[i].count;
+    }
+    branch.count -= right.count;
+    this.#branches.splice(this.#branches.indexOf(branch) + 1, 0, right);
+  }
+
+  /** Returns false if the leaves stay apart. An empty one always goes. */
+  #join(left: Leaf | undefined, right: Leaf | undefined): boolean {
+    if (left === undefined || right === undefined) return false;
+    if (left.count > 0 && right.count > 0 && left.usedWords + right.usedWords > JOINED_WORDS_MAX) return false;
+    const { branch } = right;
+    this.#move(right, 0, left);
+    link(left, right.next);
+    branch.leaves.splice(branch.leaves.indexOf(right), 1);
+    if (branch.leaves.length > 0) branch.low = branch.leaves[0].low;
+    else this.#branches.splice(this.#branches.indexOf(branch), 1);
+    this.#leaves[right.id] = undefined;
+    this.#freeIds.push(right.id);
+    return true;
+  }
+
+  /** Moves the entries from the slot `first` on to the end of `to`. */
+  #move(from: Leaf, first: number, to: Leaf): void {
+    for (let slot = first; slot < from.count; slot++) {
+      const at = from.positionOf(slot);
+      const hash = from.words[at + HASH_WORD];
+      to.insert(to.count, from.words, at);
+      this.#tableOf(hash).move(hash, from.id, to.id);
+    }
+    while (from.count > first) from.remove(from.count - 1);
+  }
+}
+
+function link(left: Leaf, right: Leaf | undefined): void {
+  left.next = right;
+  if (right !== undefined) right.previous = left;
+}
+
+/** Returns the position of the last node whose `low` does not follow `record`. */
+function search(nodes: readonly { readonly low: Int32Array }[], record: Int32Array): number {
+  let low = 0;
+  for (let high = nodes.length - 1; low < high; ) {
+    const middle = (low + high + 1) >> 1;
+    if (compareRecords(nodes[middle].low, 0, record) <= 0) low = middle;
+    else high = middle - 1;
+  }
+  return low;
+}

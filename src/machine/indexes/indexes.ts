@@ -1,0 +1,203 @@
+/**
+ * The indexes of one replica of a shard. They are derived from the store and are not replicated state: no log, digest
+ * or snapshot has them, they only query the store, and `by` never runs inside a command.
+ *
+ *   the store's history ─ follow, at the end of each slot ─┬─▶ key ─▶ its present value ─▶ by ─▶ entry
+ *   a scan of the store ─ step, in the background ─────────┘
+ *
+ * A start, a restored snapshot and a gap in the history each begin a scan. Until the first step nothing is followed, so
+ * a replay does no work for indexes.
+ */
+import { readUtf8 } from '../../api/calls.ts';
+import { json } from '../../api/codecs.ts';
+import { type Kind, kindOf, kindsOf } from '../../api/kinds.ts';
+import { SHORT_STRING_LENGTH, shortString } from '../../api/small-json.ts';
+import type { Reply, StateMachine } from '../../api/state-machine.ts';
+import { heartbeat } from '../../base/heartbeat.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import type { AnyDefinition } from '../definition/machine-definition.ts';
+import type { HostedIndexes, WorkTimer } from '../hosted-machine.ts';
+import { NO_ROOM, readIndexQuery } from '../kv/protocol/index-format.ts';
+import { ABSENT, WAITING } from '../kv/protocol/message-commands.ts';
+import type { KeyRange } from '../kv/protocol/message-format.ts';
+import { KeyBuffer, KvPort } from '../kv-port.ts';
+import { answer } from './answer.ts';
+import { indexesOf } from './declarations.ts';
+import { ChangedKeys, KEYS_PER_PAGE, KeyScan } from './key-sources.ts';
+import { ShardIndex, type Warn } from './shard-index.ts';
+
+/** A long slot reads the history after this many writes, before it can lose them. */
+const WRITES_PER_COLLECTION = 256;
+/** A command that may remove a thousand keys counts as this many writes. */
+const BULK_WRITES = 32;
+/** Each change advances a scan by this many keys, so the scan ends however fast keys are added ahead of it. */
+const SCANNED_PER_CHANGE = 2;
+const CLOSING_BRACE = 0x7d;
+const stored = new KeyBuffer(new Uint8Array(0));
+const storedText = Buffer.from(stored.bytes.buffer);
+
+export class Indexes implements HostedIndexes {
+  readonly all: readonly ShardIndex[];
+  restores = 0;
+  readonly #store: KvPort;
+  readonly #kinds: Kind<ShardIndex[]>[];
+  /** The stored keys of the kinds that have an index. */
+  readonly #ranges: KeyRange[];
+  /** Undefined until the first step of a build from scratch. */
+  #changes: ChangedKeys | undefined = undefined;
+  #scan: KeyScan | undefined = undefined;
+  #uncollected = 0;
+
+  /** Returns undefined if the machine declares no index. */
+  static of(definition: AnyDefinition, kv: StateMachine, warn: Warn): Indexes | undefined {
+    const kinds = kindsOf(definition) ?? [{ definition }];
+    return kinds.some((kind) => indexesOf(kind.definition).length > 0) ? new Indexes(definition, kv, warn) : undefined;
+  }
+
+  constructor(definition: AnyDefinition, kv: StateMachine, warn: Warn) {
+    const { codec = json } = definition;
+    this.#store = new KvPort(kv);
+    this.#kinds = (kindsOf(definition) ?? [{ prefix: '', since: 0, definition }]).map((kind) => ({
+      ...kind,
+      definition: indexesOf(kind.definition).map(([name, index]) => new ShardIndex(name, index, codec, warn)),
+    }));
+    this.all = this.#kinds.flatMap((kind) => kind.definition);
+    const prefixes = this.#kinds.filter((kind) => kind.definition.length > 0).map(({ prefix }) => prefix);
+    this.#ranges = (prefixes.includes('') ? [''] : prefixes)
+      .map((prefix) => encodeUtf8(`{${prefix}`))
+      .map((from) => ({ from, to: Uint8Array.of(...from, 0xff) }));
+  }
+
+  get isBuilding(): boolean {
+    return this.#changes === undefined || this.#scan !== undefined;
+  }
+
+  get isBusy(): boolean {
+    return this.isBuilding || this.#changes?.isEmpty === false;
+  }
+
+  get progress(): number {
+    return this.isBuilding ? (this.#scan?.progress ?? 0) : 1;
+  }
+
+  /** Describes a value that an index has left out, for `simulate`. */
+  get failure(): string | undefined {
+    return this.all.find((index) => index.failure !== undefined)?.failure;
+  }
+
+  /** The names of the indexes whose `of` has matched no value, for `simulate`. */
+  get unmatched(): string[] {
+    return this.all.filter((index) => !index.hasMatched).map(({ name }) => name);
+  }
+
+  /** Must be called when the store is restored. */
+  reset(): void {
+    this.restores += 1;
+    this.#startOver();
+  }
+
+  #startOver(): void {
+    this.#changes = undefined;
+    this.#scan = undefined;
+    for (const index of this.all) if (index.state !== 'suspended') index.clear('building');
+  }
+
+  setSuspended(position: number, isSuspended: boolean): void {
+    const index = this.all[position];
+    if (isSuspended === (index.state === 'suspended')) return;
+    index.clear(isSuspended ? 'suspended' : 'building');
+    if (!this.all.some(({ state }) => state === 'building')) this.#scan = undefined;
+    else if (!isSuspended && this.#changes !== undefined) this.#scan = new KeyScan(this.#store, this.#ranges);
+  }
+
+  noteWrites(count = BULK_WRITES): void {
+    const { kv, buffers } = this.#store;
+    // Every write also removes expired keys.
+    this.#uncollected += (kv.dueMs?.() as number) <= buffers.request.logTimeMs ? count + BULK_WRITES : count;
+    if (this.#uncollected >= WRITES_PER_COLLECTION) this.collect();
+  }
+
+  collect(): void {
+    this.#uncollected = 0;
+    if (this.#changes?.collect() === false) this.#startOver();
+  }
+
+  follow(timer?: WorkTimer, workMs?: Float64Array): boolean {
+    this.collect();
+    const changes = this.#changes;
+    for (let n = 1; changes?.take(stored) === true; n++) {
+      this.#refresh(false);
+      for (let i = 0; i < SCANNED_PER_CHANGE && this.#scan !== undefined; i++) this.#scanKey(this.#scan);
+      if (timer !== undefined && (n % timer.stride === 0 || changes.isEmpty) && timer.charge(workMs))
+        return changes.isEmpty;
+    }
+    return true;
+  }
+
+  step(timer?: WorkTimer): void {
+    if (this.#changes === undefined) {
+      this.#changes = new ChangedKeys(this.#store, this.#ranges);
+      if (this.all.some(({ state }) => state === 'building')) this.#scan = new KeyScan(this.#store, this.#ranges);
+    }
+    for (let n = 1; n <= KEYS_PER_PAGE; n++) {
+      if (this.#scan !== undefined) this.#scanKey(this.#scan);
+      else if (this.#changes.take(stored)) this.#refresh(false);
+      else return;
+      if (timer !== undefined && n % timer.stride === 0 && timer.charge()) return;
+    }
+  }
+
+  /** Brings the indexes up to date at once, for `simulate`. A view of the state keeps its log time. */
+  finish(): void {
+    const { request } = this.#store.buffers;
+    const { logTimeMs } = request;
+    this.collect();
+    while (this.isBusy) this.step();
+    request.logTimeMs = logTimeMs;
+  }
+
+  #scanKey(scan: KeyScan): void {
+    if (scan.take(stored)) this.#refresh(true);
+    else {
+      this.#scan = undefined;
+      for (const index of this.all) if (index.state === 'building') index.state = 'complete';
+    }
+  }
+
+  /** Makes the entries of the key in `stored` agree with its present value. */
+  #refresh(isScanned: boolean): void {
+    const { bytes, length } = stored;
+    let brace = 1;
+    while (brace < length && bytes[brace] !== CLOSING_BRACE) brace++;
+    if (brace === 1 || brace === length) return;
+    heartbeat.beat();
+    const key = textOf(1, brace);
+    const name = textOf(brace + 1, length);
+    const indexes = kindOf(this.#kinds, key)?.definition;
+    let size: number | undefined;
+    for (let i = 0; indexes !== undefined && i < indexes.length; i++) {
+      const index = indexes[i];
+      if (index.state === 'suspended' || (isScanned && index.state === 'complete') || !index.covers(name)) continue;
+      // At log time 0 no key has expired. An entry lasts until its key is removed, which the history shows.
+      size ??= this.#store.read(stored, 0);
+      index.update(stored, key, name, this.#store.buffers.reply.bytes, size);
+    }
+  }
+
+  /** Answers OP_INDEX. */
+  query(payload: Uint8Array, logTimeMs: number, reply: Reply): void {
+    const query = readIndexQuery(payload);
+    const index = this.all.find(({ name }) => name === query.name);
+    const isCurrent = index?.state === 'complete' && this.#changes?.isEmpty === true;
+    if (isCurrent && answer(index.entries, this.#store, query, logTimeMs, reply)) return;
+    reply.bytes[reply.offset] = index === undefined ? ABSENT : index.lacksRoom && !isCurrent ? NO_ROOM : WAITING;
+    reply.length = 1;
+  }
+}
+
+function textOf(from: number, to: number): string {
+  const { bytes } = stored;
+  let bits = to - from > SHORT_STRING_LENGTH ? 0x80 : 0;
+  for (let i = from; i < to && bits < 0x80; i++) bits |= bytes[i];
+  return bits < 0x80 ? shortString(bytes, from, to - from) : readUtf8(storedText, from, to);
+}

@@ -1,0 +1,153 @@
+/**
+ * The two sources of keys whose entries may be outdated: the store's history, and a scan. They carry no values. An entry
+ * is always made from the present value, so a key may be handled late, twice or in any order.
+ * @hot
+ */
+import { fromWords, highWord } from '../../base/bits.ts';
+import { readInfo } from '../kv/protocol/decode.ts';
+import { encodeInfo, encodeKeyChanges, encodeRange } from '../kv/protocol/encode.ts';
+import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../kv/protocol/layout.ts';
+import type { KeyRange } from '../kv/protocol/message-format.ts';
+import { KV_NOT_FOUND, KV_OK } from '../kv/protocol/single-key.ts';
+import type { KeyBuffer, KvPort } from '../kv-port.ts';
+
+/** Words in the header of a page (machine/kv/protocol/layout). */
+export const COUNT_WORD = 1;
+export const HAS_MORE_WORD = 4;
+const ENTRY_WORDS = ENTRY_HEADER_BYTES / 4;
+export const KEYS_PER_PAGE = 256;
+/** An empty queue keeps a buffer of up to this size. */
+const KEPT_WORDS_MAX = 1 << 14;
+const NO_WORDS = new Int32Array(0);
+
+class KeyQueue {
+  /** For each key, its length and its padded bytes. */
+  #words = NO_WORDS;
+  #head = 0;
+  #tail = 0;
+
+  get isEmpty(): boolean {
+    return this.#tail === 0;
+  }
+
+  /** Adds the key at `source[from]`, and returns the position after it. */
+  add(source: Int32Array, from: number, length: number): number {
+    const count = (length + 3) >> 2;
+    const at = this.#tail + 1;
+    if (at + count > this.#words.length) {
+      const grown = new Int32Array(2 * (at + count));
+      grown.set(this.#words);
+      this.#words = grown;
+    }
+    const words = this.#words;
+    words[at - 1] = length;
+    for (let i = 0; i < count; i++) words[at + i] = source[from + i];
+    this.#tail = at + count;
+    return from + count;
+  }
+
+  /** Moves the oldest key to `key`, or returns false if there is none. */
+  take(key: KeyBuffer): boolean {
+    if (this.#tail === 0) return false;
+    const words = this.#words;
+    const at = this.#head + 1;
+    key.length = words[at - 1];
+    const count = (key.length + 3) >> 2;
+    for (let i = 0; i < count; i++) key.words[i] = words[at + i];
+    this.#head = at + count;
+    if (this.#head < this.#tail) return true;
+    this.#head = this.#tail = 0;
+    if (words.length > KEPT_WORDS_MAX) this.#words = NO_WORDS;
+    return true;
+  }
+}
+
+/** The keys in some ranges that have changed since this object was created, whoever changed them. */
+export class ChangedKeys extends KeyQueue {
+  readonly #store: KvPort;
+  /** The CHANGES query, which holds the position in the history. */
+  readonly #query: Uint8Array;
+  readonly #queryWords: Int32Array;
+
+  constructor(store: KvPort, ranges: readonly KeyRange[]) {
+    super();
+    const { bytes, words } = store.buffers.reply;
+    store.call('query', encodeInfo());
+    this.#store = store;
+    this.#query = encodeKeyChanges(words[0] === KV_OK ? readInfo(bytes).revision : 0, 0, ranges);
+    this.#queryWords = new Int32Array(this.#query.buffer);
+    // The store keeps its longer history of keys only from the first query on.
+    this.collect();
+  }
+
+  /** Queues the latest changes. Returns false if the history has lost some. */
+  collect(): boolean {
+    const { words } = this.#store.buffers.reply;
+    do {
+      this.#store.call('query', this.#query);
+      // A store that was never upgraded has no history, and calls the query malformed.
+      if (words[0] !== KV_OK) return words[0] !== KV_NOT_FOUND;
+      let last = 0;
+      for (let i = 0, at = PAGE_HEADER_BYTES / 4; i < words[COUNT_WORD]; i++) {
+        last = at;
+        at = this.add(words, at + ENTRY_WORDS + 1, words[at] >>> 8);
+      }
+      if (words[HAS_MORE_WORD] === 0) this.#seek(fromWords(words[2], words[3]), 0);
+      else this.#seek(fromWords(words[last + 2], words[last + 3]) - 1, (words[last + ENTRY_WORDS] >>> 1) + 1);
+    } while (words[HAS_MORE_WORD] !== 0);
+    return true;
+  }
+
+  #seek(after: number, skip: number): void {
+    this.#queryWords[1] = skip;
+    this.#queryWords[2] = after;
+    this.#queryWords[3] = highWord(after);
+  }
+}
+
+/** The keys in some ranges, including those that have expired but are still stored. */
+export class KeyScan {
+  readonly #store: KvPort;
+  readonly #page = new KeyQueue();
+  readonly #ranges: KeyRange[];
+  #taken = 0;
+  #total = 0;
+
+  constructor(store: KvPort, ranges: readonly KeyRange[]) {
+    this.#store = store;
+    this.#ranges = [...ranges];
+    for (const range of ranges) this.#total += this.#ask(range, RANGE_COUNT);
+  }
+
+  /** The share of the keys that was taken. It keeps rising, and stays below 1, if keys are added meanwhile. */
+  get progress(): number {
+    return this.#taken / (Math.max(this.#taken, this.#total) + 1);
+  }
+
+  /** Moves the next key to `key`, or returns false at the end. */
+  take(key: KeyBuffer): boolean {
+    while (this.#page.isEmpty && this.#ranges.length > 0) this.#readPage();
+    this.#taken += 1;
+    return this.#page.take(key);
+  }
+
+  #readPage(): void {
+    const { bytes, words } = this.#store.buffers.reply;
+    const count = this.#ask(this.#ranges[0], RANGE_KEYS | RANGE_AFTER);
+    let last = 0;
+    for (let i = 0, at = PAGE_HEADER_BYTES / 4; i < count; i++) {
+      last = at;
+      at = this.#page.add(words, at + ENTRY_WORDS, words[at]);
+    }
+    const keyAt = 4 * (last + ENTRY_WORDS);
+    if (count === 0 || words[HAS_MORE_WORD] === 0) this.#ranges.shift();
+    else this.#ranges[0] = { from: bytes.slice(keyAt, keyAt + words[last]), to: this.#ranges[0].to };
+  }
+
+  #ask({ from, to }: KeyRange, flags: number): number {
+    const { request, reply } = this.#store.buffers;
+    request.logTimeMs = 0;
+    this.#store.call('query', encodeRange(from, to, KEYS_PER_PAGE, flags));
+    return reply.words[0] === KV_OK ? reply.words[COUNT_WORD] : 0;
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * One index in one replica of a shard. It turns stored values into entries.
+ * @hot
+ */
+import type { Codec } from '../../api/codecs.ts';
+import type { IndexDefinition } from '../../api/typed-kinds.ts';
+import { decodeAt } from '../../api/typed-protocol.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { isPromise } from '../../base/promises.ts';
+import { messageOf } from '../definition/typed-replies.ts';
+import type { HostedIndex } from '../hosted-machine.ts';
+import { ENTRY_BYTES_MAX, writeParts } from '../kv/protocol/index-format.ts';
+import { KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+import type { KeyBuffer } from '../kv-port.ts';
+import { EntryTree } from './entry-tree.ts';
+import { makeRecord, packRecord } from './leaf.ts';
+
+export type Warn = (kind: string, describe: () => string) => void;
+
+const NO_PARTS = [] as const;
+const entry = new Uint8Array(KEY_BYTES_MAX);
+const record = makeRecord();
+
+export class ShardIndex implements HostedIndex {
+  readonly name: string;
+  entries = new EntryTree();
+  state: HostedIndex['state'] = 'building';
+  lacksRoom = false;
+  isCounted = false;
+  failures = 0;
+  /** Describes the first value that was left out. */
+  failure: string | undefined = undefined;
+  hasMatched = false;
+  readonly #definition: IndexDefinition;
+  /** The part of `of` before a final `*`. */
+  readonly #prefix: string | undefined;
+  readonly #codec: Codec<unknown>;
+  readonly #warn: Warn;
+
+  constructor(name: string, definition: IndexDefinition, codec: Codec<unknown>, warn: Warn) {
+    this.name = name;
+    this.#definition = definition;
+    this.#prefix = definition.of.endsWith('*') ? definition.of.slice(0, -1) : undefined;
+    this.#codec = codec;
+    this.#warn = warn;
+  }
+
+  clear(state: 'building' | 'suspended'): void {
+    if (this.entries.count > 0) this.entries = new EntryTree();
+    this.state = state;
+    this.lacksRoom ||= state === 'suspended';
+    this.isCounted = false;
+  }
+
+  covers(name: string): boolean {
+    return this.#prefix === undefined ? name === this.#definition.of : name.startsWith(this.#prefix);
+  }
+
+  /** `stored` is `{key}name`, and `reply` answers its read. `size` is the length of the value, or -1 without one. */
+  update(stored: KeyBuffer, key: string, name: string, reply: Uint8Array, size: number): void {
+    const { bytes, length } = stored;
+    this.hasMatched = true;
+    const keyAt = size < 0 ? 0 : this.#writeParts(key, name, reply, size, ENTRY_BYTES_MAX - 1 - length);
+    for (let i = 0; i < length; i++) entry[keyAt + i] = bytes[i];
+    packRecord(record, entry, keyAt, keyAt + length);
+    if (keyAt === 0) this.entries.delete(record);
+    else this.entries.set(record);
+  }
+
+  /** Returns the offset of the stored key in `entry`, or 0 if the value has no entry. */
+  #writeParts(key: string, name: string, reply: Uint8Array, size: number, room: number): number {
+    const definition = this.#definition;
+    let parts: readonly unknown[] | undefined;
+    try {
+      // Each index decodes its own copy, because `by` may change it, for example by sorting an array.
+      const value = decodeAt(this.#codec, reply, KV_REPLY_BYTES, KV_REPLY_BYTES + size);
+      parts = definition.by === undefined ? NO_PARTS : definition.by(value, { key, name });
+      if (parts === undefined) return 0;
+      const end = writeParts(entry, 0, parts, room);
+      entry[end] = 0;
+      return end + 1;
+    } catch (error) {
+      this.#leaveOut(key, name, parts, error);
+      return 0;
+    }
+  }
+
+  #leaveOut(key: string, name: string, parts: unknown, error: unknown): void {
+    // An unhandled rejection would end the worker.
+    if (isPromise(parts)) parts.then(undefined, () => {});
+    this.failures += 1;
+    if (this.failure !== undefined) return;
+    const why = isPromise(parts) ? 'by returned a promise, but it must be synchronous.' : describe(error);
+    const value = `the value ${JSON.stringify(name)} of ${JSON.stringify(key)}`;
+    const failure = `the index ${this.name} leaves out ${value}, like any further such value: ${why}`;
+    this.failure = failure;
+    this.#warn(`index ${this.name}`, () => failure);
+  }
+}
+
+function describe(error: unknown): string {
+  try {
+    return messageOf(error);
+  } catch {
+    return 'by threw a value that cannot be shown.';
+  }
+}

@@ -1,0 +1,195 @@
+/**
+ * Builds the indexes of a worker's groups between its iterations, and keeps them within the memory limit.
+ *
+ *   building ─ every shard of the process has it ─▶ counted as used memory
+ *      │ ▲
+ *      ▼ └─ the state has shrunk, or has changed and a pause has passed
+ *   suspended in every shard of the process, because a query needs all of them
+ *
+ * The memory of a build refuses no command. It is the build that gives way.
+ */
+import { IDLE_MS } from '../../base/limits.ts';
+import type { HostedIndexes } from '../../machine/hosted-machine.ts';
+import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
+import type { MemoryGauge } from '../../rings/memory-gauge.ts';
+import type { Applier } from '../apply/applier.ts';
+import { SLICE_MS, type SliceClock, TimeSlice } from '../apply/time-slice.ts';
+import { IndexMeter } from './index-meter.ts';
+
+/** A build delays an idle worker's next command by this long. A busy worker gives it up to half of its time. */
+const ROUND_MS = 1;
+/** This ends a round under a simulated clock, which stands still. */
+const STEPS_PER_ROUND = 16;
+/** Readiness stops waiting for builds that have come no further for this long. */
+export const STALLED_MS = 30_000;
+/** A full store is slightly above its limit, and must still get its indexes back after a restart. */
+const SLACK = 9 / 8;
+/** Within this time every worker has dropped a suspended index. Only then may another one be blamed. */
+const RELEASE_MS = 2 * IDLE_MS;
+/** The pause before another attempt doubles between these bounds. It ends early if the state loses SHRUNK_SHARE. */
+const RETRY_MS_MIN = 5000;
+const RETRY_MS_MAX = 600_000;
+const SHRUNK_SHARE = 1 / 8;
+
+/** What the builder reads of a group. */
+export interface IndexedGroup {
+  readonly isRunning: boolean;
+  readonly driver: { readonly applier: Pick<Applier, 'phase'> };
+}
+
+interface Shard {
+  readonly group: IndexedGroup;
+  readonly indexes: HostedIndexes;
+  readonly meter: IndexMeter;
+}
+
+export class IndexBuilder {
+  readonly #clock: SliceClock;
+  readonly #round: TimeSlice;
+  readonly #gauge: MemoryGauge;
+  readonly #warn: (message: string) => void;
+  readonly #shards: Shard[] = [];
+  /** The shards with work, in the order of their turns, and those whose figures may change without a slot. */
+  readonly #busy = new Set<Shard>();
+  readonly #unsettled = new Set<Shard>();
+  #workedAtMs = Number.POSITIVE_INFINITY;
+  /** When a build last came further. It is undefined while there is none. */
+  #advancedAtMs: number | undefined;
+  /** The value of the gauge's `suspendedIndexes` that the shards have adopted. */
+  #suspended = 0;
+  #suspendedAtMs = Number.NEGATIVE_INFINITY;
+  #retryMs = RETRY_MS_MIN;
+  /** The largest share of the limit that was used since the suspension, and whether anything has changed. */
+  #peakShare = 0;
+  #hasChanged = false;
+
+  constructor(clock: SliceClock, gauge: MemoryGauge, warn: (message: string) => void) {
+    this.#clock = clock;
+    this.#round = new TimeSlice(clock, ROUND_MS);
+    this.#gauge = gauge;
+    this.#warn = warn;
+  }
+
+  /** Returns a function that must be called after the group has applied slots or restored a snapshot. */
+  add(group: IndexedGroup, indexes: HostedIndexes, status: SharedArrayBuffer): () => void {
+    const shard = { group, indexes, meter: new IndexMeter(indexes, status, this.#gauge) };
+    this.#shards.push(shard);
+    this.#measure(shard);
+    return () => {
+      this.#hasChanged = true;
+      this.#measure(shard);
+    };
+  }
+
+  /** Call it once per iteration. Returns the amount of work done. */
+  work(): number {
+    if (this.#busy.size === 0) return 0;
+    const clock = this.#clock;
+    clock.read();
+    this.#advancedAtMs ??= clock.ms[0];
+    this.#adoptSuspensions();
+    let leftMs = Math.min(clock.ms[0] - this.#workedAtMs, SLICE_MS);
+    let steps = 0;
+    do steps += this.#runRound();
+    while ((leftMs -= ROUND_MS) >= ROUND_MS);
+    this.#workedAtMs = clock.ms[0];
+    if (this.#busy.size === 0) this.tick();
+    return steps;
+  }
+
+  /** Call it once per tick. */
+  tick(): void {
+    if (this.#shards.length === 0) return;
+    if (this.#suspended !== 0 && this.#mayRetry()) this.#gauge.replaceSuspended(this.#suspended, 0);
+    this.#adoptSuspensions();
+    if (this.#unsettled.size > 0) for (const shard of this.#unsettled) this.#measure(shard);
+  }
+
+  #measure(shard: Shard): void {
+    const { group, indexes, meter } = shard;
+    if (meter.takeAdvance()) this.#advancedAtMs = this.#clock.ms[0];
+    const isAdvancing = this.#advancedAtMs === undefined || this.#clock.ms[0] - this.#advancedAtMs < STALLED_MS;
+    if (meter.measure(group.isRunning, isAdvancing)) this.#unsettled.add(shard);
+    else this.#unsettled.delete(shard);
+    if (group.isRunning && indexes.isBusy) this.#busy.add(shard);
+    else this.#busy.delete(shard);
+    if (this.#busy.size === 0) this.#advancedAtMs = undefined;
+  }
+
+  #runRound(): number {
+    const round = this.#round;
+    let steps = 0;
+    round.reset();
+    round.begin();
+    for (const shard of this.#busy) {
+      const { group, indexes } = shard;
+      const { phase } = group.driver.applier;
+      if (!group.isRunning || phase === 'restoring' || phase === 'migrating') continue;
+      do {
+        if (!this.#makeRoom(indexes)) return steps;
+        indexes.step(round);
+        this.#measure(shard);
+      } while (++steps < STEPS_PER_ROUND && !round.isOver && indexes.isBusy);
+      if (steps < STEPS_PER_ROUND && !round.isOver) continue;
+      if (this.#busy.delete(shard)) this.#busy.add(shard);
+      break;
+    }
+    return steps;
+  }
+
+  #usedShare(moreBytes = 0): number {
+    const { usedBytes, bufferBytes, limitBytes } = this.#gauge;
+    return limitBytes === 0 ? 0 : (usedBytes - bufferBytes + moreBytes) / limitBytes;
+  }
+
+  /** Returns true if a shard's build may go on. Otherwise it suspends the largest index that is being built. */
+  #makeRoom({ all }: HostedIndexes): boolean {
+    const share = this.#usedShare(this.#gauge.pendingBytes);
+    if (share < 1) return true;
+    // A further attempt gets no slack, because its success would make the node refuse writes.
+    const [largest] = all
+      .map((index, position) => ({ index, position, bytes: this.#bytesOf(position) }))
+      .filter(({ index }) => index.state === 'building' && (index.lacksRoom || share >= SLACK))
+      .sort((one, other) => other.bytes - one.bytes);
+    if (largest === undefined) return true;
+    if (this.#clock.ms[0] - this.#suspendedAtMs < RELEASE_MS) return false;
+    const { index, position } = largest;
+    if (this.#gauge.replaceSuspended(this.#suspended, this.#suspended | (1 << position)) && !index.lacksRoom)
+      this.#warn(
+        `The index ${index.name} does not fit in memory, so its entries were dropped and its queries fail. It is built ` +
+          'again once there is room. Delete data, remove the index, or give every member more memory (memoryBytesMax).',
+      );
+    this.#adoptSuspensions();
+    return false;
+  }
+
+  #bytesOf(position: number): number {
+    return this.#shards.reduce((sum, { indexes }) => sum + indexes.all[position].entries.bytes, 0);
+  }
+
+  #mayRetry(): boolean {
+    const share = this.#usedShare();
+    const waitedMs = this.#clock.ms[0] - this.#suspendedAtMs;
+    this.#peakShare = Math.max(this.#peakShare, share);
+    if (share >= 1 || waitedMs < RELEASE_MS || this.#gauge.hasBuilds) return false;
+    if (share < (1 - SHRUNK_SHARE) * this.#peakShare) return true;
+    return (this.#hasChanged || share < this.#peakShare) && waitedMs >= this.#retryMs;
+  }
+
+  #adoptSuspensions(): void {
+    const suspended = this.#gauge.suspendedIndexes;
+    if (suspended === this.#suspended) return;
+    const isRepeated = this.#shards.some(({ indexes }) => indexes.all.some((index) => index.lacksRoom));
+    this.#suspended = suspended;
+    for (const shard of this.#shards) {
+      for (let i = 0; i < shard.indexes.all.length; i++) shard.indexes.setSuspended(i, (suspended & (1 << i)) !== 0);
+      this.#measure(shard);
+    }
+    if (suspended === 0) return;
+    this.#suspendedAtMs = this.#clock.ms[0];
+    this.#retryMs = isRepeated ? Math.min(2 * this.#retryMs, RETRY_MS_MAX) : RETRY_MS_MIN;
+    this.#peakShare = this.#usedShare();
+    this.#hasChanged = false;
+    freeDeadBuffers();
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * Reports the indexes of one group, to its status block and to the memory gauge of the process.
+ * @hot
+ */
+import type { HostedIndexes } from '../../machine/hosted-machine.ts';
+import { storeNumber } from '../../rings/counters.ts';
+import {
+  INDEX_PROGRESS_UNITS,
+  INDEXES_AWAITED,
+  INDEXES_BUILDING,
+  INDEXES_DECLARED,
+  INDEXES_FULL,
+  STATUS_INDEX_BUILD_WORD,
+  STATUS_INDEX_BYTES_WORD,
+  STATUS_INDEX_ENTRIES_WORD,
+  STATUS_INDEX_FAILURES_WORD,
+  STATUS_INDEX_PENDING_WORD,
+  STATUS_INDEX_PROGRESS_WORD,
+  STATUS_INDEX_SHARE_WORD,
+  STATUS_INDEX_WAITING_WORD,
+  STATUS_INDEXES_WORD,
+} from '../../rings/layout.ts';
+import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../rings/memory-gauge.ts';
+
+export class IndexMeter {
+  readonly #indexes: HostedIndexes;
+  readonly #words: Int32Array;
+  readonly #gauge: MemoryGauge;
+  /**
+   * True during the build that follows a start or a snapshot. Readiness must not wait for any other, which all nodes
+   * run at the same time.
+   */
+  #isFirstBuild = true;
+  #restores = 0;
+  #furthest = 0;
+
+  constructor(indexes: HostedIndexes, status: SharedArrayBuffer, gauge: MemoryGauge) {
+    this.#indexes = indexes;
+    this.#words = new Int32Array(status);
+    this.#gauge = gauge;
+  }
+
+  /** Returns true if the build has come further than ever since the last call. One that keeps starting over does not. */
+  takeAdvance(): boolean {
+    const { progress } = this.#indexes;
+    if (progress <= this.#furthest) return false;
+    this.#furthest = progress;
+    return true;
+  }
+
+  /** Returns true if the indexes have work left, or memory that does not count as used yet. */
+  measure(isRunning: boolean, isAdvancing: boolean): boolean {
+    const { all, restores, progress, isBusy } = this.#indexes;
+    const words = this.#words;
+    const gauge = this.#gauge;
+    const isBuilding = isRunning && this.#indexes.isBuilding;
+    if (restores !== this.#restores) this.#furthest = 0;
+    this.#isFirstBuild = isBuilding && (this.#isFirstBuild || restores !== this.#restores);
+    this.#restores = restores;
+    gauge.setBuilding(words, STATUS_INDEX_BUILD_WORD, isBuilding);
+    let flags = INDEXES_DECLARED | (isBuilding ? INDEXES_BUILDING : 0);
+    let entries = 0;
+    let failures = 0;
+    let bytes = 0;
+    let pending = 0;
+    let hasSuspended = false;
+    let isSettled = !isBusy;
+    for (let i = 0; i < all.length; i++) {
+      const index = all[i];
+      index.isCounted ||= index.state === 'complete' && gauge.hasBuiltIndex(i);
+      if (index.isCounted) index.lacksRoom = false;
+      hasSuspended ||= index.state === 'suspended';
+      entries += index.entries.count;
+      failures += index.failures;
+      bytes += index.entries.bytes;
+      if (!index.isCounted) pending += index.entries.bytes;
+      if (!index.isCounted && index.state === 'complete') isSettled = false;
+      if (index.lacksRoom) flags |= INDEXES_FULL;
+      else if (index.state === 'building' && this.#isFirstBuild && isAdvancing) flags |= INDEXES_AWAITED;
+    }
+    gauge.setWaiting(words, STATUS_INDEX_WAITING_WORD, hasSuspended);
+    gauge.setPending(words, STATUS_INDEX_PENDING_WORD, Math.floor(pending / GAUGE_UNIT_BYTES));
+    gauge.setShare(words, STATUS_INDEX_SHARE_WORD, Math.floor((bytes - pending) / GAUGE_UNIT_BYTES));
+    storeNumber(words, STATUS_INDEX_ENTRIES_WORD, entries);
+    storeNumber(words, STATUS_INDEX_BYTES_WORD, bytes);
+    storeNumber(words, STATUS_INDEX_FAILURES_WORD, failures);
+    words[STATUS_INDEX_PROGRESS_WORD] = progress * INDEX_PROGRESS_UNITS;
+    Atomics.store(words, STATUS_INDEXES_WORD, flags);
+    return isRunning && !isSettled;
+  }
+}
