@@ -286,6 +286,7 @@ export class GroupBuilder {
           : undefined,
     });
     host.replayFailure = replayFailure;
+    this.reporter.addIndexes(group, host);
     host.reporter?.reportVersion();
     for (const lane of group.lanes) host.addLane(makeTap(lane, this.#data.forwards));
     return host;

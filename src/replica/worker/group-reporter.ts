@@ -24,6 +24,7 @@ import type { DriverClock } from '../group/ports.ts';
 import { DivergenceRecord } from './divergence-record.ts';
 import type { GroupRunner } from './group-runner.ts';
 import { HeapMeter, threadHeap } from './heap-meter.ts';
+import { IndexBuilder } from './index-builder.ts';
 import type { GroupData, HostedLog, WorkerData, WorkerMessage } from './protocol.ts';
 import { type GroupScheduler, LogFailure } from './scheduler.ts';
 import { LogReporter, StatusObserver } from './status-reporter.ts';
@@ -44,6 +45,8 @@ export interface GroupReporterOptions {
 }
 
 export class GroupReporter {
+  readonly indexes: IndexBuilder;
+  readonly #measureIndexes: ((() => void) | undefined)[] = [];
   readonly #data: WorkerData;
   readonly #clock: DriverClock;
   readonly #notifyClient: () => void;
@@ -74,6 +77,7 @@ export class GroupReporter {
     this.#post = post;
     this.#hasOwnHeap = hasOwnHeap;
     this.#gauge = new MemoryGauge(data.clientDoorbell);
+    this.indexes = new IndexBuilder(clock, this.#gauge, (message) => post({ kind: 'warning', message }));
   }
 
   /** Starts to report a group, and returns the observer for its driver. */
@@ -84,6 +88,12 @@ export class GroupReporter {
     observer.measure = this.#meter(group, machine);
     observer.onFork = (nodeId) => this.#post({ kind: 'warning', message: forkWarning(groupId, nodeId) });
     return observer;
+  }
+
+  /** Starts to build and report the indexes of a group that has replayed its log. */
+  addIndexes({ groupId, status }: GroupData, runner: GroupRunner): void {
+    const indexes = this.#machines.get(groupId)?.user?.indexes;
+    if (indexes !== undefined) this.#measureIndexes[groupId] = this.indexes.add(runner, indexes, status);
   }
 
   statusOf(groupId: GroupId): StatusWriter {
@@ -114,6 +124,7 @@ export class GroupReporter {
     store.measure(0);
     return (appliedWatermark) => {
       store.measure(appliedWatermark);
+      this.#measureIndexes[groupId]?.();
       this.#heap?.onApplied();
     };
   }

@@ -29,7 +29,9 @@ const REPLICA = {
   snapshot: ref('SnapshotStatus'),
 };
 const MESSAGES = each('pending oldestMs failed', INTEGER);
+const INDEXES = { ...each('isBuilding isFull', BOOLEAN), progress: NUMBER };
 const REPLICA_OPTIONAL = {
+  indexes: object({ ...INDEXES, isAwaited: BOOLEAN, ...each('entries bytes failures', INTEGER) }),
   messages: object({ ...MESSAGES, ...each('lost orphaned', INTEGER) }),
   readGrants: object({ isHeld: BOOLEAN, ...each('localReads holders stalls', INTEGER) }),
 };
@@ -162,7 +164,7 @@ const OVERVIEW_SCHEMAS = {
       nodes: arrayOf(ref('MemberOverview')),
       events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),
     },
-    { messages: object(MESSAGES) },
+    { indexes: object(INDEXES), messages: object(MESSAGES) },
   ),
 };
 
@@ -179,7 +181,10 @@ export const SCHEMAS = {
       },
     ),
   }),
-  Readiness: object({ ready: BOOLEAN, withoutLeader: INTEGERS, withoutSpace: INTEGERS }, { withoutVote: INTEGERS }),
+  Readiness: object(
+    { ready: BOOLEAN, withoutLeader: INTEGERS, withoutSpace: INTEGERS },
+    each('withoutVote withoutIndexes', INTEGERS),
+  ),
   ...STATUS_SCHEMAS,
   ...OVERVIEW_SCHEMAS,
 };
