@@ -4,5 +4,12 @@
  * @module synod/testing
  */
 
-export { type Fault, type Random, type SimulateOptions, type SimulateReport, simulate } from './simulate.ts';
+export {
+  type Fault,
+  type Random,
+  type SimulateCalls,
+  type SimulateOptions,
+  type SimulateReport,
+  simulate,
+} from './simulate.ts';
 export { openTestCluster, type TimeMachine } from './test-cluster.ts';

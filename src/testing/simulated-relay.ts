@@ -1,10 +1,11 @@
 /**
  * Carries a machine's messages in a simulation, in place of coordinator/relay. It delays each step by a random number
- * of ticks, so that callers' commands overtake messages, and it repeats some deliveries.
+ * of ticks, so that callers' commands overtake messages, reorders them, and repeats some deliveries.
  */
 import type { Prng } from '../base/prng.ts';
 import { encodeTrim, readOutcome } from '../machine/kv/protocol/message-commands.ts';
 import type { Parcel } from '../replica/worker/protocol.ts';
+import { MessageOrder } from './message-order.ts';
 
 const DELAY_TICKS_MAX = 4;
 const REPEATED_SHARE = 0.1;
@@ -16,11 +17,13 @@ export class SimulatedRelay {
   readonly #random: Prng;
   readonly #submit: Submit;
   readonly #steps: { command: Uint8Array; onReply(reply: Uint8Array): void }[] = [];
+  readonly #order: MessageOrder;
   #pauseTicks = 0;
   #unanswered = 0;
 
   constructor(random: Prng, submit: Submit) {
     this.#random = random;
+    this.#order = new MessageOrder(random.fork('order'));
     this.#submit = submit;
   }
 
@@ -29,7 +32,8 @@ export class SimulatedRelay {
     return this.#unanswered === 0;
   }
 
-  carry({ target, commands }: Parcel, onRelayed: () => void): void {
+  carry({ target, commands: inOrder }: Parcel, onRelayed: () => void): void {
+    const commands = this.#order.shuffle(inOrder);
     const trim = (reply: Uint8Array): void => {
       const { cursor, deferred } = readOutcome(reply);
       this.#steps.push({ command: encodeTrim(target, cursor, deferred), onReply: onRelayed });

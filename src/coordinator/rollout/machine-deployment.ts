@@ -7,6 +7,7 @@
 import { createHash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { type Kind, kindsOf } from '../../api/kinds.ts';
 import {
   type AnnouncedMachine,
   codecConflict,
@@ -33,6 +34,7 @@ import { mismatch } from '../../storage/datadir/files.ts';
 import { isRestored, restoredTimeZone } from '../../storage/datadir/restored-directory.ts';
 import { type SnapshotHost, SnapshotRequest } from '../workers/snapshot-request.ts';
 import { type Detected, detectMachine } from './detect-machine.ts';
+import { announcedKinds, describeKindChange, recordedKinds } from './kind-changes.ts';
 import {
   isReplicaFolder,
   type MachineFile,
@@ -61,7 +63,8 @@ export class MachineDeployment {
   /** The folders that get a `machine.json`. There are none if nothing is stored on disk. */
   readonly #folders: readonly string[];
   readonly #stored: MachineFile | undefined;
-  readonly #optionHashes: Pick<AnnouncedMachine, 'optionsHash' | 'sortedOptionsHash'>;
+  readonly #kinds: Kind<unknown>[] | undefined;
+  readonly #hashes: Pick<AnnouncedMachine, 'optionsHash' | 'sortedOptionsHash' | 'kindHashes'>;
   #zone: Zone = {};
   #activeVersion: number;
   #isInstalled: boolean;
@@ -79,11 +82,16 @@ export class MachineDeployment {
     this.#folders = directory === '' ? [] : machineFileFolders(directory, replicas);
     this.machine = machine;
     this.#stored = stored;
-    this.#optionHashes = hashOptions(machineOptions);
+    this.#kinds = machine.definition && kindsOf(machine.definition);
+    this.#hashes = { ...hashOptions(machineOptions), ...announcedKinds(this.#kinds) };
     this.#activeVersion = stored?.version ?? 0;
     this.#isInstalled = stored?.kind !== 'kv' || identity.kind === 'kv';
     this.snapshotsAtClose = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
-    const { bootstrap, lostReplicas } = config as Partial<NodeConfig>;
+    const { bootstrap, lostReplicas, members = [] } = config as Partial<NodeConfig>;
+    // Without peers, all replicas change their code at once. A backup does not record the kinds.
+    const kindChange =
+      members.length > 1 && recorded && stored && describeKindChange(stored, this.#kinds, identity.version);
+    if (kindChange) throw mismatch(`${directory} cannot be opened with ${machineLabel(identity)}. ${kindChange}`);
     const isJustRestored = isNode && directory !== '' && recorded === undefined && isRestored(directory);
     const isFounding = isJustRestored || (bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined);
     if (machine.stateProblem !== undefined) {
@@ -131,7 +139,7 @@ export class MachineDeployment {
       isInstalled,
       rules: LATEST_RULES,
       activeRules: this.rulesStore.rules,
-      ...this.#optionHashes,
+      ...this.#hashes,
       ...this.#zone,
     };
   }
@@ -199,6 +207,7 @@ export class MachineDeployment {
       name: this.#stored === undefined || this.#activeVersion === version ? name : this.#stored.name,
       version: this.#activeVersion,
       codec,
+      ...recordedKinds(this.#kinds, this.#activeVersion),
       ...(beganAsKv && { beganAsKv }),
       ...(beganVersioned && { beganVersioned }),
       machineOptions,

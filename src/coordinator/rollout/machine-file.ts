@@ -13,7 +13,10 @@ const MACHINE_FILE = 'machine.json';
 export type Zone = Pick<AnnouncedMachine, 'timeZone' | 'isZoneOpen'>;
 
 /** `version` is the highest machine version that any shard has switched to. */
-export interface MachineFile extends MachineIdentity, Zone, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {}
+export interface MachineFile extends MachineIdentity, Zone, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {
+  /** The prefixes of a combined machine at that version. Release 0.9 ignores them. */
+  kinds?: string[];
+}
 
 /** True for the folder of an in-process cluster's replica, until a node has opened it. */
 export const isReplicaFolder = (folder: string): boolean => existsSync(join(folder, 'identity.json'));

@@ -7,6 +7,7 @@
 import { waitWithin } from '../../api/deadline.ts';
 import {
   type AnnouncedMachine,
+  differInKinds,
   hasSameOptions,
   isSameMachine,
   machineConflict,
@@ -307,5 +308,6 @@ export class MachineRollout {
 
 function runsSameCode(theirs: AnnouncedMachine | undefined, own: AnnouncedMachine): boolean {
   const fields = ['kind', 'name', 'version', 'beganAsKv'] as const;
-  return theirs !== undefined && hasSameOptions(theirs, own) && fields.every((field) => theirs[field] === own[field]);
+  if (theirs === undefined || differInKinds(theirs, own, own.version)) return false;
+  return hasSameOptions(theirs, own) && fields.every((field) => theirs[field] === own[field]);
 }

@@ -53,6 +53,18 @@ test('the wallet of the manual confirms an order once, and returns an unconfirme
   assert.equal([run(program), printed.length], [printed.join(''), 3]);
 });
 
+for (const [page, file] of [['kinds', 'shop.mjs']])
+  test(`the programs of ${page}.md print what their comments show`, () => {
+    const [machine, ...programs] = blocksOf(`src/docs/${page}.md`).filter((block) => block.includes('import '));
+    writeFileSync(join(home, file), machine);
+    assert.is(programs.length, 2);
+    for (const program of programs)
+      assert.is(
+        run(program),
+        [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`).join(''),
+      );
+  });
+
 test('the wallets of the manual pay each other, and their routing keys can be listed', () => {
   const [machine, ...programs] = blocksOf('src/docs/messages.md');
   writeFileSync(join(home, 'wallets.mjs'), machine);

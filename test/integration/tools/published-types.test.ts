@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { checkTypedShop } from '../../support/typed-shop.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 
@@ -26,6 +27,10 @@ test('they compile without skipLibCheck, and offer no internal member', () => {
     own.filter((file) => readFileSync(file, 'utf8').includes('@internal')),
     [],
   );
+});
+
+test('the key selects the types of a call, and each mistake gets a readable error', () => {
+  checkTypedShop([process.execPath, `${ROOT}node_modules/typescript/bin/tsc`]);
 });
 
 test.run();

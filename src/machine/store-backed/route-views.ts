@@ -1,0 +1,37 @@
+/** Read-only views of the data of many routing keys, on which `simulate` checks invariants. */
+import type { Codec } from '../../api/codecs.ts';
+import type { StateMachine } from '../../api/state-machine.ts';
+import type { StoreView } from '../definition/store-state.ts';
+import { ReservedStore } from '../messages/reserved-store.ts';
+import { StoreTransaction } from './store-transaction.ts';
+
+export class RouteViews {
+  readonly #kv: StateMachine;
+  readonly #codec: Codec<unknown>;
+  readonly #logTimeMs: number;
+
+  constructor(kv: StateMachine, codec: Codec<unknown>, logTimeMs: number) {
+    this.#kv = kv;
+    this.#codec = codec;
+    this.#logTimeMs = logTimeMs;
+  }
+
+  of(key: string): StoreView {
+    const [view, bytes] = [new StoreTransaction(this.#kv, this.#codec), Buffer.from(key)];
+    view.begin(bytes, 0, bytes.length, { logTimeMs: this.#logTimeMs }, false);
+    return view;
+  }
+
+  /** Returns the view of each routing key that begins with `prefix` and has data. */
+  under(prefix: string): Map<string, StoreView> {
+    const store = new ReservedStore(this.#kv);
+    store.logTimeMs = this.#logTimeMs;
+    const from = Buffer.from(`{${prefix}`);
+    const stored = Array.from(
+      store.list({ from, to: Uint8Array.of(...from, 0xff) }),
+      ({ key }) => `${Buffer.from(key)}`,
+    );
+    const keys = new Set(stored.map((key) => key.slice(1, key.indexOf('}'))));
+    return new Map(Array.from(keys, (key) => [key, this.of(key)]));
+  }
+}

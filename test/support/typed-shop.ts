@@ -1,0 +1,97 @@
+/** Compiles an application with kinds against the installed package, and checks the compiler's error for each mistake. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { installTarball } from './tarball.ts';
+
+const TYPES = fileURLToPath(new URL('../../../node_modules/@types', import.meta.url));
+const FLAGS =
+  '--strict --declaration --emitDeclarationOnly --skipLibCheck --target esnext --module nodenext --types node';
+
+/** A marked line must give an error with that text, and no other line may give one. Exports test the declarations. */
+const PROGRAM = `import { combineMachines, defineMachine, type MachineHandle, type ReturnedMessage, type Schema } from 'synod';
+import { openClient, type TypedClient } from 'synod/client';
+import { openTestCluster, simulate } from 'synod/testing';
+type Order = { status: 'open' | 'paid'; at: number };
+declare const command: Schema<{ type: 'place'; sku: string } | { type: 'pay' }>;
+export const article = defineMachine({ state: 'store', apply: { restock: (_, { units }: { units: number }) => units }, query: () => 0,
+  onMessage: { reserve: (_, { units }: { units: number }, { sender }) => ({ type: 'reserved', total: units * sender.length }) } });
+export const order = defineMachine({ state: 'store', command, query: (state) => state.get<Order>('order'),
+  apply: { pay: () => 'receipt', place(_, { sku }, { send }) {
+    send<typeof shop>(\`article:\${sku}\`, { type: 'reserve', units: 1 });
+    send<typeof shop>(\`article:\${sku}\`, { type: 'reserve', units: '1' }); // error: 'string' is not assignable to type 'number'
+    send<typeof shop>('order:1', { type: 'reserve', units: 1 }); // error: '"reserve"' is not assignable
+  } },
+  onMessage: { reserved(state, { total }: { total: number }) { state.put('total', total); } },
+  onReturn(state, { command }: ReturnedMessage<{ units: number }>) { state.put('missing', command.units); },
+  indexes: { byStatus: { of: 'order', by: (order: Order) => [order.status, order.at] } } });
+export const shop = combineMachines({ name: 'shop', version: 1, kinds: { 'order:': order, 'article:': article } });
+combineMachines({ name: 'shop', version: 1, kinds: { 'article:': article } }); // error: no kind accepts this reply
+declare const id: string;
+const handle: MachineHandle<typeof shop> = await openTestCluster({ machine: shop });
+const receipt: string = await handle.propose(\`order:\${id}\`, { type: 'pay' });
+const units: number = await handle.read('article:1', null);
+for await (const now of handle.subscribe('order:1', null)) now?.at.toFixed();
+await handle.proposeMany([['order:1', { type: 'pay' }], ['article:1', { type: 'restock', units }]]);
+const wrong: number = await handle.propose('order:1', { type: 'pay' }); // error: 'string' is not assignable
+await handle.propose('article:1', { type: 'pay' }); // error: '"pay"' is not assignable to type '"restock"'
+await handle.propose('article:1', { type: 'reserve', units }); // error: '"reserve"' is not assignable to type '"restock"'
+await handle.propose('order:1', { type: 'place' }); // error: 'sku' is missing
+await handle.propose('order:1', { type: 'pay', sku: '' }); // error: 'sku' does not exist
+await handle.propose(id, { type: 'pay' }); // error: \`order:\${string}\`
+await handle.proposeMany([['article:1', { type: 'pay' }]]); // error: restock
+for await (const { key, value } of handle.index('byStatus').list(['open'], { from: 5 })) await handle.propose(key, { type: 'place', sku: value.status });
+handle.index('byState'); // error: byStatus
+handle.index('byStatus').list(['closed']); // error: '"closed"' is not assignable
+handle.index('byStatus').count(['open'], { from: 'paid' }); // error: to type 'number'
+handle.index('byStatus').count(['open', 1, 2]); // error: not assignable
+(await handle.index('byStatus').list().toArray())[0].value.total; // error: 'total' does not exist
+const count: number = await openClient<typeof shop>({ url: '' }).index('byStatus').count([], { to: 'paid' });
+await openClient({ url: '', machine: shop }).propose('order:1', { type: 'pay' });
+await openClient({ url: '', machine: shop }).propose('article:1', { type: 'pay' }); // error: to type '"restock"'
+await simulate(shop, { call: ({ integer }) => [\`order:\${integer(1, 3)}\`, { type: 'pay' }], settled: (states) => states('order:').get('order:1')?.get('order') });
+await simulate(shop, { call: () => ['article:1', { type: 'pay' }] }); // error: restock
+export const cluster = await openTestCluster({ machine: shop });
+export const { propose } = cluster;
+export const byStatus = cluster.index('byStatus');
+export const page = byStatus.list(['open']);
+
+export const table = defineMachine({ state: 'store', apply: { add: (_, { n }: { n: number }) => n }, query: () => 0 });
+export const named = defineMachine<number, null, string>({ state: 'store', apply: () => '', query: () => '' });
+export const client: TypedClient<number, null, string> = openClient({ url: '', machine: named });
+export const inferred = openClient({ url: '', machine: named });
+export const lone = await openTestCluster({ machine: table });
+const bank = await openTestCluster({ machine: combineMachines({ name: 'bank', version: 1, kinds: { '': table, 'card:': named } }) });
+export const replies: [number, string] = [await bank.propose(id, { type: 'add', n: 1 }), await bank.propose('card:1', 1)];
+await bank.propose('card:1', { type: 'add', n: 1 }); // error: parameter of type 'number'
+`;
+
+/** `compiler` is the command that runs `tsc`. */
+export function checkTypedShop([command, ...words]: readonly string[]): void {
+  const cwd = mkdtempSync(join(tmpdir(), 'synod-types-'));
+  try {
+    installTarball(cwd);
+    const compile = (text: string): string => {
+      writeFileSync(join(cwd, 'shop.mts'), text);
+      const all = [...words, ...FLAGS.split(' '), '--typeRoots', TYPES, 'shop.mts'];
+      return spawnSync(command, all, { cwd, encoding: 'utf8' }).stdout;
+    };
+    const errors = compile(PROGRAM).split(/^(?=\S)/m);
+    const wrong = PROGRAM.split('\n').flatMap((line, at) => {
+      const [, expected] = line.split('// error: ');
+      const found = errors.filter((error) => error.startsWith(`shop.mts(${at + 1},`)).join('');
+      return (expected === undefined ? found === '' : found.includes(expected))
+        ? []
+        : [`${line}\n${found || 'no error'}`];
+    });
+    assert.ok(wrong.length === 0, wrong.join('\n'));
+    // A compiler may check the declarations only if there is no other error.
+    const rest = compile(PROGRAM.replace(/.*\/\/ error: .*/g, ''));
+    assert.ok(rest === '', rest);
+  } finally {
+    rmSync(cwd, { recursive: true, force: true });
+  }
+}
