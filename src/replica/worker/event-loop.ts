@@ -95,6 +95,11 @@ export class WorkerLoop {
     return !this.#isHeld && this.#host.isQuiet;
   }
 
+  /** True if the machines have used up the last iteration's time slice. */
+  get hasSpentSlice(): boolean {
+    return this.#host.groups[0]?.driver.applier.slice?.isSpent === true;
+  }
+
   /** How long a quiet worker may sleep. */
   get quietMs(): number {
     const { clockMs, tickMs } = this.#ports;

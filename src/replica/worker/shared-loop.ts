@@ -15,7 +15,9 @@ import { listenLocally } from '../../rings/local-waker.ts';
 import type { LoopPorts, WorkerLoop } from './event-loop.ts';
 
 export type SharedLoopPorts = Pick<LoopPorts, 'block' | 'sleeper' | 'tickMs'>;
-export type Iterations = Pick<WorkerLoop, 'start' | 'turn' | 'isQuiet' | 'quietMs' | 'runMissedTicks'>;
+export type Iterations = Pick<WorkerLoop, 'start' | 'turn' | 'isQuiet' | 'quietMs' | 'runMissedTicks'> & {
+  readonly hasSpentSlice?: boolean;
+};
 
 export class SharedLoop {
   readonly #loop: Iterations;
@@ -84,7 +86,8 @@ export class SharedLoop {
     const { sleeper } = this.#ports;
     sleeper.cancel();
     if (this.#isQuiet) this.#loop.runMissedTicks();
-    this.#loop.turn();
+    // The sockets must not wait for a second time slice, which may hold another long command.
+    if (this.#loop.turn() > 0 && this.#loop.hasSpentSlice === true && !this.#isQuiet) return false;
     sleeper.prepare();
     const isIdle = this.#loop.turn() === 0 && sleeper.isAsleep && this.#mayContinue();
     if (!isIdle) sleeper.cancel();
