@@ -159,7 +159,8 @@ export class Election {
     const count = state.configuration.nodeIds.length;
     const rank = (state.configuration.self - member + count) % count;
     assert(rank >= 0 && rank < count, 'an election rank must be a distance between member indices');
-    this.#deadline = state.tick + rank;
+    // Writes would wait for the backlog of a leader that lags in applying.
+    this.#deadline = state.tick + rank + (state.isLagging ? state.timing.electionTimeoutTicks : 0);
   }
 
   /**

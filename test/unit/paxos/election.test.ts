@@ -180,6 +180,14 @@ test('a suspected leader is not waited for', () => {
   assert.ok(wait() <= 3);
 });
 
+test('a member that lags in applying lets the others replace a suspected leader first', () => {
+  const { state, election, wait } = make();
+  state.isLagging = true;
+  election.onLeaderMessage(1);
+  election.suspect(1);
+  assert.ok(wait() >= state.timing.electionTimeoutTicks);
+});
+
 test('suspecting a member other than the leader changes nothing', () => {
   const { election } = make();
   election.onLeaderMessage(1);
