@@ -30,6 +30,10 @@ export interface MemberOverview {
    * than it knows.
    */
   isUnsettled?: boolean;
+  /** True if the member votes, but has not applied what it missed before its start. */
+  isCatchingUp?: boolean;
+  /** Present if the member's machine lags, and says whether its leader waits for it. */
+  lag?: 'setsPace' | 'leftBehind';
   /** Present if a shard has stopped on the member. */
   fault?: Fault;
   /** Present if the member keeps running although its log or state differs from that of another member. */
@@ -150,6 +154,8 @@ export interface Overview extends Verdict {
   messages?: MessagesOverview;
   /** Present if the machine declares indexes. */
   indexes?: IndexesOverview;
+  /** The calls that the reporting process has refused because of overload since its start. Absent if there are none. */
+  refusedCalls?: number;
   rate: number;
   inFlight: number;
   p50: number | null;

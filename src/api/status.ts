@@ -338,10 +338,16 @@ export interface NodeStatus {
   /** The ids of former members, which cannot be used again. Older nodes omit this field. */
   removed?: number[];
   /**
-   * Shards in which this node should vote but does not yet, or whose plain state has not been compared since the start.
-   * The node is not ready until there are none.
+   * Shards in which this node should vote but does not yet, or has not caught up or had its plain state compared since
+   * the start. The node is not ready until there are none.
    */
   withoutVote?: number[];
+  /** Those of `withoutVote` in which the node already votes, and only has to apply what it missed. Absent if empty. */
+  catchingUp?: number[];
+  /** The ids of the slower voters whose pace this node keeps as a leader. Absent if empty. */
+  pacedBy?: number[];
+  /** The ids of the lagging voters for which this node, as a leader, does not wait. Absent if empty. */
+  leftBehind?: number[];
   /** Why the directory may be outdated, while the node waits for the other members to confirm it. */
   unverified?: string;
   /** Present if the cluster has continued without this node's data directory, for example after `synod accept`. */

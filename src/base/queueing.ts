@@ -8,8 +8,20 @@ import { assert } from './assert.ts';
 /** A call may wait this long in the log, from which it cannot be withdrawn. The calls beyond that stay in their lane. */
 export const LOG_QUEUE_MS = 200;
 
-/** A leader takes no commands while a chosen slot has waited this long for its machine. */
+/**
+ * A leader takes no commands while a chosen slot has waited this long for its machine. It slows down for a voter whose
+ * backlog has exceeded this much work for this long (replica/pacing/).
+ */
 export const APPLY_LAG_MS_MAX = 250;
+
+/** A voter that the majority does not need may leave its leader idle for this long, beyond what its progress has earned. */
+export const VOTER_PATIENCE_MS = 600;
+
+/** A voter that the majority needs may stop all commands for this long. A few then pass, so that locks are renewed. */
+export const PACING_STALL_MS = 2000;
+
+/** After a start, a node is ready once it has applied what its leader had applied this long before. */
+export const READY_LAG_MS = 500;
 
 /** The parcels of messages in flight hold about this much work together, so other calls may wait this long behind them. */
 export const PARCELS_MS = 500;
@@ -31,5 +43,7 @@ export function firstWindowBytes(roundTripMs: number): number {
 }
 
 assert(LOG_QUEUE_MS < APPLY_LAG_MS_MAX, 'lanes that keep to their windows must not stop the leader');
+assert(APPLY_LAG_MS_MAX < READY_LAG_MS, 'a voter that is in step must become ready');
+assert(VOTER_PATIENCE_MS < PACING_STALL_MS, 'only a voter that the majority needs may stall the leader');
 assert(LOG_QUEUE_MS <= REMOTE_QUEUE_MS_MIN, "a remote client must be able to fill its lane's window");
 assert(LOG_QUEUE_MS + PARCELS_MS <= REMOTE_QUEUE_MS_MAX, "messages alone must not close a patient client's window");

@@ -162,15 +162,47 @@ export class Peers implements StampedNode {
     const own = { links: this.links, withoutVote: this.withoutVote(), calls: { duration: calls.tracer.durations } };
     const { isExcluded, doubt } = this.stamps;
     const trust = isExcluded ? { isExcluded } : doubt === undefined ? {} : { unverified: doubt };
-    return { ...status, ...rollout?.status, ...own, ...trust, epoch, isChanging, members, removed };
+    return {
+      ...status,
+      ...rollout?.status,
+      ...own,
+      ...this.#lagStatus(),
+      ...trust,
+      epoch,
+      isChanging,
+      members,
+      removed,
+    };
+  }
+
+  #lagStatus(): Pick<NodeStatus, 'catchingUp' | 'pacedBy' | 'leftBehind'> {
+    const unable = new Set(this.#unableToVote());
+    const idsIn = (field: 'pacedBy' | 'leftBehind'): number[] => {
+      const mask = this.#statuses().reduce((all, status) => all | status[field], 0);
+      return this.#host.calls.topology.nodeIds.filter((_, member) => ((mask >> member) & 1) === 1);
+    };
+    const catchingUp = this.#catchingUp().filter((shard) => !unable.has(shard));
+    const lists = { catchingUp, pacedBy: idsIn('pacedBy'), leftBehind: idsIn('leftBehind') };
+    return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0));
+  }
+
+  /** Returns the shards that keep this node from being ready although they may have a leader. */
+  withoutVote(): number[] {
+    return [...new Set([...this.#unableToVote(), ...this.#catchingUp()])].sort((a, b) => a - b);
+  }
+
+  /** No leader waits for a standby, so its readiness does not depend on its lag. */
+  #catchingUp(): number[] {
+    if (!this.members.members.some(({ id, votes }) => id === this.config.id && votes)) return [];
+    return this.#statuses().flatMap(({ isCatchingUp }, shard) => (isCatchingUp ? [shard] : []));
   }
 
   /** Returns the shards in which this node is a voting member but cannot vote yet, or its plain state awaits a comparison. */
-  withoutVote(): number[] {
+  #unableToVote(): number[] {
     const roles = this.#statuses().map(({ role, slotsBehind }) => ({ role: ROLES[role] ?? 'starting', slotsBehind }));
     const self = { id: this.config.id, members: this.members.members };
     const shards = shardsWithoutVote(self, roles, this.#parts.isUnverified());
-    return [...new Set([...shards, ...(this.#host.rollout?.checks.unconfirmed ?? [])])].sort((a, b) => a - b);
+    return [...shards, ...(this.#host.rollout?.checks.unconfirmed ?? [])];
   }
 
   #statuses(): StatusReader[] {

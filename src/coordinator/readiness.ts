@@ -47,7 +47,7 @@ export async function awaitReady({ calls, peers }: NodeCoordinator, deadline: nu
   }
   for (let waiting = peers.withoutVote(); waiting.length > 0; waiting = peers.withoutVote()) {
     if (calls.isClosing) throw closed();
-    if (performance.now() > deadline) throw noVote(id, waiting);
+    if (performance.now() > deadline) throw noVote(id, waiting, peers.status().catchingUp?.length === waiting.length);
     await delay(5);
   }
   for (let shard = 0; shard < shards; shard++) {
@@ -67,9 +67,10 @@ export function noLeader(shard: number): SynodError {
   );
 }
 
-function noVote(id: number, shards: readonly number[]): SynodError {
+function noVote(id: number, shards: readonly number[], isCatchingUp: boolean): SynodError {
+  const lack = isCatchingUp ? 'has not caught up' : 'does not vote';
   return new SynodError(
     'ERR_SYNOD_NO_LEADER',
-    `Node ${id} does not vote in ${listOf('shard', shards)} yet. Keep the other members running, and wait again.`,
+    `Node ${id} ${lack} in ${listOf('shard', shards)} yet. Keep the other members running, and wait again.`,
   );
 }

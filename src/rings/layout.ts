@@ -394,6 +394,11 @@ export const STATUS_WINDOW_WORD = STATUS_PAYLOADS_WORD + LINE_WORDS;
 /** The commit watermark that the leader announced last, and the highest APPLIED of the worker's earlier runs. */
 export const STATUS_LEADER_COMMIT_WORD = STATUS_WINDOW_WORD + 2;
 export const STATUS_EARLIER_APPLIED_WORD = STATUS_WINDOW_WORD + 4;
+/** At a leader, the masks of the lagging voters for which it waits, and for which it does not (replica/pacing/). */
+export const STATUS_PACED_BY_WORD = STATUS_WINDOW_WORD + 6;
+export const STATUS_LEFT_BEHIND_WORD = STATUS_WINDOW_WORD + 7;
+/** 1 from the start of a node's replica until it has first caught up with its leader. */
+export const STATUS_CATCHING_UP_WORD = STATUS_WINDOW_WORD + 8;
 export const STATUS_KEYS_WORD = STATUS_WINDOW_WORD + LINE_WORDS;
 export const STATUS_STORE_SHARE_WORD = STATUS_KEYS_WORD + 1;
 export const STATUS_STORE_BYTES_WORD = STATUS_KEYS_WORD + 2;

@@ -22,6 +22,7 @@ import {
   SNAPSHOT_WATERMARK,
   STATUS_APPLIED_WORD,
   STATUS_BALLOT_WORD,
+  STATUS_CATCHING_UP_WORD,
   STATUS_CHANGE_WORD,
   STATUS_COMMANDS_WORD,
   STATUS_COMMIT_WORD,
@@ -47,6 +48,7 @@ import {
   STATUS_LEADER_COMMIT_WORD,
   STATUS_LEADER_HINT_WORD,
   STATUS_LEADERSHIP_WORD,
+  STATUS_LEFT_BEHIND_WORD,
   STATUS_LOG_BYTES_WORD,
   STATUS_LOG_KEPT_WORD,
   STATUS_LOG_STATE_WORD,
@@ -57,6 +59,7 @@ import {
   STATUS_MESSAGES_ORPHANED_WORD,
   STATUS_MESSAGES_PENDING_WORD,
   STATUS_MESSAGES_WORD,
+  STATUS_PACED_BY_WORD,
   STATUS_PAYLOADS_WORD,
   STATUS_REASON_BYTES,
   STATUS_REASON_WORD,
@@ -190,6 +193,15 @@ export class StatusWriter {
 
   setMessageUs(us: number): void {
     this.words[STATUS_MESSAGE_US_WORD] = us;
+  }
+
+  setPace(pacedBy: number, leftBehind: number): void {
+    this.words[STATUS_PACED_BY_WORD] = pacedBy;
+    this.words[STATUS_LEFT_BEHIND_WORD] = leftBehind;
+  }
+
+  setCatchingUp(isCatchingUp: boolean): void {
+    Atomics.store(this.words, STATUS_CATCHING_UP_WORD, isCatchingUp ? 1 : 0);
   }
 
   setLog(flushes: number, bytes: number): void {
@@ -334,6 +346,19 @@ export class StatusReader {
       bytes: loadNumber(words, STATUS_INDEX_BYTES_WORD),
       failures: loadNumber(words, STATUS_INDEX_FAILURES_WORD),
     };
+  }
+
+  get pacedBy(): number {
+    return this.words[STATUS_PACED_BY_WORD];
+  }
+
+  get leftBehind(): number {
+    return this.words[STATUS_LEFT_BEHIND_WORD];
+  }
+
+  /** True if the replica knows a leader, and has not caught up with one since its start. */
+  get isCatchingUp(): boolean {
+    return Atomics.load(this.words, STATUS_CATCHING_UP_WORD) === 1 && this.leaderHint >= 0 && this.error === 0;
   }
 
   get messageUs(): number {

@@ -110,6 +110,11 @@ export const ALERTS: readonly Alert[] = [
     },
   },
   {
+    name: 'SynodOverloaded',
+    expression: 'sum by (instance) (rate(synod_shard_refused_calls_total[2m])) > 0',
+    ...{ for: '5m', severity: 'ticket', meaning: 'calls are refused because of overload', command: 'synod top' },
+  },
+  {
     name: 'SynodSlow',
     expression: 'histogram_quantile(0.99, rate(synod_calls_duration_seconds_bucket[5m])) > 0.25',
     ...{ for: '5m', severity: 'ticket', meaning: 'calls are slow', command: 'synod top' },

@@ -35,6 +35,7 @@ import { DivergenceError } from '../group/divergence-guard.ts';
 import { GroupDriver } from '../group/driver.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import { ReconfigurationRequest } from '../group/reconfiguration.ts';
+import { LeaderPacer } from '../pacing/leader-pacer.ts';
 import { Forwarding } from '../requests/forwarding.ts';
 import { GrantedReads } from '../requests/granted-reads.ts';
 import { LaneServer } from '../requests/lane-server.ts';
@@ -153,6 +154,7 @@ export class GroupBuilder {
   readonly progress: StartProgress;
   readonly #replyMemory: ReplyMemory;
   readonly #slice: TimeSlice;
+  readonly #pacer: LeaderPacer;
   #sibling: GroupDriver | undefined;
   readonly #turn: SnapshotThrottle;
   readonly #checksum: Crc;
@@ -174,6 +176,7 @@ export class GroupBuilder {
     this.#clock = clock;
     // Each WAL's scheduler uses the slice once per iteration.
     this.#slice = new TimeSlice(clock, SLICE_MS / data.logs.length);
+    this.#pacer = new LeaderPacer(clock.ms, this.#slice.usedMs);
     this.#stages = data.tuning.timeStages === false ? undefined : new StageTimer(clock, new StageTimes(data.block));
     this.#turn = new SnapshotThrottle(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
     this.#simulation = options.simulation ?? {};
@@ -233,6 +236,7 @@ export class GroupBuilder {
       transport: this.#transport,
       bulk: this.#bulk,
       applier: new Applier(machine, sessions, this.#replyMemory, slice),
+      pacer: slice && this.#pacer,
       observer: observerOf?.(groupId, status) ?? status,
     });
     if (marks !== undefined) driver.grantReaders = new GrantedReads(driver, marks, data.machine === 'kv');

@@ -21,6 +21,7 @@ import { DivergenceError } from '../group/divergence-guard.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { ForkError, forkWarning } from '../group/history-guard.ts';
 import type { DriverClock } from '../group/ports.ts';
+import { FirstCatchUp, WorkerCatchUp } from '../pacing/first-catch-up.ts';
 import { DivergenceRecord } from './divergence-record.ts';
 import type { GroupRunner } from './group-runner.ts';
 import { HeapMeter, threadHeap } from './heap-meter.ts';
@@ -55,6 +56,10 @@ export class GroupReporter {
   readonly #gauge: MemoryGauge;
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #machines = new Map<GroupId, HostedMachine>();
+  /** The groups of a node that have not caught up since the start. */
+  readonly #catchUps = new Map<GroupId, FirstCatchUp>();
+  readonly #catchUp = new WorkerCatchUp();
+  #hasGivenUp = false;
   readonly #divergences = new Map<GroupId, DivergenceRecord>();
   readonly #stores = new Map<GroupId, StoreMeter>();
   /** Undefined unless the machine has a plain state. */
@@ -85,6 +90,8 @@ export class GroupReporter {
     const { groupId } = group;
     const observer = this.#observer(groupId, group.status);
     this.#machines.set(groupId, machine);
+    if (this.#data.forwards) this.#catchUps.set(groupId, new FirstCatchUp(this.#catchUp));
+    this.statusOf(groupId).setCatchingUp(this.#data.forwards);
     observer.measure = this.#meter(group, machine);
     observer.onFork = (nodeId) => this.#post({ kind: 'warning', message: forkWarning(groupId, nodeId) });
     return observer;
@@ -187,6 +194,7 @@ export class GroupReporter {
       const group = active[i] as GroupRunner;
       this.#reportGroup(group);
       if (!group.isRunning) continue;
+      if (this.#catchUps.size > 0) this.#reportCatchUp(group);
       group.reporter?.report(this.#clock.ms);
       group.courier?.tick();
       group.checkpoints?.write(this.#clock.ms);
@@ -206,7 +214,32 @@ export class GroupReporter {
       this.#notifyClient();
     }
     if (driver.replica.isLeader) status.setPayloads(driver.replica.state.payloads);
+    const pacer = isRunning && driver.replica.isLeader && !driver.replica.state.isQuiesced ? driver.pacer : undefined;
+    status.setPace(pacer?.pacedBy ?? 0, pacer?.leftBehind ?? 0);
     if (isRunning) this.#reportEpoch(driver, status);
+  }
+
+  #reportCatchUp({ groupId, driver, snapshots }: GroupRunner): void {
+    const catchUp = this.#catchUps.get(groupId);
+    const { replica, applier, appliedWatermark: applied } = driver;
+    const { leaderHint, relay, commitWatermark, configuration, isRejoining } = replica.state;
+    if (catchUp === undefined || leaderHint < 0 || !configuration.isVoter || isRejoining) {
+      catchUp?.restart();
+      return;
+    }
+    // No heartbeats arrive through a relay.
+    const head = replica.isLeader ? replica.recoveryEnd : relay < 0 ? driver.leaderApplied : commitWatermark;
+    const isBusy = !applier.isObservable || snapshots?.receiver.isBusy === true;
+    const result = catchUp.observe({ nowMs: this.#clock.ms[0], applied, head, logTimeMs: applier.logTimeMs, isBusy });
+    if (result === 'pending') return;
+    this.#catchUps.delete(groupId);
+    this.statusOf(groupId).setCatchingUp(false);
+    if (result === 'caughtUp' || this.#hasGivenUp) return;
+    this.#hasGivenUp = true;
+    const message =
+      `This node is not catching up with the leader of shard ${groupId}, so readiness no longer waits for that, and its ` +
+      'calls may be slow. Either this host is too slow for the load, or the leader runs a release before 0.10.';
+    this.#post({ kind: 'warning', message });
   }
 
   /**

@@ -83,7 +83,7 @@ function showVerdict(now: Overview): void {
   fill('text', goneAt === undefined ? now.text : silence);
   const size = `${now.nodes.length} ${now.kind}s · ${whole.format(now.leaders.length)} shards`;
   fill('cluster', `${now.cluster} · ${size} · ${now.durable ? 'durable' : 'not durable'} (${now.device})`);
-  fill('state', stateOf(now) + messagesOf(now));
+  fill('state', stateOf(now) + messagesOf(now) + refusalsOf(now));
   fill('live', goneAt === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'reconnecting');
   for (const [index, text] of proofOf(now).entries()) fill(['proof', 'proof-of', 'proof-from'][index] ?? '', text);
   byId('others').hidden = goneAt === undefined;
@@ -100,6 +100,10 @@ function messagesOf({ messages }: Overview): string {
   if (messages === undefined || messages.pending + messages.failed === 0) return '';
   const age = messages.pending === 0 ? '' : ` (oldest ${ago(messages.oldestMs)})`;
   return ` · ${whole.format(messages.pending)} messages pending${age}, ${whole.format(messages.failed)} failed`;
+}
+
+function refusalsOf({ refusedCalls }: Overview): string {
+  return refusedCalls === undefined ? '' : ` · ${whole.format(refusedCalls)} calls refused because of overload`;
 }
 
 function proofOf(now: Overview): [string, string, string] {

@@ -102,7 +102,7 @@ const STATUS_SCHEMAS = {
     {
       ...ENGINE_OPTIONAL,
       listen: object({ host: STRING, port: INTEGER }),
-      ...each('removed withoutVote', INTEGERS),
+      ...each('removed withoutVote catchingUp pacedBy leftBehind', INTEGERS),
       unverified: STRING,
       reshard: object(
         {
@@ -142,7 +142,8 @@ const OVERVIEW_SCHEMAS = {
       unlinked: INTEGERS,
     },
     {
-      ...each('isNonVoting isUnsettled', BOOLEAN),
+      ...each('isNonVoting isUnsettled isCatchingUp', BOOLEAN),
+      lag: words('setsPace', 'leftBehind'),
       fault: words('forked', 'diverged', 'stopped'),
       mismatch: words('history', 'state'),
       endingPart: words(...EXPIRING_PARTS),
@@ -164,7 +165,7 @@ const OVERVIEW_SCHEMAS = {
       nodes: arrayOf(ref('MemberOverview')),
       events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),
     },
-    { indexes: object(INDEXES), messages: object(MESSAGES) },
+    { indexes: object(INDEXES), refusedCalls: INTEGER, messages: object(MESSAGES) },
   ),
 };
 

@@ -115,6 +115,9 @@ function describeWorstProblem(
     const lag = learning.behind ? `It is ${learning.behind.toLocaleString('en-US')} slots behind, and` : 'It';
     return [`${learning.name} is catching up`, `${lag} will vote again once it has caught up with the others.`];
   }
+  const started = nodes.find(({ isCatchingUp }) => isCatchingUp);
+  if (started !== undefined)
+    return [`${started.name} is catching up`, 'It will be ready once it has applied what it missed.'];
   const apart = nodes.find((node) => unreachablePeers(node, nodes).length > 0);
   if (apart !== undefined) {
     const others = joined(unreachablePeers(apart, nodes).map(({ name }) => name));
@@ -135,9 +138,10 @@ function isVoting(member: MemberOverview): boolean {
 }
 
 /** Returns why a voting member cannot be relied on to keep every shard's majority, or undefined if it can. */
-function doubtAbout({ name, isHeard, isUnsettled, log, mismatch }: MemberOverview): string | undefined {
+function doubtAbout({ name, isHeard, isUnsettled, isCatchingUp, log, mismatch }: MemberOverview): string | undefined {
   if (!isHeard) return `${name} has not reported whether it votes`;
   if (isUnsettled === true) return `${name} waits for a leader or a membership change`;
+  if (isCatchingUp === true) return `${name} has not caught up`;
   if (log === 'slow') return `the disk of ${name} may have stalled`;
   return mismatch === 'history' ? `${name} ignores another member` : undefined;
 }

@@ -20,6 +20,7 @@ import { addToHistory } from '../dashboard/history.ts';
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
 import { withIndexes } from './index-health.ts';
+import { withLoad } from './load-health.ts';
 import { withMemory } from './memory-health.ts';
 import { withMessages } from './message-health.ts';
 
@@ -36,6 +37,7 @@ export interface Observation {
   memory?: MemoryOverview;
   messages?: MessagesOverview;
   indexes?: IndexesOverview;
+  refusedCalls?: number;
   inFlight: number;
   /** Call latencies of the last second in milliseconds; null if no call was timed. */
   p50: number | null;
@@ -89,6 +91,8 @@ export class Monitor {
   #messagesSince: number | undefined;
   /** Since when an index does not fit. */
   #indexesSince: number | undefined;
+  /** Since when a voter lags or calls are refused. */
+  #loadSince: number | undefined;
   #startedAt: number | undefined;
 
   constructor(source: MonitorSource) {
@@ -150,8 +154,12 @@ export class Monitor {
     const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);
     const ofState = withMemory(ofIndexes, memory, this.#memorySince ?? at);
     this.#memorySince = ofState === ofIndexes ? undefined : (this.#memorySince ?? at);
-    const verdict = withMessages(ofState, messages, this.#messagesSince ?? at);
-    this.#messagesSince = verdict === ofState ? undefined : (this.#messagesSince ?? at);
+    const ofMessages = withMessages(ofState, messages, this.#messagesSince ?? at);
+    this.#messagesSince = ofMessages === ofState ? undefined : (this.#messagesSince ?? at);
+    const { refusedCalls = 0 } = observation;
+    const refusedRate = perSecond(refusedCalls - (before?.observation.refusedCalls ?? 0));
+    const verdict = withLoad(ofMessages, nodes, refusedRate, this.#loadSince ?? at);
+    this.#loadSince = verdict === ofMessages ? undefined : (this.#loadSince ?? at);
     const isSame = before?.overview.title === verdict.title;
     return {
       ...verdict,
@@ -160,6 +168,7 @@ export class Monitor {
       ...(memory && { memory }),
       ...(indexes && { indexes }),
       ...(messages && { messages }),
+      ...(refusedCalls > 0 && { refusedCalls }),
       at,
       since: isSame ? before.overview.since : at,
       ...{ cluster, kind, self, canBreak, device, durable, inFlight, p50, p99, stages, leaders, nodes, lost },

@@ -62,6 +62,7 @@ export function observeCluster(
     ),
     ...sumMessages(status.shards.map(({ leader, replicas }) => (replicas[leader] ?? replicas[0])?.messages)),
     ...sumIndexes(status.shards.flatMap(({ replicas }) => replicas.map(({ indexes }) => indexes))),
+    ...sumRefusals(status.shards),
     nodes,
     commands,
     leaders: lettersOf(status.shards.map(({ leader }) => leader)),
@@ -72,7 +73,7 @@ export function observeCluster(
  * A peer's status report: its statistics for the dashboard's table of members, and the ids of the nodes to which it has
  * no network link.
  */
-export interface PeerStatus {
+export interface PeerStatus extends Pick<NodeStatus, 'pacedBy' | 'leftBehind'> {
   member: Partial<Member>;
   unlinked: readonly number[];
 }
@@ -98,7 +99,7 @@ export function observeNode(
   const nodes = ids.map((id, index): Member => {
     const entry = status.members?.find((member) => member.id === id);
     const isNonVoting = entry?.votes === false;
-    const identity = { name: `node ${id}`, ...(isNonVoting && { isNonVoting }) };
+    const identity = { name: `node ${id}`, ...(isNonVoting && { isNonVoting }), ...lagOf(id, [status, ...reports]) };
     if (id === status.id) return { ...describeSelf(status), free, ...own, ...identity, unlinked: indexesOf(away) };
     const { member = {}, unlinked = [] } = reports[index] ?? {};
     const isUp = !away.includes(id) || isSeen(id);
@@ -127,6 +128,7 @@ export function observeNode(
     ),
     ...sumMessages(status.shards.map(({ messages }) => messages)),
     ...sumIndexes(status.shards.map(({ indexes }) => indexes)),
+    ...sumRefusals(status.shards),
     stages,
     nodes,
     commands,
@@ -137,9 +139,20 @@ export function observeNode(
   };
 }
 
+function sumRefusals(shards: readonly { refusedCalls?: number }[]): Pick<Observation, 'refusedCalls'> {
+  const refusedCalls = shards.reduce((sum, shard) => sum + (shard.refusedCalls ?? 0), 0);
+  return refusedCalls > 0 ? { refusedCalls } : {};
+}
+
+/** Only leaders know whether a voter lags. */
+function lagOf(id: number, leaders: readonly (NodeStatus | PeerStatus | undefined)[]): Pick<Member, 'lag'> {
+  if (leaders.some((leader) => leader?.leftBehind?.includes(id))) return { lag: 'leftBehind' };
+  return leaders.some((leader) => leader?.pacedBy?.includes(id)) ? { lag: 'setsPace' } : {};
+}
+
 /** Describes a node from its own status. Its peers receive the same description in its report. */
 export function describeSelf(status: NodeStatus): Member {
-  const { workers, shards, withoutVote = [], isChanging, isExcluded } = status;
+  const { workers, shards, withoutVote = [], catchingUp = [], isChanging, isExcluded } = status;
   const member = describeMember(workers, shards);
   const faults = shards.map(({ error }) => faultOf(error));
   const isUnsettled = isChanging || shards.some(({ leader }) => leader === 0);
@@ -147,7 +160,8 @@ export function describeSelf(status: NodeStatus): Member {
     ...member,
     ...conditionOf(faults, shards),
     ...(isUnsettled && { isUnsettled }),
-    votes: member.votes && withoutVote.length === 0 && isExcluded !== true,
+    ...(catchingUp.length > 0 && { isCatchingUp: true }),
+    votes: member.votes && withoutVote.length === catchingUp.length && isExcluded !== true,
   };
 }
 

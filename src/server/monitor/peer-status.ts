@@ -134,7 +134,9 @@ export class PeerStatusExchange {
     this.#reports[member] = {
       atMs: this.#ports.now(),
       ahead: Math.max(0, chosen - this.#asked.applied),
-      unlinked: Array.isArray(message['unlinked']) ? message['unlinked'].map(numberOf) : [],
+      unlinked: idsOf(message['unlinked']),
+      pacedBy: idsOf(message['pacedBy']),
+      leftBehind: idsOf(message['leftBehind']),
       member: { ...rowOf(message), ...(isUnsettled && { isUnsettled }), url, behind, isHeard: true },
     };
     for (const onAnswer of this.#waiting) onAnswer(member);
@@ -180,11 +182,12 @@ export class PeerStatusExchange {
     const message = {
       ...{ isUnsettled, fault, mismatch, epoch: known.epoch },
       ...{ ...row, ...slotsOf(known), free: free(), monitorPort: monitorPort() },
+      ...{ isCatchingUp: self.isCatchingUp, pacedBy: known.pacedBy, leftBehind: known.leftBehind },
       ...credentials(),
       unlinked: unlinkedIds(known),
     };
     // A new node gains its vote within milliseconds. An outdated report would show a serving cluster without a majority.
-    if (votes && state === 'up') this.#cachedReport = { atMs, message };
+    if (votes && state === 'up' && self.isCatchingUp !== true) this.#cachedReport = { atMs, message };
     return message;
   }
 }
@@ -212,6 +215,7 @@ function rowOf(message: StatusMessage): Partial<Member> {
   return {
     ...(endingPart && { endingPart }),
     ...(unusableFiles.length > 0 && { unusableFiles }),
+    ...(message['isCatchingUp'] === true && { isCatchingUp: true }),
     ...(fault && { fault }),
     ...(mismatch && { mismatch }),
     state: STATES.find((state) => state === message['state']) ?? 'up',
@@ -225,6 +229,10 @@ function rowOf(message: StatusMessage): Partial<Member> {
     kept: numberOf(message['kept']),
     restarts: numberOf(message['restarts']),
   };
+}
+
+function idsOf(value: unknown): number[] {
+  return Array.isArray(value) ? value.map(numberOf) : [];
 }
 
 /** Returns 0 for anything but a finite, non-negative number. */

@@ -8,6 +8,8 @@ import type { Workload } from './workloads.ts';
 export const PAUSED_SLOTS = 'paused slots';
 /** The choices for the highest cost of a call. Each replica draws its own costs, so they pause at different places. */
 const COSTS_MS = [8, 20, 50];
+/** Each host also has its own speed. */
+const HOST_SHARES = [0.2, 0.6, 1, 1];
 const BURST_MAX = 12;
 
 export class CostWorkload implements Workload {
@@ -22,7 +24,8 @@ export class CostWorkload implements Workload {
     if (!clients.features.has('costs')) return;
     const { world } = clients.operator.around;
     const [costs, costMs] = [prng.fork('calls'), prng.pick(COSTS_MS)];
-    world.costOf = () => costMs * costs.float();
+    const shares: number[] = [];
+    world.costOf = () => costMs * (shares[world.current.process.host] ??= costs.pick(HOST_SHARES)) * costs.float();
     world.onPause = () => clients.coverage.begin(PAUSED_SLOTS)();
   }
 

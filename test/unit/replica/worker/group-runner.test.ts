@@ -279,7 +279,7 @@ function recovering() {
     },
     appliedWatermark: 4,
     applyChosen: () => 0,
-    applier: { dueMs: Number.POSITIVE_INFINITY, version: { level: 0 } },
+    applier: { dueMs: Number.POSITIVE_INFINITY, version: { level: 0 }, buildIndexes: () => 0 },
     canPropose: () => false,
     divergence: { isInDoubt: false },
   };
