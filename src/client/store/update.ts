@@ -129,7 +129,7 @@ export class Update {
       else if (needsRead) reading = this.#read(this.#freshAfter);
       if (reading !== undefined) this.#after(reading, this.#apply);
       // The function never runs before `update` has returned, so this also waits if there is nothing to wait for.
-      else Promise.resolve(this).then(Update.#toApply);
+      else void Promise.resolve(this).then(Update.#toApply);
     } catch (error) {
       this.#fail(error);
     }

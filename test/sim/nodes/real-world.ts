@@ -45,7 +45,7 @@ class RealWorld extends World {
   }
 
   override async run(main: () => Promise<void>): Promise<void> {
-    main()
+    void main()
       .catch((error: Error) => this.fail(String(error.stack)))
       .then(() => {
         this.#isOver = true;

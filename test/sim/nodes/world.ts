@@ -172,7 +172,7 @@ export class World {
   /** Runs events until `main` has settled or something is violated. */
   run(main: () => Promise<void>): Promise<void> {
     this.schedule(this.current, 0, () => {
-      main()
+      void main()
         .catch((error: unknown) => this.fail(error instanceof Error ? String(error.stack) : String(error)))
         .then(() => {
           this.#isOver = true;
