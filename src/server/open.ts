@@ -15,7 +15,7 @@ import { HttpServer } from './http/server.ts';
 import { RedisListener } from './resp/listener.ts';
 import { RespServer } from './resp/server.ts';
 import { upgradeTo } from './resp/upgrade.ts';
-import type { ClientTarget } from './target.ts';
+import { type ClientTarget, unconfirmedRestore } from './target.ts';
 import { loadNodeTls } from './tls.ts';
 
 /**
@@ -48,7 +48,17 @@ export async function openNodeEndpoint(
     origins: lineage.slice(0, -1),
     restoredAt: target.peers?.members.restoredAt,
   };
-  const options = { target, cluster, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
+  const identity = { cluster, isUnconfirmed: unconfirmedRestore(target) };
+  const options = {
+    target,
+    ...identity,
+    payloadBytesMax,
+    timeoutMs,
+    insecure,
+    keyOfCommand,
+    warn,
+    access: file?.access,
+  };
   const replyBytesMax = replyBudgetBytes(config.memoryBytesMax);
   const limits = { connectionsMax: config.resp.connectionsMax, serverBytesMax: replyBytesMax };
   const http = { ...options, streamsMax, replyBytesMax };

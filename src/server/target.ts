@@ -106,10 +106,25 @@ export interface TargetStatus {
   shards: readonly {
     shard: number;
     leader: number;
+    /** At a node, the highest ballot that it has promised. */
+    ballot?: number;
     error: string | undefined;
     /** The reason why the shard currently rejects commands, such as a full disk; undefined if it accepts them. */
     refusal?: string | undefined;
   }[];
+}
+
+/**
+ * Returns a test that holds until a restored node has first been part of a majority. Until then the restore may be a
+ * mistake at a minority, and must not draw clients away from the cluster that still serves. A promise is the evidence,
+ * because a campaign needs the pre-votes of a majority, and a promise survives restarts.
+ */
+export function unconfirmedRestore(target: Pick<ClientTarget, 'peers' | 'status'>): () => boolean {
+  let isUnconfirmed = target.peers?.members.restoredAt !== undefined;
+  return () => {
+    isUnconfirmed &&= target.status().shards.every(({ ballot, leader }) => ballot === 0 && leader === 0);
+    return isUnconfirmed;
+  };
 }
 
 /** The shards that have no known leader or have stopped on this node. */

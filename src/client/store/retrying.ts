@@ -60,7 +60,9 @@ export async function retry<Result>(
       return await work();
     } catch (error) {
       if (!isPassing(error) || signal?.aborted) throw error;
-      const isSuspect = 'isHandshake' in error || (calls.isUnreached && typeof timeout !== 'number');
+      // A new or restored node answers with this code, and without its routing, until it has reached its peers.
+      const isUnreached = calls.isUnreached && error.code !== 'ERR_SYNOD_NO_LEADER';
+      const isSuspect = 'isHandshake' in error || (isUnreached && typeof timeout !== 'number');
       if (isSuspect && !isPatient) throw error;
       await pause(retryDelayMs(error), undefined, { ref: !isBackground });
     }

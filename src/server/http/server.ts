@@ -45,6 +45,8 @@ import { UpgradableRequest } from './upgradable-request.ts';
 export interface ClientEndpointOptions {
   target: ClientTarget;
   cluster?: ClusterIdentity | undefined;
+  /** While this returns true, clients must not bind themselves to `cluster` (see `unconfirmedRestore`). */
+  isUnconfirmed?: () => boolean;
   listen: Address;
   payloadBytesMax: number;
   /** The default deadline of a request, in milliseconds. 0 means none. */
@@ -291,7 +293,7 @@ export class HttpServer {
       if (!isProbe) this.#checkHost(exchange.authority);
       const { run, role, isStream } = routeOf(exchange, this.#routes);
       this.#access?.admit(request, role);
-      if (role !== 'anybody') this.#checkCluster(request, response);
+      if (role !== 'anybody') this.#checkCluster(exchange, response);
       if (this.#routes === ROUTES) checkParameterNames(exchange, path);
       if (role === 'anybody') await run(exchange, this.#context);
       else if (isStream) await this.#runStream(exchange, role, run);
@@ -378,12 +380,20 @@ export class HttpServer {
   }
 
   /** Each request is checked, because a balancer or a new connection can lead to another cluster at any time. */
-  #checkCluster(request: IncomingMessage, response: ServerResponse): void {
-    const { cluster } = this.#options;
+  #checkCluster({ request, path }: HttpExchange, response: ServerResponse): void {
+    const { cluster, isUnconfirmed } = this.#options;
     const header = request.headers[CLUSTER_HEADER];
     if (cluster === undefined || header === undefined) return;
-    response.setHeader(CLUSTER_HEADER, formatIdentity(cluster));
     const expected = parseIdentity(header);
+    if (isUnconfirmed?.()) {
+      // A new client asks for the routing before any call. The operator's tools can still inspect the node.
+      if (expected === undefined ? path !== '/routing' : isSameCluster(expected, cluster)) return;
+      throw new SynodError(
+        'ERR_SYNOD_NO_LEADER',
+        'This node was restored from a backup, and has not reached a majority since. Try again or use another node.',
+      );
+    }
+    response.setHeader(CLUSTER_HEADER, formatIdentity(cluster));
     if (expected === undefined || isSameCluster(expected, cluster)) return;
     const names = `${describeCluster(cluster)}, not to ${describeCluster(expected)}`;
     throw new HttpError(MISDIRECTED, `This node belongs to the cluster ${names}. Check the address.`);

@@ -26,6 +26,8 @@ import { WaitingRunsByShard } from './waiting-runs.ts';
 export interface RespServerOptions {
   target: RespTarget;
   cluster?: ClusterIdentity | undefined;
+  /** While this returns true, clients must not bind themselves to `cluster` (see `unconfirmedRestore`). */
+  isUnconfirmed?: () => boolean;
   payloadBytesMax: number;
   /** The node's default deadline of a call. */
   timeoutMs: number;
@@ -58,6 +60,7 @@ export class RespServer implements RespContext {
   readonly #warn: (text: string) => void;
   readonly #warnings = new Set<string>();
   readonly #cluster: ClusterIdentity | undefined;
+  readonly #isUnconfirmed: RespServerOptions['isUnconfirmed'];
   readonly #connections = new Set<Connection>();
   readonly #disconnects = new Map<DisconnectReason, number>();
   #sweeper: NodeJS.Timeout | undefined;
@@ -68,6 +71,7 @@ export class RespServer implements RespContext {
 
   constructor(options: RespServerOptions) {
     this.#cluster = options.cluster;
+    this.#isUnconfirmed = options.isUnconfirmed;
     this.target = options.target;
     this.payloadBytesMax = options.payloadBytesMax;
     this.timeoutMs = options.timeoutMs;
@@ -133,7 +137,8 @@ export class RespServer implements RespContext {
       protocol: 1,
       node: id ?? 0,
       cluster: this.#cluster,
-      routing: isPromise(routing) ? null : routing,
+      // Without a routing, a client goes on to another node before it looks at the cluster.
+      routing: isPromise(routing) || this.#isUnconfirmed?.() ? null : routing,
       ...(machine !== undefined && { machine }),
       payloadBytesMax: this.payloadBytesMax,
       timeoutMs: this.timeoutMs,

@@ -12,8 +12,10 @@ import { type Client, openClient } from '../../../../src/client/index.ts';
 import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
 import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
 import { kv, type Node, type NodeOptions, openNode, restore } from '../../../../src/index.ts';
+import { codeOf } from '../../../support/code-of.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { processWarningsOf } from '../../../support/process-warnings.ts';
+import { runCli } from '../../../support/run-cli.ts';
 import { until } from '../../../support/until.ts';
 
 const timeout = 60_000;
@@ -32,21 +34,25 @@ async function openSite() {
     incoming.pipe(forwarded).on('error', () => outgoing.destroy());
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
-  const clients = [port, (proxy.address() as AddressInfo).port].map((at) =>
-    openClient({ url: `http://127.0.0.1:${at}`, timeout }),
-  );
+  const urls = [port, (proxy.address() as AddressInfo).port].map((at) => `http://127.0.0.1:${at}`);
+  const clients = urls.map((url) => openClient({ url, timeout }));
   const members = `1@127.0.0.1:${peerPort}`;
   let node: Node | undefined;
   return {
     clients,
+    urls,
     members,
     path: (name: string): string => join(root, name),
-    async serve(name: string, options: NodeOptions = {}): Promise<Node> {
+    async open(name: string, options: NodeOptions = {}): Promise<Node> {
       await node?.close();
       const common = { id: 1, members, cluster: 'orders', workers: 1, logger, client: { listen: `127.0.0.1:${port}` } };
       node = await openNode({ ...common, directory: join(root, name), shards: 1, ...options });
-      await node.ready(timeout);
       return node;
+    },
+    async serve(name: string, options: NodeOptions = {}): Promise<Node> {
+      const opened = await this.open(name, options);
+      await opened.ready(timeout);
+      return opened;
     },
     async [Symbol.asyncDispose](): Promise<void> {
       await Promise.all([node, ...clients].map((handle) => handle?.close()));
@@ -160,6 +166,43 @@ test('a client that has known only a restored cluster follows further restores, 
     assert.equal([(await kv(node).get('day'))?.value, await kv(node).increment('n')], [day, 3]);
   }
   await assertRefused(clients, await site.serve('restored-1'), /follows only later restores/);
+});
+
+test('a restore draws clients only once it has had a majority, and then also after a restart without one', async () => {
+  await using site = await openSite();
+  const { clients, path, urls } = site;
+  const original = await site.serve('original', { bootstrap: true });
+  await write(clients);
+  await original.backup(path('nightly'));
+  for (const name of ['one', 'two']) await restore(path('nightly'), path(name));
+  const members = `${site.members},2@127.0.0.1:${(await freePorts(1))[0]}`;
+  await site.open('one', { members });
+  clients.push(...urls.map((url) => openClient({ url, timeout })));
+  const readStale = (client: Client, ms = timeout) => kv(client).get('n', { consistency: 'stale', timeout: ms });
+  for (const code of await Promise.all(clients.map((client) => codeOf(readStale(client, 500)))))
+    assert.match(code, /NO_LEADER|TIMEOUT|UNREACHABLE/);
+  const status = await fetch(`${urls[0]}/status`, { headers: { 'synod-cluster': '*' } });
+  assert.equal([status.status, status.headers.get('synod-cluster')], [200, null]);
+  await site.serve('original');
+  assert.equal(await write(clients), []);
+
+  await site.open('one', { members });
+  const waiting = runCli(['get', 'n', '--url', urls[0], '--timeout', `${timeout}`]);
+  await using second = await openNode({
+    id: 2,
+    members,
+    cluster: 'orders',
+    directory: path('two'),
+    shards: 1,
+    workers: 1,
+    logger,
+  });
+  assert.is((await waiting).stdout.trim(), '2');
+  assert.is((await write(clients)).filter((text) => /has replaced/.test(text)).length, 4);
+  await second.close();
+  await site.open('one', { members });
+  await using late = openClient({ url: urls[0], timeout });
+  assert.ok(await readStale(late));
 });
 
 test.run();
