@@ -24,6 +24,20 @@ export function prototypeOf(value: object): unknown {
   return LOCAL_PROTOTYPES?.get(prototype) ?? prototype;
 }
 
+/** Like `structuredClone`, but the copy has the classes of this realm. */
+export function cloneInRealm<Value>(value: Value): Value {
+  const copy = structuredClone(value);
+  if (!IS_SANDBOXED) return copy;
+  // The iterator of a set also visits what is added meanwhile.
+  const parts = new Set<unknown>([copy]);
+  for (const part of parts) {
+    if (typeof part !== 'object' || part === null) continue;
+    Object.setPrototypeOf(part, prototypeOf(part) as object);
+    for (const inner of types.isMap(part) || types.isSet(part) ? part : Object.values(part)) parts.add(inner);
+  }
+  return copy;
+}
+
 /** Like `isDeepStrictEqual`, which takes the same class of two realms for two classes. */
 export function isDeepEqual(one: unknown, other: unknown): boolean {
   if (isDeepStrictEqual(one, other)) return true;

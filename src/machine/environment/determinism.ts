@@ -4,8 +4,8 @@
  *
  * A thread of Synod replaces these globals before it imports the user's module, because libraries keep references to
  * them. The replacements behave as usual outside `apply`. In any other thread, as under `simulate` and in a test
- * cluster, they are in place only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
- * of this package than the worker does.
+ * cluster, they are in place only while Synod has that thread. The shared state is stored under a global symbol, because a
+ * user's module may import another copy of this package than the worker does.
  */
 
 import nodeCrypto from 'node:crypto';
@@ -30,13 +30,15 @@ interface Sources {
   /** True once a call of `crypto` has been reported. */
   hasWarned?: boolean;
   uninstall?: () => void;
+  /** The sources to use instead of these. */
+  readonly lent?: Sources;
 }
 
 const SOURCES = Symbol.for('synod.deterministicSources');
 const globals = globalThis as typeof globalThis & { [SOURCES]?: Sources };
 
 /** Returns the object whose fields control `Date` and `Math.random` in this thread. */
-export const deterministicSources = (): Sources => globals[SOURCES] ?? new BorrowedSources();
+export const deterministicSources = (): Sources => globals[SOURCES]?.lent ?? globals[SOURCES] ?? new BorrowedSources();
 
 /** Throws in a deferred callback, where `what` would belong to whichever call came last. */
 export function refuseDeferred(sources: Sources, what: string): void {
@@ -67,8 +69,9 @@ const emulationOf = (timeZone: string | undefined): TimeZone | undefined =>
   timeZone === undefined || isProcessZone(timeZone) ? undefined : new TimeZone(timeZone);
 
 /**
- * The sources of an application's thread. Its globals are replaced only while `random` is set. The named exports of
- * `node:crypto` are not watched, because updating them would also publish a test's fakes in all built-in modules.
+ * The sources of an application's thread. Its globals are replaced only inside `during`, or while `random` is set. The
+ * named exports of `node:crypto` are not watched, because updating them would also publish a test's fakes in all
+ * built-in modules.
  */
 export class BorrowedSources implements Sources {
   nowMs = 0;
@@ -80,6 +83,7 @@ export class BorrowedSources implements Sources {
   #zone: { tz: string | undefined; emulation: TimeZone | undefined } | undefined;
   #random: Sources['random'];
   #restore: (() => void) | undefined;
+  #keepsGlobals = false;
 
   constructor(timeZone?: string, warn?: Sources['warn']) {
     this.#timeZone = timeZone;
@@ -89,13 +93,33 @@ export class BorrowedSources implements Sources {
   /** Returns the result of `create`. The machines that it creates use these sources. */
   lendTo<Result>(create: () => Result): Result {
     const before = globals[SOURCES];
-    globals[SOURCES] = this;
+    // When a test file ends, Jest disables each object that has been a global. A cluster may still be open then.
+    globals[SOURCES] = { nowMs: 0, random: undefined, lent: this };
     try {
       return create();
     } finally {
       if (before === undefined) delete globals[SOURCES];
       else globals[SOURCES] = before;
     }
+  }
+
+  /**
+   * Returns the result of `work`, which may run a machine and its codecs. All dates that it creates have the real class,
+   * as on a worker. Its commands share one replacement of the globals, which is slow.
+   */
+  during<Result>(work: () => Result): Result {
+    this.#keepsGlobals = true;
+    try {
+      if (isDateFaked() || this.#emulation() !== undefined) this.#replace();
+      return work();
+    } finally {
+      this.#keepsGlobals = false;
+      this.random = undefined;
+    }
+  }
+
+  #replace(): void {
+    this.#restore ??= replaceGlobals(this, this.#emulation());
   }
 
   #emulation(): TimeZone | undefined {
@@ -111,9 +135,34 @@ export class BorrowedSources implements Sources {
 
   set random(random: Sources['random']) {
     this.#random = random;
-    this.#restore?.();
-    this.#restore = random && replaceGlobals(this, this.#emulation());
+    if (random !== undefined) this.#replace();
+    else if (!this.#keepsGlobals) {
+      this.#restore?.();
+      this.#restore = undefined;
+    }
   }
+}
+
+const isDateFaked = (): boolean => Date !== unfakedDate();
+
+/** Returns the result of `work`, whose dates have the real class even under a test's fake timers. */
+export const withRealDates = <Result>(work: () => Result): Result => new BorrowedSources().during(work);
+
+/** Returns the clock that applies outside commands: that of the present global `Date`, which a test may have faked. */
+function outerClock(RealDate: DateConstructor): () => number {
+  const [OuterDate, outerNow, realNow] = [Date, Date.now, RealDate.now];
+  if (outerNow === realNow) return realNow;
+  let isNested = false;
+  return () => {
+    // A fake that only shifts the time asks the real class, and so comes back here.
+    if (isNested) return realNow();
+    isNested = true;
+    try {
+      return outerNow.call(OuterDate);
+    } finally {
+      isNested = false;
+    }
+  };
 }
 
 /** Converts an object as the constructor of `Date` does. */
@@ -131,8 +180,8 @@ function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => voi
     Reflect.set(target, name, value);
   };
   const RealDate = unfakedDate();
-  const [realNow, realRandom] = [RealDate.now, Math.random];
-  const now = (): number => sources.nowMs || realNow();
+  const [outerNow, realRandom] = [outerClock(RealDate), Math.random];
+  const now = (): number => sources.nowMs || outerNow();
   const argumentsOf = (args: unknown[]): unknown[] => {
     if (args.length === 0) return [now()];
     if (zone === undefined) return args;

@@ -5,6 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { SynodError } from '../../base/errors.ts';
@@ -26,6 +27,8 @@ export interface PinnedCode extends CodeFiles {
 }
 
 const SOURCE = /\.[cm]?[jt]sx?$/;
+const TYPESCRIPT = /\.[cm]?tsx?$/;
+const FOLDER = /(?:^|\/)\.{0,2}$/;
 
 function contentOf(path: string): Buffer | undefined {
   try {
@@ -46,17 +49,41 @@ function isFile(path: string): boolean {
   }
 }
 
-/** Resolves an import as Node.js and the usual TypeScript loaders do. */
-function fileOf(path: string): string | undefined {
-  const guesses = [path.replace(/\.([cm]?)js$/, '.$1ts'), `${path}.js`, `${path}.ts`, join(path, 'index.js')];
-  const found = [path, ...guesses, join(path, 'index.ts')].find(isFile);
-  return found === undefined ? undefined : realpathSync(found);
+/** Returns the path that `find` gives, or '' if it throws. */
+function pathOrNone(find: () => string): string {
+  try {
+    return find();
+  } catch {
+    return '';
+  }
 }
 
+/** Yields the paths that an import may mean: to `import`, to `require`, and to the usual TypeScript loaders. */
+function* candidatesOf(importer: string, specifier: string): Generator<string> {
+  const path = resolve(dirname(importer), specifier);
+  const guesses = FOLDER.test(specifier) ? [] : [path.replace(/\.([cm]?)js$/, '.$1ts'), `${path}.js`, `${path}.ts`];
+  yield pathOrNone(() => fileURLToPath(new URL(specifier, pathToFileURL(importer))));
+  // A loader prefers a source file to the JSON file of the same name that `require` would find.
+  if (TYPESCRIPT.test(importer)) yield* guesses;
+  yield pathOrNone(() => createRequire(importer).resolve(specifier));
+  yield* [...guesses, join(path, 'index.ts')];
+}
+
+function fileOf(importer: string, specifier: string): string | undefined {
+  for (const path of candidatesOf(importer, specifier)) if (isFile(path)) return realpathSync(path);
+  return undefined;
+}
+
+/** The latest scan of each file, because that of a large bundle takes a second. */
+const scans = new Map<string, { hash: string; specifiers: string[] }>();
+
 /** Returns the files that the source file at `path` imports. */
-function importsOf(path: string, content: Buffer | undefined): string[] {
+function importsOf(path: string, content: Buffer | undefined, hash = hashOf(content)): string[] {
   if (content === undefined || !SOURCE.test(path)) return [];
-  return relativeImports(content.toString()).flatMap((imported) => fileOf(resolve(dirname(path), imported)) ?? []);
+  const known = scans.get(path);
+  const specifiers = known?.hash === hash ? known.specifiers : relativeImports(content.toString());
+  scans.set(path, { hash, specifiers });
+  return specifiers.flatMap((specifier) => fileOf(path, specifier) ?? []);
 }
 
 /** Returns the folder of Synod's own modules, or undefined if they are part of a program's bundle. */
@@ -79,7 +106,8 @@ export function readCode(href: string): CodeFiles {
   for (const path of paths) {
     const content = contentOf(path);
     hashes[path] = hashOf(content);
-    for (const file of importsOf(path, content)) if (synod === undefined || !file.startsWith(synod)) paths.add(file);
+    for (const file of importsOf(path, content, hashes[path]))
+      if (synod === undefined || !file.startsWith(synod)) paths.add(file);
   }
   return { url: pathToFileURL(entry).href + given.search + given.hash, hashes };
 }

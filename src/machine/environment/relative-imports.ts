@@ -3,8 +3,16 @@ import jsTokens from 'js-tokens';
 
 const SKIPPED = /^(?:WhiteSpace|LineTerminatorSequence|\w+Comment)$/;
 /** A string or a template without substitutions. No other token begins and ends with the same quote. */
-const RELATIVE_PATH = /^(['"`])\.\.?\/.+\1$/;
-const MAY_HAVE_PATH = /['"`]\.\.?\//;
+const RELATIVE_PATH = /^(['"`])\.\.?(?:\/.*)?\1$/;
+/** Tokenizing is slow, so a text must first match both of these. A comment may separate the keyword from the path. */
+const MAY_HAVE_PATH = /['"`]\.\.?[/'"`]/;
+const MAY_IMPORT = /\b(?:from|import|require)[\s(]*(?:['"`]\.|\/[/*])/;
+/**
+ * The tokenizer reads JavaScript, where the slash in TypeScript's `total! / 2` begins a regular expression. Such a `!` is
+ * therefore replaced by a white space that no path contains.
+ */
+const NON_NULL = /(?<=[\p{ID_Continue}$)\]])!(?=\s*\/)/gu;
+const HIDDEN = '\ufeff';
 const PROMISE_METHODS: readonly string[] = ['then', 'catch', 'finally'];
 
 function tokensOf(source: string): string[] {
@@ -36,13 +44,14 @@ function isLoaded(tokens: readonly string[], path: number, keyword: number): boo
 
 /** Returns the literal relative paths that `source` imports or requires. Imports of types do not count. */
 export function relativeImports(source: string): string[] {
-  if (!MAY_HAVE_PATH.test(source)) return [];
-  const tokens = tokensOf(source);
+  if (!MAY_HAVE_PATH.test(source) || !MAY_IMPORT.test(source)) return [];
+  const tokens = tokensOf(source.replace(NON_NULL, HIDDEN));
   const paths: string[] = [];
   let keyword = 0;
   for (const [at, token] of tokens.entries()) {
     if (token === 'import' || token === 'export') keyword = at;
-    else if (RELATIVE_PATH.test(token) && isLoaded(tokens, at, keyword)) paths.push(token.slice(1, -1));
+    else if (RELATIVE_PATH.test(token) && isLoaded(tokens, at, keyword))
+      paths.push(token.slice(1, -1).replaceAll(HIDDEN, '!'));
   }
   return paths;
 }

@@ -21,6 +21,7 @@ import type { CallerDefinition } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
+import { withRealDates } from '../environment/determinism.ts';
 import { unlessDeadlocked } from '../environment/import-cycle.ts';
 import { originOf } from '../environment/origin.ts';
 import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from '../environment/pinned-code.ts';
@@ -120,7 +121,7 @@ export async function describeMachine(
       definition,
       codecName,
       isDistinctFromKv,
-      stateProblem: stateProblem(machineOptions),
+      stateProblem: withRealDates(() => stateProblem(machineOptions)),
     };
   } catch (cause) {
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `init() of ${path} threw: ${String(cause)}`, { cause });
@@ -232,7 +233,7 @@ async function importModule(name: string, code?: PinnedCode): Promise<LoadedModu
   if (code === undefined) return (await importCurrent(name)).module;
   if (code.url === '') throw notLoadable(name);
   refuseChanges(code);
-  const { module } = await importCurrent(code.url);
+  const { module } = await importCurrent(code.url, code);
   if (code.site !== undefined && code.site !== originOf(module.default)?.site) throw notLoadable(name);
   refuseChanges(code);
   // The identity also covers what the hashes miss, such as a version that comes from a package.
@@ -255,11 +256,12 @@ function refuseChanges(code: CodeFiles): void {
 /**
  * Imports the code that is on disk now. An edited module is imported again under another URL, but the files that it
  * imports cannot be. That matters only for `defineMachine`, whose schema and codec the application's thread runs.
+ * If the caller has just verified the files, `verified` spares this thread the search for them.
  */
-async function importCurrent(name: string): Promise<Imported> {
+async function importCurrent(name: string, verified?: CodeFiles): Promise<Imported> {
   if (Object.hasOwn(BUILTIN_MACHINES, name))
     return { module: await importUrl(name, moduleUrl(BUILTIN_MACHINES[name]).href), files: undefined };
-  const files = readCode(SCHEME.test(name) ? name : pathToFileURL(name).href);
+  const files = verified ?? readCode(SCHEME.test(name) ? name : pathToFileURL(name).href);
   if (LIBRARY.test(name)) return { module: describeLibrary(name), files };
   const before = imported.get(files.url);
   const changed = before === undefined ? [] : changedFiles(before.files);

@@ -31,6 +31,7 @@ export class DeferredWork {
   /** True if file writes were left at the end of the last pause. The next slice then has only one step. */
   isBehind = false;
   readonly #sources: { isDeferred?: boolean };
+  readonly #borrowed: BorrowedSources | undefined;
   readonly #hasWrites: () => boolean;
   readonly #words: Int32Array;
   readonly #clockMs: Float64Array;
@@ -43,6 +44,7 @@ export class DeferredWork {
   /** Pass `borrowed` on the thread of a test. Its file writes are not the machine's, so the worker does not wait for them. */
   constructor(block: SharedArrayBuffer, clockMs: Float64Array, readClock: () => void, borrowed?: BorrowedSources) {
     this.#sources = borrowed ?? deterministicSources();
+    this.#borrowed = borrowed;
     this.#hasWrites = borrowed === undefined ? hasWrites : () => false;
     this.#words = new Int32Array(block);
     this.#beats = this.#words[WORKER_HEARTBEAT_WORD];
@@ -59,7 +61,7 @@ export class DeferredWork {
   admit<Result>(work: () => Result): Result {
     this.#sources.isDeferred = false;
     try {
-      return work();
+      return this.#borrowed === undefined ? work() : this.#borrowed.during(work);
     } finally {
       this.#sources.isDeferred = true;
     }

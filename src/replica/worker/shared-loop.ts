@@ -54,6 +54,8 @@ export class SharedLoop {
       this.#end = (error) => {
         clearInterval(this.#timer);
         this.#addon?.wakeOnLoop(id, WORKER_DOORBELL_WORD);
+        // A pending wait would keep the worker's memory alive for as long as the thread runs.
+        if (this.#isWaiting) Atomics.notify(this.#words, WORKER_DOORBELL_WORD);
         if (error === undefined) resolve();
         else reject(error);
       };

@@ -22,6 +22,10 @@ test('each form of import is found', () => {
     "import('./a').then(() => {})",
     "`${await import('./a')}`",
     "const text = `\n/*`; require('./a'); /* */",
+    "const half = total! / 2, a = require('./a')",
+    "const half = sum()!/2, a = require('./a')",
+    "function f(){return!/'/.test(b)}require('./a')",
+    "import a from // the rates\n'./a'",
     "const quote = /['`]/; require('./a')",
     "const view = <p>It's <b>bold</b></p>;\nrequire('./a')",
   ])
@@ -42,6 +46,12 @@ test('comments, strings, types, packages and computed paths are no imports', () 
     'import(`./${name}`)',
   ])
     assert.equal(relativeImports(source), [], source);
+});
+
+test('folders and unusual names count as paths', () => {
+  for (const path of ['.', '..', './', '../', './a?b', './a!/b'])
+    assert.equal(relativeImports(`require('${path}')`), [path]);
+  assert.equal(relativeImports("require('.a'); require('...'); split('.')"), []);
 });
 
 test.run();

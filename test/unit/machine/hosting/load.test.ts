@@ -1,7 +1,8 @@
 /** Loading built-in machines by name and modules by path or URL, and the errors for invalid modules. */
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
+import { mock } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -189,6 +190,49 @@ test('pinned code follows relative imports and keeps its target when a link is s
   assert.is((await loadHostedMachine(link, { code }))(OPTIONS).user?.declared?.name, 'first');
   moduleOf('two.mjs', 'export const b = 2;');
   assert.match(await loadHostedMachine(link, { code }).then(String, String), /two\.mjs has changed/);
+});
+
+test('an import is pinned to the file that Node.js or a TypeScript loader finds', () => {
+  const cases = [
+    ['m.cjs', './rates', 'rates.json'],
+    ['m.cjs', './rates', 'rates.json', 'rates.ts'],
+    ['m.ts', './rates', 'rates.ts', 'rates.json'],
+    ['m.ts', './rates.js', 'rates.ts'],
+    ['m.ts', './lib', 'lib/index.ts'],
+    ['lib/m.cjs', '.', 'lib/index.js', 'lib.js'],
+    ['lib/m.ts', './', 'lib/index.ts', 'lib.ts'],
+    ['lib/m.cjs', '..', 'index.json'],
+    ['m.cjs', './lib', 'lib/start.js', 'lib/package.json', 'lib/index.js'],
+    ['m.cjs', './100%#.js', '100%#.js'],
+    ['m.mjs', './new%20rates.mjs?v=2', 'new rates.mjs'],
+  ];
+  for (const [index, [importer, specifier, ...files]] of cases.entries()) {
+    mkdirSync(join(directory, `case-${index}/lib`), { recursive: true });
+    const [expected] = files.map((file) => moduleOf(`case-${index}/${file}`, '{"main":"start.js"}'));
+    const { hashes } = readCode(pathToFileURL(moduleOf(`case-${index}/${importer}`, `require('${specifier}')`)).href);
+    assert.equal(Object.keys(hashes).slice(1), [realpathSync(expected)], specifier);
+  }
+});
+
+test('a file is scanned once for each content, and not at all by a thread that is given its hash', async () => {
+  const text = `${WHOLE} () => import('./scanned-part.mjs');`;
+  const { code } = await describeMachine(moduleOf('scanned.mjs', text));
+  const copy = realpathSync(moduleOf('scanned-copy.mjs', text));
+  const url = pathToFileURL(copy).href;
+  const pinned = code && { ...code, url, hashes: { [copy]: Object.values(code.hashes)[0] } };
+  const decoding = mock.method(Buffer.prototype as Buffer, 'toString');
+  const scans = () =>
+    decoding.mock.calls.filter(
+      ({ result, stack }) => String(result).startsWith(text) && /importsOf/.test(String(stack.stack)),
+    ).length;
+  try {
+    await definitionOf(copy, pinned);
+    assert.is(scans(), 0);
+    for (const content of [text, text, `${text} `]) readCode(pathToFileURL(moduleOf('scanned-copy.mjs', content)).href);
+    assert.is(scans(), 2);
+  } finally {
+    decoding.mock.restore();
+  }
 });
 
 test.run();

@@ -52,6 +52,15 @@ for (const addon of new Set([undefined, loadNative('auto').binding])) {
     await stop();
   });
 
+  test('it leaves no wait pending, which would keep its memory alive', async () => {
+    const { words, ended, local, asleep } = start();
+    await asleep();
+    words[WORKER_STOP_WORD] = 1;
+    local.ring();
+    await ended;
+    assert.is(Atomics.notify(words, 0), 0);
+  });
+
   test('a worker that always has work leaves the thread to other events', async () => {
     const { jobs, stop } = start();
     let done = 0;
