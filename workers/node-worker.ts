@@ -12,7 +12,7 @@ import { loadNative } from '../src/platform/addon/binding.ts';
 import { WORKER_HEARTBEAT_WORD } from '../src/rings/layout.ts';
 import { beginTask, noteLoaded } from '../src/rings/task-startup.ts';
 
-export async function run({ block, ownerEpoch, control, config }: NodeTaskData): Promise<void> {
+export async function run({ block, ownerEpoch, control, config, piped }: NodeTaskData): Promise<void> {
   const words = new Int32Array(block);
   beginTask(words, ownerEpoch);
   const post = (message: NodeTaskMessage): void => control.postMessage(message);
@@ -21,12 +21,13 @@ export async function run({ block, ownerEpoch, control, config }: NodeTaskData):
   const logger = { debug: () => {}, info: log('info'), warn: log('warn'), error: log('error') };
   const heartbeat = setInterval(() => Atomics.add(words, WORKER_HEARTBEAT_WORD, 1), IDLE_MS);
   hostThread.onOpen = (resources) => post({ kind: 'resources', resources });
+  hostThread.piped = piped;
   try {
     loadNative(config.native);
     noteLoaded(words, ownerEpoch);
     // A caller must not spin for a reply that only this same thread can produce.
     const node = await openNode({ ...config, logger, spinUs: 0 });
-    post({ kind: 'ready', opened: describeOpened(node) });
+    post({ kind: 'ready', opened: describeOpened(node), piped });
     await new Promise((resolve, reject) => {
       control.once('message', resolve);
       node.onFailure = reject;

@@ -4,7 +4,7 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { NodeConfig } from '../config/index.ts';
-import type { NodeResources } from '../coordinator/workers/thread-sharing.ts';
+import type { NodeResources, PipedFiles } from '../coordinator/workers/thread-sharing.ts';
 import type { Node } from './node.ts';
 
 export interface NodeTaskData {
@@ -13,10 +13,11 @@ export interface NodeTaskData {
   control: MessagePort;
   block: SharedArrayBuffer;
   config: NodeConfig;
+  piped: PipedFiles;
 }
 
 export type NodeTaskMessage =
-  | { kind: 'ready'; opened: OpenedNode }
+  | { kind: 'ready'; opened: OpenedNode; piped: PipedFiles }
   | { kind: 'error'; code: string; message: string }
   | { kind: 'log'; level: 'info' | 'warn' | 'error'; fields: object; text: string }
   | { kind: 'resources'; resources: NodeResources }

@@ -7,9 +7,12 @@ import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { bindServer } from '../api/bind-server.ts';
 import type { Address, Config, NodeConfig } from '../config/index.ts';
+import type { PipedFiles } from '../coordinator/workers/thread-sharing.ts';
 import { AccessFile } from '../server/access-file.ts';
 import { listenError } from '../server/listen-error.ts';
+import { loadNodeTls, tlsFilesOf } from '../server/tls.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
+import type { TlsCertificates } from '../transport/tls/certificates.ts';
 
 /** Rejects with the error that listening would give. Only stored data and a join need this protection. */
 export async function checkServers(config: Config | NodeConfig): Promise<void> {
@@ -26,11 +29,23 @@ export async function checkServers(config: Config | NodeConfig): Promise<void> {
   });
 }
 
-/** Rejects if the access file is invalid. Returns it if it is a pipe, which the servers cannot read a second time. */
-export async function checkAccess({ client, resp, cluster }: NodeConfig): Promise<AccessFile | undefined> {
-  if (client.access === undefined || (client.listen ?? resp.listen) === undefined) return undefined;
-  const file = await AccessFile.read(client.access, cluster);
-  return file.wasPipe ? file : undefined;
+/**
+ * Rejects if the certificates or the access file are invalid. The access file is returned only if it is a pipe, which the
+ * servers cannot read a second time. The contents of pipes are taken from `piped`, or else added to it.
+ */
+export async function loadCredentials(
+  config: NodeConfig,
+  piped: PipedFiles = {},
+): Promise<{ material: TlsCertificates | undefined; pipedAccess?: AccessFile | undefined }> {
+  const { client, resp, cluster } = config;
+  const files = tlsFilesOf(config);
+  // One writer may fill the pipes in turn, so the certificates stay first.
+  const material = await loadNodeTls(config, files && { ...files, ...(piped.tls && { piped: piped.tls }) });
+  piped.tls = material?.files.piped;
+  if (client.access === undefined || (client.listen ?? resp.listen) === undefined) return { material };
+  const file = await AccessFile.read(client.access, cluster, piped.access);
+  piped.access = file.piped;
+  return { material, pipedAccess: file.piped && file };
 }
 
 async function tryListening(addresses: Record<string, Address | 'off' | undefined>): Promise<void> {

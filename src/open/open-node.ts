@@ -17,7 +17,7 @@ import { storedShards } from '../config/validate.ts';
 import type { NodeCoordinator } from '../coordinator/coordinator.ts';
 import { awaitDirectory, closeOnFailure, compileEarly } from '../coordinator/open.ts';
 import { MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
-import { keepThreadResponsive } from '../coordinator/workers/thread-sharing.ts';
+import { hostThread, keepThreadResponsive } from '../coordinator/workers/thread-sharing.ts';
 import { Node } from '../engine/node.ts';
 import { storedStateBytes } from '../engine/resharding/build/old-snapshot.ts';
 import { reshardAtStart } from '../engine/resharding/nodes/at-start.ts';
@@ -28,12 +28,11 @@ import { refuseOpenInWorker } from '../machine/environment/import-cycle.ts';
 import { definitionOf, describeMachine } from '../machine/hosting/load.ts';
 import type { AccessFile } from '../server/access-file.ts';
 import { openNodeEndpoint } from '../server/open.ts';
-import { loadNodeTls } from '../server/tls.ts';
 import { prepareDirectory } from '../storage/datadir/files.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 import { isResharding } from '../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
-import { checkAccess, checkServers } from './check-servers.ts';
+import { checkServers, loadCredentials } from './check-servers.ts';
 import { checkMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
 import { startNodeMonitor } from './start-monitor.ts';
 import { type NodeStart, startNode } from './start-node.ts';
@@ -67,9 +66,7 @@ export async function openNode<M = unknown>(options: WithMachine<NodeOptions, M>
   await awaitDirectory(config);
   await checkServers(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {
-    const material = await loadNodeTls(config);
-    // One writer may fill the pipes in turn, so the certificates stay first.
-    const pipedAccess = await checkAccess(config);
+    const { material, pipedAccess } = await loadCredentials(config, hostThread.piped);
     const opened = await openWithLayout(located, config, material, probes);
     return closeOnFailure(opened, () => serve(opened, probes, material, pipedAccess));
   });

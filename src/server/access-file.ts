@@ -1,6 +1,6 @@
 /** Tracks the `client.access` file, which assigns roles to clients, and keeps the rules from its last valid version. */
 import { isPipe } from '../api/pipes.ts';
-import { readAccessFile } from '../config/index.ts';
+import { type AccessEntry, readAccessFile } from '../config/index.ts';
 import { FILES_CHECK_MS, versionOf } from '../transport/tls/certificates.ts';
 import { Authorizer } from './auth.ts';
 
@@ -10,21 +10,29 @@ export class AccessFile {
   /** Why the present file is not in use, or undefined if it is. */
   problem: string | undefined;
   readonly #cluster: string;
-  /** A pipe is not checked again, so it may be closed or deleted. */
-  readonly wasPipe: boolean;
+  /** The entries, if the file was a pipe. A pipe is not checked again, so it may be closed or deleted. */
+  readonly piped: readonly AccessEntry[] | undefined;
   #version: string;
 
-  private constructor(path: string, cluster: string, version: string, access: Authorizer, wasPipe: boolean) {
-    this.wasPipe = wasPipe;
+  private constructor(
+    path: string,
+    cluster: string,
+    version: string,
+    entries: readonly AccessEntry[],
+    wasPipe: boolean,
+  ) {
+    this.piped = wasPipe ? entries : undefined;
     this.path = path;
     this.#cluster = cluster;
     this.#version = version;
-    this.access = access;
+    this.access = new Authorizer(entries, cluster);
   }
 
-  static async read(path: string, cluster: string): Promise<AccessFile> {
+  /** `piped` is the property of an earlier result, and takes the place of the file. */
+  static async read(path: string, cluster: string, piped?: readonly AccessEntry[]): Promise<AccessFile> {
+    if (piped !== undefined) return new AccessFile(path, cluster, '', piped, true);
     const [version, wasPipe] = [await versionOf(path), isPipe(path)];
-    return new AccessFile(path, cluster, version, new Authorizer(await readAccessFile(path), cluster), wasPipe);
+    return new AccessFile(path, cluster, version, await readAccessFile(path), wasPipe);
   }
 
   /** Checks the file regularly, until the returned function is called. It warns once of each problem. */
@@ -41,7 +49,7 @@ export class AccessFile {
 
   /** Reads the file again if it has changed or could not be used. Returns true if that has replaced `access`. */
   async refresh(): Promise<boolean> {
-    if (this.wasPipe) return false;
+    if (this.piped !== undefined) return false;
     const version = await versionOf(this.path);
     if (version === this.#version && this.problem === undefined) return false;
     this.#version = version;

@@ -43,6 +43,12 @@ export async function runBackup(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const [file = ''] = words;
+  if (file === '-' && process.stdout.isTTY)
+    throw new FlagError(
+      '-',
+      'standard output is a terminal, which would damage the backup. Redirect it, and leave out -t from docker exec, ' +
+        'kubectl exec or ssh (docker compose exec needs -T)',
+    );
   const isReplayed = values['directory'] !== undefined;
   if (isReplayed) tolerateCallbacks();
   const isJson = values['json'] === true;

@@ -54,7 +54,7 @@ async function runPrint(args: readonly string[]): Promise<number> {
   const { resolved } = kind === 'cluster' ? await loadConfig(sources) : await loadNodeConfig(sources);
   const rows = [...resolved].map(([name, { value, source }]) => ({
     name,
-    value: plain(value),
+    value: name === 'machineOptions' ? value : plain(value),
     source: source || 'options',
   }));
   if (values['json'] === true) {
@@ -67,7 +67,8 @@ async function runPrint(args: readonly string[]): Promise<number> {
   const width = Math.max(...rows.map(({ name }) => name.length));
   for (const { name, value, source } of rows) {
     if (name === 'logger' || name === 'canLead') continue;
-    console.log(`${name.padEnd(width)}  ${String(value ?? '-')}  (${source})`);
+    const text = typeof value === 'object' && value !== null ? JSON.stringify(value) : String(value ?? '-');
+    console.log(`${name.padEnd(width)}  ${text}  (${source})`);
   }
   return EXIT_OK;
 }

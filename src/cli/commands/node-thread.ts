@@ -7,7 +7,7 @@ import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import type { Logger, NodeConfig } from '../../config/index.ts';
 import { SupervisedTask, WORKER_SILENT_BEATS } from '../../coordinator/workers/supervised-task.ts';
-import type { NodeResources } from '../../coordinator/workers/thread-sharing.ts';
+import type { NodeResources, PipedFiles } from '../../coordinator/workers/thread-sharing.ts';
 import type { NodeTaskData, NodeTaskMessage, OpenedNode } from '../../engine/node-task.ts';
 import { linuxPart, loadNative } from '../../platform/addon/binding.ts';
 import { checkRoomForThreads } from '../../platform/address-space.ts';
@@ -21,6 +21,7 @@ export class NodeThread {
   readonly #config: NodeConfig;
   readonly #logger: Logger;
   #resources: NodeResources | undefined;
+  #piped: PipedFiles = {};
   #heartbeat: NodeJS.Timeout | undefined;
   #onClosed: ((failure?: string) => void) | undefined;
 
@@ -38,7 +39,7 @@ export class NodeThread {
       startTimeoutMs: TIMER_MS_MAX,
       suspect: 'its directory',
       silentBeatsMax: WORKER_SILENT_BEATS,
-      startupData: () => ({ block, config }),
+      startupData: () => ({ block, config, piped: this.#piped }),
       cleanUp: () => this.#cleanUp(),
       onMessage: (message) => this.#onMessage(message),
       onUp: () => {},
@@ -58,8 +59,10 @@ export class NodeThread {
       await this.#stop();
       throw error;
     }
+    const { opened, piped } = this.task.ready as Extract<NodeTaskMessage, { kind: 'ready' }>;
+    this.#piped = piped;
     this.task.supervise();
-    return (this.task.ready as Extract<NodeTaskMessage, { kind: 'ready' }>).opened;
+    return opened;
   }
 
   async close(): Promise<void> {

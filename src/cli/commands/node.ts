@@ -29,13 +29,15 @@ export async function runNode(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const isJson = values['json'] === true;
+  const logger = stderrLogger(isJson);
   const stop = stopSignal();
+  void stop.then((signal) => logger.info({}, `stopping because of ${signal}`));
   const { config } = await loadNodeConfig({
     flags: textsOf(NODE_SETTINGS, values),
     environment: process.env,
     file: configFileOf(values, process.env),
   });
-  const opening = open(config, stderrLogger(isJson)).catch((error: unknown) => {
+  const opening = open(config, logger).catch((error: unknown) => {
     if (error instanceof SynodError) error.message = withFlagNames(error.message);
     throw error;
   });

@@ -11,11 +11,13 @@
  * A worker with a user's machine restarts on a thread of its own. The module on the shared thread has captured the clock,
  * the random numbers and the time zone of the earlier run, so a replay with it could differ from the other replicas.
  */
+
 import { KV_MACHINES } from '../../api/state-machine.ts';
-import type { CommonConfig, NodeConfig } from '../../config/index.ts';
+import type { AccessEntry, CommonConfig, NodeConfig } from '../../config/index.ts';
 import type { MachineDescription } from '../../machine/hosting/load.ts';
 import { linuxPart, loadNative } from '../../platform/addon/binding.ts';
 import type { LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
+import type { TlsFiles } from '../../transport/tls/checks.ts';
 import { type Topology, workersAsked } from './topology.ts';
 
 /** With more shards, describing them for the monitor or the metrics could delay heartbeats. */
@@ -54,8 +56,19 @@ export interface NodeResources {
   buffers: SharedArrayBuffer[];
 }
 
-/** `onOpen` is set on a thread that runs the tasks of the node that it opens. It is called before they start. */
-export const hostThread: { onOpen?: (resources: NodeResources) => void } = {};
+/** What a node has read from pipes, which cannot be read a second time. */
+export interface PipedFiles {
+  tls?: TlsFiles['piped'];
+  access?: readonly AccessEntry[] | undefined;
+}
+
+/** Set on a thread that runs the tasks of the node that it opens. */
+export const hostThread: {
+  /** Called before the tasks start. */
+  onOpen?: (resources: NodeResources) => void;
+  /** Filled in by the first open, and passed on to the threads that replace this one. */
+  piped?: PipedFiles;
+} = {};
 
 /** A state of this size takes a few seconds to load. */
 const BLOCKING_STATE_BYTES = 256 * 2 ** 20;

@@ -20,6 +20,7 @@ import {
 
 const BUFFER_BYTES = 1 << 16;
 const NEW_LINE = 10;
+const CARRIAGE_RETURN = 13;
 const STANDARD_INPUT = 0;
 /** The pause before an empty pipe is read again. */
 const PIPE_MS = 5;
@@ -75,7 +76,13 @@ export class BackupReader {
   }
 
   #readHead(): BackupHead {
+    const isGzip = this.#fill() && this.#buffer[0] === 0x1f && this.#buffer[1] === 0x8b;
+    if (isGzip) throw noBackup(`${this.#name} is compressed with gzip. Decompress it first, for example with gunzip.`);
     const line = this.#line();
+    if (line?.at(-1) === CARRIAGE_RETURN && contentOf(line.subarray(0, -1)) !== undefined)
+      throw noBackup(
+        `${this.#name} is damaged: a terminal or a transfer as text has changed its line ends. Use an exact copy, or another backup.`,
+      );
     const head = line === undefined ? undefined : contentOf<Partial<BackupHead>>(line);
     if (head?.synod !== 'backup')
       throw noBackup(`${this.#name} is not a Synod backup. Pass a file that synod backup wrote.`);
@@ -92,7 +99,10 @@ export class BackupReader {
     if (!fstatSync(this.#file).isFile()) return;
     const tail = new Uint8Array(Math.min(size, LINE_BYTES_MAX));
     readSync(this.#file, tail, 0, tail.length, size - tail.length);
-    if (endOf(tail, size)?.end !== this.head.id) throw cutShort(this.#name);
+    // Line ends that an editor or a shell has added are harmless, because reading stops at the backup's last line.
+    let added = 0;
+    while ([-1, -2].every((at) => [NEW_LINE, CARRIAGE_RETURN].includes(tail.at(at - added) ?? 0))) added += 1;
+    if (endOf(tail.subarray(0, tail.length - added), size - added)?.end !== this.head.id) throw cutShort(this.#name);
   }
 
   /**

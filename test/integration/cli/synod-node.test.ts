@@ -74,7 +74,10 @@ test('a node prints one startup line, and shuts down cleanly on a signal', async
   assert.match(node.url, /^http:\/\/127\.0\.0\.1:\d+$/);
   assert.is(await end(node.child, 'SIGTERM'), 0);
   assert.is(await end((await start(1)).child, 'SIGINT'), 130);
-  assert.is(await end((await start(1)).child, 'SIGHUP'), 130, 'its terminal was closed');
+  const { child } = await start(1);
+  const log = child.stderr?.toArray();
+  assert.is(await end(child, 'SIGHUP'), 130, 'its terminal was closed');
+  assert.match(String(await log), 'stopping because of SIGHUP');
 });
 
 test('status --wait --ready reports the readiness that it waited for', async () => {

@@ -71,4 +71,9 @@ test('the help lists flags, variables and ranges', () => {
   assert.is(run([]).status, 2);
 });
 
+test('print shows machineOptions as JSON, even if they look like an address', () => {
+  writeFileSync(join(home, 'options.yaml'), 'directory: data\nmachineOptions: { port: 25 }\n');
+  assert.match(run(['print', 'options.yaml', '--for', 'cluster']).stdout, /^machineOptions +\{"port":25\} /m);
+});
+
 test.run();

@@ -45,4 +45,12 @@ test('only well-formed UTF-8 is text', () => {
   assert.equal(jsonBytes(Uint8Array.of(0x61)), { text: 'a', base64: 'YQ==' });
 });
 
+test('hexadecimal on stdin is decoded, and may have white space between its bytes', async () => {
+  const read = (text: string) => readBytes('-', true, chunks(Buffer.from(text)));
+  for (const text of ['6869', '6869\n', '68\r\n69\r\n', ' 68 69\n']) assert.is(textOf(await read(text)), 'hi');
+  for (const text of ['hi', '686\n', '6 8', '6 86 9'])
+    assert.instance(await read(text).catch((error) => error), FlagError);
+  assert.is((await read('00'.repeat(PAYLOAD_BYTES_MAX))).length, PAYLOAD_BYTES_MAX);
+});
+
 test.run();

@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -67,6 +68,18 @@ test('a file spliced from two backups is rejected', async ({ path }) => {
   const [one, other] = [await backupOf(new KvShard({ a: '1' })), await backupOf(new KvShard({ a: '2' }))] as const;
   writeFileSync(path, Buffer.concat([one.subarray(0, one.indexOf(10)), other.subarray(other.indexOf(10))]));
   assert.throws(() => readAll(path), /truncated|damaged/);
+});
+
+test('added line ends are ignored, and compression or changed line ends are named', async ({ path }) => {
+  const backup = Buffer.from(await backupOf(new KvShard({ a: '1' })));
+  for (const added of ['\n', '\r\n', '\n\n']) {
+    writeFileSync(path, Buffer.concat([backup, Buffer.from(added)]));
+    assert.is(readAll(path)[0].get('a'), '1');
+  }
+  writeFileSync(path, gzipSync(backup));
+  assert.throws(() => readAll(path), /compressed with gzip/);
+  writeFileSync(path, backup.toString('latin1').replaceAll('\n', '\r\n'), 'latin1');
+  assert.throws(() => readAll(path), /changed its line ends/);
 });
 
 test.run();
