@@ -27,7 +27,7 @@ export const MISHAP_MUTATIONS: readonly Mutation[] = [
     ' && this.#parser.backlog > BACKLOG_BYTES_MAX',
     '',
     'mishaps: scripts that arrive one by one share no commit',
-    ['integration/server/resp/scripts.test'],
+    ['integration/server/resp/steady-scripts.test'],
   ),
   m('cli/commands/node-thread', 'this.#piped = piped;', '', 'mishaps: a restarted thread reads pipes again', [
     'integration/cli/streams.test',

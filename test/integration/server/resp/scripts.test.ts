@@ -351,23 +351,4 @@ test('on a full shard, a script that writes gets OOM and one that deletes succee
   assert.is(await exchange(port, pipeline(run(INCREMENT, 'n'), release)), '-OOM Full.\r\n:1\r\n+OK\r\n');
 });
 
-test('scripts that arrive one by one during a commit share the next', async () => {
-  const { port, target, cluster } = await serve();
-  await exchange(port, pipeline(run(INCREMENT, 'warm')));
-  const propose = target.propose.bind(target);
-  let isHeld = true;
-  target.propose = (...call) => until(() => !isHeld).then(() => propose(...call));
-  const before = cluster.commands;
-  const socket = connect({ port, host, noDelay: true });
-  for (let i = 0; i < 20; i++) {
-    socket.write(encode(run(INCREMENT, `k${i}`)));
-    // The server reads this script before it has answered another connection.
-    await exchange(port, pipeline());
-  }
-  isHeld = false;
-  socket.write(pipeline());
-  assert.is((await socket.toArray()).join(''), `${':1\r\n'.repeat(20)}+OK\r\n`);
-  assert.ok(cluster.commands - before < 8, `${cluster.commands - before} commands`);
-});
-
 test.run();
