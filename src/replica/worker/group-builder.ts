@@ -8,7 +8,7 @@ import { isMainThread } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import { KEY_HEADROOM_BYTES, LOG_SEGMENT_BYTES, QUIESCE_TICKS, RETRY_TICKS } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
-import type { GroupId } from '../../base/types.ts';
+import type { GroupId, Slot } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
 import type { HostedFactory, HostedMachine } from '../../machine/hosted-machine.ts';
 import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
@@ -51,6 +51,7 @@ import { GroupRunner } from './group-runner.ts';
 import { MachineReporter } from './machine-reporter.ts';
 import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
 import { CheckpointWriter, verifyReplay } from './replay-check.ts';
+import { inLogOrder } from './replay-order.ts';
 import { StageTimer } from './stage-timer.ts';
 import type { StartProgress } from './status-reporter.ts';
 import { VersionSwitcher } from './version-switcher.ts';
@@ -68,6 +69,11 @@ export interface WorkerClock extends DriverClock {
 const PUBLISH_IDS_PER_START = 2 ** 20;
 /** All groups of a worker share one measurement of the free disk space for this long. */
 const VOLUME_CACHE_MS = 100;
+/**
+ * Up to this many groups of a WAL leave the slots that need no check to the event loop, where their replay overlaps the
+ * elections. Each may then read the WAL by itself.
+ */
+const LATE_REPLAYS_MAX = 4;
 
 type SnapshotPlace = Pick<
   GroupSnapshotsOptions,
@@ -242,6 +248,37 @@ export class GroupBuilder {
     if (marks !== undefined) driver.grantReaders = new GrantedReads(driver, marks, data.machine === 'kv');
     this.#sibling ??= driver;
     return driver;
+  }
+
+  /** Creates the runners of a recovered WAL's groups, which replay it together. */
+  makeHosts(hosted: HostedLog, drivers: ReadonlyMap<GroupId, GroupDriver>, log: Wal): Generator<void, GroupRunner[]> {
+    const replaysAll = hosted.log.directory !== '' && hosted.groups.length > LATE_REPLAYS_MAX;
+    return inLogOrder(
+      hosted.groups.map((group) => {
+        const driver = drivers.get(group.groupId) as GroupDriver;
+        const checkedEnd = driver.checkpoints.reduce((end, { watermark }) => Math.max(end, watermark), 0);
+        const steps = this.makeHost(group, driver, log, hosted.log);
+        return {
+          steps: replaysAll ? this.#replayRest(steps, checkedEnd) : steps,
+          nextPosition: () => driver.index.get(driver.appliedWatermark),
+        };
+      }),
+    );
+  }
+
+  /**
+   * Continues `start` with the slots that it has not compared with checkpoints. A user's machine stops at its last
+   * checkpoint, because a later command may be the one that ended the previous run.
+   */
+  *#replayRest(start: Generator<void, GroupRunner>, checkedEnd: Slot): Generator<void, GroupRunner> {
+    const host = yield* start;
+    const { driver } = host;
+    const end = this.#machines.get(host.groupId)?.user === undefined ? driver.replica.commitWatermark : checkedEnd;
+    while (driver.appliedWatermark < end && host.replaySlot()) {
+      this.progress.goOn();
+      yield;
+    }
+    return host;
   }
 
   /**
