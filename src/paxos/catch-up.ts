@@ -71,9 +71,10 @@ export class CatchUp {
   #timedSlot: Slot = -1;
   #timedTick: Tick = 0;
   readonly #fetchWindow = new FetchWindow();
-  readonly #pace = new FetchPace();
+  readonly #pace: FetchPace;
 
-  constructor(state: ReplicaState) {
+  constructor(state: ReplicaState, pace = new FetchPace()) {
+    this.#pace = pace;
     this.#state = state;
   }
 

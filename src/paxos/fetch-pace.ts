@@ -25,7 +25,12 @@ const WEIGHT = 1 / 32;
 /** The unused allowance of this many ticks is kept, so that a short delay does not lower the average speed. */
 const ALLOWANCE_TICKS = 2;
 
+/** If more groups of one worker are far behind, they divide the base rate of this many. */
+const FULL_RATE_GROUPS = 4;
+
 export class FetchPace {
+  /** The number of this worker's groups that have a limit. */
+  readonly #limited: { count: number };
   /** The highest commit watermark among the peers at the last tick, or -1 while there is no limit. */
   #head: Slot = -1;
   /** Moving averages of the slots chosen per tick, and of the size of their values. */
@@ -35,6 +40,11 @@ export class FetchPace {
   #idleTicks = IDLE_TICKS;
   #allowance = Number.POSITIVE_INFINITY;
 
+  /** `sibling` belongs to another group of the same worker. */
+  constructor(sibling?: FetchPace) {
+    this.#limited = sibling === undefined ? { count: 0 } : sibling.#limited;
+  }
+
   /** The number of slots that may still be requested in this tick. It is negative while large values are paid off. */
   get allowance(): number {
     return Math.floor(this.#allowance / SLOT_COST);
@@ -42,6 +52,7 @@ export class FetchPace {
 
   /** Removes the limit, because the replica is not far behind. */
   end(): void {
+    if (this.#head >= 0) this.#limited.count -= 1;
     this.#head = -1;
     this.#growth = 0;
     this.#ticks = 0;
@@ -51,14 +62,16 @@ export class FetchPace {
 
   /** `head` is the highest commit watermark among the peers. */
   onTick(head: Slot): void {
+    if (this.#head < 0) this.#limited.count += 1;
     const grown = this.#head < 0 ? 0 : head - this.#head;
     this.#head = head;
     this.#growth += (grown - this.#growth) * WEIGHT;
     this.#idleTicks = grown > 0 ? 0 : this.#idleTicks + 1;
     this.#ticks += 1;
     const load = this.#growth * (SLOT_COST + this.#proposedBytes);
-    const base = BASE_COST_MIN * Math.max(1, LIGHT_COST / load, this.#ticks / PATIENT_TICKS);
-    const quota = Math.max(Math.min(base, BASE_COST_MAX), SPEED_UP * load);
+    const sharers = Math.max(1, this.#limited.count / FULL_RATE_GROUPS);
+    const base = BASE_COST_MIN * Math.max(1, LIGHT_COST / (sharers * load), this.#ticks / PATIENT_TICKS);
+    const quota = Math.max(Math.min(base, BASE_COST_MAX) / sharers, SPEED_UP * load);
     if (this.#idleTicks >= IDLE_TICKS) this.#allowance = Number.POSITIVE_INFINITY;
     else this.#allowance = Math.min(this.#allowance + quota, ALLOWANCE_TICKS * quota);
   }

@@ -4,11 +4,13 @@
  * part writes the field. Code outside the core gets only a `ReplicaView` of it.
  * @hot
  */
+
 import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
 import type { Configuration } from './configuration.ts';
+import type { FetchPace } from './fetch-pace.ts';
 import { isStopSign, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from './message.ts';
 import { Outbox, SEND } from './outbox.ts';
 import { SlotWindow } from './slot-window.ts';
@@ -72,7 +74,7 @@ export interface ReplicaOptions {
   /** An outbox to reuse, taken from the replica object that this member had before it restarted. */
   outbox?: Outbox;
   /** Another replica on this thread, whose outbox memory this one shares. */
-  sibling?: { readonly outbox: Outbox } | undefined;
+  sibling?: { readonly outbox: Outbox; readonly fetchPace?: FetchPace } | undefined;
   /** By default there are no leases. */
   lease?: LeaseTerms | undefined;
 }

@@ -17,6 +17,7 @@ import { Acceptor } from './acceptor.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Configuration } from './configuration.ts';
 import { Election } from './election.ts';
+import { FetchPace } from './fetch-pace.ts';
 import { FollowerHeartbeat } from './follower-heartbeat.ts';
 import { GrantHolder } from './grant-holder.ts';
 import { GrantIssuer } from './grant-issuer.ts';
@@ -88,6 +89,7 @@ export class Replica {
   readonly notices: VoteNotices;
   readonly #election: Election;
   readonly catchUp: CatchUp;
+  readonly fetchPace: FetchPace;
   readonly #rejoin: Rejoin;
   readonly epochs: Reconfiguration;
   readonly preferredLeader: PreferredLeader;
@@ -111,7 +113,8 @@ export class Replica {
     this.leasePromise = new LeaseGrant(this.#state, terms);
     this.#leaderHeartbeat = new LeaderHeartbeat(this.#state, new Lease(this.#state, terms));
     this.#election = new Election(this.#state, this.#proposer, this.#leaderHeartbeat, this.leasePromise, prng);
-    this.catchUp = new CatchUp(this.#state);
+    this.fetchPace = new FetchPace(sibling?.fetchPace);
+    this.catchUp = new CatchUp(this.#state, this.fetchPace);
     this.#transfer = new Transfer(this.#state, this.#leaderHeartbeat, this.catchUp);
     this.#rejoin = new Rejoin(this.#state, this.#acceptor, prng.fork('rejoin'));
     this.grant = new GrantHolder(this.#state, terms);

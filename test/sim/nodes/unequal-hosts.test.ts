@@ -85,7 +85,7 @@ class Scene {
     const warnings: string[] = [];
     host.node?.on('warning', (warning) => warnings.push(JSON.stringify(warning)));
     const measured = await this.measure(() => at(host, (node) => node.ready(120_000)));
-    return { ...measured, hasGivenUp: warnings.some((text) => text.includes('is not catching up')) };
+    return { ...measured, hasGivenUp: () => warnings.some((text) => text.includes('is not catching up')) };
   }
 }
 
@@ -199,7 +199,7 @@ scenario('each node of a rolling restart answers once ready', [1, 1, 1.5], async
       expectWithin(await scene.probe(host), 0, 3000, 'the time of opening a session and writing');
       expectWithin(rate, 1 / 3, 1, 'the rate');
       expectWithin(pauseMs, 0, 1500, 'the pause');
-      assert.not(hasGivenUp);
+      assert.not(hasGivenUp());
     });
 });
 
@@ -208,7 +208,7 @@ scenario('a node that cannot catch up becomes ready with a warning', [1, 1, 5], 
     const { rate, hasGivenUp, ms } = await scene.restart(slow, 2000);
     expectWithin(rate, 0.8, 1.05, 'the rate');
     expectWithin(ms, 0, 35_000, 'the wait');
-    assert.ok(hasGivenUp);
+    await scene.operator.until('the node warns', hasGivenUp, 1000);
   }),
 );
 
