@@ -1,7 +1,14 @@
 /** `simulate` with many routing keys and kinds. */
+import { once } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { combineMachines, defineMachine, type StoreState, type StoreView } from '../../../src/index.ts';
+import {
+  combineMachines,
+  defineMachine,
+  type IndexTable,
+  type StoreState,
+  type StoreView,
+} from '../../../src/index.ts';
 import { type Random, simulate } from '../../../src/testing/index.ts';
 
 const test = suite('simulate across keys');
@@ -81,6 +88,18 @@ test('the invariant of a plain state gets the key too', async () => {
   const keys = new Set<string>();
   await simulate(plain, { seeds: 1, call: () => ['ann', 1], invariant: (_state, key) => keys.add(key) });
   assert.equal([...keys], ['ann']);
+});
+
+test('an index that matches nothing is reported, and one that leaves a value out fails the run', async () => {
+  const run = (indexes: IndexTable) =>
+    simulate(defineMachine({ state: 'store', apply: (state, n: number) => state.put('n', n), query() {}, indexes }), {
+      seeds: 2,
+      command: () => 1,
+    });
+  const warned = once(process, 'warning');
+  assert.equal((await run({ right: { of: 'n' }, typo: { of: 'm' } })).unmatchedIndexes, ['typo']);
+  assert.match((await warned)[0].message, /'typo' never matched/);
+  assert.match(await failureOf(run({ broken: { of: 'n', by: (n) => [n.missing] } })), /broken/);
 });
 
 test('a wrong generator is refused with the remedy', async () => {
