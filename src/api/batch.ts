@@ -178,12 +178,15 @@ export function runBatch<Entry, Value, Options extends ProposeOptions>(
 
 /**
  * Copies the entries of a batch into a new array. Strings and typed arrays are rejected although they are iterable,
- * because passing one is a mistake of the caller.
+ * because passing one is a mistake of the caller. An iterator is read only up to `limit`.
  */
-export function listOf<Entry>(entries: Iterable<Entry>): Entry[] {
+export function listOf<Entry>(entries: Iterable<Entry>, limit = Number.POSITIVE_INFINITY): Entry[] {
   if (Array.isArray(entries)) return entries.slice();
-  if (typeof entries === 'object' && entries !== null && Symbol.iterator in entries && !ArrayBuffer.isView(entries))
-    return Array.from(entries);
+  if (typeof entries === 'object' && entries !== null && Symbol.iterator in entries && !ArrayBuffer.isView(entries)) {
+    const list: Entry[] = [];
+    for (const entry of entries) if (list.push(entry) >= limit) break;
+    return list;
+  }
   throw new SynodError('ERR_SYNOD_CONFIG', `Invalid batch: expected an array or an iterable, got ${show(entries)}.`);
 }
 

@@ -7,6 +7,7 @@ export const RULES_BEFORE_06 = 0;
 export const RULES_06 = 1;
 export const RULES_07 = 2;
 export const RULES_08 = 3;
+export const RULES_10 = 4;
 
 // What each level has changed.
 /** A store-backed machine can send messages and enqueue jobs. */
@@ -32,12 +33,17 @@ export const TERMS_FROM = RULES_08;
 /** Resharding takes the calendar only from the shards that have keys with a date. */
 export const DATED_CALENDAR_FROM = RULES_08;
 
+/** A command may hold the commands of several routing keys. */
+export const TRANSACTIONS_FROM = RULES_10;
+
+/** The level that a cluster logs unless its machine has transactions. It keeps the way back to release 0.9 open. */
+export const DEFAULT_RULES = RULES_08;
 /** The highest level that this release can apply. */
-export const LATEST_RULES = RULES_08;
+export const LATEST_RULES = RULES_10;
 /** The level that a peer must be able to apply. Its cluster need not have logged that level yet. */
 export const OLDEST_PEER_RULES = RULES_08;
 
 /** Names the release that introduced a level, for messages. */
 export function releaseOf(level: number): string {
-  return ['0.5', '0.6', '0.7', '0.8'][level] ?? 'a later release';
+  return ['0.5', '0.6', '0.7', '0.8', '0.10'][level] ?? 'a later release';
 }

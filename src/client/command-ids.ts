@@ -11,6 +11,8 @@ import { ONCE_ID_BYTES } from '../machine/kv/protocol/layout.ts';
 import { sha256Prefix } from '../machine/kv/protocol/sha256.ts';
 
 export const IDS_KEPT_MS_DEFAULT = 86_400_000;
+/** The key by which transactions are sent, and which owns all their ids. No command of a store-backed machine has it. */
+export const ATOMIC_KEY = '}';
 
 const staging = new StagingBuffer();
 
@@ -37,14 +39,15 @@ export function commandIdBytes(id: string, tag: string): Uint8Array {
   return bytes;
 }
 
-type Call = 'write' | 'command';
+export type Call = 'write' | 'command' | 'transaction';
 
 const show = (id: string | undefined): string => inspect(id, { maxStringLength: 60 });
 
 export function idReused(call: Call, id: string): SynodError {
+  const scope = call === 'transaction' ? '' : ' with this key';
   return new SynodError(
     'ERR_SYNOD_REJECTED',
-    `The id ${show(id)} was already used for another ${call} with this key. Nothing was done. A repetition must be ` +
+    `The id ${show(id)} was already used for another ${call}${scope}. Nothing was done. A repetition must be ` +
       `identical, including its options and the order of its fields, and a new ${call} needs a new id.`,
   );
 }

@@ -75,9 +75,18 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
   return freeze(config);
 }
 
+/** Marks complete settings whose `shards` the user has not set. A spread copies it, and validation does not see it. */
+const DEFAULT_SHARDS = Symbol.for('synod.defaultShards');
+
+/** True if the options leave the shard count open, also if they come from `loadConfig`. */
+export function hasDefaultShards(options: { shards?: unknown }): boolean {
+  return options.shards === undefined || options.shards === Reflect.get(options, DEFAULT_SHARDS);
+}
+
 /** Returns the values of these settings, keyed by name. */
 function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, unknown> {
   const values = Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
+  if (resolved.get('shards')?.source === 'default') Reflect.set(values, DEFAULT_SHARDS, values['shards']);
   return resolved.get('workers')?.isChosen ? { ...values, [CHOSEN_WORKERS]: values['workers'] } : values;
 }
 

@@ -20,6 +20,7 @@ import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { checkServers } from './check-servers.ts';
 import { checkMachine, giveMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
+import { withMachineShards } from './machine-shards.ts';
 import { startClusterMonitor } from './start-monitor.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
 
@@ -49,13 +50,16 @@ export async function openClusterWith<M>(
   const value = machineValueOf(options);
   const given = isForTests && value !== undefined ? giveMachine(value) : undefined;
   const located = value === undefined ? options : { ...options, machine: given?.name ?? locateMachine(value) };
-  const config = pinDirectory(validateOptions(located as ClusterOptions));
+  let config = pinDirectory(validateOptions(located as ClusterOptions));
   refuseOpenInWorker(config.machine);
   if (value !== undefined && given === undefined) await checkMachine(value);
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
   await checkServers(config);
   const cluster = await withStartProbes(config.monitorListen, async (probes) => {
+    const definition = given?.machine.definition ?? (await definitionOf(config.machine));
+    const fitted = withMachineShards(located as ClusterOptions, config, definition);
+    if (fitted !== located) config = pinDirectory(validateOptions(fitted));
     if (config.reshard) await reshardDirectory(config, startCluster, (text) => probes.show(text));
     probes.show('opening the data directory');
     const machine = await prepareMachine(config, false, given);

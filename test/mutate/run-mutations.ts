@@ -13,7 +13,7 @@ export const RUN_MUTATIONS: readonly Mutation[] = [
     'run: a command reads the value from before the last write',
     PROPERTY,
   ),
-  m(RUN, 'words[this.#route] = this.#pendingTo;', '', 'run: a rare name is read before its pending write', PROPERTY),
+  m(RUN, 'words[route] = this.#pendingTo;', '', 'run: a rare name is read before its pending write', PROPERTY),
   m(RUN, '>= MISSING ? cell : 0', '>= -2 ? cell : 0', 'run: a value that was not read ahead is used', PROPERTY),
   m(RUN, 'return this.#seek(bytes, ID_AT, at);', 'return true;', 'run: a repeated id is applied again', PROPERTY),
   m(

@@ -1,5 +1,4 @@
 /** Compiles an application with kinds against the installed package, and checks the compiler's error for each mistake. */
-import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -54,8 +53,21 @@ await openClient({ url: '', machine: shop }).propose('order:1', { type: 'pay' })
 await openClient({ url: '', machine: shop }).propose('article:1', { type: 'pay' }); // error: to type '"restock"'
 await simulate(shop, { call: ({ integer }) => [\`order:\${integer(1, 3)}\`, { type: 'pay' }], settled: (states) => states('order:').get('order:1')?.get('order') });
 await simulate(shop, { call: () => ['article:1', { type: 'pay' }] }); // error: restock
+export const both: [string, number] = await handle.proposeAtomic([[\`order:\${id}\`, { type: 'pay' }], ['article:1', { type: 'restock', units }]], { id });
+export const seen: [number, Order | undefined] = await openClient<typeof shop>({ url: '' }).readAtomic([['article:1', null], ['order:1', null]]);
+export const many: number[] = await handle.proposeAtomic([1, 2].map((n) => [\`article:\${n}\`, { type: 'restock', units }]));
+export const mixed: [string, ...number[]] = await handle.proposeAtomic([['order:1', { type: 'pay' }], ...[1].map((n) => [\`article:\${n}\`, { type: 'restock', units }] as const)]);
+declare const built: import('synod').CallTo<typeof shop>[];
+export const some = await handle.proposeAtomic(built);
+const [swapped]: [number] = await handle.proposeAtomic([['order:1', { type: 'pay' }]]); // error: 'string' is not assignable
+await handle.proposeAtomic([['order:1', { type: 'pay' }], ['article:1', { type: 'pay' }]]); // error: to type '"restock"'
+await handle.proposeAtomic([['article:1', { type: 'reserve', units }]]); // error: to type '"restock"'
+await handle.proposeAtomic([['order:1', { type: 'pay', sku: '' }]]); // error: 'sku' does not exist
+await handle.proposeAtomic(['order:1', { type: 'pay' }]); // error: not assignable
+await handle.readAtomic([[id, null]]); // error: \`order:\${string}\`
+await simulate(shop, { call: () => [['order:1', { type: 'pay' }], ['article:1', { type: 'restock', units }]], invariant: (_, __, states) => states().size });
 export const cluster = await openTestCluster({ machine: shop });
-export const { propose } = cluster;
+export const { propose, proposeAtomic } = cluster;
 export const byStatus = cluster.index('byStatus');
 export const page = byStatus.list(['open']);
 
@@ -66,6 +78,14 @@ export const inferred = openClient({ url: '', machine: named });
 export const lone = await openTestCluster({ machine: table });
 const bank = await openTestCluster({ machine: combineMachines({ name: 'bank', version: 1, kinds: { '': table, 'card:': named } }) });
 export const replies: [number, string] = [await bank.propose(id, { type: 'add', n: 1 }), await bank.propose('card:1', 1)];
+export const pair: [number, string] = await bank.proposeAtomic([[id, { type: 'add', n: 1 }], ['card:1', 1]]);
+export const fromMap: string[] = await inferred.proposeAtomic(new Map([[id, 1]]));
+export const unnamed: [number] = await lone.readAtomic([[id, id as unknown]]);
+const tagged = await openTestCluster({ machine: defineMachine({ state: 'store', transactions: true, apply: { tag: (_, c: { mode: 'a' | 'b'; tags: string[] }) => c.mode }, query: (_, name: 'x' | 'y') => name }) });
+await tagged.proposeAtomic([[id, { type: 'tag', mode: 'a', tags: [id] }]]);
+await tagged.proposeAtomic([id].map((key) => [key, { type: 'tag', mode: 'a', tags: [id] }]));
+await tagged.readAtomic([id].map((key) => [key, 'x']));
+export const loose: MachineHandle<import('synod').Machine<any, any, any>> = await openTestCluster({ machine: named });
 await bank.propose('card:1', { type: 'add', n: 1 }); // error: parameter of type 'number'
 `;
 
@@ -87,10 +107,10 @@ export function checkTypedShop([command, ...words]: readonly string[]): void {
         ? []
         : [`${line}\n${found || 'no error'}`];
     });
-    assert.ok(wrong.length === 0, wrong.join('\n'));
+    if (wrong.length > 0) throw new Error(wrong.join('\n'));
     // A compiler may check the declarations only if there is no other error.
     const rest = compile(PROGRAM.replace(/.*\/\/ error: .*/g, ''));
-    assert.ok(rest === '', rest);
+    if (rest !== '') throw new Error(rest);
   } finally {
     rmSync(cwd, { recursive: true, force: true });
   }

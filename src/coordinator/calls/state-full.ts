@@ -9,6 +9,8 @@ import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../rings/memory-gauge.ts';
 
 export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
+const SHARD_REMEDY =
+  'Delete keys, or lower idsKeptMs. Unless the machine has transactions: true, you can also use more shards.';
 /** `count` and `clear` do not see these records, so a store that they fill seems empty. */
 const IDS =
   "The ids of idempotent writes, of a machine's commands and of finished jobs take memory too, until their idsKeptMs " +
@@ -46,7 +48,7 @@ export function describeFull(gauge: MemoryGauge): string {
   const rejecting = `${describeUse(gauge)} Some shards reject commands that may grow the state`;
   return gauge.isSpent
     ? `${rejecting}, because the memory of deleted keys stays with their shards. Restart every member to return it.`
-    : `${rejecting}, because they have nearly reached the memory limit of a shard (8 GiB). Delete keys, or use more shards.`;
+    : `${rejecting}, because they have nearly reached the memory limit of a shard (8 GiB). ${SHARD_REMEDY}`;
 }
 
 function budgetOf({ limiter, budgetBytes }: MemoryGauge): string {
@@ -70,8 +72,7 @@ export function heldByOthers(group: GroupId): SynodError {
 export function shardFull(group: GroupId): SynodError {
   return new SynodError(
     'ERR_SYNOD_STATE_FULL',
-    `Shard ${group} has nearly reached the memory limit of a shard (8 GiB). The command had no effect. Delete keys, ` +
-      'or use more shards.',
+    `Shard ${group} has nearly reached the memory limit of a shard (8 GiB). The command had no effect. ${SHARD_REMEDY}`,
   );
 }
 

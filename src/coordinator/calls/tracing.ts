@@ -10,10 +10,12 @@
  */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { types } from 'node:util';
+import { isAtomic } from '../../api/atomic-protocol.ts';
 import type { Receiver } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { Histogram, type StageHistogram } from '../../base/histogram.ts';
+import { withoutId } from '../../machine/kv/protocol/request.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
 
 /**
@@ -22,8 +24,8 @@ import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
  */
 export interface CallTrace {
   /**
-   * The name of the kv operation, such as 'put', 'get' or 'transaction'. For a custom state machine it is 'propose' or
-   * 'read'.
+   * The name of the kv operation, such as 'put', 'get' or 'transaction'. For a custom state machine it is 'propose',
+   * 'read', 'proposeAtomic' or 'readAtomic'.
    */
   operation: string;
   /** The shard to which the call was sent. */
@@ -160,7 +162,8 @@ export class CallTracer {
     // command buffer.
     const isBytes = types.isUint8Array(given) && given.length > 0;
     const bytes = isBytes ? Buffer.from(given) : given;
-    const name = (isBytes ? nameOfKvCall(bytes, this.#isKvBeside) : undefined) ?? operation;
+    const own = isBytes && isAtomic(withoutId(bytes)) ? `${operation}Atomic` : operation;
+    const name = (isBytes ? nameOfKvCall(bytes, this.#isKvBeside) : undefined) ?? own;
     const trace: CallTrace = { operation: name, shard: to.shard, calls: this.#untraced[operation] };
     this.#untraced[operation] = 0;
     const from = performance.now();

@@ -15,8 +15,9 @@ import {
   machineLabel,
 } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
+import { hasTransactions } from '../../api/transactions-option.ts';
 import { SynodError } from '../../base/errors.ts';
-import { LATEST_RULES, OLDEST_PEER_RULES, RULES_06 } from '../../base/rules.ts';
+import { DEFAULT_RULES, LATEST_RULES, OLDEST_PEER_RULES, RULES_06, TRANSACTIONS_FROM } from '../../base/rules.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
 import { processTimeZone } from '../../machine/environment/time-zone.ts';
 import {
@@ -58,6 +59,8 @@ export class MachineDeployment {
   readonly machine: MachineDescription;
   /** The state machine's settings for the workers. They are read again whenever a worker starts. */
   readonly setup: MachineSetup & { agreement: Agreement };
+  /** The level of rules that this machine needs. It is logged once every member asks for it. */
+  readonly wantedRules: number;
   readonly snapshotsAtClose: boolean;
   readonly warnings: string[] = [];
   /** The folders that get a `machine.json`. There are none if nothing is stored on disk. */
@@ -81,6 +84,7 @@ export class MachineDeployment {
     const replicas = isNode ? 0 : (config as Config).replicas;
     this.#folders = directory === '' ? [] : machineFileFolders(directory, replicas);
     this.machine = machine;
+    this.wantedRules = hasTransactions(machine.definition) ? TRANSACTIONS_FROM : DEFAULT_RULES;
     this.#stored = stored;
     this.#kinds = machine.definition && kindsOf(machine.definition);
     this.#hashes = { ...hashOptions(machineOptions), ...announcedKinds(this.#kinds) };
@@ -110,7 +114,7 @@ export class MachineDeployment {
       code: machine.code,
       checksReplay: this.snapshotsAtClose,
       acceptChangedReplies,
-      agreement: { isAgreed: !isNode, version: identity.version, rules: isNode ? OLDEST_PEER_RULES : LATEST_RULES },
+      agreement: { isAgreed: !isNode, version: identity.version, rules: isNode ? OLDEST_PEER_RULES : this.wantedRules },
     };
     if (machine.definition === undefined) return;
     const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
@@ -138,6 +142,7 @@ export class MachineDeployment {
       activeVersion,
       isInstalled,
       rules: LATEST_RULES,
+      ...(this.wantedRules > DEFAULT_RULES && { wants: this.wantedRules }),
       activeRules: this.rulesStore.rules,
       ...this.#hashes,
       ...this.#zone,

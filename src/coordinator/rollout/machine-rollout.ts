@@ -4,6 +4,8 @@
  *
  *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
  */
+
+import { isAtomic } from '../../api/atomic-protocol.ts';
 import { waitWithin } from '../../api/deadline.ts';
 import {
   type AnnouncedMachine,
@@ -17,9 +19,10 @@ import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AWAKE_AT_START } from '../../base/limits.ts';
-import { LATEST_RULES, OLDEST_PEER_RULES, RULES_06 } from '../../base/rules.ts';
+import { DEFAULT_RULES, LATEST_RULES, OLDEST_PEER_RULES, RULES_06, TRANSACTIONS_FROM } from '../../base/rules.ts';
+import { notActive } from '../../client/atomic-calls.ts';
 import { CommandGate } from '../../machine/hosting/command-gate.ts';
-import { isRequest } from '../../machine/kv/protocol/request.ts';
+import { isRequest, withoutId } from '../../machine/kv/protocol/request.ts';
 import { KV_OPCODES_END, startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import type { ControlMessage } from '../../replica/worker/protocol.ts';
 import { closed } from '../calls/errors.ts';
@@ -78,7 +81,7 @@ export class MachineRollout {
     const { definition, identity, codecName = null } = deployment.machine;
     this.#deployment = deployment;
     this.#ports = ports;
-    this.rules = new RulesAgreement(ports.shards);
+    this.rules = new RulesAgreement(ports.shards, deployment.wantedRules);
     this.#zone = new ZoneAgreement(deployment, (text) => ports.warn(text));
     this.#lowest = deployment.setup.beganAsKv === true ? NOT_INSTALLED : 0;
     this.#active = new Array<number>(ports.shards).fill(this.#lowest);
@@ -97,8 +100,8 @@ export class MachineRollout {
   }
 
   onHandshake(nodeId: number, machine: AnnouncedMachine): void {
-    const { rules = 0, activeRules = RULES_06 } = machine;
-    this.rules.onHandshake(nodeId, rules);
+    const { rules = 0, activeRules = RULES_06, wants } = machine;
+    this.rules.onHandshake(nodeId, Math.min(rules, Number.isSafeInteger(wants) ? Number(wants) : DEFAULT_RULES));
     // A member that is refused for its machine never connects, and must keep its way back.
     if (machineConflict(this.#deployment.announced, machine) !== undefined) this.rules.onLink(nodeId, false);
     if (rules >= Math.max(OLDEST_PEER_RULES, this.#deployment.rulesStore.rules) && activeRules <= LATEST_RULES) {
@@ -187,6 +190,8 @@ export class MachineRollout {
 
   onRules(shard: number, level: number): void {
     this.rules.onApplied(shard, level);
+    // A command that also needs a version is held again.
+    if (this.rules.applied >= TRANSACTIONS_FROM) this.#release();
     if (this.#noteRules(level)) this.update();
   }
 
@@ -235,6 +240,11 @@ export class MachineRollout {
     return isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
   }
 
+  #isEarlyTransaction(command: Uint8Array): boolean {
+    if (this.#deployment.wantedRules < TRANSACTIONS_FROM || this.rules.applied >= TRANSACTIONS_FROM) return false;
+    return ArrayBuffer.isView(command) && isAtomic(withoutId(command));
+  }
+
   /** True if the command is for a version of the user's machine that is not active in every shard yet. */
   #isEarly(command: Uint8Array): boolean {
     const { identity, isDistinctFromKv } = this.#deployment.machine;
@@ -245,15 +255,17 @@ export class MachineRollout {
   }
 
   /**
-   * Returns a promise if the command must wait until a newer machine version is active. The promise rejects if the call
-   * times out or is aborted.
+   * Returns a promise if the command must wait until a newer machine version or level of rules is active. The promise
+   * rejects if the call times out or is aborted.
    */
   hold(command: Uint8Array, options: ProposeOptions | undefined, timeoutMs: number): Promise<void> | undefined {
-    if (!this.#isEarly(command) || validateCallOptions(options ?? null) !== undefined) return undefined;
-    return this.#isClosed ? Promise.reject(closed()) : this.#untilSwitch(options, timeoutMs);
+    const awaitsRules = this.#isEarlyTransaction(command);
+    if (!(awaitsRules || this.#isEarly(command)) || validateCallOptions(options ?? null) !== undefined)
+      return undefined;
+    return this.#isClosed ? Promise.reject(closed()) : this.#untilSwitch(options, timeoutMs, awaitsRules);
   }
 
-  #untilSwitch(options: ProposeOptions | undefined, timeoutMs: number): Promise<void> {
+  #untilSwitch(options: ProposeOptions | undefined, timeoutMs: number, awaitsRules: boolean): Promise<void> {
     let end: (error?: SynodError) => void;
     const switched = new Promise<void>((resolve, reject) => {
       end = (error) => (error === undefined ? resolve() : reject(error));
@@ -261,7 +273,8 @@ export class MachineRollout {
     });
     const deadline = performance.now() + resolveTimeout(options?.timeout ?? timeoutMs);
     const limits = { deadline, signal: options?.signal ?? undefined };
-    return waitWithin(switched, limits, { late: () => this.#tooEarly(), onGiveUp: () => this.#held.delete(end) });
+    const late = awaitsRules ? notActive : () => this.#tooEarly();
+    return waitWithin(switched, limits, { late, onGiveUp: () => this.#held.delete(end) });
   }
 
   #release(error?: SynodError): void {

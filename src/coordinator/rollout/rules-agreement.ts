@@ -6,14 +6,14 @@
 import { LATEST_RULES, OLDEST_PEER_RULES, RULES_06 } from '../../base/rules.ts';
 
 export class RulesAgreement {
-  /** The level that each member announced at its last handshake, by node id. */
+  /** The level that each member asked for at its last handshake, by node id. */
   readonly #supported = new Map<number, number>();
   readonly #down = new Set<number>();
   readonly #shards: number[];
   readonly #latest: number;
   #applied = RULES_06;
 
-  /** `latest` is the highest level that this node supports. */
+  /** `latest` is the highest level that this node asks for. */
   constructor(shards: number, latest = LATEST_RULES) {
     this.#latest = latest;
     this.#shards = new Array<number>(shards).fill(RULES_06);

@@ -4,8 +4,11 @@
  *
  *   backup ─▶ each shard: verify ─▶ drop sessions, raise revisions ─▶ [repartition] ─▶ new directory
  */
+
+import { checkShardCount } from '../../api/transactions-option.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type Config, validateOptions } from '../../config/index.ts';
+import { definitionOf } from '../../machine/hosting/load.ts';
 import { explainAllocation } from '../../platform/address-space.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import type { MessageLoss } from '../capture/message-channels.ts';
@@ -82,6 +85,7 @@ export async function restore(file: string, directory: string, options: RestoreO
     const named = options.machine === undefined ? undefined : config.machine;
     const owner =
       shards === reader.head.shards ? undefined : await ownerOf(reader.head.machine, named, config.machineOptions);
+    if (owner?.kind === 'store' && named !== undefined) checkShardCount(await definitionOf(named), shards);
     return await restoreAll(reader, directory, config, owner, options);
   } finally {
     reader.close();

@@ -67,6 +67,13 @@ export function queryRefusal(error: unknown, codec: Codec<unknown>): unknown {
   }
 }
 
+/** Encodes a result of `queryRefusal`. */
+export function encodeQueryRefusal(error: unknown): Uint8Array {
+  const details = (error as { [QUERY_DETAILS]?: Uint8Array } | null | undefined)?.[QUERY_DETAILS];
+  const message = encodeUtf8(messageOf(error));
+  return details === undefined ? message : Buffer.concat([message, details]);
+}
+
 export function writeReply(reply: Reply, status: number, value: Uint8Array): void {
   reply.length = 1 + value.length;
   if (reply.length > reply.capacity) return;

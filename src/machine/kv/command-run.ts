@@ -5,7 +5,7 @@
  *
  *   begin ─▶ for each command: enter ─▶ read ─▶ defer ─▶ … ─▶ end
  *
- *   buffer   head │ names │ a row per command │ a route per routing key │ values that were read │ writes
+ *   buffer   head │ names │ a row per command or entry │ a route per routing key │ values that were read │ writes
  *   route    the end of its last write │ a cell per name: where its value and its key are
  *   write    length │ an ATOMIC command of puts and deletes
  *
@@ -16,9 +16,11 @@
  * - The kv machine applies the pending writes before a query, and ends the run before any other command.
  * @hot
  */
+
+import { ENTRY_KEY_AT, entryEnd, entryKeyEnd, FIRST_ENTRY_AT, isAtomic } from '../../api/atomic-protocol.ts';
 import type { CommandBatch } from '../../api/state-machine.ts';
 import { EXTENDED_BYTES, KEYED, KEYED_HEADER_BYTES, keyEnd } from '../../api/typed-protocol.ts';
-import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
+import { BATCH_COMMANDS_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { SHORT_LENGTH } from '../../base/utf8.ts';
 import { FrequentNames, NAMES_MAX } from './frequent-names.ts';
 import { ONCE_HEADER_BYTES, ONCE_ID_BYTES, SIDECAR_PREFIX_BYTES } from './protocol/layout.ts';
@@ -42,6 +44,7 @@ const KEY_END = 1;
 const ID_AT = 2;
 const ROUTE = 3;
 const ROW_WORDS = 4;
+const ROWS_END = ROWS_AT + BATCH_COMMANDS_MAX * ROW_WORDS;
 /** A cell has the byte offset and the length of a value, and the position and the length of its zero-padded key. */
 export const VALUE_AT = 0;
 export const VALUE_LENGTH = 1;
@@ -70,6 +73,9 @@ export class CommandRun {
   /** The memory that holds the commands. It is undefined between runs. */
   #commands: Uint8Array | undefined = undefined;
   readonly #logTimeMs = new Float64Array(1);
+  /** Set if transactions have used up the rows. The commands from `#restFrom` on then get a run of their own. */
+  #rest: CommandBatch | undefined = undefined;
+  #restFrom = 0;
   #row = 0;
   #rowsEnd = 0;
   /** The position of the current routing key's route, or 0 if it has none. */
@@ -83,14 +89,12 @@ export class CommandRun {
   }
 
   /** Begins a run, unless its commands cannot gain by it. `hasRoutes` is true if the machine is store-backed. */
-  begin(
-    { bytes, words: source, offsets, lengths, count, logTimeMs }: CommandBatch,
-    first: number,
-    hasRoutes: boolean,
-  ): void {
+  begin(batch: CommandBatch, first: number, hasRoutes: boolean): void {
+    const { bytes, words: source, offsets, lengths, count, logTimeMs } = batch;
     const { words } = this;
     let row = ROWS_AT;
-    for (let i = first; i < count; i++) {
+    let i = first;
+    for (; i < count && row < ROWS_END; i++) {
       const start = offsets[i];
       const hasId =
         lengths[i] >= REQUEST_HEADER_BYTES &&
@@ -98,12 +102,19 @@ export class CommandRun {
         isMarked(source, start >> 2, lengths[i]);
       // A payload of another form may get a wrong row, which is harmless, because `enter` does not find it.
       const payload = hasId ? start + REQUEST_HEADER_BYTES : start;
+      const idAt = hasId ? start + SIDECAR_PREFIX_BYTES + ONCE_HEADER_BYTES - ONCE_ID_BYTES : 0;
+      if (hasRoutes && isAtomic(bytes, payload, start + lengths[i] - payload)) {
+        const next = this.#addEntries(row, bytes, payload, start + lengths[i], idAt);
+        if (next > ROWS_END && row > ROWS_AT) break;
+        row = Math.min(next, ROWS_END);
+        continue;
+      }
       const header = bytes[payload] === KEYED ? payload : payload + EXTENDED_BYTES;
       const end = hasRoutes ? keyEnd(bytes, header, start + lengths[i]) : -1;
       if (end < 0 && !hasId) continue;
       words[row + KEY_AT] = end < 0 ? 0 : header + KEYED_HEADER_BYTES;
       words[row + KEY_END] = end < 0 ? 0 : end;
-      words[row + ID_AT] = hasId ? start + SIDECAR_PREFIX_BYTES + ONCE_HEADER_BYTES - ONCE_ID_BYTES : 0;
+      words[row + ID_AT] = idAt;
       row += ROW_WORDS;
     }
     if (row === ROWS_AT) return;
@@ -111,11 +122,39 @@ export class CommandRun {
     this.#writeNames();
     if (!this.#kv.readAhead(bytes, logTimeMs)) return;
     this.#commands = bytes;
+    this.#rest = i < count ? batch : undefined;
+    this.#restFrom = i;
     this.#logTimeMs[0] = logTimeMs;
     this.#row = ROWS_AT;
     this.#rowsEnd = row;
     this.#pendingFrom = WRITES_AT;
     this.#pendingTo = WRITES_AT;
+  }
+
+  /** Gives each entry of a transaction a row. Returns the next position, which is beyond ROWS_END if some got none. */
+  #addEntries(first: number, bytes: Uint8Array, payload: number, end: number, idAt: number): number {
+    const { words } = this;
+    let row = first;
+    for (let at = payload + FIRST_ENTRY_AT, next = 0; at < end; at = next, row += ROW_WORDS) {
+      next = entryEnd(bytes, at, end);
+      const afterKey = entryKeyEnd(bytes, at, next);
+      if (afterKey < 0) break;
+      if (row === ROWS_END) return row + ROW_WORDS;
+      words[row + KEY_AT] = at + ENTRY_KEY_AT;
+      words[row + KEY_END] = afterKey;
+      words[row + ID_AT] = row === first ? idAt : 0;
+    }
+    return row;
+  }
+
+  /** Begins the next run if the command that holds the byte `offset` has got no row. It must not have written yet. */
+  reach(offset: number): void {
+    const batch = this.#rest;
+    if (batch === undefined || offset < batch.offsets[this.#restFrom]) return;
+    let first = this.#restFrom;
+    while (first + 1 < batch.count && batch.offsets[first + 1] <= offset) first++;
+    this.end();
+    this.begin(batch, first, true);
   }
 
   #writeNames(): void {
@@ -152,6 +191,11 @@ export class CommandRun {
     if (hasRow) this.#frequent.commands += 1;
   }
 
+  get route(): number {
+    return this.#route;
+  }
+
+  /** For a machine that imports a release before 0.10. */
   get hasRoute(): boolean {
     return this.#route !== 0;
   }
@@ -161,11 +205,11 @@ export class CommandRun {
     return this.#route !== 0 && this.words[this.#route] <= this.#pendingFrom;
   }
 
-  /** Returns the position of the cell of `name` under the current routing key, or 0 if it has none. */
-  cellOf(name: string): number {
+  /** Returns the position of the cell of `name` under a routing key, or 0 if it has none. */
+  cellOf(name: string, route = this.#route): number {
     const { names } = this.#frequent;
-    if (this.#route === 0) return 0;
-    for (let k = 0; k < names.length; k++) if (names[k] === name) return this.#route + 1 + k * CELL_WORDS;
+    if (route === 0) return 0;
+    for (let k = 0; k < names.length; k++) if (names[k] === name) return route + 1 + k * CELL_WORDS;
     return 0;
   }
 
@@ -187,10 +231,10 @@ export class CommandRun {
     this.#pendingTo += 1 + (length >> 2);
   }
 
-  /** Records a write of the last transaction under the current routing key. `cell` is the result of `cellOf`. */
-  replace(cell: number, valueAt: number, valueLength: number): void {
+  /** Records a write of the last transaction under a routing key. `cell` is the result of `cellOf`. */
+  replace(cell: number, valueAt: number, valueLength: number, route = this.#route): void {
     const { words } = this;
-    words[this.#route] = this.#pendingTo;
+    words[route] = this.#pendingTo;
     if (cell === 0) return;
     words[cell + VALUE_AT] = valueAt;
     words[cell + VALUE_LENGTH] = valueLength;
@@ -208,6 +252,7 @@ export class CommandRun {
   /** Applies the pending writes. Until the next `begin`, all reads and writes go straight to the kv machine. */
   end(): void {
     this.#commands = undefined;
+    this.#rest = undefined;
     this.#route = 0;
     this.flush();
   }

@@ -78,14 +78,17 @@ export class VersionSwitcher {
 
   /**
    * Does not wait for the slots of earlier leaders, because a second record of a level changes nothing. If an opening
-   * among them makes this record void, the shard has RULES_08 already.
+   * among them makes this record void, the shard has RULES_08 already. A higher level must not be lost in that way, so
+   * it follows in a second record, within this leader's own term.
    */
   #raiseLevel(time: TimeKeeper): boolean {
     const { state, quiescence } = this.#driver.replica;
     const { leadershipSerial } = state;
-    const { rules = 0 } = this.agreement;
+    const hasTerms = this.#driver.applier.version.rules >= TERMS_FROM;
+    const { rules: agreed = 0 } = this.agreement;
+    const rules = hasTerms ? agreed : Math.min(agreed, TERMS_FROM);
     if (this.#raisedIn === leadershipSerial && this.#raisedTo >= rules) return true;
-    if (this.#driver.applier.version.rules >= TERMS_FROM && !time.open(false)) return false;
+    if (hasTerms && !time.open(false)) return false;
     const { idleTicks } = quiescence;
     const text = Buffer.from(JSON.stringify(rulesRecord(rules)));
     const at = this.#stage(text);

@@ -1,0 +1,23 @@
+/** What a machine's option `transactions` allows and demands. */
+import { SynodError } from '../base/errors.ts';
+
+/** Any other value is the machine's own property, as it was before release 0.10. */
+export function hasTransactions(definition: unknown): boolean {
+  const { state, transactions } = (definition ?? {}) as { state?: unknown; transactions?: unknown };
+  return state === 'store' && transactions === true;
+}
+
+export function needsTransactions(): SynodError {
+  const text = "proposeAtomic and readAtomic need a machine with state: 'store' and transactions: true.";
+  return new SynodError('ERR_SYNOD_CONFIG', text);
+}
+
+/** @throws {SynodError} `ERR_SYNOD_CONFIG` if the machine cannot run on this many shards. */
+export function checkShardCount(definition: unknown, shards: number, mustMoveData = false): void {
+  if (shards === 1 || !hasTransactions(definition)) return;
+  const remedy = mustMoveData ? "To move the data there, set shards: 1 and reshard: 'rolling'." : 'Set shards: 1.';
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `A machine with transactions runs on one shard, not on ${shards}. ${remedy}`,
+  );
+}

@@ -1,0 +1,137 @@
+/** `proposeAtomic` and `readAtomic`, embedded or remote. Each sends its entries as one command or one query. */
+import { inspect } from 'node:util';
+import {
+  ATOMIC_DONE,
+  ATOMIC_FAILED,
+  ATOMIC_REFUSED,
+  ATOMIC_SHARDED,
+  atEntry,
+  ENTRIES_MAX,
+  entryEnd,
+  joinEntries,
+  LENGTH_BYTES,
+  REFUSAL_HEADER_BYTES,
+} from '../api/atomic-protocol.ts';
+import { checkPair, listOf } from '../api/batch.ts';
+import { callQuery, type Sender } from '../api/calls.ts';
+import type { CommandOptions, ReadOptions } from '../api/options.ts';
+import { readRefusal } from '../api/refusals.ts';
+import { groupOfKey } from '../api/routing.ts';
+import { NO_ROUTING_KEY, type TypedProtocol, TypedReceiver } from '../api/typed-protocol.ts';
+import { SynodError } from '../base/errors.ts';
+import { ATOMIC_KEY } from './command-ids.ts';
+import { proposeValue, refuseUnknownOption } from './machine-call.ts';
+
+export type Entry = readonly [key: string, value: unknown];
+
+/** Checks the arguments of a call, apart from its values, and returns a copy of the list. */
+export function checkedEntries(
+  call: 'proposeAtomic' | 'readAtomic',
+  entries: Iterable<Entry>,
+  options?: object,
+): Entry[] {
+  // An id in place of the options would be ignored, and a repetition would then be applied again.
+  if (options !== undefined && typeof options !== 'object')
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `Invalid options: expected an object, got ${inspect(options, { maxStringLength: 60 })}.`,
+    );
+  const unknownOption = refuseUnknownOption(call, options);
+  if (unknownOption !== undefined) throw unknownOption;
+  const list = listOf(entries, ENTRIES_MAX + 1);
+  if (list.length > ENTRIES_MAX)
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `${call} takes at most ${ENTRIES_MAX} entries. Split the call, or use fewer keys.`,
+    );
+  let index = 0;
+  try {
+    for (; index < list.length; index++) {
+      checkPair(list[index]);
+      // No entry is routed, so nothing else would check its key.
+      groupOfKey(list[index][0], 1);
+    }
+  } catch (error) {
+    throw atEntry(error, index);
+  }
+  return list;
+}
+
+/** Sends results of `checkedEntries`. */
+export class AtomicSender {
+  readonly #sender: Sender;
+  readonly #protocol: TypedProtocol;
+  readonly #receiver = new TypedReceiver(() => this.#protocol);
+
+  constructor(sender: Sender, single: TypedProtocol) {
+    this.#sender = sender;
+    this.#protocol = atomicProtocol(single);
+  }
+
+  propose(entries: Entry[], options: CommandOptions | undefined): Promise<unknown> {
+    return proposeValue(this.#sender, this.#protocol, this.#receiver, ATOMIC_KEY, entries, options);
+  }
+
+  read(entries: Entry[], options: ReadOptions | undefined): Promise<unknown> {
+    return callQuery(
+      this.#sender,
+      ATOMIC_KEY,
+      this.#protocol.encodeQuery(ATOMIC_KEY, entries),
+      this.#receiver,
+      options,
+    );
+  }
+}
+
+/** Returns the protocol whose commands and queries are lists of entries. A payload is valid until the next one. */
+export function atomicProtocol(single: TypedProtocol): TypedProtocol {
+  const checked = (entry: Entry): Uint8Array => single.encodeCommand(entry[0], entry[1]);
+  const asGiven = (entry: Entry): Uint8Array => single.encodeQuery(entry[0], entry[1]);
+  return {
+    ...single,
+    // The fingerprint of an id covers the keys too.
+    valueAt: () => 0,
+    encodeInput: (entries) => joinEntries(entries as Entry[], asGiven),
+    encodeCommand: (_key, entries) => joinEntries(entries as Entry[], checked),
+    encodeQuery: (_key, entries) => joinEntries(entries as Entry[], asGiven),
+    decodeReply(bytes, offset = 0, length = bytes.length) {
+      if (bytes[offset] !== ATOMIC_DONE) throw refusalOf(single, bytes, offset, offset + length);
+      const replies: unknown[] = [];
+      for (let at = offset + 1, end = 0; at < offset + length; at = end) {
+        end = entryEnd(bytes, at, offset + length);
+        if (end < 0) throw new SynodError('ERR_SYNOD_VALUE', 'The reply of the transaction is malformed.');
+        replies.push(single.decodeReply(bytes, at + LENGTH_BYTES, end - at - LENGTH_BYTES));
+      }
+      return replies;
+    },
+    decodeError(error) {
+      // Release 0.9 takes the query for one whose key is missing.
+      const isOld = error instanceof SynodError && error.entry === undefined && error.message.endsWith(NO_ROUTING_KEY);
+      return isOld ? notActive() : single.decodeError(error);
+    },
+  };
+}
+
+export function notActive(): SynodError {
+  const text = 'Transactions begin once every member has connected with Synod 0.10 or later and transactions: true.';
+  return new SynodError('ERR_SYNOD_UPGRADING', `${text} Nothing was done.`);
+}
+
+const queryFailure = (message: string): SynodError =>
+  new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${message}`);
+
+function refusalOf(single: TypedProtocol, bytes: Uint8Array, offset: number, end: number): unknown {
+  const [status, entry, from] = [bytes[offset], bytes[offset + 1], offset + REFUSAL_HEADER_BYTES];
+  if (status === ATOMIC_FAILED) return atEntry(readRefusal(bytes, from, end, queryFailure), entry);
+  if (status === ATOMIC_SHARDED)
+    return new SynodError(
+      'ERR_SYNOD_UPGRADING',
+      'Transactions begin once the cluster has changed to one shard. Nothing was done.',
+    );
+  try {
+    if (status === ATOMIC_REFUSED) single.decodeReply(bytes, from, end - from);
+  } catch (error) {
+    return atEntry(error, entry);
+  }
+  return notActive();
+}

@@ -1,0 +1,103 @@
+/** One routing key of a transaction, with the writes that are pending under it. The objects are reused between calls. */
+import { recycle } from '../definition/spare-bytes.ts';
+import { TTL_KEPT } from '../kv/protocol/layout.ts';
+
+/** Up to this many pending writes are searched linearly. With more, a `Map` is built to look them up by name. */
+const SEARCHED_WRITES_MAX = 8;
+
+/**
+ * A value to store: either its encoded bytes, or a 32-bit integer that is later written directly as JSON text, which
+ * saves an allocation.
+ */
+export type Content = Uint8Array | number;
+
+export interface Write {
+  name: string;
+  /** The value to store, or undefined to delete the key. */
+  value: Content | undefined;
+  /** 0 makes the key permanent, and TTL_KEPT keeps the expiry that is stored. */
+  ttlMs: number;
+  /** The entry of the call that wrote it last. */
+  entry: number;
+  /** `prepare` notes the name's cell in the run, where it has put the value, and the value's length or MISSING. */
+  cell: number;
+  valueAt: number;
+  valueLength: number;
+}
+
+export class RouteWrites {
+  /** The first `count` are pending. */
+  readonly writes: Write[] = [];
+  count = 0;
+  #index: Map<string, Write> | undefined = undefined;
+  #copy = new Uint8Array(32);
+  /** The routing key is `length` bytes from `bytes[at]` on. */
+  bytes: Uint8Array = this.#copy;
+  at = 0;
+  length = 0;
+  /** The key's route in the run (machine/kv/command-run), or 0 if it has none. */
+  runRoute = 0;
+
+  setKey(bytes: Uint8Array, from: number, to: number): void {
+    this.bytes = bytes;
+    this.at = from;
+    this.length = to - from;
+  }
+
+  /** Copies the routing key out of its payload. */
+  keepKey(): void {
+    const { bytes, at, length } = this;
+    if (length > this.#copy.length) this.#copy = new Uint8Array(length);
+    const copy = this.#copy;
+    for (let i = 0; i < length; i++) copy[i] = bytes[at + i];
+    this.bytes = copy;
+    this.at = 0;
+  }
+
+  hasKey(bytes: Uint8Array, from: number, to: number): boolean {
+    if (to - from !== this.length) return false;
+    // Keys tend to differ at their ends.
+    for (let i = this.length - 1; i >= 0; i--) if (bytes[from + i] !== this.bytes[this.at + i]) return false;
+    return true;
+  }
+
+  find(name: string): Write | undefined {
+    const { writes } = this;
+    if (this.#index !== undefined) return this.#index.get(name);
+    for (let i = 0; i < this.count; i++) if (writes[i].name === name) return writes[i];
+    return undefined;
+  }
+
+  set(name: string, value: Content | undefined, ttlMs: number, entry: number): void {
+    const pending = this.find(name);
+    const write = pending ?? this.#add(name);
+    write.value = value;
+    write.entry = entry;
+    if (ttlMs !== TTL_KEPT || pending === undefined) write.ttlMs = ttlMs;
+  }
+
+  #add(name: string): Write {
+    const { writes } = this;
+    const at = this.count++;
+    if (at === writes.length)
+      writes.push({ name, value: undefined, ttlMs: 0, entry: 0, cell: 0, valueAt: 0, valueLength: 0 });
+    writes[at].name = name;
+    this.#index?.set(name, writes[at]);
+    if (this.count > SEARCHED_WRITES_MAX) this.#index ??= new Map(writes.map((write) => [write.name, write]));
+    return writes[at];
+  }
+
+  /** `recycles` is true if the values are spare arrays (machine/definition/spare-bytes). */
+  clear(recycles: boolean): void {
+    if (this.count === 0) return;
+    for (let i = 0; i < this.count; i++) {
+      const { value } = this.writes[i];
+      if (typeof value !== 'object') continue;
+      if (recycles) recycle(value);
+      this.writes[i].value = undefined;
+    }
+    if (this.count > SEARCHED_WRITES_MAX) this.writes.length = 0;
+    this.count = 0;
+    this.#index = undefined;
+  }
+}
