@@ -69,13 +69,16 @@ export class PromiseReceiver<Value> implements Receiver<Resolve<Value>> {
 }
 
 /**
- * The internal option of a command that needs no place in call order, such as a renewal. Under overload, it overtakes
+ * The internal option of a call that needs no place in call order, such as a renewal. Under overload, it overtakes
  * the calls that wait. It is registered, because a bundler may load a second copy of this module.
  */
 export const URGENT = Symbol.for('synod.urgent');
 
-export const isUrgent = (options: object | null | undefined): boolean =>
-  options !== undefined && options !== null && URGENT in options;
+/** It may run before the options are validated. */
+export const isUrgent = (options: unknown): boolean =>
+  typeof options === 'object' && options !== null && URGENT in options;
+
+export const urgent = (options?: ProposeOptions): ProposeOptions => ({ ...options, ...{ [URGENT]: true } });
 
 let lastResolve: unknown;
 

@@ -4,7 +4,7 @@ import { type AtomicAnswer, type ItemResult, readAtomic } from '../../machine/kv
 import { encodeAtomic, type Item, isReadOnly, item } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_DELETE, ITEM_INCREMENT, ITEM_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { checkOptions } from './check-options.ts';
+import { checkOptions, invalid } from './check-options.ts';
 import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
 import { type AnyKey, binaryText, ownKey } from './keyspace.ts';
@@ -76,6 +76,7 @@ export class AtomicBuilder {
   }
 
   else(branch: (operations: AtomicBuilder) => unknown): this {
+    if (typeof branch !== 'function') throw invalid('branch', 'a function that adds operations', branch);
     const other = new AtomicBuilder(this.#store);
     for (const { item: earlier } of this.#others)
       if (earlier.kind === ITEM_PUT || earlier.kind === ITEM_DELETE) other.#replaced.add(binaryText(earlier.key));

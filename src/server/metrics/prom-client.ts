@@ -2,6 +2,7 @@
  * Adds the metrics of a cluster or node to an application's prom-client registry, without depending on that package.
  */
 import { descriptionOf, familiesOf, LATE_METRICS, type Sample, samplesOf } from '../../api/prometheus.ts';
+import { invalid } from '../../client/store/check-options.ts';
 
 /** The part of prom-client's `Registry` that is used. */
 export interface MetricsRegistry {
@@ -26,6 +27,8 @@ export const healthSamples = new WeakMap<object, () => Sample[]>();
  * registerMetrics(register, node);
  */
 export function registerMetrics(registry: MetricsRegistry, handle: { status(): object }): void {
+  if (typeof registry?.registerMetric !== 'function') throw invalid('registry', 'a registry of prom-client', registry);
+  if (typeof handle?.status !== 'function') throw invalid('handle', 'a cluster or a node', handle);
   let taken: Map<string, Sample[]> | undefined;
   // A registry collects all its metrics synchronously, so one cached `status()` result serves the whole scrape.
   const samples = (): Map<string, Sample[]> => {

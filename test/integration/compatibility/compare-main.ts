@@ -1,12 +1,14 @@
 /**
  * `npm run verify -- compare --from PATH [--to PATH] [--seed N] [--seeds N]`: runs the same concurrent programs on an
  * earlier release that is built in PATH, and on this one or that of `--to`. Exits with 1 if the later one breaks an
- * invariant, fails in another way, or runs the callers' functions much more often.
+ * invariant, fails in another way, or runs the callers' functions much more often. It also compares how
+ * calls with wrong arguments end.
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { observeRelease, THIS_CHECKOUT } from './concurrent-stage.ts';
 import type { Observation } from './observation.ts';
+import { faultsOf, observeWrongArguments } from './wrong-arguments.ts';
 
 const { values } = parseArgs({
   options: {
@@ -16,7 +18,11 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '3' },
   },
 });
-let [passed, failed] = [0, 0];
+const endings = await observeWrongArguments(resolve(values.to));
+const faults = faultsOf(endings, await observeWrongArguments(resolve(values.from)));
+console.log(`wrong arguments (${endings.size} calls)`);
+for (const text of faults) console.log(`  REGRESSION: ${text}`);
+let [passed, failed] = faults.length === 0 ? [1, 0] : [0, 1];
 for (let seed = Number(values.seed); seed < Number(values.seed) + Number(values.seeds); seed++) {
   const earlier = await observeRelease(resolve(values.from), seed);
   for (const [name, later] of await observeRelease(resolve(values.to), seed)) {

@@ -17,7 +17,7 @@ import { loadRelease } from './release-api.ts';
 
 export const THIS_CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url));
 
-const machineOf = (checkout: string): string => `
+export const machineOf = (checkout: string): string => `
 import { defineMachine } from ${JSON.stringify(pathToFileURL(join(checkout, 'dist/src/index.js')))};
 export default defineMachine({
   name: 'tickets', version: 1, state: 'store',
