@@ -99,6 +99,14 @@ function readJson(value: Uint8Array): unknown {
   }
 }
 
+/**
+ * True for the errors of a schema. Not all have `issues`, and a machine's codec may come from another release, so each of
+ * their messages in this file must name the schema.
+ */
+export function isSchemaError(error: unknown): boolean {
+  return error instanceof SynodError && error.code === 'ERR_SYNOD_VALUE' && error.message.includes('schema');
+}
+
 /** Throws ERR_SYNOD_VALUE if the schema returns a promise. Zod also does that if a transform or refinement throws. */
 export function validate(schema: Schema<unknown>, value: unknown): Validation {
   const result = schema['~standard'].validate(value) as Validation | PromiseLike<Validation>;

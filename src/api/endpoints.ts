@@ -1,6 +1,7 @@
 /** What a cluster or node knows about the servers in front of it. They are closed together with their owner. */
 import type { CredentialStatus } from './credential-status.ts';
 import type { Overview } from './overview.ts';
+import type { Sample } from './prometheus.ts';
 
 /** A node's listeners for clients. */
 export interface NodeEndpoint {
@@ -15,6 +16,8 @@ export interface NodeEndpoint {
   reloadTls(): Promise<void>;
   /** Returns the listeners' counters as Prometheus text. */
   metrics(): string;
+  /** Returns the same counters as samples. */
+  samples(): Sample[];
   /** Closes the connections that speak RESP, as `close` does, and refuses new ones until `resume`. */
   suspend(withinMs: number): Promise<void>;
   /** Accepts such connections again, and forgets the shard count. */

@@ -130,7 +130,7 @@ export async function watch(
   };
   healthSamples.set(handle, () => [
     ...overviewSamples(handle.monitor?.overview ?? onDemand.look(Date.now())),
-    ...refusalSamples(more.ownMetrics?.() ?? ''),
+    ...refusalSamples(handle),
   ]);
   if (listen === 'off') return;
   const server = await MonitorServer.open({ source, target: handle, listen, ...more });
@@ -139,10 +139,10 @@ export async function watch(
     handle.on(event, () => server.scheduleEarlyUpdate());
 }
 
-/** Extracts the counters of rejected client requests from the client endpoint's Prometheus text. */
-function refusalSamples(text: string): Sample[] {
-  const lines = text.matchAll(/^(synod_endpoint_refusals_total)\{reason="(\w+)"\} (\d+)$/gm);
-  return Array.from(lines, ([, name, reason, value]) => ({ name, labels: { reason }, value: Number(value) }));
+/** Returns the counters of the requests that a node's client endpoint has rejected. */
+function refusalSamples(handle: Cluster | Node): Sample[] {
+  const samples = 'endpoint' in handle ? handle.endpoint?.samples() : undefined;
+  return samples?.filter(({ name }) => name === 'synod_endpoint_refusals_total') ?? [];
 }
 
 function extrasOf(handle: Cluster | Node, directory: string | undefined): () => Extras {

@@ -1,5 +1,5 @@
 /** Tells which bytes a machine's codec writes, so that data is never opened or replicated with another codec. */
-import type { Codec } from '../../api/codecs.ts';
+import { type Codec, isSchemaError } from '../../api/codecs.ts';
 import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { structured } from '../../api/structured-codec.ts';
 
@@ -21,7 +21,6 @@ export function codecFormat(codec: Codec<unknown> | undefined, builtinName: stri
         : 'custom';
   } catch (error) {
     // Only `json.of(schema)` throws this.
-    const { code, message } = Object(error) as { code?: string; message: string };
-    return code === 'ERR_SYNOD_VALUE' && message.includes('schema') ? 'json' : undefined;
+    return isSchemaError(error) ? 'json' : undefined;
   }
 }

@@ -1,11 +1,12 @@
 /** Names the faults that the headline of the health summary must never omit: stopped replicas and unusable disks. */
 import type { Fault, MemberOverview, Problem } from '../../api/overview.ts';
+import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/replica-faults.ts';
 
 /** Classifies the `error` of a shard. A status has only the message, whichever release it comes from. */
 export function faultOf(error: string | undefined): Fault | undefined {
   if (error === undefined) return undefined;
-  if (error.startsWith('The histories differ')) return 'forked';
-  return /^(This replica has diverged|The replicas )/.test(error) ? 'diverged' : 'stopped';
+  if (error.startsWith(FORKED_WORDS)) return 'forked';
+  return error.startsWith(DIVERGED_WORDS) || error.startsWith(DIFFERING_WORDS) ? 'diverged' : 'stopped';
 }
 
 interface Condition {

@@ -35,6 +35,9 @@ import type { Channel, ChannelEvents } from './channel.ts';
 import { writeDirectly } from './direct-write.ts';
 import { readIntoOneBuffer } from './reused-buffer.ts';
 
+/** The detail of a close whose reason the peer has sent. */
+export const SAID_BY_PEER = 'said by the peer';
+
 /**
  * The maximum number of bursts (units of transfer) whose socket write has not completed yet. The limit for bursts with
  * frames, `DATA_BURSTS_MAX`, is lower, to leave space for pings, pongs and upgrade negotiation messages.
@@ -331,7 +334,7 @@ export class SocketChannel implements Channel {
         // The dialer does not wait for an answer to its last hello, so a rejection of that hello arrives here.
         const refusal = refusalIn(reader.header.bytes);
         if (refusal === undefined) this.close(reader.violation, 'a burst on an established connection');
-        else this.#end(refusal, 'said by the peer');
+        else this.#end(refusal, SAID_BY_PEER);
       } else if (reader.isComplete && !this.#use()) {
         this.isStalled = true;
         this.#rest = chunk.subarray(at, end);
@@ -364,7 +367,7 @@ export class SocketChannel implements Channel {
         this.#events.onNote(Uint8Array.from(body.subarray(0, header.length)));
         break;
       default:
-        this.#end(reasonOf(header.stamp), 'said by the peer');
+        this.#end(reasonOf(header.stamp), SAID_BY_PEER);
         return true;
     }
     this.#reader.next();

@@ -14,7 +14,7 @@ import { assert } from '../../base/assert.ts';
 import { NOTE_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import type { Channel, ChannelEvents, ChannelPair, ChannelUpgrader, UpgradeSession } from '../channel/channel.ts';
-import { SocketChannel } from '../channel/socket-channel.ts';
+import { SAID_BY_PEER, SocketChannel } from '../channel/socket-channel.ts';
 import type { PeerSocket } from '../connection/peer-socket.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
 import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
@@ -312,7 +312,7 @@ export class PeerLink {
     this.#stalled.clear();
     this.#backlog.reset();
     this.#discard();
-    const isViolation = !detail.startsWith('said by') && isHostileBurst(reason);
+    const isViolation = detail !== SAID_BY_PEER && isHostileBurst(reason);
     this.#ports.onDown(reason, detail, isViolation, connection.address);
   }
 
