@@ -7,10 +7,12 @@
  * of release 0.7 parse everything after 0xff as JSON, so they skip it. They cannot be given a different reply, because
  * they may repeat an id whose reply was stored for a newer caller.
  */
+
 import type { SchemaIssue, SynodError } from '../base/errors.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 import { readUtf8 } from './calls.ts';
 import type { Codec } from './codecs.ts';
+import { saysOverloaded } from './overload.ts';
 
 export const REFUSAL_DATA_BYTES_MAX = 4096;
 /** The byte never occurs in UTF-8. */
@@ -114,7 +116,7 @@ export function withWireDetails(error: SynodError, details: WireDetails | null):
   if (typeof machineCode === 'string' || typeof machineCode === 'number') error.machineCode = machineCode;
   if (Array.isArray(issues)) error.issues = issues;
   if (typeof entry === 'number') error.entry = entry;
-  if (overloaded === true) error.overloaded = true;
+  if (overloaded === true || saysOverloaded(error)) error.overloaded = true;
   if (typeof encodedData !== 'string') return error;
   return withEncodedData(error, new Uint8Array(Buffer.from(encodedData, 'base64')));
 }

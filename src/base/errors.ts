@@ -146,8 +146,8 @@ export class SynodError extends Error {
   /** For a call with several entries: the index of the entry that was refused. */
   declare entry?: number;
   /**
-   * True if the call had no effect because of overload: the shard is serving, but gets more calls than it can answer in
-   * time. It is absent during an outage.
+   * True if the call was refused or ran out of time although the shard is serving, because other calls were ahead of it.
+   * It is absent during an outage. `code` says whether the call may have had an effect.
    */
   declare overloaded?: true;
 
@@ -156,6 +156,7 @@ export class SynodError extends Error {
     this.name = 'SynodError';
     this.code = code;
     this.retryable = ERROR_CODES[code].retryable;
+    if (options?.cause instanceof SynodError && options.cause.overloaded) this.overloaded = true;
   }
 }
 
@@ -164,7 +165,7 @@ export function asRetryable(error: SynodError): SynodError {
   return Object.assign(error, { retryable: true });
 }
 
-/** Marks a refusal as caused by overload. */
+/** Marks an error as caused by overload. */
 export function asOverloaded(error: SynodError): SynodError {
   error.overloaded = true;
   return error;

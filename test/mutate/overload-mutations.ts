@@ -5,6 +5,8 @@ const APPLIER = 'replica/apply/applier';
 const RUNNER = 'replica/worker/group-runner';
 const WINDOW = 'replica/requests/lane-window';
 const QUEUE = 'coordinator/calls/wait-queue';
+const [LOAD, SIGNALS] = ['coordinator/calls/lane-load', 'api/signal-timeout'];
+const EVIDENCE = ['unit/coordinator/calls/lane-load'];
 const SLICES = ['unit/replica/apply/time-slice'];
 const PAUSES = ['property/paused-slots'];
 const CALLS = ['unit/coordinator/calls/overload'];
@@ -96,6 +98,17 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'overload: a slow disk shrinks the window',
     WINDOWS,
   ),
+  m(QUEUE, ' && this.#sheds()', '', 'overload: a full window alone refuses calls', EVIDENCE),
+  m(QUEUE, 'load.timeFor(calls, bytes)', '0', 'overload: refusals begin only after unknown outcomes', EVIDENCE),
+  m(QUEUE, 'this.load.isLoaded && ', '', 'overload: an outage is called overload', EVIDENCE),
+  m(QUEUE, 'this.#guessedDeadline(call) < soonest', 'false', 'overload: calls with signals get nothing', EVIDENCE),
+  m(LOAD, 'this.#isBusy = false;', '', 'overload: the evidence outlasts an empty lane', EVIDENCE),
+  m(LOAD, 'this.guess.forget()', 'void 0', 'overload: a guessed deadline is kept', EVIDENCE),
+  m(SIGNALS, '!this.#hasOwnTimeout && ', '', 'overload: a guess overrides a timeout', EVIDENCE),
+  m(SIGNALS, ' && this.#calls.count === 1', '', 'overload: a shared signal gets a guessed deadline', EVIDENCE),
+  m(SIGNALS, ' && now - use.madeAt <= this.#ms', '', 'overload: a disproved guess refuses a call', EVIDENCE),
+  m(WINDOW, 'around.applyLagMs >= LOADED_MS', 'false', 'overload: the calls of others look like an outage', EVIDENCE),
+  m(WINDOW, '!this.#isRateKnown', 'false', 'overload: a stall closes the first window', WINDOWS),
   m(QUEUE, 'call.deadline < soonest', 'false', 'overload: a call is sent just before its deadline', CALLS),
   m(
     QUEUE,

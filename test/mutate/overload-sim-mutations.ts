@@ -4,7 +4,6 @@ import { type Mutation, m } from './mutation.ts';
 const LOAD = ['sim/nodes/overload.test'];
 const PAUSES = ['sim/nodes/paused-slots.test'];
 const WINDOW = 'replica/requests/lane-window';
-const QUEUE = 'coordinator/calls/wait-queue';
 
 export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m('replica/apply/time-slice', 'ms[MARK] >= ms[END]', 'false', 'costly commands silence a simulated leader', LOAD),
@@ -21,7 +20,16 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m(WINDOW, '(calls - inFlight) | 0', '1 << 20', 'a simulated node takes all calls into its log', LOAD),
   m(WINDOW, 'FIRST_CALLS = 256', 'FIRST_CALLS = 32', 'a first simulated burst takes several round trips', LOAD),
   m(WINDOW, 'this.#targetMs() / ms', 'LOG_QUEUE_MS / ms', 'a slow simulated disk shrinks the windows', LOAD),
-  m(QUEUE, 'LATENCIES_LEFT_MIN = 2', 'LATENCIES_LEFT_MIN = 0', 'simulated calls enter at their deadline', LOAD),
+  m('coordinator/calls/dispatcher', 'bypasses ?', 'false ?', 'simulated messages wait behind calls', [
+    'sim/nodes/below-capacity',
+  ]),
+  m(
+    'coordinator/calls/lane-load',
+    'LATENCIES_LEFT_MIN = 2',
+    'LATENCIES_LEFT_MIN = 0',
+    'simulated calls enter at their deadline',
+    LOAD,
+  ),
   m('api/calls', 'URGENT in options', 'false', "a simulated lock is lost behind its holder's burst", LOAD),
   m('coordinator/relay', '1000 * PARCELS_MS', '1e9', 'simulated messages hold up all calls', LOAD),
   m(

@@ -39,6 +39,7 @@ export class Batch implements Limits {
   readonly mode: RunMode;
   readonly delivery: Delivery;
   readonly timeoutMs: number;
+  readonly madeAt = performance.now();
   readonly deadline: number;
   readonly signal: AbortSignal | undefined;
   /** The routing key of each call. It is kept so that the call can be routed again if the shard count changes. */
@@ -49,14 +50,14 @@ export class Batch implements Limits {
   readonly receivers: Receiver<unknown>[] = [];
   readonly contexts: unknown[] = [];
   bytes = 0;
-  signalUse: SignalUse | undefined;
+  signalUse?: SignalUse;
 
   constructor(target: Target, mode: RunMode, delivery: Delivery, timeoutMs: number, signal: AbortSignal | undefined) {
     this.target = target;
     this.mode = mode;
     this.delivery = delivery;
     this.timeoutMs = timeoutMs;
-    this.deadline = performance.now() + timeoutMs;
+    this.deadline = this.madeAt + timeoutMs;
     this.signal = signal;
   }
 

@@ -372,7 +372,7 @@ class PoolCall<T> {
       return;
     }
     // Every replica applies the shard's commands, and the little time that is left would only yield an unknown outcome.
-    if (error.code === 'ERR_SYNOD_TIMEOUT' && error.message.includes('overload')) {
+    if (error.code === 'ERR_SYNOD_TIMEOUT' && error.overloaded) {
       if (this.#attempts.size === 0) this.end(error);
       else this.#awaitDeadline();
       return;

@@ -39,6 +39,7 @@ export class ReadQueue {
 
   #fail(batch: Batch, error: SynodError): void {
     this.#waiting.delete(batch);
+    this.#window.noteAbort(batch, error, false);
     for (let i = 0; i < batch.payloads.length; i++) this.#settle(batch, i, error);
   }
 
@@ -48,11 +49,16 @@ export class ReadQueue {
     const [amount, sentAtMs] = [this.#inFlight, performance.now()];
     const results = await this.#transport.read(target, mode, payloads, batch);
     this.#inFlight -= payloads.length;
-    if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch.timeoutMs);
-    // A late answer still takes its time on the link, so the window must not be filled again.
-    else if (this.#window.onFailure(sentAtMs, batch.deadline)) this.#window.shrink(amount);
+    if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch);
+    else this.#onFailure(batch, results[0] as SynodError, amount, sentAtMs);
     for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
     this.#advance();
+  }
+
+  #onFailure(batch: Batch, error: SynodError, amount: number, sentAtMs: number): void {
+    // A late answer still takes its time on the link, so the window must not be filled again.
+    if (this.#window.onFailure(error, sentAtMs, batch)) this.#window.shrink(amount);
+    this.#window.noteAbort(batch, error, true);
   }
 
   #advance(): void {

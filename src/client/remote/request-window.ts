@@ -5,14 +5,23 @@
  * By Little's law, `amount × target / latency` units take the target time. Answers that come quickly therefore open the
  * window at once, and it limits nothing below the capacity.
  */
-import { timedOutUnsent } from '../../api/deadline.ts';
-import { SynodError } from '../../base/errors.ts';
-import { REMOTE_QUEUE_MS_MAX, REMOTE_QUEUE_MS_MIN, REMOTE_QUEUE_SHARE } from '../../base/queueing.ts';
+import { type Limits, timedOutUnsent } from '../../api/deadline.ts';
+import { refusedForOverload } from '../../api/overload.ts';
+import { TimeoutGuess } from '../../api/signal-timeout.ts';
+import { asOverloaded, type SynodError } from '../../base/errors.ts';
+import {
+  PROGRESS_GAP_MS_MAX,
+  REMOTE_QUEUE_MS_MAX,
+  REMOTE_QUEUE_MS_MIN,
+  REMOTE_QUEUE_SHARE,
+} from '../../base/queueing.ts';
 import type { Batch } from './batcher.ts';
 import { NODE_SHARE } from './http-client.ts';
 
 /** The most time that is set aside for a request that queues longer than the recent ones. */
 const MARGIN_MS_MAX = 500;
+
+type Patience = Pick<Batch, 'timeoutMs' | 'signalUse'>;
 
 export class RequestWindow {
   size: number;
@@ -22,8 +31,15 @@ export class RequestWindow {
   /** The latencies of the last three round trips, and their median. One slow round trip, as in a failover, is no load. */
   readonly #rounds = [0, 0, 0];
   #latencyMs = 0;
+  /** The latency of the last answer, divided by its amount. */
+  #unitMs = 0;
   #roundEndMs = Number.NEGATIVE_INFINITY;
   #answeredAtMs = Number.NEGATIVE_INFINITY;
+  /** The time of the last answer, or of the last error in which a node reported overload. */
+  #progressAtMs = Number.NEGATIVE_INFINITY;
+  readonly #guess = new TimeoutGuess();
+  /** The last time at which a call was aborted or refused under load. The guess lapses some time after it. */
+  #lateAtMs = 0;
   /** True from a missed deadline until the next answer. The latency is unknown meanwhile. */
   #hasMissed = false;
   /** An earlier answer, if all since have been as slow, and the size until then. */
@@ -41,14 +57,21 @@ export class RequestWindow {
   }
 
   /** Notes that the shard has served a request. `amount` was in flight once that request was sent. */
-  onAnswer(amount: number, sentAtMs: number, timeoutMs: number): void {
-    this.#answeredAtMs = performance.now();
+  onAnswer(amount: number, sentAtMs: number, batch: Patience): void {
+    // The latencies before a pause say nothing about the present.
+    if (!this.#hasMissed && sentAtMs - this.#progressAtMs > this.#latencyMs) this.#rounds.fill(0);
+    this.#answeredAtMs = this.#progressAtMs = performance.now();
+    const timeoutMs = this.#timeoutOf(batch, sentAtMs);
     const ms = Math.max(1, this.#answeredAtMs - sentAtMs);
     const queueMs = Math.min(Math.max(REMOTE_QUEUE_SHARE * timeoutMs, REMOTE_QUEUE_MS_MIN), REMOTE_QUEUE_MS_MAX);
     this.#baseMs = Math.min(this.#baseMs, ms);
     this.#hasMissed = false;
+    // The latencies of calls that cost much more are forgotten too.
+    if (4 * ms < this.#latencyMs && (2 * ms) / amount < this.#unitMs) this.#rounds.fill(0);
+    this.#unitMs = ms / amount;
     if (sentAtMs >= this.#roundEndMs) this.#endRound(ms);
-    const wasSlow = this.#slow !== undefined;
+    // A group can outlast the signals of its calls.
+    const wasSlow = this.#slow !== undefined || ms > timeoutMs;
     if (ms > this.#baseMs + queueMs) this.#noteSlow(amount, ms);
     const targetMs = this.#baseMs + queueMs;
     const fits = (amount * targetMs) / ms;
@@ -80,8 +103,9 @@ export class RequestWindow {
   }
 
   /** Notes a request that has failed. Returns true if it had waited for an answer for most of its time. */
-  onFailure(sentAtMs: number, deadline: number): boolean {
-    const isMissed = performance.now() > (sentAtMs + deadline) / 2;
+  onFailure(error: SynodError, sentAtMs: number, { deadline, signal }: Limits): boolean {
+    if (error.overloaded) this.#progressAtMs = performance.now();
+    const isMissed = performance.now() > (sentAtMs + deadline) / 2 || signal?.reason?.name === 'TimeoutError';
     this.#hasMissed ||= isMissed;
     return isMissed;
   }
@@ -91,30 +115,45 @@ export class RequestWindow {
     this.size = Math.max(this.#sizeMin, Math.min(this.size, amount >> 2));
   }
 
-  /** Returns the error of a batch that has waited too long. It names overload unless the shard served nothing meanwhile. */
-  refusalOf(batch: Batch): SynodError {
-    return this.#hasServedDuring(batch) ? overloadedUnsent(batch.target.shard) : timedOutUnsent();
+  /** Learns from a batch that fails with `error`, if its signal has timed out. */
+  noteAbort(batch: Batch, error: SynodError, wasSent: boolean): void {
+    if (batch.signalUse?.hasTimedOut !== true) return;
+    this.#guess.learn(batch.signalUse, wasSent);
+    this.#lateAtMs = performance.now();
+    if (this.isLoaded && this.#isServing(batch)) asOverloaded(error);
   }
 
-  #hasServedDuring({ deadline, timeoutMs }: Batch): boolean {
-    return this.#answeredAtMs > deadline - timeoutMs;
+  /** Returns the error of a batch that has waited too long. It names overload only if the shard is serving. */
+  refusalOf(batch: Batch): SynodError {
+    this.#lateAtMs = performance.now();
+    return this.#isServing(batch) ? overloadedUnsent(batch.target.shard) : timedOutUnsent();
+  }
+
+  /** True if the shard has made progress recently, and while the batch waited or under a load that explains the gap. */
+  #isServing({ madeAt }: Batch): boolean {
+    const isRecent = performance.now() - this.#progressAtMs < PROGRESS_GAP_MS_MAX + 2 * this.#latencyMs;
+    return isRecent && (this.isLoaded || this.#progressAtMs > madeAt);
+  }
+
+  /** The batch's timeout, or the guessed one of its signal if that is shorter. */
+  #timeoutOf({ signalUse, timeoutMs }: Patience, now: number): number {
+    if (now - this.#lateAtMs > PROGRESS_GAP_MS_MAX + 2 * this.#latencyMs) this.#guess.forget();
+    return Math.min(timeoutMs, this.#guess.timeoutOf(signalUse, now));
   }
 
   /** True if a batch that has waited has too little time left. Otherwise each would be sent just before its deadline. */
   isTooLate(batch: Batch): boolean {
     const marginMs = Math.min(Math.max(0, this.#latencyMs - this.#baseMs), MARGIN_MS_MAX);
     const neededMs = (this.#latencyMs + marginMs) / NODE_SHARE;
-    const leftMs = batch.deadline - performance.now();
-    return this.#hasMissed ? leftMs < batch.timeoutMs / 2 : this.#hasServedDuring(batch) && leftMs < neededMs;
+    const now = performance.now();
+    const timeoutMs = this.#timeoutOf(batch, now);
+    const leftMs = batch.madeAt + timeoutMs - now;
+    return this.#hasMissed ? leftMs < timeoutMs / 2 : this.#answeredAtMs > batch.madeAt && leftMs < neededMs;
   }
 }
 
 export function overloadedUnsent(shard: number): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_TIMEOUT',
-    `The call was not sent, because shard ${shard} or the link to it is overloaded and would not have answered in time. ` +
-      'Retry it later, send fewer calls, or raise the timeout.',
-  );
+  return refusedForOverload(`shard ${shard} or the link to it`);
 }
 
 /** True if the shard has executed the command or query. */

@@ -6,6 +6,7 @@
 import { abortedUnsent, type Limits, onLimit, timedOutUnsent } from '../../api/deadline.ts';
 import { RUN_RECORDS_MAX } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
+import { firstWindowBytes } from '../../base/queueing.ts';
 import { BATCH_BYTES_MAX, type Batch } from './batcher.ts';
 import { isServed, RequestWindow } from './request-window.ts';
 import { RunWriter } from './run-writer.ts';
@@ -17,7 +18,7 @@ const DEADLINE_SLACK = 1 / 20;
 const GROUP_BYTES_MAX = 1 << 19;
 /** A group carries the latest deadline of its batches. Under load, they may differ by this fraction of a timeout. */
 const GROUP_SLACK = 1 / 4;
-/** The first window for runs. */
+/** The least first window for runs. */
 const RUN_BYTES_FIRST = 1 << 17;
 
 interface Waiting {
@@ -61,7 +62,9 @@ export class WriteQueue {
     this.#transport = transport;
     this.#target = target;
     this.#settle = settle;
-    this.#runs = new RunWriter(transport, target);
+    this.#runs = new RunWriter(transport, target, (roundTripMs) => {
+      this.#runWindow.size = Math.max(RUN_BYTES_FIRST, firstWindowBytes(roundTripMs));
+    });
   }
 
   add(batch: Batch): void {
@@ -102,6 +105,7 @@ export class WriteQueue {
   #answer(entry: Waiting, result: Result): void {
     const index = entry.next++;
     if (!isOpen(entry)) this.#unguard(entry);
+    if (!(result instanceof Uint8Array)) this.#windowOf(entry.batch).noteAbort(entry.batch, result, entry.doubts > 0);
     this.#settle(entry.batch, index, result);
   }
 
@@ -191,8 +195,8 @@ export class WriteQueue {
     const results = await this.#runs.write(commands, limits);
     this.#openRuns -= 1;
     this.#openRunBytes -= bytes;
-    if (results[0] instanceof Uint8Array) this.#runWindow.onAnswer(amount, sentAtMs, taken[0].batch.timeoutMs);
-    else this.#runWindow.onFailure(sentAtMs, limits.deadline);
+    if (results[0] instanceof Uint8Array) this.#runWindow.onAnswer(amount, sentAtMs, taken[0].batch);
+    else this.#runWindow.onFailure(results[0], sentAtMs, limits);
     let at = 0;
     for (const entry of entries) {
       while (isOpen(entry)) this.#answer(entry, results[at + entry.next]);
@@ -203,7 +207,7 @@ export class WriteQueue {
 
   /** Sends commands that no run can hold. A node applies those of one request in order. */
   async #sendGroup(entries: Waiting[]): Promise<void> {
-    const { delivery, timeoutMs } = entries[0].batch;
+    const { delivery } = entries[0].batch;
     const limits = this.#shareLimits(entries);
     // A command that cannot be repeated stays with a silent node until its deadline. Later writes do not wait for that.
     let isOvertaken = false;
@@ -230,12 +234,12 @@ export class WriteQueue {
         });
       })
       .catch((error: SynodError) => {
-        if (served === 0 && this.#groupWindow.onFailure(sentAtMs, limits.deadline) && isUnknown(error))
+        if (served === 0 && this.#groupWindow.onFailure(error, sentAtMs, limits) && isUnknown(error))
           this.#groupWindow.shrink(count);
         for (const entry of entries)
           this.#fail(entry, isMisrouted(error) && entry.doubts > 0 ? (despiteOtherCopy(error) as SynodError) : error);
       });
-    if (served > 0) this.#groupWindow.onAnswer(served, sentAtMs, timeoutMs);
+    if (served > 0) this.#groupWindow.onAnswer(served, sentAtMs, entries[entries.length - 1].batch);
     const left = entries.filter(isOpen);
     if (isOvertaken) for (const entry of left) this.#fail(entry, timedOutUnsent());
     else {

@@ -3,6 +3,7 @@
  * gets slower with each listener on a signal, and prints a warning if there are more than ten.
  */
 import type { Receiver } from '../../api/calls.ts';
+import { SignalUse } from '../../api/signal-timeout.ts';
 
 interface Subscription {
   calls: Set<AbortableCall>;
@@ -32,13 +33,21 @@ export class AbortableCall implements Receiver<unknown> {
    * error depends on whether the command has already been sent to a worker.
    */
   readonly onAbort: (call: AbortableCall) => void;
+  readonly use: SignalUse;
   readonly #receiver: Receiver<unknown>;
   readonly #context: unknown;
   readonly #signal: AbortSignal;
   readonly #subscription: Subscription;
 
-  constructor(receiver: Receiver<unknown>, context: unknown, signal: AbortSignal, onAbort: AbortableCall['onAbort']) {
+  constructor(
+    receiver: Receiver<unknown>,
+    context: unknown,
+    signal: AbortSignal,
+    ownTimeout: number | undefined,
+    onAbort: AbortableCall['onAbort'],
+  ) {
     this.onAbort = onAbort;
+    this.use = new SignalUse(signal, ownTimeout);
     this.#receiver = receiver;
     this.#context = context;
     this.#signal = signal;
@@ -52,11 +61,6 @@ export class AbortableCall implements Receiver<unknown> {
 
   fail(_context: unknown, error: unknown): void {
     if (this.#unsubscribe()) this.#receiver.fail(this.#context, error);
-  }
-
-  /** True if the signal was aborted by a timer, as with `AbortSignal.timeout`. */
-  get hasTimedOut(): boolean {
-    return this.#signal.reason?.name === 'TimeoutError';
   }
 
   isGone(): boolean {

@@ -45,8 +45,9 @@ import { parseToken, Session, type SessionHost, sessionToken } from './session.t
 import { CallTracer } from './tracing.ts';
 import { laneKindOf, resolveTimeout } from './validate.ts';
 
-/** The index of the table of the write lanes for renewals. It follows those of the kinds of lanes. */
+/** The indexes of the tables of write lanes that bypass the callers' lane. They follow those of the kinds of lanes. */
 const RENEWALS = LANE_READS_STALE + 1;
+const MESSAGES = RENEWALS + 1;
 
 /**
  * How long `close` waits for the shards to apply the commands that end this handle's sessions. A session that has not
@@ -136,7 +137,7 @@ export class Dispatcher implements LaneHost, SessionHost {
    * The pending calls of each lane, indexed by the lane's kind (writes, or reads of
    * one consistency) and then by group.
    */
-  readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: RENEWALS + 1 }, () => []);
+  readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: MESSAGES + 1 }, () => []);
   readonly #active = new Set<Proposals>();
   /**
    * The lanes that have been used recently. Only these lanes are polled for replies,
@@ -223,13 +224,17 @@ export class Dispatcher implements LaneHost, SessionHost {
    * would first wait for it, and then widen it for those commands. If no lane is spare, they overtake within `usual`.
    */
   #laneForRenewal(usual: Proposals): Proposals {
-    if (!usual.isCongested) return usual;
-    const own = this.#tables[RENEWALS][usual.shard];
+    return !usual.isCongested ? usual : this.#bypass(RENEWALS, usual);
+  }
+
+  /** Returns the shard's lane in `table`, or `usual` if no lane or session is spare. */
+  #bypass(table: number, usual: Proposals): Proposals {
+    const own = this.#tables[table][usual.shard];
     const isRefused =
       own === undefined ? !this.lanes.hasSpare(usual.shard) : own.lane.endStatus === REPLY_SESSIONS_FULL;
     if (isRefused) return usual;
     try {
-      return this.#laneOf(RENEWALS, usual.shard);
+      return this.#laneOf(table, usual.shard);
     } catch {
       return usual;
     }
@@ -246,12 +251,17 @@ export class Dispatcher implements LaneHost, SessionHost {
     return hasLane && this.router.isInTouch(group);
   }
 
-  /** Proposes one of the commands for messages, which no caller may send (machine/kv/protocol/message-commands). */
+  /**
+   * Proposes one of the commands for messages, which no caller may send (machine/kv/protocol/message-commands). Once they
+   * have met a congested lane they get their own, and stay there so that they keep their order.
+   */
   async sendInternal(shard: number, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     if (this.isRetired) throw interruptedByPause();
     const refusal = this.#isClosing ? closed() : this.router.refusalFor(shard, LANE_WRITES, command);
     if (refusal !== undefined) throw refusal;
-    return this.#laneOf(LANE_WRITES, shard).propose(command, options);
+    const usual = this.#laneOf(LANE_WRITES, shard);
+    const bypasses = usual.isCongested || this.#tables[MESSAGES][shard] !== undefined;
+    return (bypasses ? this.#bypass(MESSAGES, usual) : usual).propose(command, options);
   }
 
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
@@ -266,7 +276,8 @@ export class Dispatcher implements LaneHost, SessionHost {
     return new Lane(this.lanes.make(this.host.shardOf(key), kind), this);
   }
 
-  async session({ key = SESSION_KEY, token, timeout }: SessionOptions = {}): Promise<Session> {
+  async session(options?: SessionOptions): Promise<Session> {
+    const { key = SESSION_KEY, token, timeout } = options ?? {};
     if (this.#isClosing) throw closed();
     const timeLimitMs = resolveTimeout(timeout ?? this.config.timeoutMs);
     const isNew = token === undefined;
@@ -332,7 +343,7 @@ export class Dispatcher implements LaneHost, SessionHost {
   }
 
   #open(kind: number, group: GroupId): Proposals {
-    const proposals = this.#attach(this.lanes.make(group, kind === RENEWALS ? LANE_WRITES : kind));
+    const proposals = this.#attach(this.lanes.make(group, kind >= RENEWALS ? LANE_WRITES : kind));
     (this.#tables[kind] as Proposals[])[group] = proposals;
     return proposals;
   }

@@ -1,6 +1,7 @@
 /** The errors with which a handle rejects calls. */
+import { refusedForOverload } from '../../api/overload.ts';
 import { readRefusal } from '../../api/refusals.ts';
-import { SynodError } from '../../base/errors.ts';
+import { asOverloaded, SynodError } from '../../base/errors.ts';
 import {
   BOTTLENECK_DISK,
   BOTTLENECK_MACHINE,
@@ -79,18 +80,16 @@ export function describeBottleneck(bottleneck: number): string {
 }
 
 export function overloaded(shard: number, bottleneck: number): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_TIMEOUT',
-    `The call was not sent, because shard ${shard} is overloaded and would not have answered in time. ${describeBottleneck(bottleneck)} Retry it later, send fewer calls, or raise the timeout.`,
-  );
+  return refusedForOverload(`shard ${shard}`, describeBottleneck(bottleneck));
 }
 
-/** A signal does not reveal its deadline, so calls that will miss it cannot be refused early. */
 export function abortedInOverload(shard: number): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_ABORTED',
-    `The call was aborted and had no effect. It was not sent, because shard ${shard} is overloaded, and its signal timed out. Use the option timeout instead of AbortSignal.timeout, so that the shard serves the calls that can still succeed.`,
-  );
+  const message = `The call was aborted and had no effect. It was not sent, because shard ${shard} is overloaded, and its signal timed out. Retry it later, or send fewer calls.`;
+  return asOverloaded(new SynodError('ERR_SYNOD_ABORTED', message));
+}
+
+export function describeStall(ms: number): string {
+  return `The shard has made no progress for ${Math.round(ms)} ms. Check synod status or status().`;
 }
 
 export function sessionsFull(): SynodError {

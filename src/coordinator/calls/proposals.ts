@@ -17,16 +17,7 @@ import { SynodError } from '../../base/errors.ts';
 import { isCalendarUpgrade } from '../../machine/kv/protocol/calendar-upgrade.ts';
 import { REPLY_OK, REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { AbortableCall } from './abortable-call.ts';
-import {
-  aborted,
-  broken,
-  expired,
-  replyError,
-  sessionsFull,
-  unanswered,
-  unconfirmed,
-  unknownAfterSending,
-} from './errors.ts';
+import { aborted, broken, expired, replyError, sessionsFull, unknownAfterSending } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
 import { DEFAULT_DEADLINE, failAll, PendingCalls } from './pending-calls.ts';
 import { validateCallOptions, validatePayload } from './validate.ts';
@@ -104,8 +95,8 @@ export class Proposals {
   };
   readonly #onAbort = (call: AbortableCall): void => {
     this.#meter();
-    if (!this.#queue.abort(call))
-      call.fail(undefined, this.lane.isReads ? aborted() : unknownAfterSending('was aborted'));
+    if (call.use.hasTimedOut) this.#queue.load.observe(0, false);
+    this.#queue.abort(call);
   };
 
   /**
@@ -202,7 +193,8 @@ export class Proposals {
     const timeout = options?.timeout ?? undefined;
     const signal = options?.signal ?? undefined;
     const deadline = timeout === undefined ? DEFAULT_DEADLINE : this.#deadlineIn(timeout);
-    const target = signal === undefined ? receiver : new AbortableCall(receiver, context, signal, this.#onAbort);
+    const target =
+      signal === undefined ? receiver : new AbortableCall(receiver, context, signal, timeout, this.#onAbort);
     this.#use();
     const mayOvertake = isUrgent(options);
     if (mayOvertake) this.#meter();
@@ -288,10 +280,11 @@ export class Proposals {
   #poll(): number {
     const work = this.lane.poll(this.#onCompleted, POLL_LIMIT);
     if (this.lane.endStatus !== 0 && this.#failure === undefined) this.#end();
-    if (this.#nextDeadline < NEVER && this.lane.inFlight + this.#queue.size > 0) this.#expire();
+    if (this.lane.inFlight + this.#queue.size > 0) this.#checkTime(work);
     if (this.lane.isFenced || this.lane.isReviewDue) this.#review();
     const isQuiet = work === 0 && this.lane.inFlight > 0;
     const served = isQuiet || this.#queue.size > 0 ? this.#serveQueue() : 0;
+    if (this.pending === 0) this.#queue.load.onEmpty();
     this.#queue.endPoll();
     return work + served;
   }
@@ -348,30 +341,32 @@ export class Proposals {
     return true;
   }
 
+  #checkTime(answers: number): void {
+    const { load, size, isMetered } = this.#queue;
+    load.observe(answers, size > 0 || this.lane.writer.isWindowFull);
+    if (!isMetered && (load.guess.isKnown || load.now + load.marginMs >= this.#nextDeadline)) this.#meterIfLate();
+    if (load.now >= this.#nextDeadline) this.#expire(load.now);
+  }
+
   /**
    * Fails the calls whose deadline has passed. Their receivers are notified only after the bookkeeping is done, because
    * a receiver may make new calls.
    */
-  #expire(): void {
-    const now = performance.now();
-    if (!this.#queue.isMetered && now + this.#queue.marginMs >= this.#nextDeadline) this.#meterIfLate(now);
-    if (now < this.#nextDeadline) return;
+  #expire(now: number): void {
     const earliest = this.#withdraw() ? now + WITHDRAW_PAUSE_MS : 0;
     const published = this.#pending.removeExpired(this.lane.writer.oldestNumber, now);
     const { late, nextDeadline } = this.#queue.removeExpired(now);
     this.#nextDeadline = Math.max(Math.min(this.#pending.nextDeadline, nextDeadline), earliest);
-    if (published.length + late.length === 0) return;
-    const cause = this.timeoutCause();
-    const timedOut = this.lane.isReads ? unanswered : unconfirmed;
-    for (const call of published) call.receiver.fail(call.context, timedOut(this.shard, cause));
+    this.#queue.failUnanswered(published);
     this.#queue.refuseLate(late);
   }
 
   /** `#nextDeadline` may be that of a call which has been answered, so the calls themselves are checked. */
-  #meterIfLate(now: number): void {
+  #meterIfLate(): void {
+    const { now, marginMs, guess } = this.#queue.load;
     if (now < this.#nextCheck || !this.lane.writer.isWindowFull) return;
     this.#nextCheck = now + WITHDRAW_PAUSE_MS;
-    if (this.#pending.nextDeadline <= now + this.#queue.marginMs) this.#meter();
+    if (guess.isKnown || this.#pending.nextDeadline <= now + marginMs) this.#meter();
   }
 
   /**

@@ -4,13 +4,25 @@
  * Normally a call waits here only for space. Under overload, the worker leaves the calls beyond its window in the lane
  * (replica/requests/lane-window.ts), which costs a burst nothing. If one of them nears its deadline or is aborted, or an
  * urgent call arrives, they move here. The lane is then *metered* until the queue is empty: it gets only what the worker
- * takes at once, and a call that would be late is refused unsent.
+ * takes at once, and a call that would be late is refused unsent if lane-load.ts has evidence of overload.
  */
-import type { SynodError } from '../../base/errors.ts';
-import { LANE_BOTTLENECK_WORD, LANE_LATENCY_MS_WORD } from '../../rings/layout.ts';
+import { asOverloaded, type SynodError } from '../../base/errors.ts';
+import { LOG_QUEUE_MS } from '../../base/queueing.ts';
+import { LANE_BOTTLENECK_WORD } from '../../rings/layout.ts';
 import { AbortableCall } from './abortable-call.ts';
-import { aborted, abortedInOverload, full, notTaken, overloaded } from './errors.ts';
+import {
+  aborted,
+  abortedInOverload,
+  describeStall,
+  full,
+  notTaken,
+  overloaded,
+  unanswered,
+  unconfirmed,
+  unknownAfterSending,
+} from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
+import { LaneLoad } from './lane-load.ts';
 import { failAll, type PendingCall } from './pending-calls.ts';
 
 export interface QueuedCall extends PendingCall {
@@ -27,15 +39,13 @@ export interface WaitQueuePorts {
   onRefused(count: number, bottleneck: number): void;
 }
 
-/**
- * A call that has had to wait is sent only if it has this many recent latencies left. Otherwise the oldest call would
- * always enter the log just before its deadline, and none would succeed.
- */
-const LATENCIES_LEFT_MIN = 2;
+/** A forecast visits every waiting call, so it is repeated only after this time. */
+const FORECAST_PAUSE_MS = 25;
 /** A caller that has only stopped sending looks as if it were gone, so its calls are dropped only after this long. */
 const GONE_AFTER_MS = 1000;
 
 export class WaitQueue {
+  readonly load: LaneLoad;
   readonly #lane: LaneClient;
   readonly #sizeMax: number;
   readonly #ports: WaitQueuePorts;
@@ -43,10 +53,12 @@ export class WaitQueue {
   #calls = new Map<object, QueuedCall>();
   #isMetered = false;
   #meteredAt = 0;
+  #nextForecastAt = 0;
   /** The calls that were refused because of overload and that `onRefused` has not been told of. */
   #refused = 0;
 
   constructor(lane: LaneClient, sizeMax: number, ports: WaitQueuePorts) {
+    this.load = new LaneLoad(lane.words);
     this.#lane = lane;
     this.#sizeMax = sizeMax;
     this.#ports = ports;
@@ -60,11 +72,6 @@ export class WaitQueue {
     return this.#isMetered;
   }
 
-  /** The least time that a call which has had to wait must have left. */
-  get marginMs(): number {
-    return LATENCIES_LEFT_MIN * this.#lane.words[LANE_LATENCY_MS_WORD];
-  }
-
   /** True if a new call may enter the lane without waiting here. */
   letsPass(isUrgent: boolean): boolean {
     return this.#isMetered ? isUrgent : this.#calls.size === 0;
@@ -76,8 +83,11 @@ export class WaitQueue {
     // The calls that wait in place of the lane's free space do not count.
     const sizeMax = this.#sizeMax + (this.#isMetered ? this.#lane.writer.roomFor(call.bytes.length) : 0);
     if ((overtakes ? 0 : this.size) >= sizeMax) {
-      this.#refused += 1;
-      call.receiver.fail(call.context, full(this.#sizeMax));
+      // A single burst can fill the queue before the shard has had time to show progress.
+      const isOverloaded = this.#outage() === undefined;
+      if (isOverloaded) this.#refused += 1;
+      const error = full(this.#sizeMax);
+      call.receiver.fail(call.context, isOverloaded ? asOverloaded(error) : error);
       return;
     }
     call.bytes = pooledCopy(call.bytes);
@@ -111,18 +121,23 @@ export class WaitQueue {
   endPoll(): void {
     this.#isMetered &&= this.size > 0;
     if (this.#refused === 0) return;
-    if (this.#ports.timeoutCause() === undefined)
-      this.#ports.onRefused(this.#refused, this.#lane.words[LANE_BOTTLENECK_WORD]);
+    this.#ports.onRefused(this.#refused, this.#lane.words[LANE_BOTTLENECK_WORD]);
     this.#refused = 0;
   }
 
-  /** Fails a call whose signal was aborted. Returns false if it does not wait here. */
-  abort(call: AbortableCall): boolean {
-    if (!this.#calls.delete(call)) return false;
-    const isRefused = this.#isMetered && call.hasTimedOut && this.#ports.timeoutCause() === undefined;
-    if (isRefused) this.#refused += 1;
-    call.fail(undefined, isRefused ? abortedInOverload(this.#lane.shard) : aborted());
-    return true;
+  /** Fails a call whose signal was aborted, whether it waits here or has been sent. */
+  abort(call: AbortableCall): void {
+    const { shard, isReads } = this.#lane;
+    const wasSent = !this.#calls.delete(call);
+    const isOverloaded = call.use.hasTimedOut && this.#noteMissed();
+    if (isOverloaded) this.load.guess.learn(call.use, wasSent);
+    if (isOverloaded && !wasSent) {
+      this.#refused += 1;
+      call.fail(undefined, abortedInOverload(shard));
+      return;
+    }
+    const error = wasSent && !isReads ? unknownAfterSending('was aborted') : aborted();
+    call.fail(undefined, isOverloaded ? asOverloaded(error) : error);
   }
 
   /** Fails the calls whose callers have left. */
@@ -135,22 +150,24 @@ export class WaitQueue {
 
   /**
    * Moves calls into the lane for as long as they fit. A call is refused if the state has filled up while it waited, or if
-   * the lane is metered and the call has too little time left. Returns the number of calls handled.
+   * the lane sheds and the call has too little time left. Returns the number of calls handled.
    */
   admit(): number {
     let handled = 0;
     const refused: [QueuedCall, SynodError][] = [];
     const late: QueuedCall[] = [];
-    const now = performance.now();
-    const soonest = this.#isMetered ? now + this.marginMs : 0;
+    const { now, marginMs } = this.load;
+    const soonest = this.#isMetered && this.#sheds() ? now + marginMs : 0;
     const dropsGone = this.#isMetered && now - this.#meteredAt > GONE_AFTER_MS;
     for (const [key, call] of this.#calls) {
-      if (call.deadline < soonest) {
+      const hasTurn = !(this.#isMetered && this.#lane.writer.isWindowFull);
+      // Until its turn, a call may still outlive a wrong guess.
+      if (call.deadline < soonest || (hasTurn && this.#guessedDeadline(call) < soonest)) {
         this.#calls.delete(key);
         late.push(call);
         continue;
       }
-      if (this.#isMetered && this.#lane.writer.isWindowFull) break;
+      if (!hasTurn) break;
       const isGone = dropsGone && call.receiver.isGone?.(call.context) === true;
       const refusal = isGone ? aborted() : this.#ports.refusal(call.bytes);
       if (refusal !== undefined) refused.push([call, refusal]);
@@ -161,6 +178,28 @@ export class WaitQueue {
     for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
     this.refuseLate(late);
     return handled + late.length;
+  }
+
+  #guessedDeadline({ receiver, deadline }: QueuedCall): number {
+    if (!(receiver instanceof AbortableCall)) return deadline;
+    return receiver.use.madeAt + this.load.guess.timeoutOf(receiver.use, this.load.now);
+  }
+
+  /** True if late calls must be refused. Waiting for a missed deadline would leave a window of unknown outcomes. */
+  #sheds(): boolean {
+    const { load } = this;
+    if (load.isShedding) return true;
+    if (!load.isLoaded || load.now < this.#nextForecastAt) return false;
+    const [oldest] = this.#calls.values();
+    if (oldest.deadline >= load.now + load.marginMs) return false;
+    this.#nextForecastAt = load.now + FORECAST_PAUSE_MS;
+    let [calls, bytes] = [this.#lane.inFlight, this.#lane.writer.usedBytes];
+    for (const call of this.#calls.values()) {
+      calls += 1;
+      bytes += call.bytes.length;
+      if (call.deadline < load.now + load.timeFor(calls, bytes)) return true;
+    }
+    return false;
   }
 
   /** Removes the calls whose deadline has passed. Returns them, and the earliest deadline of the others. */
@@ -174,14 +213,38 @@ export class WaitQueue {
     return { late, nextDeadline };
   }
 
-  /** Fails removed calls whose time is up. An outage fills the window too, but has a known cause. */
+  /** Fails removed calls whose time is up. */
   refuseLate(calls: readonly QueuedCall[]): void {
     if (calls.length === 0) return;
     const { shard, words } = this.#lane;
-    const cause = this.#ports.timeoutCause();
-    const isRefused = this.#isMetered && cause === undefined;
-    if (isRefused) this.#refused += calls.length;
-    failAll(calls, isRefused ? overloaded(shard, words[LANE_BOTTLENECK_WORD]) : notTaken(shard, cause));
+    const isOverloaded = this.#noteMissed();
+    if (isOverloaded) this.#refused += calls.length;
+    failAll(calls, isOverloaded ? overloaded(shard, words[LANE_BOTTLENECK_WORD]) : notTaken(shard, this.#outage()));
+  }
+
+  /** Fails calls that were sent and have timed out. */
+  failUnanswered(calls: readonly PendingCall[]): void {
+    if (calls.length === 0) return;
+    const { shard, isReads } = this.#lane;
+    const [isOverloaded, cause] = [this.#noteMissed(), this.#outage()];
+    for (const { receiver, context } of calls) {
+      const error = isReads ? unanswered(shard, cause) : unconfirmed(shard, cause);
+      receiver.fail(context, isOverloaded ? asOverloaded(error) : error);
+    }
+  }
+
+  /** Notes that calls have run out of time, and returns true if the cause is overload. */
+  #noteMissed(): boolean {
+    const isOverloaded = this.load.isLoaded && this.#ports.timeoutCause() === undefined;
+    if (isOverloaded) this.load.onMissed();
+    return isOverloaded;
+  }
+
+  /** Returns a sentence that describes the outage, if there seems to be one. */
+  #outage(): string | undefined {
+    const { isLoaded, stalledMs, marginMs } = this.load;
+    const isStalled = !isLoaded && stalledMs > LOG_QUEUE_MS + marginMs;
+    return this.#ports.timeoutCause() ?? (isStalled ? describeStall(stalledMs) : undefined);
   }
 }
 

@@ -3,6 +3,7 @@
  * applied every command acknowledged so far, and then requests a snapshot.
  */
 
+import { urgent } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { keysOfShards } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -63,7 +64,7 @@ function messagesOf(coordinator: Coordinator, keys: readonly string[]): Messages
         throw error;
       }
     },
-    send: (shard, command, timeout) => coordinator.calls.sendInternal(shard, command, within(timeout)),
+    send: (shard, command, timeout) => coordinator.calls.sendInternal(shard, command, urgent(within(timeout))),
   };
 }
 

@@ -11,7 +11,7 @@
  * @hot
  */
 import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
-import { LOG_QUEUE_MS } from '../../base/queueing.ts';
+import { firstWindowBytes, LOG_QUEUE_MS } from '../../base/queueing.ts';
 import type { LaneReader } from '../../rings/lane-reader.ts';
 import {
   BOTTLENECK_DISK,
@@ -19,6 +19,8 @@ import {
   BOTTLENECK_PEERS,
   LANE_BOTTLENECK_WORD,
   LANE_LATENCY_MS_WORD,
+  LANE_LOAD_SIGNS_WORD,
+  LANE_SURE_LATENCY_MS_WORD,
   LANE_WINDOW_BYTES_WORD,
   LANE_WINDOW_CALLS_WORD,
 } from '../../rings/layout.ts';
@@ -30,7 +32,6 @@ const GROWTH_MAX = 4;
 /** A burst begins with this many calls, or with as many as took FIRST_WORK_MS recently if those are fewer. */
 export const FIRST_CALLS = 256;
 const FIRST_WORK_MS = 50;
-export const FIRST_BYTES = 1 << 16;
 /**
  * However slow others make the shard, a lane keeps this much work and this many bytes in flight. The work is added at
  * each adaptation, so that busy lanes converge on equal shares.
@@ -46,6 +47,8 @@ const UNUSED_MS = 250;
 const UNUSED_LATENCIES = 100;
 /** An iteration in which the machine runs for longer than this holds a command or a timer that cannot be interrupted. */
 const LONG_STEP_MS = 50;
+/** Work that has waited for this long shows that the shard is loaded. */
+const LOADED_MS = 50;
 
 /** What the windows of a group need to know besides their lanes. */
 export interface WindowSurroundings {
@@ -57,6 +60,8 @@ export interface WindowSurroundings {
   readonly idleLatencyMs: number;
   /** The time of the most recently sampled write to the WAL, in whole milliseconds. */
   readonly flushMs: number;
+  /** How long a chosen slot has been waiting for the machine, in whole milliseconds. */
+  readonly applyLagMs: number;
 }
 
 // Indexes into `#values`.
@@ -70,7 +75,8 @@ const LATENCY = 4;
 /** The least latency of a small amount while the machine was mostly idle, or 0. It covers the disks of other members. */
 const LEAST_LATENCY = 5;
 const BASE_LATENCY = 6;
-const FIELDS = 7;
+const LAST_LATENCY = 7;
+const FIELDS = 8;
 
 export class LaneWindow {
   readonly #cost = new CallCost();
@@ -82,10 +88,11 @@ export class LaneWindow {
   readonly #values = new Float64Array(FIELDS);
   /** True if the last update found no call in flight, and left the client's window open. */
   #isSettled = false;
+  /** True once a large amount has been slow. Until then, a quick answer restores the first window of bytes. */
+  #isRateKnown = false;
 
   constructor(reader: LaneReader) {
     this.#reader = reader;
-    this.#values[BYTES] = FIRST_BYTES;
     this.restart();
   }
 
@@ -126,7 +133,11 @@ export class LaneWindow {
     const inFlight = Math.max(0, takenEnd - this.#doneEnd[0]);
     // The sizes of single calls are not kept, so each counts as an equal share.
     if (inFlight < before || inFlight === 0) reader.takenBytes = ((reader.takenBytes * inFlight) / (before || 1)) | 0;
+    if (values[LAST_LATENCY] === 0) values[BYTES] = firstWindowBytes(around.idleLatencyMs);
     if (timed.isBefore(this.#doneEnd)) this.#adapt(around);
+    // A window that stays shut shows no progress.
+    const shuts = isShut && reader.words[LANE_WINDOW_CALLS_WORD] !== 0;
+    if (shuts || (timed.hasMachineRun && around.applyLagMs >= LOADED_MS)) this.#signalLoad();
     const isOverdue = this.#isOverdue();
     if (isOverdue) values[USED_AT] = now;
     if (now - values[USED_AT] > Math.max(UNUSED_MS, UNUSED_LATENCIES * values[BASE_LATENCY])) this.#startOver(around);
@@ -200,7 +211,9 @@ export class LaneWindow {
       const growth = Math.min(share, GROWTH_MAX);
       values[CALLS] = Math.max(values[CALLS], Math.min(share * calls + extra, GROWTH_MAX * calls));
       values[BYTES] = Math.min(Math.max(values[BYTES], growth * timed.bytes), BYTES_MAX);
+      if (!this.#isRateKnown) values[BYTES] = Math.max(values[BYTES], firstWindowBytes(around.idleLatencyMs));
     } else {
+      this.#isRateKnown ||= timed.bytes >= BYTES_MIN;
       values[CALLS] = Math.min(Math.min(values[CALLS], share * calls) + extra, GROWTH_MAX * values[CALLS]);
       values[BYTES] = Math.min(values[BYTES], Math.max(share * timed.bytes, BYTES_MIN));
     }
@@ -208,8 +221,17 @@ export class LaneWindow {
     // A single stall must not make the client refuse the calls that have waited for its end.
     values[LATENCY] = Math.max(0.8 * values[LATENCY], Math.min(ms, LOG_QUEUE_MS + 2 * values[LATENCY]));
     this.#publish(LANE_LATENCY_MS_WORD, values[LATENCY] | 0);
+    const sureMs = Math.min(ms, values[LAST_LATENCY]);
+    values[LAST_LATENCY] = ms;
+    this.#publish(LANE_SURE_LATENCY_MS_WORD, sureMs | 0);
+    if (sureMs > LOADED_MS + 2 * values[BASE_LATENCY]) this.#signalLoad();
     const other = 2 * around.flushMs > ms ? BOTTLENECK_DISK : BOTTLENECK_PEERS;
     if (4 * ms > LOG_QUEUE_MS) this.#publish(LANE_BOTTLENECK_WORD, isMachine ? BOTTLENECK_MACHINE : other);
+  }
+
+  /** Tells the client that the shard makes progress while work queues (coordinator/calls/lane-load.ts). */
+  #signalLoad(): void {
+    this.#publish(LANE_LOAD_SIGNS_WORD, (this.#reader.words[LANE_LOAD_SIGNS_WORD] + 1) & 0xffffff);
   }
 
   /** An unchanged word is not written, so that its cache line stays shared with the client. */

@@ -19,6 +19,8 @@ export class TimedCall {
   calls = 0;
   bytes = 0;
   isRunning = false;
+  /** True if the machine has run between the last two calls of `advance`. */
+  hasMachineRun = false;
   readonly #values = new Float64Array(FIELDS);
 
   /** Times the call before the number `takenEnd[0]`, which was taken just after the last `advance`. */
@@ -38,6 +40,7 @@ export class TimedCall {
     const values = this.#values;
     values[NOW] = clockMs[0];
     if (machineMs === undefined) return;
+    this.hasMachineRun = machineMs[0] > values[MACHINE_MS];
     values[LONGEST_STEP_MS] = Math.max(values[LONGEST_STEP_MS], machineMs[0] - values[MACHINE_MS]);
     values[MACHINE_MS] = machineMs[0];
   }

@@ -32,6 +32,10 @@ export class GroupLatencies implements WindowSurroundings {
     return (this.flushTimes.flushTicks * this.tickMs) | 0;
   }
 
+  get applyLagMs(): number {
+    return (this.#driver.unappliedTicks * this.tickMs) | 0;
+  }
+
   get tickMs(): number {
     return this.#driver.replica.state.timing.tickMs ?? TICK_MS;
   }

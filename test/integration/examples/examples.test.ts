@@ -45,7 +45,7 @@ test('the rate limiter example rejects excess requests', async () => {
   const swaps = {
     8080: "0, '127.0.0.1'",
     '100, perMs: 60_000': '2, perMs: 3_600_000',
-    'timeout: 50': 'timeout: 60_000',
+    'timeout: 1000': 'timeout: 60_000',
   };
   const { server } = await manual.run<{ server: Server }>('Rate limiter', { cluster }, swaps);
   if (!server.listening) await once(server, 'listening');

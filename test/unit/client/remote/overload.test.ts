@@ -2,18 +2,19 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isUrgent } from '../../../../src/api/calls.ts';
-import { SynodError } from '../../../../src/base/errors.ts';
+import { asOverloaded, SynodError } from '../../../../src/base/errors.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { overloadedUnsent } from '../../../../src/client/remote/request-window.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { type Call, plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+import { VirtualSignals } from '../../../support/virtual-signals.ts';
 
 const test = suite('client/remote: overload');
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 const outcomeOf = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => 'ok',
-    ({ code, message }: SynodError) => (/not sent, because .* overloaded/.test(message) ? `refused ${code}` : code),
+    ({ code, overloaded }: SynodError) => (overloaded ? `refused ${code}` : code),
   );
 const REFUSED = 'refused ERR_SYNOD_TIMEOUT';
 
@@ -67,6 +68,73 @@ test('at twice the capacity of a link, puts are served or refused unsent', async
   await service.settle(store.put('k', ''));
   service.uplink.bytesPerMs = 200;
   assertGoodput(await offer(service, 2, 8000, () => store.put('k', 'x'.repeat(10_000), { timeout: 1000 })), 80);
+});
+
+for (const kind of ['propose', 'read'] as const)
+  for (const [ms, patientEach, least] of [
+    [500, 1e9, 0.6],
+    [2000, 1e9, 0.8],
+    [2000, 50, 0.5],
+  ])
+    test(`calls of ${kind} with signals of ${ms} ms get ${least} of the capacity, and those with a timeout are spared`, async () => {
+      await using service = new VirtualService();
+      const [{ client }, signals] = [service, new VirtualSignals()];
+      await service.settle(client[kind]('k', plain(0)));
+      service.costMs = 20;
+      const outcomes = await offer(service, 5, 16_000, (n) => {
+        signals.fire();
+        const options =
+          n % patientEach === 0
+            ? { signal: new AbortController().signal, timeout: 10_000 }
+            : { signal: signals.timeout(ms) };
+        return client[kind]('k', plain(n), options);
+      });
+      const served = outcomes.slice(800, 1400).filter((outcome) => outcome === 'ok').length;
+      assert.ok(served >= 300 * least, `${served} of 300`);
+      assert.ok(outcomes.every((outcome, n) => n % patientEach !== 0 || outcome === 'ok'));
+    });
+
+for (const [pauseMs, delayMs, timeout] of [
+  [0, 0, 300],
+  [5000, 150, 900],
+])
+  test(`cheap commands with a short timeout are all answered ${pauseMs} ms after an overload`, async () => {
+    await using service = new VirtualService();
+    const { client } = service;
+    service.delayMs = delayMs;
+    await service.settle(client.propose('k', withId(0)));
+    service.costMs = 100;
+    for (let i = 0; i < 4; i++) await offer(service, 4, 50, (n) => client.propose('k', withId(n)));
+    await service.time.pass(pauseMs);
+    service.costMs = 0;
+    // Different timeouts put the calls into batches that wait for each other.
+    assert.equal(await offer(service, 2, 50, (n) => client.propose('k', withId(n), { timeout: timeout + n })), [
+      'ok',
+      'ok',
+    ]);
+  });
+
+test('a first burst of large values at a distance takes one round trip', async () => {
+  await using service = new VirtualService();
+  const store = kv(service.client);
+  service.delayMs = 200;
+  await service.settle(store.put('k', ''));
+  const outcomes = await offer(service, 30, 50, () => store.put('k', 'x'.repeat(20_000), { timeout: 350 }));
+  assert.equal([...new Set(outcomes)], ['ok']);
+});
+
+test('a call that waits into an outage is not said to be refused because of overload', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.propose('k', withId(0)));
+  service.delayMs = 20;
+  service.intercept = ({ n }) => (n === 1 ? undefined : 'silence');
+  const calls = [
+    client.propose('k', plain(1)),
+    client.propose('k', withId(2)),
+    client.propose('k', plain(3), { timeout: 3000 }),
+  ];
+  assert.is((await service.settle(Promise.all(calls.map(outcomeOf))))[2], 'ERR_SYNOD_TIMEOUT');
 });
 
 test('reads of large values recover from the backlog that their first window has left in a link', async () => {
@@ -152,7 +220,9 @@ test('a call that waits during an outage is not said to be refused because of ov
 
 test("a node's refusal for overload ends the call, whereas its other timeouts lead to the next node", async () => {
   for (const [error, expected] of [
-    [overloadedUnsent(0), REFUSED],
+    [asOverloaded(new SynodError('ERR_SYNOD_TIMEOUT', 'Any words.')), REFUSED],
+    // Release 0.9 sends only the words.
+    [new SynodError('ERR_SYNOD_TIMEOUT', overloadedUnsent(0).message), REFUSED],
     [new SynodError('ERR_SYNOD_TIMEOUT', 'No replica took it.'), 'ok'],
   ] as const) {
     await using service = new VirtualService();

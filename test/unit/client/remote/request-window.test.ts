@@ -9,7 +9,8 @@ test('a window of one grows again on a route that is longer than the allowed que
   const window = new RequestWindow(4096, 1);
   window.shrink(1);
   assert.is(window.size, 1);
-  for (let round = 0; round < 3; round++) window.onAnswer(window.size, performance.now() - 60_000, 200_000);
+  for (let round = 0; round < 3; round++)
+    window.onAnswer(window.size, performance.now() - 60_000, { timeoutMs: 200_000 });
   assert.ok(window.size > 1, `the window is ${window.size}`);
 });
 

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { URGENT } from '../../../../src/api/calls.ts';
 import type { ProposeOptions } from '../../../../src/api/options.ts';
+import type { SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import type { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { OverloadReport } from '../../../../src/coordinator/overload-report.ts';
@@ -42,6 +43,7 @@ for (const isReads of [false, true])
       assert.ok(answered.length >= 0.9 * 1000, `${answered.length} calls were answered`);
       for (const outcome of outcomes.filter((each) => typeof each !== 'number')) {
         assert.is(outcome.code, 'ERR_SYNOD_TIMEOUT');
+        assert.is((outcome as SynodError).overloaded, true);
         assert.match(outcome.message, 'not sent, because shard 0 is overloaded');
       }
       assert.is(report.refusedCalls(0), calls.length - answered.length);
@@ -172,7 +174,7 @@ test('a call that is aborted while it waits has no effect, nor has one whose cal
   assert.equal(worker.machines[0].applied, range(500).toSpliced(400, 1));
 });
 
-test('calls whose signals time out while they wait count as refused, and name the remedy', async () => {
+test('calls whose signals time out while they wait count as refused', async () => {
   using worker = new CostlyWorker();
   const caller = await worker.caller();
   let refused = 0;
@@ -181,11 +183,12 @@ test('calls whose signals time out while they wait count as refused, and name th
   const [timed, cancelled] = [new AbortController(), new AbortController()];
   const signals: Record<number, AbortSignal> = { 400: timed.signal, 401: timed.signal, 402: cancelled.signal };
   const settled = worker.settle(range(500).map((id) => caller.propose(call(id, 5), { signal: signals[id] })));
+  await worker.until(() => worker.machines[0].applied.length > 50);
   timed.abort(new DOMException('The operation timed out.', 'TimeoutError'));
   cancelled.abort();
   const errors = (await settled).slice(400, 403) as Error[];
   assert.equal(new Set(errors.map(codeOf)), new Set(['ERR_SYNOD_ABORTED']));
-  assert.match(errors[0].message, /not sent, because shard 0 is overloaded.*the option timeout/);
+  assert.match(errors[0].message, /not sent, because shard 0 is overloaded/);
   assert.is(errors[2].message, 'The call was aborted and had no effect.');
   assert.is(refused, 2);
 });

@@ -24,6 +24,7 @@ class Path {
     machineMs: undefined as Float64Array | undefined,
     idleLatencyMs: 0,
     flushMs: 0,
+    applyLagMs: 0,
   };
   readonly writer: LaneWriter;
   readonly reader: LaneReader;
@@ -88,6 +89,19 @@ test('a disk that becomes slow keeps its throughput, and is named', () => {
   path.delayMs = path.around.idleLatencyMs = path.around.flushMs = 400;
   assert.ok(path.run(16_000, 1000).perSecond >= 0.9 * 2500);
   assert.is(path.writer.words[LANE_BOTTLENECK_WORD], BOTTLENECK_DISK);
+});
+
+test('a first burst at a distance is taken whole, also after a small call has stalled', () => {
+  for (const earlierDelays of [[], [200, 3000, 200]]) {
+    const path = new Path();
+    path.around.idleLatencyMs = 200;
+    for (path.delayMs of earlierDelays) {
+      path.run(1, 1);
+      path.run(path.delayMs + 5, 0);
+    }
+    path.run(1, 30, 20_000);
+    assert.is(path.reader.takenEnd[0] - path.writer.oldestNumber, 30);
+  }
 });
 
 test('a single stall does not count as the latency that waiting calls must expect', () => {
