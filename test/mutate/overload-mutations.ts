@@ -99,7 +99,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     WINDOWS,
   ),
   m(QUEUE, ' && this.#sheds()', '', 'overload: a full window alone refuses calls', EVIDENCE),
-  m(QUEUE, 'load.timeFor(calls, bytes)', '0', 'overload: refusals begin only after unknown outcomes', EVIDENCE),
+  m(QUEUE, 'load.endOf(calls, bytes)', '0', 'overload: refusals begin only after unknown outcomes', EVIDENCE),
   m(QUEUE, 'this.load.isLoaded && ', '', 'overload: an outage is called overload', EVIDENCE),
   m(QUEUE, 'this.#guessedDeadline(call) < soonest', 'false', 'overload: calls with signals get nothing', EVIDENCE),
   m(LOAD, 'this.#isBusy = false;', '', 'overload: the evidence outlasts an empty lane', EVIDENCE),

@@ -96,14 +96,18 @@ export class LaneLoad {
   }
 
   /**
-   * Returns the lower of two estimates of how long the shard needs for this much work. The rate of answers lags behind a
+   * Returns the earlier of two estimates of when the shard will have done this much work. The rate of answers lags behind a
    * window that grows, and the latency behind one that shrinks. A shut window says nothing.
    */
-  timeFor(calls: number, bytes: number): number {
+  endOf(calls: number, bytes: number): number {
     const words = this.#words;
     if (words[LANE_WINDOW_CALLS_WORD] === 0 || this.#answers === 0) return 0;
     const windows = Math.max(calls / words[LANE_WINDOW_CALLS_WORD], bytes / words[LANE_WINDOW_BYTES_WORD]);
-    return Math.min(windows * this.#latencyMs(LANE_SURE_LATENCY_MS_WORD), (calls * this.#answersMs) / this.#answers);
+    // The calls in flight have been under way since the last answer.
+    return (
+      this.#answeredAt +
+      Math.min(windows * this.#latencyMs(LANE_SURE_LATENCY_MS_WORD), (calls * this.#answersMs) / this.#answers)
+    );
   }
 
   /** A latency that is longer than the lane has been busy was measured on earlier calls. */

@@ -197,7 +197,7 @@ export class WaitQueue {
     for (const call of this.#calls.values()) {
       calls += 1;
       bytes += call.bytes.length;
-      if (call.deadline < load.now + load.timeFor(calls, bytes)) return true;
+      if (call.deadline < load.endOf(calls, bytes)) return true;
     }
     return false;
   }

@@ -5,6 +5,7 @@ import type { SynodError } from '../../../src/base/errors.ts';
 import { rateLimiter } from '../../../src/client/recipes/index.ts';
 import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
 import type { Host } from './host.ts';
+import { leaderFirst } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
 const test = suite('sim nodes: below the capacity');
@@ -39,10 +40,14 @@ for (const kind of ['propose', 'read'] as const)
     }));
 
 test('a first burst of large commands at a distance is served within two round trips', () =>
-  onCostlyNodes(async ({ network, around: { world } }, [leader]) => {
-    network.latency = () => 100;
-    // A link reports the least of its recent round trips.
-    await world.sleep(20_000);
+  onCostlyNodes(async (operator, hosts) => {
+    operator.network.latency = () => 100;
+    // A link remembers its earlier round trips.
+    for (const host of hosts) host.kill();
+    for (const host of hosts) host.start();
+    await operator.ready();
+    await operator.around.world.sleep(3000);
+    const [leader] = leaderFirst(hosts);
     await expectServed(leader, 1, (node) => node.propose('k', { ms: 0 }));
     const job = { ms: 0, padding: 'x'.repeat(10_000) };
     await expectServed(leader, 40, (node) => node.propose('k', job, { timeout: 450 }));
