@@ -95,6 +95,7 @@ export async function openNodeEndpoint(
       return combineStatuses([material?.status, { expiry: undefined, unusableFiles }]);
     },
     reloadTls: async () => await material?.reload(),
+    samples: () => (endpoint ?? resp).samples(),
     metrics: () => endpoint?.metrics() ?? renderMetrics(resp.samples()),
     suspend: (withinMs) => resp.suspend(withinMs),
     resume() {

@@ -6,6 +6,7 @@
  *   one node of several     lanes stay with the local replica, which forwards to the leader; each restart of its
  *                           worker creates a new route
  */
+import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/replica-faults.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { asRetryable, SynodError } from '../../base/errors.ts';
@@ -420,7 +421,7 @@ const DIVERGENCE_RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
 function describeDoubt(group: GroupId, remedy: string): SynodError {
   return new SynodError(
     'ERR_SYNOD_NONDETERMINISTIC',
-    `The replicas of shard ${group} differ, and no majority agrees with this one, so it answers no calls. ` +
+    `${DIFFERING_WORDS}of shard ${group} differ, and no majority agrees with this one, so it answers no calls. ` +
       `Start all members. ${remedy}`,
   );
 }
@@ -444,7 +445,7 @@ export function describeError(
       const culprit = `shard ${group}, replica ${status.errorMember}, at or below slot ${status.errorSlot}`;
       return new SynodError(
         'ERR_SYNOD_NONDETERMINISTIC',
-        `This replica has diverged: its results are not those of a majority (${culprit}), so it answers no reads ` +
+        `${DIVERGED_WORDS}: its results are not those of a majority (${culprit}), so it answers no reads ` +
           'and casts no votes. Its code, packages, locale or release of Node.js differ, or apply is not ' +
           `deterministic. ${SEE_SAFE_CODE} ${remedy}`,
       );
@@ -452,7 +453,7 @@ export function describeError(
     case GROUP_ERROR_FORKED:
       return new SynodError(
         'ERR_SYNOD_FORKED',
-        `The histories differ: this replica's log is not that of the other voters (${where}), so it answers no ` +
+        `${FORKED_WORDS}: this replica's log is not that of the other voters (${where}), so it answers no ` +
           'reads and casts no votes. Follow "The histories differ" in recovery.md.',
       );
     case GROUP_ERROR_LOG:

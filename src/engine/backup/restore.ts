@@ -8,6 +8,7 @@
 import { checkShardCount } from '../../api/transactions-option.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type Config, validateOptions } from '../../config/index.ts';
+import { invalidOption } from '../../coordinator/calls/validate.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';
 import { explainAllocation } from '../../platform/address-space.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
@@ -78,6 +79,9 @@ export interface Restored {
  * await restore('nightly.synod', './new-data', { shards: 8 });
  */
 export async function restore(file: string, directory: string, options: RestoreOptions = {}): Promise<Restored> {
+  if (typeof file !== 'string') throw invalidOption('file', file, 'the path of a backup');
+  if (typeof directory !== 'string') throw invalidOption('directory', directory, 'a path');
+  if (options === null) return restore(file, directory);
   const config = checkOptions(options);
   const reader = new BackupReader(file);
   try {

@@ -188,7 +188,7 @@ export class HttpServer {
 
   /** Returns the endpoint's counters as Prometheus text. */
   metrics(): string {
-    return renderMetrics(this.#samples());
+    return renderMetrics(this.samples());
   }
 
   /** The bound address, with the actual port if port 0 was requested. */
@@ -423,7 +423,7 @@ export class HttpServer {
     socket.resume();
   }
 
-  #samples(): Sample[] {
+  samples(): Sample[] {
     const requests = [...this.#requests].map(([key, value]) => {
       const [path, status] = key.split(' ') as [string, string];
       return { name: 'synod_endpoint_requests_total', labels: { path, status }, value };
