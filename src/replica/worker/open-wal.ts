@@ -26,7 +26,6 @@ import type { GroupDriver } from '../group/driver.ts';
 import { recoverLoss, recoverRecord } from '../group/recovery.ts';
 import { volumeWarning } from '../snapshot/volume.ts';
 import type { GroupBuilder } from './group-builder.ts';
-import type { GroupRunner } from './group-runner.ts';
 import type { HostedLog, WorkerData, WorkerMessage } from './protocol.ts';
 import { GroupScheduler } from './scheduler.ts';
 
@@ -80,9 +79,7 @@ export function* openHostedLog(
       'vote until it has recovered the rest from the other replicas.';
     post({ kind: 'warning', message });
   }
-  const groups: GroupRunner[] = [];
-  for (const group of hosted.groups)
-    groups.push(yield* builder.makeHost(group, drivers.get(group.groupId) as GroupDriver, log.log, hosted.log));
+  const groups = yield* builder.makeHosts(hosted, drivers, log.log);
   const reporter = builder.reporter.makeLogReporter(hosted);
   const host = new GroupScheduler(
     log.log,
