@@ -34,6 +34,7 @@ import { isResharding } from '../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
 import { checkServers, loadCredentials } from './check-servers.ts';
 import { checkMachine, locateMachine, machineValueOf, type WithMachine } from './machine-option.ts';
+import { withMachineShards } from './machine-shards.ts';
 import { startNodeMonitor } from './start-monitor.ts';
 import { type NodeStart, startNode } from './start-node.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
@@ -67,7 +68,10 @@ export async function openNode<M = unknown>(options: WithMachine<NodeOptions, M>
   await checkServers(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {
     const { material, pipedAccess } = await loadCredentials(config, hostThread.piped);
-    const opened = await openWithLayout(located, config, material, probes);
+    if (config.compileEarly) compileEarly();
+    const fitted = withMachineShards(located, config, await definitionOf(config.machine));
+    const planned = fitted === located ? config : pinNodePaths(validateNodeOptions(fitted));
+    const opened = await openWithLayout(fitted, planned, material, probes);
     return closeOnFailure(opened, () => serve(opened, probes, material, pipedAccess));
   });
   return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;
@@ -80,7 +84,6 @@ async function openWithLayout(
   material: TlsCertificates | undefined,
   probes: StartProbes,
 ): Promise<Node> {
-  if (given.compileEarly) compileEarly();
   if (!isDurable(given))
     return new Node(await startNode(given, { machine: await prepareMachine(given, true), material, probes }));
   const { directory } = given;

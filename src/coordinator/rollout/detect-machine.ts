@@ -5,6 +5,7 @@
  */
 import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
+import { ATOMIC_BYTE } from '../../api/atomic-protocol.ts';
 import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { KEYED } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
@@ -113,7 +114,7 @@ function* classifyCommands(segment: string): Generator<Detected> {
       // An upgrade command without a prefix proves that kv is the directory's only state machine. If kv ran alongside a
       // user machine (as its sidecar), every kv command would start with a prefix.
       if (op === KV_UPGRADE && isUpgrade(new Uint8Array(words.buffer).subarray(payload, payload + length))) yield 'kv';
-      else yield isKv ? 'kv-like' : op === KEYED ? 'keyed' : 'user';
+      else yield isKv ? 'kv-like' : op === KEYED || op === ATOMIC_BYTE ? 'keyed' : 'user';
     }
   }
 }
