@@ -58,7 +58,7 @@ prepare() {
   step "Node.js" node --version || finish
   step "system packages" install_packages "${packages[@]}"
   # The addon must build, and no test may be skipped for lack of it or of a compiler (test/native/required.test.ts).
-  export NATIVE=required
+  export NATIVE=required NATIVE_WARNINGS=error
   step "npm ci" npm ci || finish
   # Otherwise, several tests would compile it at the same time.
   step "addon of the tests" node dist/native/build.js --double || finish

@@ -18,6 +18,9 @@ import { packageRoot } from '../src/platform/module-url.ts';
 import { ADDON_NAME } from '../src/platform/os.ts';
 import { DARWIN_FLAGS, FLAGS, includeFolders, isUnit, listFiles, unitsFor } from './compile.ts';
 
+/** Only CI rejects warnings, because a user's newer compiler may find new ones. */
+const WARNINGS = process.env['NATIVE_WARNINGS'] === 'error' ? ['-Wall', '-Wextra', '-Werror'] : [];
+
 async function main(): Promise<void> {
   const root = packageRoot();
   const outcome = await buildAddon(chosenBuild(root, process.argv));
@@ -91,7 +94,9 @@ async function buildAddon({ root, target, units, inputs, flags }: Build): Promis
       isNewer(objects[i], [unit, ...headers]) ? [] : [{ unit, object: objects[i] }],
     );
     const folders = includes.map((path) => `-I${path}`);
-    errors = await eachProcessor(missing, ({ unit, object }) => make(compiler, object, [...folders, '-c', unit]));
+    errors = await eachProcessor(missing, ({ unit, object }) =>
+      make(compiler, object, [...folders, ...WARNINGS, '-c', unit]),
+    );
     if (errors === '') errors = await make(compiler, target, [...flags, ...objects]);
   }
   if (compiler === undefined || errors !== '') {
