@@ -31,7 +31,8 @@ test('machineOptions and cloned states are accepted, but class instances are not
       query() {},
       exportByKey: (state) => state.counts,
       importByKey: (state, key, count) => void state.counts.set(key, count),
-    }), { seeds: 1, machineOptions: { limits: [1] }, command: () => 'key' });
+    }), { seeds: 1, machineOptions: { limits: [1] }, command: () => 'key',
+      invariant: ({ options }) => assert.deepStrictEqual(options, { limits: [1] }) });
     await run(undefined);
     await assert.rejects(run(new (class Account {})()), /instance of Account/);
     port1.close();`;

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine, structured } from '../../../src/index.ts';
-import { openTestCluster } from '../../../src/testing/index.ts';
+import { openTestCluster, simulate } from '../../../src/testing/index.ts';
 
 const test = suite('testing/fake-dates');
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -51,6 +51,11 @@ test('the dates of a plain state survive a snapshot and a restart', async () => 
   await cluster.terminateWorker(0, 0);
   await cluster.propose('ann', new Date(2));
   assert.equal(await cluster.read('ann', null), [5, true]);
+});
+
+test('a simulation meets only real dates too', async () => {
+  const invariant = (state: Date[]): boolean => state.every(isReal);
+  assert.is((await simulate(diary, { seeds: 2, command: () => new Date(1), invariant })).rejected, 0);
 });
 
 test('the commands of a burst share their replacements of the globals', async () => {
