@@ -79,6 +79,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: "runs the manual's examples uncompiled on Node.js 24 and 26; needs micromamba",
     command: ['platforms/installed/examples.js'],
   },
+  shop: {
+    summary: 'runs the example project from the tarball, in a browser',
+    command: ['platforms/installed/shop.js'],
+  },
   git: { summary: 'installs from a git URL with npm, pnpm and Yarn', command: ['platforms/installed/from-git.js'] },
   ecosystem: {
     summary: 'runs the adapters against the libraries that they serve',

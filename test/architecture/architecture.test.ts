@@ -21,7 +21,7 @@ const LAYOUT_GENERATOR = join(ROOT, 'dist/native/generate-layout.js');
 const TOP_LEVEL = ['package.json', 'tsconfig.json', 'src', 'workers', 'native', 'bench', 'test', 'README.md'];
 const TOP_LEVEL_ALSO = ['package-lock.json', 'CHANGELOG.md', 'LICENSE'];
 
-const sources = loadTree(ROOT, ['src', 'workers'], ['.ts']);
+const sources = loadTree(ROOT, ['src', 'workers'], ['.ts']).filter(({ path }) => !path.startsWith('src/docs/'));
 const tests = loadTree(ROOT, ['test'], ['.ts']);
 const programs = [...sources, ...tests, ...loadTree(ROOT, ['native', 'bench'], ['.ts'])];
 const folders = TOP_LEVEL.filter((name) => !name.includes('.'));

@@ -4,10 +4,9 @@
  * scratch project. Pass a directory to keep that project between runs.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { installTarball } from '../../support/tarball.ts';
 import { ROOT } from '../installed/kit.ts';
 
 const [kept] = process.argv.slice(2);
@@ -19,11 +18,6 @@ cpSync(join(ROOT, 'test/platforms/ecosystem'), project, { recursive: true });
 const isInstalled = existsSync(join(project, 'node_modules')) || run('npm', 'ci', '--ignore-scripts');
 const link = join(project, 'node_modules/synod');
 if (isInstalled && !existsSync(link)) symlinkSync(ROOT, link);
-// The complete service runs from the tarball.
-const packed = join(project, 'packed');
-rmSync(packed, { recursive: true, force: true });
-mkdirSync(packed);
-installTarball(packed);
 const results = isInstalled
   ? [
       run('npx', 'vitest', 'run', '--no-file-parallelism'),
