@@ -65,7 +65,7 @@ function goodputCells(row: Row): string[] {
     'ten times the capacity',
     `${rounded(share * Number(row.opsPerSecond))}/s`,
     '',
-    `${timesText(share)} the closed-loop rate`,
+    `${timesText(share)} the capacity`,
   ];
 }
 

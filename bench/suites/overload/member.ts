@@ -98,6 +98,7 @@ function rateOf(count: () => number, ms: number, finish?: () => Promise<unknown>
 }
 
 const tasks = {
+  workers: (): number => handle.status?.().workers.length ?? 1,
   ballots: (): string => String(handle.status?.().shards.map(({ ballot }) => ballot)),
 
   /** Returns once a call has succeeded, and so the backlog of an earlier load has gone. */

@@ -1,6 +1,6 @@
 /**
- * Goodput against offered load, on three node processes with default settings. A case first measures the capacity with
- * callers that wait for their answers. Calls then arrive at fixed multiples of it, whatever their outcome.
+ * Goodput against offered load, on three node processes with default settings. The capacity of costly calls follows from
+ * their cost, and that of puts is measured with callers that wait for their answers. Calls then arrive at fixed multiples of it, whatever their outcome.
  *
  *   at<percent>Goodput    the calls that succeed, as a share of the capacity
  *   at<percent>Unknown    the share of the calls whose outcome is unknown
@@ -28,12 +28,14 @@ interface Load {
   callers: number[];
   /** The calls in flight per process that reach the capacity. */
   inFlight: number;
+  /** The calls per second that their cost allows with one worker. Callers that wait stay well below it. */
+  ceiling?: number;
 }
 
 const LOADS: Readonly<Record<string, Load>> = {
-  'costly-commands': { call: 'command', callers: [0, 1], inFlight: 32 },
-  'costly-queries': { call: 'query', callers: [0, 1], inFlight: 32 },
-  'costly-remote': { call: 'command', callers: [NODES], inFlight: 64 },
+  'costly-commands': { call: 'command', callers: [0, 1], inFlight: 32, ceiling: 1000 / COST_MS },
+  'costly-queries': { call: 'query', callers: [0, 1], inFlight: 32, ceiling: 2000 / COST_MS },
+  'costly-remote': { call: 'command', callers: [NODES], inFlight: 64, ceiling: 1000 / COST_MS },
   'small-puts': { call: 'put', callers: [0, 1], inFlight: 2048 },
 };
 
@@ -81,7 +83,8 @@ async function measure(load: Load, dist: URL, { settings, scratch }: Context, st
   const ms = 1000 * settings.seconds;
   await ask('recover');
   if (!settings.smoke) await ask('saturate', inFlight, ms);
-  const capacity = sum(await ask('saturate', inFlight, ms));
+  const workers = (await members[0](['workers']))[0] as number;
+  const capacity = load.ceiling === undefined ? sum(await ask('saturate', inFlight, ms)) : workers * load.ceiling;
   const figures: Figures = { operation: 'calls', opsPerSecond: capacity, replicas: NODES };
   let elections = 0;
   for (const percent of settings.smoke ? SMOKE_PERCENTS : PERCENTS) {

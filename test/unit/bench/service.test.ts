@@ -59,7 +59,7 @@ test("the README's table has peak rates, the service, distance and overload, and
     '| lanes | 2,000/s | 2 ms | 0.50 × Redis |',
   ]);
   assert.is(lines.at(-3), '| transaction | 1.06 round trips | 64 ms | etcd takes 2.05 |');
-  assert.is(lines.at(-1), '| ten times the capacity | 1,800/s | | 0.90 × the closed-loop rate |');
+  assert.is(lines.at(-1), '| ten times the capacity | 1,800/s | | 0.90 × the capacity |');
   assert.throws(() => readmeTable(rows.slice(1)), /lack headline\/lanes/);
   const names = [...HEADLINE_CASES, ...SERVICE_CASES]
     .map(({ name }) => name)
