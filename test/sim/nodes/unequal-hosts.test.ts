@@ -15,10 +15,11 @@ const test = suite('sim nodes: unequal hosts');
 const LOAD_MS = 15_000;
 const KEYS = seedsFrom(0, 12).map((number) => `key-${number}`);
 const SHAPES = [
+  { costMs: 15, callers: 24, shards: 2 },
   { costMs: 40, callers: 8, shards: 4 },
   { costMs: 5, callers: 100, shards: 1 },
   { costMs: 10, callers: 24, shards: 8 },
-].slice(0, effort(1, 3));
+].slice(0, effort(1, 4));
 
 function expectWithin(value: number, least: number, most: number, what: string): void {
   assert.ok(value >= least && value <= most, `${what} is ${value}, and should be between ${least} and ${most}`);
