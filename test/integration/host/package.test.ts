@@ -38,7 +38,10 @@ test("the README's programs and a Redis script run from the packed tarball", () 
     const options = { cwd: home, encoding: 'utf8', timeout: EXAMPLE_MS } as const;
     // The first program also runs over its own directory, and the last one reshards that directory.
     for (const [, text, name] of [programs[0], ...programs])
-      assert.is(execFileSync(process.execPath, [name], options), `${/console\.log\(.*\/\/ (.*)/.exec(text)?.[1]}\n`);
+      assert.is(
+        execFileSync(process.execPath, [name], options),
+        [...text.matchAll(/console\.log\(.*\/\/ (.*\n)/g)].map(([, line]) => line).join(''),
+      );
     writeFileSync(join(home, 'script.mjs'), SCRIPT_EXAMPLE);
     assert.is(execFileSync(process.execPath, ['script.mjs'], options), ':42\r\n');
   } finally {
