@@ -52,7 +52,7 @@ function costlyMachine({ dist, costMs }: MemberPlan): string {
 interface Handle {
   propose(key: string, command: object, options: object): Promise<unknown>;
   read(key: string, query: object, options: object): Promise<unknown>;
-  status?(): { shards: readonly { ballot: number }[] };
+  status?(): { shards: readonly { ballot: number }[]; workers: readonly unknown[] };
 }
 
 async function open(plan: MemberPlan): Promise<{ handle: Handle; call(timeout: number): Promise<unknown> }> {
