@@ -17,7 +17,7 @@ export interface MediumControls {
   mediumReset(): void;
   /** Selects the io_uring implementation for logs that are opened later. */
   mediumUring(mode: 'real' | 'refused' | 'fake' | 'old'): void;
-  /** Makes the nth call of that name fail with `errno`. With -1, the call does only half of its work. */
+  /** Makes the nth call of that name fail, or every one if `nth` is 0. With `errno` -1, it does half of its work. */
   mediumFail(call: string, nth: number, errno: number): void;
   /** How often each call was made since the last reset. */
   mediumCalls(): Record<string, number>;

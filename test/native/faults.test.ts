@@ -21,7 +21,7 @@ import { effort } from '../support/effort.ts';
 import { type DoubleBinding, loadDouble } from './double.ts';
 import { makeSparse, nativeVariants, readBlock, SPARES, type Variant } from './log-bench.ts';
 
-const { EAGAIN, EBADF, EINTR, EIO, ENOMEM, ENOSPC, EOPNOTSUPP, EPERM } = constants.errno;
+const { EAGAIN, EBADF, EINTR, EIO, ENOMEM, ENOSPC, ENOSYS, EOPNOTSUPP, EPERM } = constants.errno;
 /** Makes a call do only half of its work. */
 const SHORT = -1;
 const CHUNKS = 2;
@@ -163,7 +163,7 @@ function errnosOf(call: string): number[] {
   if (call === 'uring_enter') return [EINTR, EAGAIN, EBADF];
   if (call.startsWith('uring_write')) return [EIO, EAGAIN, SHORT];
   if (call.startsWith('pwrite')) return [EIO, ENOSPC, EINTR, SHORT];
-  if (call.startsWith('fallocate')) return [ENOSPC, EOPNOTSUPP];
+  if (call.startsWith('fallocate')) return [ENOSPC, EOPNOTSUPP, ENOSYS, EINTR];
   if (call.startsWith('mmap')) return [ENOMEM, EIO];
   if (call.startsWith('open')) return [EIO, ENOSPC];
   return [EIO];
@@ -192,7 +192,7 @@ function testFaults(medium: DoubleBinding, variant: Variant): void {
             isWhole || faulty.errno !== 0 || faulty.thrown.length > 0,
             `something is missing, silently: ${where}`,
           );
-          if (errno === SHORT || errno === EINTR || errno === EAGAIN || errno === EOPNOTSUPP) {
+          if ([SHORT, EINTR, EAGAIN, EOPNOTSUPP, ENOSYS].includes(errno)) {
             assert.ok(isWhole && faulty.thrown.length === 0, `goes on: ${where}`);
           }
           if (errno === EIO && ['pwrite:seg', 'uring_write:seg', 'fdatasync:seg'].includes(call)) {

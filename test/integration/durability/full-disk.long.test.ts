@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { loadDouble } from '../../native/double.ts';
 import type { FullDiskReport } from './full-disk-child.ts';
 import type { FullNodeReport } from './full-node-child.ts';
 
@@ -58,6 +59,17 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
     assert.equal(report, ['start 0', 'start 1', 'ERR_SYNOD_DISK_FULL']);
   });
 }
+
+if (canMount && loadDouble() !== undefined)
+  test('two growths leave the headroom even without fallocate, and a retry does not count its space twice', () => {
+    const one = ['grown', 'refused at once'];
+    assert.equal(runOnVolume('headroom-child', '64m', 'buffered'), {
+      interrupted: one,
+      unsupported: one,
+      unimplemented: one,
+      retried: ['refused late', 'grown'],
+    });
+  });
 
 if (canMount)
   test('a single node with a full disk rejects calls immediately, and recovers once space is freed', () => {

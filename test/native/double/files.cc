@@ -49,6 +49,7 @@ std::string kindOf(const std::string& path, int64_t offset) {
 int Medium::faultOf(const std::string& call) {
   calls[call] += 1;
   const auto found = faults.find(call);
+  if (found != faults.end() && found->second.nth == 0) return found->second.error;
   if (found == faults.end() || --found->second.nth != 0) return 0;
   const int error = found->second.error;
   faults.erase(found);
