@@ -58,6 +58,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'upgrades an earlier build node by node under load',
     command: ['integration/compatibility/rolling-upgrade-main.js'],
   },
+  'round-trip': {
+    summary: 'takes directories from an earlier build to this one and back, with kills',
+    command: ['integration/compatibility/round-trip-main.js'],
+  },
   compare: {
     summary: 'runs the same concurrent programs on an earlier build and on this one',
     command: ['integration/compatibility/compare-main.js'],
