@@ -218,10 +218,14 @@ function openSnapshotReader(
   );
 }
 
-/** Creates and starts a coordinator. If a step fails, all threads are stopped and the directory is unlocked. */
+/**
+ * Creates and starts a coordinator. `check` runs once the workers have recovered, before they do anything else. If a step
+ * fails, all threads are stopped and the directory is unlocked.
+ */
 export async function startCoordinator<Started extends Pick<Coordinator, 'start' | 'close'>>(
   directory: { settle(short: readonly number[]): void; release(): void },
   make: () => Started,
+  check?: (coordinator: Started) => void,
 ): Promise<Started> {
   let coordinator: Started;
   try {
@@ -230,7 +234,12 @@ export async function startCoordinator<Started extends Pick<Coordinator, 'start'
     directory.release();
     throw explainAllocation(error);
   }
-  return closeOnFailure(coordinator, () => coordinator.start((short) => directory.settle(short)));
+  return closeOnFailure(coordinator, () =>
+    coordinator.start((short) => {
+      directory.settle(short);
+      check?.(coordinator);
+    }),
+  );
 }
 
 /** Runs further steps of opening, and closes `opened` if one fails. */

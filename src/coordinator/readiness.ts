@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ShardStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
+import { JEST_ADVICE } from '../storage/snapshot/file-store.ts';
 import { listOf } from './availability.ts';
 import { closed } from './calls/errors.ts';
 import type { Coordinator, NodeCoordinator } from './coordinator.ts';
@@ -10,16 +11,26 @@ import { HERE } from './peers.ts';
 /** Waits until every shard has a leader and has switched to the machine's version. */
 export async function awaitLeaders(cluster: Coordinator): Promise<void> {
   const { config } = cluster;
+  const withoutImage = replicasByShard(cluster, 'withoutImage');
+  checkRepairable(cluster, withoutImage);
   let deadline = performance.now() + config.startTimeoutMs;
-  // A migration may take any time. Meanwhile its slot is chosen but not applied.
+  // A migration may take any time. Meanwhile its slot is chosen but not applied. So are the slots of a replica that
+  // waits for a snapshot, which may never come.
   const isMigrating = ({ shard, replicas }: ShardStatus): boolean =>
     cluster.rollout?.isSwitching(shard) === true &&
-    replicas.some(({ error, commitWatermark, appliedWatermark }) => error === 0 && commitWatermark > appliedWatermark);
+    replicas.some(
+      ({ error, commitWatermark, appliedWatermark }, replica) =>
+        error === 0 &&
+        commitWatermark > appliedWatermark &&
+        (appliedWatermark > 0 || withoutImage.get(shard)?.includes(replica) !== true),
+    );
   const isPending = ({ shard, leader, error }: ShardStatus): boolean =>
     error === undefined && (leader < 0 || cluster.rollout?.isSwitching(shard) === true);
   for (let { shards } = cluster.status(); shards.some(isPending); { shards } = cluster.status()) {
     if (shards.some(isMigrating)) deadline = performance.now() + config.startTimeoutMs;
     if (performance.now() > deadline) {
+      for (const [shard, replicas] of withoutImage)
+        if (shards[shard].leader < 0) throw noSnapshot(cluster, shard, replicas);
       throw new SynodError(
         'ERR_SYNOD_NO_LEADER',
         `A shard elected no leader within startTimeoutMs (${config.startTimeoutMs}). Pass a logger to see the workers' warnings.`,
@@ -27,6 +38,35 @@ export async function awaitLeaders(cluster: Coordinator): Promise<void> {
     }
     await cluster.calls.nextWake();
   }
+}
+
+/** Lists, for each affected shard, the replicas that reported this lack when they started. */
+function replicasByShard({ workers }: Coordinator, lack: 'withoutImage' | 'withoutVotes'): Map<number, number[]> {
+  const found = new Map<number, number[]>();
+  for (const { replica, ready } of workers.slots)
+    for (const shard of ready?.[lack] ?? []) found.set(shard, [...(found.get(shard) ?? []), replica]);
+  return found;
+}
+
+/** Throws if the replicas of a shard would wait for each other forever. */
+function checkRepairable(cluster: Coordinator, withoutImage: ReadonlyMap<number, readonly number[]>): void {
+  const count = cluster.topology.hosted.length;
+  for (const [shard, replicas] of withoutImage)
+    if (replicas.length === count) throw noSnapshot(cluster, shard, replicas);
+  for (const [shard, replicas] of replicasByShard(cluster, 'withoutVotes')) {
+    if (2 * replicas.length < count) continue;
+    throw new SynodError(
+      'ERR_SYNOD_LOG_DAMAGED',
+      `The log of shard ${shard} in ${cluster.config.directory} is damaged at ${listOf('replica', replicas)}, so no majority has every acknowledged command. Restore a copy of the directory, or a backup.`,
+    );
+  }
+}
+
+function noSnapshot({ config }: Coordinator, shard: number, replicas: readonly number[]): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_SNAPSHOT_DAMAGED',
+    `The log of shard ${shard} in ${config.directory} was truncated, and no snapshot covers the missing slots at ${listOf('replica', replicas)}. Restore the snapshot files, or a backup. ${JEST_ADVICE}`,
+  );
 }
 
 /**

@@ -46,7 +46,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'storage/wal/recovery',
-    'if (segments[0].header?.hasLostState === true)\n            this.#onStateLost();',
+    'this.#onStateLost();',
     '',
     'recovery ignores the flag that records a loss of state (S12)',
     ['unit/storage/wal/open.test'],

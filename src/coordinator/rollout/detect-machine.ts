@@ -19,7 +19,7 @@ import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import { BATCH_HEADER_BYTES, COMMAND_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_COMMAND } from '../../rings/layout.ts';
 import { STATE_FOLDERS } from '../../storage/datadir/spare-state.ts';
-import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
+import { listSnapshots, openSnapshotFile, snapshotPath } from '../../storage/snapshot/file-store.ts';
 import { readSnapshot, readSnapshotName } from '../../storage/snapshot/format.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
 
@@ -64,7 +64,7 @@ export const isKvHead = (head: Uint8Array): boolean =>
 function detectInSnapshot(folder: string): Detected {
   const newest = listSnapshots(folder).at(-1);
   if (newest === undefined) return 'nothing';
-  const source = openSnapshotFile(join(folder, snapshotFileName(newest)));
+  const source = openSnapshotFile(snapshotPath(folder, newest));
   try {
     const name = readSnapshotName(source);
     if (name === undefined) return 'unknown';

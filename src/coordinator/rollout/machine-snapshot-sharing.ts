@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { syncDirectory, syncFile } from '../../platform/sync-path.ts';
 import { makeDirectory } from '../../storage/datadir/files.ts';
 import { readDivergence } from '../../storage/snapshot/divergence-file.ts';
-import { listSnapshots, snapshotFileName } from '../../storage/snapshot/file-store.ts';
+import { listSnapshots, snapshotFileName, snapshotPath } from '../../storage/snapshot/file-store.ts';
 
 /**
  * Copies each shard's newest snapshot to the replicas that lack it. `dataDirs` are the replicas' snapshot directories,
@@ -24,7 +24,8 @@ export function shareNewestSnapshots(dataDirs: readonly string[], shards: number
       const trusted = folders.map((folder, replica) => (readDivergence(folder) === undefined ? newest[replica] : 0));
       const watermark = Math.max(...trusted);
       for (const [replica, folder] of folders.entries())
-        if (newest[replica] < watermark) copy(folders[trusted.indexOf(watermark)], folder, snapshotFileName(watermark));
+        if (newest[replica] < watermark)
+          copy(snapshotPath(folders[trusted.indexOf(watermark)], watermark), folder, snapshotFileName(watermark));
     }
     return undefined;
   } catch (error) {
@@ -36,7 +37,7 @@ function copy(from: string, to: string, name: string): void {
   const temporary = join(to, `${name}.0.tmp`);
   makeDirectory(to);
   try {
-    copyFileSync(join(from, name), temporary);
+    copyFileSync(from, temporary);
     syncFile(temporary);
     renameSync(temporary, join(to, name));
   } finally {

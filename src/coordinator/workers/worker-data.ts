@@ -136,6 +136,7 @@ export class WorkerDataFactory {
         hasLostState: this.directories.hasLostState(replica),
         isUnverified: this.directories.isUnverified(replica),
         isRolledBack: this.directories.isRolledBack?.(replica) === true,
+        beginsWithSnapshots: this.directories.beginsWithSnapshots === true,
         end: this.directories.endOf(replica, logNumber),
       },
       groups: groupsOfLog(logNumber, logs, this.config.shards).map((groupId) => ({

@@ -30,11 +30,14 @@ import { LogChain } from '../../replica/group/log-chain.ts';
 import { type Checkpoint, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
 import { ReplayCheck } from '../../replica/worker/replay-check.ts';
+import { checkFirstSnapshot, nodeBeginsWithSnapshots } from '../../storage/datadir/missing-files.ts';
 import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
-import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
+import { readLogEnds } from '../../storage/datadir/stamp-file.ts';
+import { listSnapshots, openSnapshotFile, snapshotPath } from '../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, readSnapshotChain, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
+import type { RecordVisitor } from '../../storage/wal/segment-scan.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
 
@@ -149,9 +152,10 @@ export class OfflineReplica {
       this.#shards[group] = records;
       here.push(records);
     }
-    const { damage } = recoverWal(log, { clusterId, nodeId, logNumber }, this.#checksum(), (record) =>
-      recoverRecord(this.#of(record.group), record),
-    );
+    const identity = { clusterId, nodeId, logNumber };
+    const visit: RecordVisitor = (record) => recoverRecord(this.#of(record.group), record);
+    const expected = { end: readLogEnds(directory)[logNumber], groups: here.map(({ groupId }) => groupId) };
+    const { damage } = recoverWal(log, identity, this.#checksum(), visit, undefined, undefined, undefined, expected);
     if (damage !== undefined) this.damages.push(damageText(damage));
     for (const { groupId, replica, chain, index } of here) {
       const { truncationPoint, commitWatermark } = replica.state;
@@ -220,7 +224,7 @@ export class OfflineReplica {
   historyOf(group: GroupId): LogChain {
     const { chain } = this.#of(group);
     for (const watermark of listSnapshots(this.#snapshots(group)).toReversed()) {
-      const source = openSnapshotFile(join(this.#snapshots(group), snapshotFileName(watermark)));
+      const source = openSnapshotFile(snapshotPath(this.#snapshots(group), watermark));
       try {
         for (const _chunk of readSnapshot(source, { clusterId: this.home.clusterId, group, watermark }, this.#crc));
         chain.continueFrom(watermark, readSnapshotChain(source));
@@ -253,6 +257,8 @@ export class OfflineReplica {
     const shard = this.#of(group);
     const chosen = this.chosenIn(group);
     const copies = this.#voting(group, others);
+    const { directory } = this.home;
+    if (chosen === 0 && nodeBeginsWithSnapshots(directory)) checkFirstSnapshot(join(directory, 'snapshots'), group);
     const found = listSnapshots(this.#snapshots(group)).filter((slot) => slot <= end);
     for (const from of [...found.reverse(), 0 as Slot]) {
       if (!shard.index.holds(from, Math.min(end, chosen) as Slot)) continue;
@@ -291,7 +297,7 @@ export class OfflineReplica {
    * snapshot.
    */
   *#restore(applier: Applier, group: GroupId, watermark: Slot): Generator<void, boolean> {
-    const source = openSnapshotFile(join(this.#snapshots(group), snapshotFileName(watermark)));
+    const source = openSnapshotFile(snapshotPath(this.#snapshots(group), watermark));
     try {
       const name = { clusterId: this.home.clusterId, group, watermark };
       yield* applier.restore(readSnapshot(source, name, this.#crc));

@@ -8,9 +8,12 @@ import type { Checksum } from '../../base/crc32c.ts';
 import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
+import type { ReplicaView } from '../../paxos/replica-view.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { measureVolume } from '../../platform/free-space.ts';
 import { WakeupBitmap } from '../../rings/wakeup-bitmap.ts';
+import { checkFirstSnapshot } from '../../storage/datadir/missing-files.ts';
+import { ExtentFile } from '../../storage/wal/extent.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { MemoryChunks } from '../../storage/wal/memory-chunks.ts';
 import { MemoryWal, recoverVolatileLog } from '../../storage/wal/memory-wal.ts';
@@ -44,6 +47,9 @@ export interface OpenedLog {
    * back.
    */
   isShort: boolean;
+  /** See the worker's 'ready' message. */
+  withoutImage: GroupId[];
+  withoutVotes: GroupId[];
   close(): void;
 }
 
@@ -71,15 +77,24 @@ export function* openHostedLog(
   for (const group of hosted.groups) drivers.set(group.groupId, builder.makeDriver(group));
   const log = recover(data, hosted, opened, binding, builder, drivers);
   const { isUnverified, isRolledBack = false, end = 0 } = hosted.log;
-  const isShort = log.endPosition < end;
+  const isShort = log.damage === undefined && log.endPosition < end;
   if (isUnverified || isShort) for (const { replica } of drivers.values()) replica.recovery.unverified(isRolledBack);
   if (log.damage !== undefined) {
     const message =
       `${damageText(log.damage)}. Replica ${data.memberIndex} keeps the records before the damage, and does not ` +
-      'vote until it has recovered the rest from the other replicas.';
+      'vote until it has recovered the rest from the other replicas. If most of them are damaged too, ' +
+      'restore a backup, or run synod recover on a node.';
     post({ kind: 'warning', message });
   }
   const groups = yield* builder.makeHosts(hosted, drivers, log.log);
+  const groupsWhere = (holds: (state: ReplicaView) => boolean): GroupId[] =>
+    [...drivers.values()].filter(({ replica }) => holds(replica.state)).map(({ groupId }) => groupId);
+  if (hosted.log.beginsWithSnapshots === true) {
+    for (const group of groupsWhere(({ commitWatermark, voting }) => commitWatermark === 0 && voting !== 'lost'))
+      checkFirstSnapshot(data.snapshots.directory, group);
+  }
+  const withoutImage = groupsWhere(({ lacksImage }) => lacksImage);
+  const withoutVotes = groupsWhere(({ voting }) => voting === 'lost');
   const reporter = builder.reporter.makeLogReporter(hosted);
   const host = new GroupScheduler(
     log.log,
@@ -90,7 +105,7 @@ export function* openHostedLog(
     new WakeupBitmap(data.block),
     data.shards,
   );
-  return { host, opened, log, isShort, close: () => opened.device.close() };
+  return { host, opened, log, isShort, withoutImage, withoutVotes, close: () => opened.device.close() };
 }
 
 function recover(
@@ -114,6 +129,9 @@ function recover(
       groupIds: new Set(groups.map(({ groupId }) => groupId)),
       mayRejoin: data.memberCount >= REJOIN_MEMBERS_MIN,
       hasLostState: log.hasLostState,
+      end: log.end,
+      // One of two voters cannot rejoin, but the other has every acknowledged command.
+      mayBeShort: data.memberCount === 2 && (log.end ?? 0) > 0,
     },
     {
       onRecord: (record) => recoverRecord(drivers.get(record.group) as GroupDriver, record),
@@ -152,6 +170,8 @@ export function readyMessage(logs: readonly OpenedLog[], native: boolean): Worke
     recoveredRecords: sum((log) => log.recoveredRecords),
     recoveredBytes: sum((log) => log.recoveredBytes),
     isShort: logs.some(({ isShort }) => isShort),
+    withoutImage: logs.flatMap(({ withoutImage }) => withoutImage),
+    withoutVotes: logs.flatMap(({ withoutVotes }) => withoutVotes),
   };
 }
 
@@ -172,6 +192,10 @@ export interface WorkerLogOptions {
   mayRejoin: boolean;
   /** True if this replica's data directory is known to have been lost or rolled back to an older copy. */
   hasLostState: boolean;
+  /** The position at which the WAL ended at a clean shutdown, if that is known. */
+  end?: number | undefined;
+  /** True if the caller treats a WAL that ends before `end` as a copy. Otherwise it is damaged (rule T18). */
+  mayBeShort?: boolean;
 }
 
 export interface WorkerLog {
@@ -236,7 +260,12 @@ function openDurable(
   visitor: (record: RecoveredRecord) => void,
   listener: LogListener,
 ): WorkerLog {
+  const extent = new ExtentFile(options.directory);
+  const mayBeShort = options.hasLostState || options.mayBeShort === true;
+  if (mayBeShort) extent.clear();
   const { log, recovery } = openWal({
+    extent,
+    expected: { end: mayBeShort ? 0 : options.end, groups: options.groupIds },
     device: options.device,
     reader: new FileSegmentReader(options.directory),
     reserve: new StartReserve(options.directory),

@@ -6,6 +6,7 @@ import { open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
 import { dataFileMode } from '../../platform/private-files.ts';
+import { formatChecked } from './checked-json.ts';
 import { writeDurably } from './files.ts';
 
 /** Produces the content from the descriptor of the new file. */
@@ -49,7 +50,7 @@ async function writeBeside<T extends object>(path: string, mode: number, content
   const file = await open(path, 'w', mode);
   try {
     const content = contentOf(file.fd);
-    await file.writeFile(`${JSON.stringify(content)}\n`);
+    await file.writeFile(formatChecked(content));
     await file.sync();
     return content;
   } finally {

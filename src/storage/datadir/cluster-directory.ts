@@ -29,8 +29,9 @@ import {
 } from './files.ts';
 import { installStage, removeStages } from './generation-switch.ts';
 import { type HeldDirectory, lockDirectory } from './lock.ts';
+import { checkFirstSnapshot, checkLogEnds } from './missing-files.ts';
 import type { ReplicaDirectories } from './replica-directories.ts';
-import { forgetRestored, readRestored, shareState } from './restored-directory.ts';
+import { forgetRestored, readRestored, shareState, wasRestored } from './restored-directory.ts';
 import { type Origin, REPLICA_STAMP, StampStore, timeOf } from './stamp-file.ts';
 import { readCounted, writeCounted } from './start-count.ts';
 import { completeShape } from './stored-formats.ts';
@@ -123,6 +124,10 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
     const cluster = readOrMakeCluster(config);
     const boots = cluster.settledBoots + 1;
     const losses = findLosses(config, cluster);
+    checkLogEnds(
+      Array.from({ length: cluster.replicas }, (_, replica) => replicaDirectoryOf(config.directory, replica)),
+      cluster.logs,
+    );
     const identities = Array.from({ length: cluster.replicas }, (_, replica) =>
       boot(config.directory, cluster, replica, boots, losses.get(replica) === 'lost'),
     );
@@ -135,16 +140,18 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
           REPLICA_STAMP,
         ),
     );
+    for (const [replica, { isForgotten }] of identities.entries()) if (isForgotten) stamps[replica].forgetEnds();
     const warnings = copyWarnings(stamps);
     return {
       clusterId: cluster.clusterId,
       logs: cluster.logs,
       routesByTag: cluster.routesByTag,
+      beginsWithSnapshots: cluster.generation !== undefined || wasRestored(config.directory),
       logDirectory: (replica, log) => join(config.directory, `replica-${replica}`, `log-${log}`),
       snapshotDirectory: (replica) => join(config.directory, `replica-${replica}`, 'snapshots'),
       hasLostState: (replica) => identities[replica]?.isForgotten === true,
       isUnverified: (replica) => stamps[replica]?.isUnverified === true,
-      endOf: (replica, log) => (losses.get(replica) === 'lost' ? 0 : (stamps[replica]?.endOf(log) ?? 0)),
+      endOf: (replica, log) => stamps[replica]?.endOf(log) ?? 0,
       trust: (replica) => stamps[replica]?.settle(),
       warnings,
       settle: (short = []) => {
@@ -285,6 +292,12 @@ function readOrMakeCluster(config: StoredConfig): ClusterFile {
 function makeCluster(config: StoredConfig, path: string): ClusterFile {
   checkIsNoMember(config.directory);
   const restored = readRestored(config.directory, config.shards);
+  const snapshots = join(config.directory, 'snapshots');
+  if (restored !== undefined) for (let shard = 0; shard < config.shards; shard++) checkFirstSnapshot(snapshots, shard);
+  else if (existsSync(join(snapshots, 'group-0')))
+    throw mismatch(
+      `${config.directory} holds snapshots, but restored.json is missing. Restore the backup again into a new directory.`,
+    );
   const cluster = {
     format: FORMAT,
     clusterId: restored?.clusterId ?? mintId(),

@@ -21,6 +21,7 @@ import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import { syncDirectory } from '../../platform/sync-path.ts';
+import { formatChecked, parseChecked } from './checked-json.ts';
 import { explainDenial } from './ownership.ts';
 
 /** Returns a random positive integer below 2^53, for use as an id such as a cluster id. */
@@ -67,7 +68,7 @@ export function mismatch(message: string): SynodError {
 
 export function readJson<T>(path: string): T {
   try {
-    return JSON.parse(readFileSync(path, 'utf8')) as T;
+    return parseChecked<T>(readFileSync(path, 'utf8'));
   } catch (cause) {
     throw (
       explainDenial(path, cause, dirname(path)) ??
@@ -84,10 +85,7 @@ export function writeDurably(directory: string, path: string, content: object | 
   try {
     const descriptor = createTemporary(path);
     try {
-      writeWhole(
-        descriptor,
-        Buffer.from(`${JSON.stringify(typeof content === 'function' ? content(descriptor) : content)}\n`),
-      );
+      writeWhole(descriptor, Buffer.from(formatChecked(typeof content === 'function' ? content(descriptor) : content)));
       fsyncSync(descriptor);
     } finally {
       closeSync(descriptor);

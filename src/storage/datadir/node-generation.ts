@@ -62,7 +62,7 @@ export function finishGeneration(directory: string): void {
   if (stored?.isInstalling !== true) return;
   const { isInstalling: _isInstalling, ...file } = stored;
   if (!installStage(directory, file.clusterId, file.logs, { keepsStamp: true })) throw lostBuild(directory);
-  write(directory, file);
+  write(directory, { ...file, isResharded: true });
   removeStages(directory);
 }
 

@@ -201,6 +201,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
     this.#store = new AtomicJsonFile<NodeFile>(path);
     this.#store.write(file);
     this.#stamp = new StampStore(directory, file.boots, origin);
+    if (file.isForgotten || !file.isSettled) this.#stamp.forgetEnds();
     this.#unverifiedReason = describeUnverified(this.#stamp, file.nodeId);
     forgetReplica(directory);
   }
@@ -421,7 +422,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
   }
 
   endOf(log: number): number {
-    return this.hasLostState ? 0 : this.#stamp.endOf(log);
+    return this.#stamp.endOf(log);
   }
 
   settle(short: readonly number[] = []): void {

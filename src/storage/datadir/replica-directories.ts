@@ -3,6 +3,7 @@
  * cluster and the directory of a single node.
  */
 import type { LockOwner } from './lock-heartbeat.ts';
+import { nodeBeginsWithSnapshots } from './missing-files.ts';
 import type { OpenedNodeDirectory } from './node-metadata.ts';
 
 /**
@@ -18,6 +19,8 @@ export interface ReplicaDirectories {
   startId?: string;
   /** True if a key's hash tag selects its shard. False for directories created before Synod supported hash tags. */
   routesByTag: boolean;
+  /** True if a restore or a resharding gave these replicas a snapshot of every shard. */
+  beginsWithSnapshots?: boolean;
   logDirectory(replica: number, log: number): string;
   snapshotDirectory(replica: number): string;
   /**
@@ -54,6 +57,7 @@ export function replicaOfNode(directory: OpenedNodeDirectory): ReplicaDirectorie
     clusterId: directory.clusterId,
     startId: `${directory.incarnation} ${directory.boots} ${directory.starts.at(-1)?.mark}`,
     routesByTag: directory.routesByTag === true,
+    beginsWithSnapshots: directory.dataDir !== undefined && nodeBeginsWithSnapshots(directory.dataDir),
     logDirectory: (_replica, log) => directory.logDirectory(log),
     snapshotDirectory: () => directory.snapshotDirectory,
     hasLostState: () => directory.hasLostState,

@@ -55,6 +55,11 @@ export function isRestored(directory: string): boolean {
   return existsSync(join(directory, FILE));
 }
 
+/** True if a restore or a recovery made the directory, also after its first start. */
+export function wasRestored(directory: string): boolean {
+  return isRestored(directory) || existsSync(join(directory, ORIGIN));
+}
+
 /** Returns the time zone that a restore brought along, also after the first start has begun. */
 export function restoredTimeZone(directory: string): string | undefined {
   const path = [FILE, ORIGIN].map((name) => join(directory, name)).find((one) => existsSync(one));

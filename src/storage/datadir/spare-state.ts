@@ -3,9 +3,10 @@
  * restored snapshots to `spare-snapshots/` and keeps them until the received state is durable. That way no data is
  * deleted if the node is started with a wrong member list and never receives the state.
  */
-import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { syncDirectory } from '../../platform/sync-path.ts';
+import { listSnapshots } from '../snapshot/file-store.ts';
 
 const SNAPSHOTS = 'snapshots';
 const SPARE = 'spare-snapshots';
@@ -15,7 +16,7 @@ export const STATE_FOLDERS = [SNAPSHOTS, SPARE] as const;
 /** True if every shard has a snapshot in the directory. */
 export function hasEverySnapshot(directory: string, shards: number): boolean {
   const folders = Array.from({ length: shards }, (_, group) => join(directory, SNAPSHOTS, `group-${group}`));
-  return folders.every((one) => existsSync(one) && readdirSync(one).some((name) => name.endsWith('.snap')));
+  return folders.every((one) => listSnapshots(one).length > 0);
 }
 
 export function setStateAside(directory: string): void {

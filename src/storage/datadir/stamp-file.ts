@@ -76,6 +76,7 @@ export class StampStore {
   readonly #dataDir: string;
   readonly #store: AtomicJsonFile<StampFile>;
   #file: StampFile;
+  #isChecked = false;
   /**
    * Set only if the directory is a copy. `madeMs` is when the original last wrote `stamp.json`, and `isWhole` is true
    * if the original had been shut down cleanly.
@@ -158,8 +159,14 @@ export class StampStore {
    * end positions are discarded.
    */
   checked(isShort: boolean): void {
+    this.#isChecked = true;
     if (isShort) this.markRolledBack(false);
     else this.#file.ends = [];
+  }
+
+  /** Durably forgets the end positions of WALs that were lost or replaced. Their successors start at position 0. */
+  forgetEnds(): void {
+    if (this.#file.ends?.some(Boolean) === true) this.#change({ ends: [] });
   }
 
   /** Marks the directory as verified. Call it once every group has durably caught up with the other members. */
@@ -206,8 +213,11 @@ export class StampStore {
   /** Records a clean shutdown in `stamp.json`. `ends` has the end position of each WAL. */
   close(ends: readonly number[] = []): void {
     if (this.#file.isClosed) return;
+    // A start that was refused because of the recorded ends must be refused again.
+    const unchecked = this.#isChecked ? [] : (this.#file.ends ?? []);
+    const reached = this.isUnverified ? [] : ends;
     try {
-      this.#change({ isClosed: true, ends: this.isUnverified ? [] : ends });
+      this.#change({ isClosed: true, ends: unchecked.length > 0 ? unchecked : reached });
     } catch {
       // The write may fail on a full disk. That is harmless: the next start treats the shutdown as a crash, and no data
       // is lost.
@@ -283,6 +293,11 @@ export function acceptStamp(dataDir: string, staysUnverified: boolean): void {
 /** Returns the wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
 export function lastWritten(dataDir: string): number {
   return readStamp(dataDir)?.writtenMs ?? 0;
+}
+
+/** Returns the end position that each WAL had at a clean shutdown, as far as they are known. */
+export function readLogEnds(dataDir: string): readonly number[] {
+  return readStamp(dataDir)?.ends ?? [];
 }
 
 /** Formats `madeMs`, the time up to which a copied or rolled-back directory is current, for use in messages. */

@@ -101,6 +101,8 @@ export interface NodeFile {
   prepared?: PreparedGeneration;
   /** True while the snapshots of a committed change replace the old data. */
   isInstalling?: boolean;
+  /** True if this directory took part in a change of the shard count. Absent before release 0.10. */
+  isResharded?: boolean;
 }
 
 /** A complete build of the resharded data, which waits in the staging directory. */

@@ -4,8 +4,20 @@
  * that neither the number of dirty pages nor the duration of the final fsync grows with the snapshot's size.
  *
  *   <directory>/<watermark, 16 hex digits>.snap.<id>.tmp ──published──▶ <watermark>.snap ──damaged──▶ <watermark>.snap.damaged
+ *
+ * A snapshot may also end in `.snapshot`, which Jest does not claim. Release 0.9 cannot read that name, so none is given it yet.
  */
-import { closeSync, fstatSync, openSync, readdirSync, readSync, renameSync, rmSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -22,7 +34,7 @@ import {
   type SnapshotTarget,
 } from './store.ts';
 
-const NAME = /^([0-9a-f]{16})\.snap$/;
+const NAME = /^([0-9a-f]{16})\.snap(?:shot)?$/;
 const HEX_DIGITS = 16;
 /** The start of a task's failure if its thread has failed. */
 export const THREAD_FAILED = 'the snapshot thread failed';
@@ -73,12 +85,26 @@ const SMALL_BYTES = 2 << 20;
 export const snapshotFileName = (watermark: Slot): string =>
   `${watermark.toString(HEX_DIGITS).padStart(HEX_DIGITS, '0')}.snap`;
 
+/** Ends each message about missing snapshots. */
+export const JEST_ADVICE =
+  "One cause is jest -u, which deletes *.snap files unless Jest's modulePathIgnorePatterns lists the data directory.";
+
+/** Returns both paths that a snapshot may have. A new one gets the first. */
+function pathsOf(directory: string, watermark: Slot): [string, string] {
+  const path = join(directory, snapshotFileName(watermark));
+  return [path, path.replace(/\.snap$/, '.snapshot')];
+}
+
+/** Returns the path that a snapshot has, or will have once it is written. */
+export function snapshotPath(directory: string, watermark: Slot): string {
+  const [usual, other] = pathsOf(directory, watermark);
+  return existsSync(other) ? other : usual;
+}
+
 /** Returns the watermarks of the snapshots in a directory in ascending order; none if the directory is missing. */
 export function listSnapshots(directory: string): Slot[] {
-  return namesIn(directory)
-    .flatMap((name) => NAME.exec(name)?.slice(1) ?? [])
-    .map((digits) => Number.parseInt(digits, HEX_DIGITS))
-    .sort((a, b) => a - b);
+  const found = new Set(namesIn(directory).flatMap((name) => NAME.exec(name)?.slice(1) ?? []));
+  return [...found].map((digits) => Number.parseInt(digits, HEX_DIGITS)).sort((a, b) => a - b);
 }
 
 function namesIn(directory: string): string[] {
@@ -151,7 +177,7 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   #path(watermark: Slot): string {
-    return join(this.#directory, snapshotFileName(watermark));
+    return snapshotPath(this.#directory, watermark);
   }
 
   #request(part: Part, settled: (failure: string) => void): void {
@@ -191,7 +217,7 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   remove(watermark: Slot): void {
-    rmSync(this.#path(watermark), { force: true });
+    for (const path of pathsOf(this.#directory, watermark)) rmSync(path, { force: true });
   }
 
   bytes(): number {

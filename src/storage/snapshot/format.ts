@@ -549,7 +549,7 @@ class BlockReader {
     const { group, watermark } = this.#name;
     return new SynodError(
       'ERR_SYNOD_SNAPSHOT_DAMAGED',
-      `The snapshot of shard ${group} at slot ${watermark} is damaged near byte ${this.#base + this.#at}: ${reason}. An older snapshot or a peer's will be used.`,
+      `The snapshot of shard ${group} at slot ${watermark} is damaged near byte ${this.#base + this.#at}: ${reason}. An older snapshot or a peer's will be used, if there is one.`,
     );
   }
 }

@@ -11,7 +11,7 @@ import { type Crc, readSnapshot, readSnapshotName } from './format.ts';
 
 /** The maximum number of directory levels between a cluster's directory and its snapshots. */
 const DEPTH_MAX = 4;
-const FILE = /^([0-9a-f]{16})\.snap(\.damaged|\.\d+\.tmp)?$/;
+const FILE = /^([0-9a-f]{16})\.snap(?:shot)?(\.damaged|\.\d+\.tmp)?$/;
 const GROUP = /^group-(\d+)$/;
 
 export interface SnapshotInspection {

@@ -1,12 +1,11 @@
 /** Reads a shard's snapshots from outside its worker, either from files or from the memory that the worker shares. */
 import { readSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { crc32c } from '../../base/crc32c.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { ImageMemory } from '../../platform/memory/volatile-memory.ts';
-import { listSnapshots, snapshotFileName } from './file-store.ts';
+import { listSnapshots, snapshotPath } from './file-store.ts';
 import {
   type Crc,
   isEdited,
@@ -45,7 +44,7 @@ export function fileSnapshotReader(directory: string): SnapshotReader {
     async open(from) {
       const slot = listSnapshots(directory).at(-1) ?? 0;
       if (slot === 0 || slot < from) return undefined;
-      const file = await openFile(join(directory, snapshotFileName(slot))).catch(gone);
+      const file = await openFile(snapshotPath(directory, slot)).catch(gone);
       if (file === undefined) return undefined;
       const { size: bytes } = await file.stat();
       async function* parts(): AsyncGenerator<Uint8Array> {

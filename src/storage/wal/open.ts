@@ -9,8 +9,16 @@ import { assert } from '../../base/assert.ts';
 import type { Checksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
+import type { ExtentFile } from './extent.ts';
 import type { LogIdentity } from './headers.ts';
-import { damageText, type LogDamage, type RecoveryReport, recoverWal, type ScanProgress } from './recovery.ts';
+import {
+  damageText,
+  type Expected,
+  type LogDamage,
+  type RecoveryReport,
+  recoverWal,
+  type ScanProgress,
+} from './recovery.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import type { RecordVisitor } from './segment-scan.ts';
 import type { StartReserve } from './start-reserve.ts';
@@ -22,6 +30,8 @@ export interface OpenLogOptions {
   device: WalDevice;
   reader: SegmentReader;
   reserve?: Pick<StartReserve, 'keep' | 'release'>;
+  extent?: ExtentFile;
+  expected?: Expected;
   /**
    * The memory buffers, of LOG_SEGMENT_BYTES each, in which the newest segments are built and from which the device
    * writes. Recovery temporarily uses the first one as its read buffer.
@@ -59,7 +69,16 @@ export interface OpenedLog {
  */
 export function openWal(options: OpenLogOptions): OpenedLog {
   const { device, reader, chunks, checksum, identity, visitor, onStateLost } = options;
-  const recovery = recoverWal(reader, identity, checksum, visitor, onStateLost, options.onProgress, chunks[0]);
+  const recovery = recoverWal(
+    reader,
+    identity,
+    checksum,
+    visitor,
+    onStateLost,
+    options.onProgress,
+    chunks[0],
+    options.expected,
+  );
   const hasLostState = recovery.damage !== undefined || options.hasLostState === true;
   if (recovery.damage !== undefined && !options.mayRejoin) throw damageError(recovery.damage);
   if (hasLostState) onStateLost();
@@ -75,6 +94,7 @@ export function openWal(options: OpenLogOptions): OpenedLog {
     aheadOffset: options.aheadOffset ?? LOG_SEGMENT_BYTES / 2,
     cut: recovery.endPosition,
     hasLostState,
+    extent: options.extent,
   });
   options.reserve?.release();
   log.open();
@@ -89,6 +109,6 @@ export function damageError(damage: LogDamage): SynodError {
   return new SynodError(
     'ERR_SYNOD_LOG_DAMAGED',
     `${damageText(damage)}. The log was left unchanged. Restore the file if you have an intact copy; otherwise ` +
-      'replace this replica.',
+      'replace this replica. If it is the only one, restore a backup, or run synod recover on a node.',
   );
 }

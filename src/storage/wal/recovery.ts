@@ -13,6 +13,8 @@
  * ends at the gap. A segment's header is durable before its first submission, so a segment with submissions but no
  * header is damaged too.
  *
+ * Segments that are missing at either end leave no gap. They are noticed by the recorded extent, and by `Expected`.
+ *
  * An unreadable block is damage if a submission could start there, because that submission may have been acknowledged.
  * Elsewhere in the unused part of a segment it never held data, and is ignored.
  */
@@ -26,6 +28,7 @@ import { LOG_FORMAT_VERSION } from './format.ts';
 import type { LogIdentity, SegmentHeader } from './headers.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import { type RecordVisitor, SegmentScan, type SubmissionView } from './segment-scan.ts';
+import { baseBefore, findShortfall, SHORTENED } from './shortfall.ts';
 
 /** A position at which durable bytes are missing or corrupt. */
 export interface LogDamage {
@@ -81,6 +84,14 @@ interface Segment {
   header: SegmentHeader | undefined;
 }
 
+/** What the caller knows of a WAL from elsewhere. A WAL that falls short of it is damaged (rule T18). */
+export interface Expected {
+  /** The position at which the WAL ended at a clean shutdown. */
+  end?: LogPosition | undefined;
+  /** The groups of the WAL. Each appends a record before any segment is retired (rule S14). */
+  groups?: Iterable<GroupId>;
+}
+
 /** Called periodically with the bytes scanned so far and an upper bound on the total. */
 export type ScanProgress = (bytes: number, total: number) => void;
 
@@ -98,8 +109,9 @@ export function recoverWal(
   onStateLost: () => void = () => {},
   onProgress: ScanProgress = () => {},
   lent?: SharedArrayBuffer,
+  expected: Expected = {},
 ): RecoveryReport {
-  return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run();
+  return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run(expected);
 }
 
 const UNREADABLE = 'the disk returned a read error';
@@ -143,6 +155,8 @@ class Recovery {
   /** The group and slot of the last visited record; -1 before the first. */
   #lastGroup = -1;
   #lastSlot = -1;
+  /** The expected groups that have had no record yet. A recorded loss of state excuses them all. */
+  #unseen = new Set<GroupId>();
 
   constructor(
     reader: SegmentReader,
@@ -173,8 +187,11 @@ class Recovery {
     };
   }
 
-  run(): RecoveryReport {
+  run({ end = 0, groups }: Expected): RecoveryReport {
     const report = this.#report;
+    this.#unseen = new Set(groups);
+    // The extent is read first, because a tool may inspect a WAL that is growing.
+    const extent = this.#reader.extent?.() ?? 0;
     const segments = this.#readHeaders();
     report.segments = segments.length;
     const lastLive = segments.findLastIndex((segment) => segment.header !== undefined);
@@ -185,9 +202,15 @@ class Recovery {
     report.nextBase = lastLive < 0 ? 0 : segments[lastLive].base + LOG_SEGMENT_BYTES;
     for (const { base } of segments.slice(lastLive + 1))
       this.#checkHeaderless(base, Math.max(report.lastIncarnation, 1));
+    this.#checkExtent(segments[lastLive], segments[lastLive - 1], extent);
+    if (report.endPosition < end)
+      this.#damage(Math.max(report.endPosition, baseBefore(end)), `the log reached position ${end} when it was closed`);
+    if (report.damage !== undefined) report.endPosition = Math.min(report.endPosition, report.damage.position);
+    // The records after a missing beginning are intact, so they stay before the cut.
+    else this.#checkBeginning(segments[0]?.base ?? 0);
     if (report.damage !== undefined) {
-      report.endPosition = Math.min(report.endPosition, report.damage.position);
-      report.nextBase = segments[segments.length - 1].base + LOG_SEGMENT_BYTES;
+      const newest = Math.max(segments.at(-1)?.base ?? 0, baseBefore(Math.max(extent, end)));
+      report.nextBase = newest + LOG_SEGMENT_BYTES;
     }
     report.firstBase = segments[0]?.base ?? report.nextBase;
     if (report.damage === undefined) report.unusedTails = this.#findUnusedTails(segments);
@@ -195,6 +218,23 @@ class Recovery {
     this.#reader.close();
     assert(report.endPosition <= report.nextBase, 'the cut must precede the next segment');
     return report;
+  }
+
+  #checkExtent(newest: Segment | undefined, previous: Segment | undefined, extent: LogPosition): void {
+    const shortfall = findShortfall(this.#reader, newest?.base, extent);
+    if (shortfall !== undefined) this.#damage(Math.max(shortfall.position, this.#prefixEnd), shortfall.reason);
+    if (previous === undefined || newest?.base !== baseBefore(extent)) return;
+    // The newest segment may have been opened ahead, so that the last writes are in the one before it.
+    const isLast = previous.header?.incarnation === this.#incarnation && this.#prefixEnd < newest.base;
+    if (isLast && this.#reader.sizeOf(previous.base) < LOG_SEGMENT_BYTES) this.#damage(this.#prefixEnd, SHORTENED);
+  }
+
+  /** A group with any record notices missing slots itself, by the record's commit watermark. */
+  #checkBeginning(firstBase: LogPosition): void {
+    const [group] = this.#unseen;
+    if (firstBase === 0 || group === undefined) return;
+    this.#lastGroup = -1;
+    this.#damage(firstBase - LOG_SEGMENT_BYTES, `the file is missing, and no later one has a record of shard ${group}`);
   }
 
   /**
@@ -277,7 +317,10 @@ class Recovery {
   #walkIncarnation(segments: Segment[], incarnation: number, limit: LogPosition, isOldest: boolean): void {
     assert(segments.length > 0, 'an incarnation must have a segment');
     if (segments[0].base >= limit) return;
-    if (segments[0].header?.hasLostState === true) this.#onStateLost();
+    if (segments[0].header?.hasLostState === true) {
+      this.#unseen.clear();
+      this.#onStateLost();
+    }
     this.#incarnation = incarnation;
     this.#serial = isOldest ? 0 : 1;
     this.#prefixEnd = segments[0].base + LOG_BLOCK_BYTES;
@@ -298,6 +341,8 @@ class Recovery {
     if (limit === Number.POSITIVE_INFINITY) {
       if (this.#floor > this.#prefixEnd)
         this.#damage(this.#prefixEnd, 'a write that was already durable is incomplete');
+    } else if (expectedBase < limit) {
+      this.#damage(baseBefore(limit), 'a segment is missing');
     } else if (this.#prefixEnd !== limit) {
       this.#damage(
         this.#prefixEnd,
@@ -358,6 +403,7 @@ class Recovery {
     this.#report.bytes += view.size;
     this.#scan.visit(view, (record, bytes, words, offset) => {
       this.#report.records++;
+      if (this.#unseen.size > 0) this.#unseen.delete(record.group);
       this.#lastGroup = record.group;
       this.#lastSlot = record.slot;
       this.#visitor(record, bytes, words, offset);

@@ -36,6 +36,8 @@ export interface Incarnation {
   cut: LogPosition;
   /** True if durable records had been lost when the WAL was opened for this run (rule S12). */
   hasLostState: boolean;
+  /** Is told how far the segment files durably reach, before anything is written to a new part of them. */
+  extent?: { raise(end: LogPosition): void } | undefined;
 }
 
 /**
@@ -121,6 +123,7 @@ export class SegmentOpener {
     assert(this.isSmall, 'only a small segment can grow');
     if (this.#waitTicks > 0 || !this.#attempt(this.#numbers[OPENED])) return false;
     this.isSmall = false;
+    this.#incarnation.extent?.raise(this.#numbers[OPENED] + LOG_SEGMENT_BYTES);
     this.#isFull = false;
     return true;
   }
@@ -150,6 +153,7 @@ export class SegmentOpener {
   }
 
   #finish(base: LogPosition): void {
+    this.#incarnation.extent?.raise(base + (this.isSmall ? FIRST_STEP_BYTES : LOG_SEGMENT_BYTES));
     this.#numbers[GENERATION] += 1;
     this.#numbers[OPENED] = base;
     this.#openedSegment = base / LOG_SEGMENT_BYTES;

@@ -10,6 +10,7 @@ import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
+import { extentIn } from './extent.ts';
 import { SegmentFile } from './segment-file.ts';
 
 const SUFFIX = '.seg';
@@ -19,6 +20,8 @@ const NAME = /^[0-9a-f]{16}\.seg$/;
 export interface SegmentReader {
   /** Returns the WAL positions at which the existing segments start, in ascending order. */
   list(): LogPosition[];
+  /** Returns the position that the segments are known to have reached (extent.ts), or 0. */
+  extent?(): LogPosition;
   /**
    * Returns the size of the segment's file. If the size is below LOG_SEGMENT_BYTES, the end of the segment was never
    * written, or was unused and has been truncated.
@@ -61,6 +64,10 @@ export class FileSegmentReader implements SegmentReader {
       .filter((name) => NAME.test(name))
       .map((name) => Number.parseInt(name, 16) * LOG_SEGMENT_BYTES)
       .sort((a, b) => a - b);
+  }
+
+  extent(): LogPosition {
+    return extentIn(this.#try('list', () => readdirSync(this.#directory)));
   }
 
   sizeOf(base: LogPosition): number {

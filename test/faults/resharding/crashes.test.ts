@@ -71,7 +71,7 @@ function recover(disk: ModelDisk): number {
 function describe(disk: ModelDisk): string[] {
   return disk.list().flatMap(([path, bytes]) => {
     if (path.endsWith('.json.tmp')) return [];
-    if (path.endsWith('.json')) return `${path} ${String(bytes).replace(/"incarnation":\d+/, '')}`;
+    if (path.endsWith('.json')) return `${path} ${String(bytes).replace(/"(incarnation|crc32c)": ?\d+/g, '')}`;
     return `${path} ${bytes?.length} ${path.endsWith('.snap') ? bytes?.toString('base64') : ''}`;
   });
 }

@@ -9,8 +9,8 @@ export const FIRST_DESCRIPTOR = 1 << 20;
 /** The magic number of ext4, whose inodes are stable. */
 const FILE_SYSTEM = { type: 0xef53, bsize: 4096, blocks: 2 ** 30, bfree: 2 ** 29, bavail: 2 ** 29 };
 /**
- * Only the zeroing of a new WAL segment writes this much at once. It is skipped, so that recovery does not read 16 MiB
- * of zeros at every start. The replica simulator covers segments.
+ * Only the zeroing of a new WAL segment writes this much at once. It only sets the file's size, and is
+ * no point for a power cut. The replica simulator covers segments.
  */
 const ZEROING_BYTES = 1 << 20;
 const { O_CREAT, O_DSYNC = 0, O_EXCL, O_TRUNC, O_APPEND } = constants;
@@ -155,7 +155,6 @@ export class FileCalls {
 
   truncateSync(path: string, size: number): void {
     const file = this.#change().get(path) as SimFile;
-    // A segment whose zeroing was skipped may be shorter already.
     if (size < file.contents.size) file.truncate(size);
   }
 
@@ -176,7 +175,11 @@ export class FileCalls {
   }
 
   writeSync(descriptor: number, bytes: Uint8Array, offset = 0, size = bytes.length - offset, at?: number): number {
-    if (size === ZEROING_BYTES && bytes.length === ZEROING_BYTES) return size;
+    if (size === ZEROING_BYTES && bytes.length === ZEROING_BYTES) {
+      const { contents } = this.#opened(descriptor).entry as SimFile;
+      contents.size = Math.max(contents.size, (at ?? 0) + size);
+      return size;
+    }
     this.#change();
     const open = this.#opened(descriptor);
     const file = open.entry as SimFile;

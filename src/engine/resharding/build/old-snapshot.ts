@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Slot } from '../../../base/types.ts';
 import type { MemberSet } from '../../../paxos/member-set.ts';
-import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../../storage/snapshot/file-store.ts';
+import { listSnapshots, openSnapshotFile, snapshotPath } from '../../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, readSnapshotMembers } from '../../../storage/snapshot/format.ts';
 
 export type SnapshotAddress = [dataDir: string, clusterId: number, group: number, watermark: Slot];
@@ -33,7 +33,7 @@ export class OldSnapshot {
     this.address = [dataDir, clusterId, group, this.watermark];
     this.#clusterId = clusterId;
     this.#group = group;
-    this.#path = join(folder, snapshotFileName(this.watermark));
+    this.#path = snapshotPath(folder, this.watermark);
   }
 
   get exists(): boolean {

@@ -39,7 +39,7 @@ test('a written file is read back, and no temporary file remains', () => {
   writeDurably(root, path, { one: 2 });
   assert.equal(readJson(path), { one: 2 });
   assert.not(existsSync(`${path}.tmp`));
-  assert.is(readFileSync(path, 'utf8'), '{"one":2}\n');
+  assert.is(readFileSync(path, 'utf8'), '{"one":2, "crc32c": 540209650}\n');
 });
 
 test('a read or write failure is an error that names the path', () => {

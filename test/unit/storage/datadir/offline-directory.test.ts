@@ -38,6 +38,7 @@ test('other kinds of directory are rejected with a description', ({ root }) => {
   assert.throws(() => lockOfflineDirectory(root), /is not the directory of a node/);
   writeRestored(root, { clusterId: 1, shards: 1, routesByTag: true, origin: {} });
   assert.throws(() => lockOfflineDirectory(root), /has not started yet: start it/);
+  rmSync(join(root, 'restored.json'));
   openDirectory({ directory: root, replicas: 1, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
   assert.throws(() => lockOfflineDirectory(root), /holds all replicas of an in-process cluster/);
   assert.throws(() => lockOfflineDirectory(join(root, 'replica-0')), /open the directory above it with openCluster/);

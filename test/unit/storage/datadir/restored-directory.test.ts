@@ -16,7 +16,8 @@ const IMAGE = 'snapshots/group-1/0000000000000007.snap';
 
 test.before.each((context) => {
   context.root = mkdtempSync(join(tmpdir(), 'synod-restored-'));
-  mkdirSync(join(context.root, 'snapshots/group-1'), { recursive: true });
+  for (const group of [0, 1]) mkdirSync(join(context.root, `snapshots/group-${group}`), { recursive: true });
+  writeFileSync(join(context.root, IMAGE.replace('group-1', 'group-0')), 'state');
   writeFileSync(join(context.root, IMAGE), 'state');
   writeRestored(context.root, HOME);
 });

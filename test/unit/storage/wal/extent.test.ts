@@ -1,0 +1,138 @@
+/** Segments that are missing or shortened at either end of a WAL on real files (rule T18). */
+import { mkdtempSync, readdirSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { softwareChecksum } from '../../../../src/base/crc32c.ts';
+import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
+import { openWorkerLog, type WorkerLogOptions } from '../../../../src/replica/worker/open-wal.ts';
+import { FsDevice } from '../../../../src/storage/wal/fs-device.ts';
+import { inspectLog } from '../../../../src/storage/wal/inspect.ts';
+import { FIRST_STEP_BYTES } from '../../../../src/storage/wal/segment-opener.ts';
+import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
+import { appendVote, chunks, IDENTITY } from '../../../support/log-fixture.ts';
+
+/** The group of `appendVote`. Four such values are 1 MiB. */
+const [GROUP, VALUE] = [5, new Uint8Array(1 << 18)];
+
+const test = suite('storage/wal/extent');
+let directory = '';
+
+test.before.each(() => {
+  directory = mkdtempSync(join(tmpdir(), 'synod-extent-'));
+});
+test.after.each(() => rmSync(directory, { recursive: true }));
+
+const segment = (number: number): string => join(directory, segmentFileName(number * LOG_SEGMENT_BYTES));
+const extentFile = (): string =>
+  join(directory, readdirSync(directory).find((name) => name.endsWith('.extent')) as string);
+
+/** Opens the WAL, appends `values`, and closes it. */
+function run(
+  values: number,
+  change: Partial<WorkerLogOptions> = {},
+): { records: number; isLost: boolean; end: number } {
+  const device = new FsDevice(directory, chunks(), true);
+  const files = {
+    device,
+    directory,
+    chunks: chunks(),
+    volatileControl: new SharedArrayBuffer(0),
+    checksum: softwareChecksum,
+  };
+  let isLost = false;
+  const onStateLost = (): void => {
+    isLost = true;
+  };
+  try {
+    const { log, recoveredRecords } = openWorkerLog(
+      { ...files, ...IDENTITY, groupIds: new Set([GROUP]), mayRejoin: false, hasLostState: false, ...change },
+      { onRecord: () => {}, onStateLost },
+    );
+    for (let slot = 0; slot < values; slot++) {
+      appendVote(log, slot, VALUE);
+      log.submit(true);
+      log.poll();
+    }
+    return { records: recoveredRecords, isLost, end: log.durablePosition };
+  } finally {
+    device.close();
+  }
+}
+
+test('a missing newest segment is refused and reported, and putting it back repairs the log', () => {
+  run(1);
+  run(1);
+  renameSync(segment(1), join(directory, 'aside'));
+  assert.throws(() => run(0), /01\.seg .*the file is missing/);
+  assert.is(inspectLog(directory).damage?.segment, segment(1));
+  renameSync(join(directory, 'aside'), segment(1));
+  assert.is(run(0).records, 2);
+});
+
+test('a replica with peers records the loss, and later starts find no new damage', () => {
+  run(1);
+  run(1);
+  rmSync(segment(1));
+  assert.ok(run(1, { mayRejoin: true }).isLost);
+  const { records, isLost } = run(0);
+  assert.equal([records, isLost], [2, true]);
+});
+
+test('a missing segment between two starts is named', () => {
+  for (let start = 0; start < 3; start++) run(1);
+  rmSync(segment(1));
+  assert.throws(() => run(0), /01\.seg .*is missing/);
+});
+
+test('a segment that has grown must keep its size', () => {
+  run(12);
+  truncateSync(segment(0), FIRST_STEP_BYTES);
+  assert.throws(() => run(0), /00\.seg .*shortened/);
+});
+
+test('a shortened segment is noticed although the next one was opened ahead', () => {
+  run(36);
+  assert.is(inspectLog(directory).segments.length, 2);
+  truncateSync(segment(0), FIRST_STEP_BYTES);
+  assert.throws(() => run(0), /00\.seg .*shortened/);
+});
+
+test('a missing oldest segment is noticed if it had the only records of a group', () => {
+  run(1);
+  run(0);
+  rmSync(segment(0));
+  assert.throws(() => run(0), /00\.seg .*record of shard 5/);
+  assert.ok(run(1, { mayRejoin: true }).isLost);
+  assert.is(run(0).records, 1);
+});
+
+test('an extent that a power cut has undone refuses nothing', () => {
+  run(1);
+  const earlier = extentFile();
+  run(1);
+  renameSync(extentFile(), earlier);
+  assert.is(run(0).records, 2);
+  rmSync(extentFile());
+  assert.is(run(0).records, 2);
+});
+
+test('the end at a clean shutdown protects a log without an extent', () => {
+  run(1);
+  const { end } = run(1);
+  for (const path of [extentFile(), segment(1)]) rmSync(path);
+  assert.throws(() => run(0, { end }), /01\.seg .*when it was closed/);
+});
+
+test('a log that is known to be lost or may be short starts a new extent', () => {
+  for (const change of [{ hasLostState: true }, { mayBeShort: true }]) {
+    run(1);
+    const { end } = run(1);
+    for (const { file } of inspectLog(directory).segments) rmSync(file);
+    run(1, { ...change, end });
+    assert.is(run(0).records, 1);
+  }
+});
+
+test.run();
