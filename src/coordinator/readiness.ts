@@ -12,7 +12,6 @@ import { HERE } from './peers.ts';
 export async function awaitLeaders(cluster: Coordinator): Promise<void> {
   const { config } = cluster;
   const withoutImage = replicasByShard(cluster, 'withoutImage');
-  checkRepairable(cluster, withoutImage);
   let deadline = performance.now() + config.startTimeoutMs;
   // A migration may take any time. Meanwhile its slot is chosen but not applied. So are the slots of a replica that
   // waits for a snapshot, which may never come.
@@ -49,7 +48,8 @@ function replicasByShard({ workers }: Coordinator, lack: 'withoutImage' | 'witho
 }
 
 /** Throws if the replicas of a shard would wait for each other forever. */
-function checkRepairable(cluster: Coordinator, withoutImage: ReadonlyMap<number, readonly number[]>): void {
+export function checkRepairable(cluster: Coordinator): void {
+  const withoutImage = replicasByShard(cluster, 'withoutImage');
   const count = cluster.topology.hosted.length;
   for (const [shard, replicas] of withoutImage)
     if (replicas.length === count) throw noSnapshot(cluster, shard, replicas);

@@ -6,7 +6,7 @@
 import { type ClusterOptions, type Config, disposableWarning, pinDirectory, validateOptions } from '../config/index.ts';
 import { Coordinator } from '../coordinator/coordinator.ts';
 import { awaitDirectory, closeOnFailure, compileEarly, openWorkers, startCoordinator } from '../coordinator/open.ts';
-import { awaitLeaders } from '../coordinator/readiness.ts';
+import { awaitLeaders, checkRepairable } from '../coordinator/readiness.ts';
 import { type MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
 import { hostingOf, workersAsked } from '../coordinator/workers/topology.ts';
 import { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
@@ -86,7 +86,7 @@ async function startCluster(
   probes?: StartProbes,
 ): Promise<Coordinator> {
   const directory = takeDirectory(config, held);
-  const coordinator = await startCoordinator(directory, () => {
+  const make = (): Coordinator => {
     const hosted = Array.from({ length: config.replicas }, (_, member) => member);
     const nodeIds = hosted.map((member) => member + 1);
     const workerData = new WorkerDataFactory(
@@ -101,7 +101,8 @@ async function startCluster(
     if (held !== undefined) void made.relay.stop();
     probes?.follow(made);
     return made;
-  });
+  };
+  const coordinator = await startCoordinator(directory, make, checkRepairable);
   return closeOnFailure(coordinator, () => {
     for (const text of directory.warnings) coordinator.reporter.warn(text);
     probes?.show('waiting for leaders');

@@ -128,6 +128,11 @@ export class MachineDeployment {
         `${directory} was moved without its machine.json, so the machine now runs in the time zone ${processTimeZone()}. ` +
           "If the cluster had another, stop this node and copy machine.json from the cluster's directory into this one.",
       );
+    else if (isNode && recorded === undefined && timeZone === undefined && !isUnused)
+      this.warnings.push(
+        `${directory} has no machine.json, so the machine now runs in the time zone ${processTimeZone()}. ` +
+          'If the cluster has another, stop this node and copy that file from another member.',
+      );
     const isZoneOpen = isNode && (timeZone === undefined ? isUnused : stored?.isZoneOpen === true);
     this.noteZone({ timeZone: timeZone ?? processTimeZone(), isZoneOpen });
   }

@@ -28,12 +28,15 @@ export function machineFileFolders(directory: string, replicas: number): string[
 
 /**
  * Reads the file of a data directory. A replica's folder that is still inside its cluster's directory uses the
- * cluster's file, which is written first, and is the only one that release 0.4 wrote.
+ * cluster's file, which is written first, and is the only one that release 0.4 wrote. A cluster that has
+ * lost its file uses that of its first replica.
  */
 export function readMachineFile(directory: string): MachineFile | undefined {
   const parent = dirname(resolve(directory));
   const isInCluster = isReplicaFolder(directory) && existsSync(join(parent, 'cluster.json'));
-  const path = (isInCluster ? [parent, directory] : [directory]).map((one) => join(one, MACHINE_FILE)).find(existsSync);
+  const path = (isInCluster ? [parent, directory] : machineFileFolders(directory, 1))
+    .map((one) => join(one, MACHINE_FILE))
+    .find(existsSync);
   return path === undefined ? undefined : readJson<MachineFile>(path);
 }
 
