@@ -17,8 +17,10 @@ import { PaceInterval, VoterPace } from './voter-pace.ts';
 const STALLED_SHARE = 0.02;
 /** Averages cover about this much work. */
 const RECENT_WORK_MS = 2000;
-/** A voter is reported as setting the pace for this long after it has held the leaders. */
+const DEMAND_MS = 3000;
+/** A voter is reported as setting the pace for this long after it has held the leaders, or has had a backlog this large. */
 const REPORTED_MS = 3000;
+const REPORTED_BACKLOG_MS = 1500;
 /** A longer gap between two updates, less the machine's time, means that this thread slept. */
 const GAP_MS_MAX = 200;
 
@@ -73,6 +75,8 @@ export class LeaderPacer {
       this.#groups.length > 0 ? usedMs : 0,
       interval.stepMs * Math.max(0, 1 - gapMs / RECENT_WORK_MS),
     );
+    const demand = interval.wasHeld ? 1 : usedMs / (gapMs || 1);
+    interval.demand += (demand - interval.demand) * Math.min(1, gapMs / DEMAND_MS);
     const led = this.#visitGroups();
     this.pacedBy = this.leftBehind = 0;
     interval.wasHeld = led !== undefined && this.#decide(led);
@@ -127,6 +131,7 @@ export class LeaderPacer {
       if (pace.isOutrun) outrun |= 1 << m;
       if (pace.isAwaited) awaited |= 1 << m;
       if (pace.isOutrun && pace.completedMs > 0 && this.#heldMs <= PACING_STALL_MS) this.#heldMs = 0;
+      if (pace.backlogMs > REPORTED_BACKLOG_MS) this.#heldAtMs[m] = this.#clockMs[0];
       pace.isHeard = false;
       pace.backlogMs = pace.completedMs = 0;
     }

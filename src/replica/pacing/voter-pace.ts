@@ -16,10 +16,13 @@ import { APPLY_LAG_MS_MAX, VOTER_PATIENCE_MS } from '../../base/queueing.ts';
 const SPEED_MIN = 0.47;
 /** The waiting time that a voter earns per completed work. It breaks even at a speed of 0.43. */
 const PATIENCE_PER_WORK = 1.3;
-/** The leader's share is the least within these bounds that leaves it LEADER_RATE of its capacity. */
+/** A saturated leader's share is the least within these bounds that leaves it LEADER_RATE of its capacity. */
 const SHARE_MIN = 0.6;
 const SHARE_MAX = 0.85;
 const LEADER_RATE = 0.42;
+/** Below this demand a backlog shrinks by itself, and a low share would refuse calls that the cluster can answer. */
+const SATURATED = 0.86;
+const UNSATURATED_SHARE = 0.92;
 /** A speed is measured for at least this long. The time doubles whenever the voter has used up the leader's patience. */
 const MEASURE_MS_MIN = 1000;
 const MEASURE_MS_MAX = 32_000;
@@ -35,6 +38,8 @@ export class PaceInterval {
   ledShare = 1;
   /** The longest recent time for which a machine ran without a pause. Reports are late by a few of those. */
   stepMs = 0;
+  /** The part of the recent time in which its machines were busy, or its leaders were held. */
+  demand = 0;
   wasHeld = false;
 }
 
@@ -81,7 +86,10 @@ export class VoterPace {
     if (this.#largeMs > APPLY_LAG_MS_MAX + this.roundTripMs) this.isLagging = true;
     else if (this.#smallMs > IN_STEP_MS) this.#onInStep();
     this.isAwaited ||= !isLarge && !this.#isSlow;
-    const share = Math.min(SHARE_MAX, Math.max(SHARE_MIN, LEADER_RATE / this.#speed));
+    const share =
+      interval.demand < SATURATED
+        ? UNSATURATED_SHARE
+        : Math.min(SHARE_MAX, Math.max(SHARE_MIN, LEADER_RATE / this.#speed));
     // A voter owes nothing for the time in which the leader has done without it.
     const creditMs = this.isOutrun && !interval.wasHeld ? -1 : this.#creditMs;
     const earnedMs = creditMs < APPLY_LAG_MS_MAX ? share * this.completedMs : 0;

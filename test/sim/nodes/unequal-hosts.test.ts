@@ -180,6 +180,23 @@ scenario('a paused voter stops nothing, and catches up', [1, 1, 1], (scene, [lea
   }),
 );
 
+scenario(
+  'a returning voter causes no refusal below the capacity',
+  [1, 1, 1],
+  async ({ world, calls }, [leader, , paused]) => {
+    world.pause(paused.process!);
+    await at(leader, async (node) => {
+      const made = [];
+      for (; made.length < 640; await world.sleep(25)) {
+        if (made.length === 240) world.resume(paused.process!);
+        made.push(calls.make((id) => node.propose(`key-${id}`, { ms: 20 }, { timeout: 1500 })));
+      }
+      await Promise.all(made);
+    });
+    assert.is(calls.with('ok').length, calls.sent);
+  },
+);
+
 scenario('a lagging voter that is needed sets the pace', [1, 1, 4], (scene, [leader, other, slow]) =>
   scene.saturate(leader, async () => {
     await scene.world.sleep(8000);
