@@ -13,15 +13,18 @@ import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
 import type { EntryTree } from './entry-tree.ts';
 import { COUNT_WORD, HAS_MORE_WORD } from './key-sources.ts';
-import { entryByte, entryLength, keyOffset, type Leaf, makeRecord, packRecord } from './leaf.ts';
+import type { Leaf } from './leaf.ts';
+import { draft, entryByte, entryLength, keyOffset, makeRecord, packRecord } from './record.ts';
 
 const [from, to] = [makeRecord(), makeRecord()];
 const key = new KeyBuffer(new Uint8Array(0));
 
 /** Returns false if expired values could affect the answer. One of the next slots removes them. */
 export function answer(entries: EntryTree, store: KvPort, query: IndexQuery, logTimeMs: number, reply: Reply): boolean {
-  packRecord(from, query.from, 0, query.from.length);
-  packRecord(to, query.to, 0, query.to.length);
+  draft.set(query.from);
+  packRecord(from, 0, query.from.length);
+  draft.set(query.to);
+  packRecord(to, 0, query.to.length);
   const total = Math.max(0, entries.rank(to) - entries.rank(from));
   reply.length = PAGE_HEADER_BYTES;
   if ((query.flags & RANGE_COUNT) !== 0) {
@@ -36,6 +39,7 @@ export function answer(entries: EntryTree, store: KvPort, query: IndexQuery, log
   for (; count < wanted; count++) {
     while (slot === (isReverse ? 0 : leaf.count)) {
       leaf = (isReverse ? leaf.previous : leaf.next) as Leaf;
+      leaf.sort();
       slot = isReverse ? leaf.count : 0;
     }
     const at = leaf.positionOf(isReverse ? --slot : slot++);

@@ -1,12 +1,14 @@
 /**
  * The entries of one index in one shard, at most one for each stored key. It is a counted B+ tree of three levels, whose
- * root grows without a limit. Its arguments are records (leaf.ts).
+ * root grows without a limit. Its arguments are records (record.ts).
  *
  *   entry ─▶ branches ─▶ leaves ◀─ tables ◀─ stored key
  * @hot
  */
-import { type Branch, compareRecords, HASH_WORD, Leaf, PAGE_WORDS, recordWords } from './leaf.ts';
+import { Children } from './children.ts';
+import { type Branch, Leaf, PAGE_WORDS } from './leaf.ts';
 import { LeafTable } from './leaf-table.ts';
+import { compareRecords, HASH_WORD, HEAD_WORDS, recordWords } from './record.ts';
 
 const LEAVES_PER_BRANCH = 128;
 /** A leaf below the first size joins a neighbor, unless both exceed the second and would soon split again. */
@@ -24,15 +26,16 @@ export class EntryTree {
    * entries, so an index that fitted before a restart fits after it.
    */
   bytes = 0;
-  readonly #branches: Branch[] = [{ low: new Int32Array(2), count: 0, leaves: [] }];
+  readonly #branches = new Children<Branch>();
   /** The leaves by id. The id 0 is not used. */
   readonly #leaves: (Leaf | undefined)[] = [undefined];
   readonly #freeIds: number[] = [];
   readonly #tables = new Array<LeafTable | undefined>(1 << TABLE_BITS).fill(undefined);
 
   constructor() {
-    const [branch] = this.#branches;
-    branch.leaves.push(this.#addLeaf(branch.low, branch));
+    const branch: Branch = { low: new Int32Array(HEAD_WORDS), count: 0, leaves: new Children() };
+    branch.leaves.insert(0, this.#addLeaf(branch.low, branch));
+    this.#branches.insert(0, branch);
   }
 
   /** Makes `record` the entry of its stored key. */
@@ -41,7 +44,7 @@ export class EntryTree {
     const size = recordWords(record, 0);
     let leaf = this.leafOf(record);
     for (; leaf.usedWords + size >= PAGE_WORDS; leaf = this.leafOf(record)) this.#split(leaf);
-    leaf.insert(leaf.rank(record), record, 0);
+    leaf.add(record, 0);
     this.#tableOf(record[HASH_WORD]).add(record[HASH_WORD], leaf.id);
     this.count += 1;
     this.bytes += 8 * size + OVERHEAD_BYTES;
@@ -54,8 +57,7 @@ export class EntryTree {
 
   /** Returns the leaf in which `record` belongs. */
   leafOf(record: Int32Array): Leaf {
-    const { leaves } = this.#branches[search(this.#branches, record)];
-    return leaves[search(leaves, record)];
+    return this.#branches.find(record).leaves.find(record);
   }
 
   /** Returns the number of entries that precede `record`. */
@@ -63,8 +65,8 @@ export class EntryTree {
     const leaf = this.leafOf(record);
     const { branch } = leaf;
     let rank = leaf.rank(record);
-    for (let i = 0; branch.leaves[i] !== leaf; i++) rank += branch.leaves[i].count;
-    for (let i = 0; this.#branches[i] !== branch; i++) rank += this.#branches[i].count;
+    for (let i = 0; branch.leaves.all[i] !== leaf; i++) rank += branch.leaves.all[i].count;
+    for (let i = 0; this.#branches.all[i] !== branch; i++) rank += this.#branches.all[i].count;
     return rank;
   }
 
@@ -76,7 +78,7 @@ export class EntryTree {
       const leaf = this.#leaves[table.leafAt(cell)] as Leaf;
       const slot = leaf.findKey(record);
       if (slot < 0) continue;
-      if (keepsEqual && compareRecords(leaf.words, leaf.positionOf(slot), record) === 0) return true;
+      if (keepsEqual && compareRecords(leaf.words, leaf.positionOf(slot), record, 0) === 0) return true;
       this.count -= 1;
       this.bytes -= 8 * recordWords(leaf.words, leaf.positionOf(slot)) + OVERHEAD_BYTES;
       leaf.remove(slot);
@@ -99,25 +101,28 @@ export class EntryTree {
 
   #split(leaf: Leaf): void {
     const { words, branch, next } = leaf;
+    leaf.sort();
     const middle = leaf.count >> 1;
     const at = leaf.positionOf(middle);
     const right = this.#addLeaf(words.slice(at, at + recordWords(words, at)), branch);
     this.#move(leaf, middle, right);
+    right.markSorted();
     link(leaf, right);
     link(right, next);
-    branch.leaves.splice(branch.leaves.indexOf(leaf) + 1, 0, right);
-    if (branch.leaves.length > LEAVES_PER_BRANCH) this.#splitBranch(branch);
+    branch.leaves.insert(branch.leaves.all.indexOf(leaf) + 1, right);
+    if (branch.leaves.all.length >= LEAVES_PER_BRANCH) this.#splitBranch(branch);
   }
 
   #splitBranch(branch: Branch): void {
-    const leaves = branch.leaves.splice(LEAVES_PER_BRANCH / 2);
-    const right: Branch = { low: leaves[0].low, count: 0, leaves };
+    const leaves = branch.leaves.all.splice(LEAVES_PER_BRANCH / 2);
+    const right: Branch = { low: leaves[0].low, count: 0, leaves: new Children() };
     for (let i = 0; i < leaves.length; i++) {
       leaves[i].branch = right;
+      right.leaves.insert(i, leaves[i]);
       right.count += leaves[i].count;
     }
     branch.count -= right.count;
-    this.#branches.splice(this.#branches.indexOf(branch) + 1, 0, right);
+    this.#branches.insert(this.#branches.all.indexOf(branch) + 1, right);
   }
 
   /** Returns false if the leaves stay apart. An empty one always goes. */
@@ -127,12 +132,18 @@ export class EntryTree {
     const { branch } = right;
     this.#move(right, 0, left);
     link(left, right.next);
-    branch.leaves.splice(branch.leaves.indexOf(right), 1);
-    if (branch.leaves.length > 0) branch.low = branch.leaves[0].low;
-    else this.#branches.splice(this.#branches.indexOf(branch), 1);
+    if (branch.leaves.remove(right) === 0) this.#renewBound(branch);
     this.#leaves[right.id] = undefined;
     this.#freeIds.push(right.id);
     return true;
+  }
+
+  /** Must follow the removal of a branch's first leaf. */
+  #renewBound(branch: Branch): void {
+    const position = this.#branches.remove(branch);
+    if (branch.leaves.all.length === 0) return;
+    branch.low = branch.leaves.all[0].low;
+    this.#branches.insert(position, branch);
   }
 
   /** Moves the entries from the slot `first` on to the end of `to`. */
@@ -140,7 +151,7 @@ export class EntryTree {
     for (let slot = first; slot < from.count; slot++) {
       const at = from.positionOf(slot);
       const hash = from.words[at + HASH_WORD];
-      to.insert(to.count, from.words, at);
+      to.add(from.words, at);
       this.#tableOf(hash).move(hash, from.id, to.id);
     }
     while (from.count > first) from.remove(from.count - 1);
@@ -150,15 +161,4 @@ export class EntryTree {
 function link(left: Leaf, right: Leaf | undefined): void {
   left.next = right;
   if (right !== undefined) right.previous = left;
-}
-
-/** Returns the position of the last node whose `low` does not follow `record`. */
-function search(nodes: readonly { readonly low: Int32Array }[], record: Int32Array): number {
-  let low = 0;
-  for (let high = nodes.length - 1; low < high; ) {
-    const middle = (low + high + 1) >> 1;
-    if (compareRecords(nodes[middle].low, 0, record) <= 0) low = middle;
-    else high = middle - 1;
-  }
-  return low;
 }

@@ -47,6 +47,8 @@ export class Indexes implements HostedIndexes {
   #changes: ChangedKeys | undefined = undefined;
   #scan: KeyScan | undefined = undefined;
   #uncollected = 0;
+  /** The names in `of`. Reusing them spares most keys a new string and its comparison. */
+  readonly #names: { text: string; bytes: Uint8Array }[];
 
   /** Returns undefined if the machine declares no index. */
   static of(definition: AnyDefinition, kv: StateMachine, warn: Warn): Indexes | undefined {
@@ -62,6 +64,7 @@ export class Indexes implements HostedIndexes {
       definition: indexesOf(kind.definition).map(([name, index]) => new ShardIndex(name, index, codec, warn)),
     }));
     this.all = this.#kinds.flatMap((kind) => kind.definition);
+    this.#names = [...new Set(this.all.map(({ of }) => of))].map((text) => ({ text, bytes: encodeUtf8(text) }));
     const prefixes = this.#kinds.filter((kind) => kind.definition.length > 0).map(({ prefix }) => prefix);
     this.#ranges = (prefixes.includes('') ? [''] : prefixes)
       .map((prefix) => encodeUtf8(`{${prefix}`))
@@ -172,7 +175,7 @@ export class Indexes implements HostedIndexes {
     if (brace === 1 || brace === length) return;
     heartbeat.beat();
     const key = textOf(1, brace);
-    const name = textOf(brace + 1, length);
+    const name = this.#nameAt(brace + 1);
     const indexes = kindOf(this.#kinds, key)?.definition;
     let size: number | undefined;
     for (let i = 0; indexes !== undefined && i < indexes.length; i++) {
@@ -182,6 +185,18 @@ export class Indexes implements HostedIndexes {
       size ??= this.#store.read(stored, 0);
       index.update(stored, key, name, this.#store.buffers.reply.bytes, size);
     }
+  }
+
+  #nameAt(from: number): string {
+    const { bytes, length } = stored;
+    for (let n = 0; n < this.#names.length; n++) {
+      const known = this.#names[n].bytes;
+      if (known.length !== length - from) continue;
+      let same = 0;
+      while (same < known.length && known[same] === bytes[from + same]) same++;
+      if (same === known.length) return this.#names[n].text;
+    }
+    return textOf(from, length);
   }
 
   /** Answers OP_INDEX. */

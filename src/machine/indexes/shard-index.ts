@@ -5,7 +5,6 @@
 import type { Codec } from '../../api/codecs.ts';
 import type { IndexDefinition } from '../../api/typed-kinds.ts';
 import { decodeAt } from '../../api/typed-protocol.ts';
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { isPromise } from '../../base/promises.ts';
 import { messageOf } from '../definition/typed-replies.ts';
 import type { HostedIndex } from '../hosted-machine.ts';
@@ -13,16 +12,16 @@ import { ENTRY_BYTES_MAX, writeParts } from '../kv/protocol/index-format.ts';
 import { KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import type { KeyBuffer } from '../kv-port.ts';
 import { EntryTree } from './entry-tree.ts';
-import { makeRecord, packRecord } from './leaf.ts';
+import { draft, draftView, makeRecord, packRecord } from './record.ts';
 
 export type Warn = (kind: string, describe: () => string) => void;
 
 const NO_PARTS = [] as const;
-const entry = new Uint8Array(KEY_BYTES_MAX);
 const record = makeRecord();
 
 export class ShardIndex implements HostedIndex {
   readonly name: string;
+  readonly of: string;
   entries = new EntryTree();
   state: HostedIndex['state'] = 'building';
   lacksRoom = false;
@@ -39,6 +38,7 @@ export class ShardIndex implements HostedIndex {
 
   constructor(name: string, definition: IndexDefinition, codec: Codec<unknown>, warn: Warn) {
     this.name = name;
+    this.of = definition.of;
     this.#definition = definition;
     this.#prefix = definition.of.endsWith('*') ? definition.of.slice(0, -1) : undefined;
     this.#codec = codec;
@@ -53,21 +53,21 @@ export class ShardIndex implements HostedIndex {
   }
 
   covers(name: string): boolean {
-    return this.#prefix === undefined ? name === this.#definition.of : name.startsWith(this.#prefix);
+    return this.#prefix === undefined ? name === this.of : name.startsWith(this.#prefix);
   }
 
   /** `stored` is `{key}name`, and `reply` answers its read. `size` is the length of the value, or -1 without one. */
   update(stored: KeyBuffer, key: string, name: string, reply: Uint8Array, size: number): void {
-    const { bytes, length } = stored;
+    const { words, length } = stored;
     this.hasMatched = true;
     const keyAt = size < 0 ? 0 : this.#writeParts(key, name, reply, size, ENTRY_BYTES_MAX - 1 - length);
-    for (let i = 0; i < length; i++) entry[keyAt + i] = bytes[i];
-    packRecord(record, entry, keyAt, keyAt + length);
+    for (let i = 0; i < length; i += 4) draftView.setInt32(keyAt + i, words[i >> 2], true);
+    packRecord(record, keyAt, keyAt + length);
     if (keyAt === 0) this.entries.delete(record);
     else this.entries.set(record);
   }
 
-  /** Returns the offset of the stored key in `entry`, or 0 if the value has no entry. */
+  /** Returns the offset of the stored key in `draft`, or 0 if the value has no entry. */
   #writeParts(key: string, name: string, reply: Uint8Array, size: number, room: number): number {
     const definition = this.#definition;
     let parts: readonly unknown[] | undefined;
@@ -76,8 +76,8 @@ export class ShardIndex implements HostedIndex {
       const value = decodeAt(this.#codec, reply, KV_REPLY_BYTES, KV_REPLY_BYTES + size);
       parts = definition.by === undefined ? NO_PARTS : definition.by(value, { key, name });
       if (parts === undefined) return 0;
-      const end = writeParts(entry, 0, parts, room);
-      entry[end] = 0;
+      const end = writeParts(draft, 0, parts, room);
+      draft[end] = 0;
       return end + 1;
     } catch (error) {
       this.#leaveOut(key, name, parts, error);
