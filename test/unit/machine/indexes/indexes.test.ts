@@ -1,0 +1,134 @@
+/** The indexes of one replica: what they follow, when they answer, and what they leave out. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { encodeUtf8 } from '../../../../src/base/utf8.ts';
+import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
+import { item } from '../../../../src/machine/kv/protocol/encode.ts';
+import { OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
+import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
+import { IndexedReplica, kvCommand, times } from '../../../support/indexed-replica.ts';
+
+const test = suite('machine/indexes');
+const ALL = { all: { of: 'v*', by: (value: number) => [value] } };
+/** A few thousand changes under such routing keys overrun the history. */
+const longKey = (n: number): string => String(n).padEnd(900, 'k');
+
+test('nothing is indexed before the first step, and no answer is partial', () => {
+  const replica = new IndexedReplica(ALL).fill('a', 1000);
+  assert.is(replica.indexes.all[0].entries.count, 0);
+  const progress: number[] = [];
+  for (; replica.indexes.isBusy; replica.indexes.step()) {
+    assert.equal([replica.count('all'), replica.list('all'), replica.count('none')], [-WAITING, -WAITING, -ABSENT]);
+    progress.push(Math.round(4 * replica.indexes.progress));
+  }
+  assert.equal([progress, replica.count('all')], [[0, 1, 2, 3], 1000]);
+});
+
+test('a build ends without further steps, although keys are added ahead of it', () => {
+  const replica = new IndexedReplica(ALL).fill('a', 1000);
+  replica.indexes.step();
+  for (const key of 'bcd') replica.fill(key, 500);
+  assert.is(replica.count('all'), 2500);
+});
+
+test('a slow by pauses its slot, and runs after its commands', () => {
+  const ms = Float64Array.of(1);
+  const slice = new TimeSlice({ ms, read() {} }, 10);
+  const replica = new IndexedReplica({ slow: { of: 'v*', by: () => [ms[0]++] } }, undefined, slice).build();
+  const pauses: number[][] = [];
+  replica.onPause = () => pauses.push([replica.replies.length, replica.indexes.all[0].entries.count]);
+  replica.apply(...times(300, (i) => replica.command(`k${i}`, [{ name: 'v', value: i }])));
+  assert.equal(
+    pauses,
+    times(29, (i) => [300, 10 * (i + 1)]),
+  );
+  assert.is(replica.count('slow'), 300);
+});
+
+test('a slot that deletes or expires more than the history holds causes no rebuild', () => {
+  for (const way of ['clear', 'expire']) {
+    const replica = new IndexedReplica(ALL).build();
+    for (let i = 0; i < 18; i++) replica.fill(longKey(i).slice(0, 300), 1000, { ttlMs: 50 });
+    if (way === 'expire') replica.logTimeMs += 50;
+    const clear = kvCommand(item.clear(encodeUtf8('{'), encodeUtf8('|')));
+    replica.apply(...times(18, () => (way === 'clear' ? clear : replica.command('a', [{ name: 'w', value: 1 }]))));
+    assert.is(replica.count('all'), 0, way);
+  }
+});
+
+test('a gap in the history starts a rebuild', () => {
+  const replica = new IndexedReplica(ALL).build();
+  for (let i = 0; i < 5000; i += 50)
+    replica.apply(...times(50, (n) => replica.command(longKey(i + n), [{ name: 'v', value: 0 }])));
+  replica.switchTo(2);
+  assert.equal([replica.indexes.isBuilding, replica.count('all')], [true, -WAITING]);
+  assert.equal([replica.build().count('all', [2]), replica.count('all')], [5000, 5000]);
+});
+
+test('no entry outlives a restored snapshot', () => {
+  const replica = new IndexedReplica(ALL).build().fill('a', 5);
+  replica.install(new IndexedReplica({}).fill('b', 2).image());
+  assert.equal([replica.count('all'), replica.build().count('all')], [-WAITING, 2]);
+});
+
+test('a query waits while expired values that could affect it await removal', () => {
+  const replica = new IndexedReplica(ALL).build().fill('a', 2500, { ttlMs: 50 }).fill('b', 1, { value: 'kept' });
+  replica.logTimeMs += 50;
+  replica.apply();
+  assert.equal([replica.count('all'), replica.list('all')], [-WAITING, -WAITING]);
+  assert.equal(replica.list('all', ['kept']), [['{b}v0', 'kept']]);
+  replica.apply();
+  assert.is(replica.count('all'), 1);
+});
+
+test('a value whose by fails loses its entry, with one warning per index', () => {
+  const unprintable = Object.defineProperty(new Error(), 'message', { get: () => assert.unreachable() });
+  const mistakes: [() => unknown, RegExp][] = [
+    [() => [undefined], /Invalid part: .* undefined/],
+    [() => [new Date(Number.NaN)], /Invalid Date/],
+    [() => 'open', /expected an array/],
+    [() => ['é'.repeat(600)], /at most 1020 bytes/],
+    [() => Promise.reject(new Error('late')), /must be synchronous/],
+    [
+      () => {
+        throw unprintable;
+      },
+      /cannot be shown/,
+    ],
+  ];
+  for (const [mistake, why] of mistakes) {
+    const warnings: string[] = [];
+    const odd = { of: 'v*', by: (value: number) => (value < 0 ? (mistake() as never) : [value]) };
+    const replica = new BorrowedSources(undefined, (text) => warnings.push(text)).lendTo(
+      () => new IndexedReplica({ odd, ...ALL }),
+    );
+    replica.build().fill('a', 3).fill('a', 2, { value: -1 });
+    assert.equal(
+      [replica.count('odd'), replica.count('all'), replica.indexes.all[0].failures, warnings.length],
+      [1, 3, 2, 1],
+    );
+    assert.match(warnings[0], 'the index odd leaves out the value "v0" of "a"');
+    assert.match(warnings[0], why);
+  }
+});
+
+test('an entry may have 1,020 bytes; unreadable values and keys without a routing key have none', () => {
+  const replica = new IndexedReplica({ ...ALL, keys: { of: '*' }, misspelled: { of: 'w' } }).build();
+  replica.fill('a', 1, { value: 'x'.repeat(1012) }).fill('b', 1, { value: 'x'.repeat(1013) });
+  const put = (key: string, text: string) => item.put(encodeUtf8(key), encodeUtf8(text));
+  replica.apply(kvCommand(put('{c}v', 'not JSON'), put('{}v', '1'), put('{v', '1'), put('{d}'.padEnd(1024, 'v'), '1')));
+  assert.equal(replica.list('all'), [['{a}v0', 'x'.repeat(1012)]]);
+  assert.equal([replica.count('keys'), replica.indexes.unmatched], [2, ['misspelled']]);
+});
+
+test('a malformed query is refused', () => {
+  const replica = new IndexedReplica(ALL).build();
+  for (const numbers of [[], [0, 0, 4, 0], [0, 0, 3, -1], [Number.NaN, 0, 3, 0], [0, 0, 1.5, 0]])
+    assert.match(
+      Buffer.from(replica.ask(encodeOperation(OP_INDEX, numbers, encodeUtf8('all')))).toString(),
+      'malformed',
+    );
+});
+
+test.run();
