@@ -34,6 +34,7 @@ export const SUITES = [
     'store',
     'recipes',
     'machines',
+    'indexes',
     'examples',
     'model',
     'peers',

@@ -104,6 +104,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'user state machines',
     cases: async () => (await import('./machines/machines.bench.ts')).machinesCases(),
   },
+  indexes: {
+    about: 'CPU time of kinds and of an index: commands, pages, counts and builds, beside SQLite',
+    cases: async () => (await import('./indexes/indexes.bench.ts')).indexesCases(),
+  },
   examples: {
     about: "the manual's own machines, and each step that makes its wallets faster, beside C raft",
     cases: async () => (await import('./examples/examples.bench.ts')).examplesCases(),

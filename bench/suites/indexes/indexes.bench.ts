@@ -1,0 +1,181 @@
+/**
+ * The cost of kinds and indexes with `--keys` orders, in CPU time of the whole process. The contenders of a case take
+ * turns in both orders, and a ratio is the median of its rounds.
+ *
+ *   index-writes   a command of a lone machine, of a kind and of a kind with an index, beside `--base` and SQLite
+ *   index-reads    a page and a count, also with ten times the orders, beside SQLite
+ *   index-build    a build in one shard, also with ten times the orders, beside SQLite; the memory of an entry
+ */
+import { json } from '../../../src/api/codecs.ts';
+import { encodeUtf8 } from '../../../src/base/utf8.ts';
+import type { AnyDefinition } from '../../../src/machine/definition/machine-definition.ts';
+import { Indexes } from '../../../src/machine/indexes/indexes.ts';
+import { createMachine } from '../../../src/machine/kv/builtin.ts';
+import { encodeAtomic, item } from '../../../src/machine/kv/protocol/encode.ts';
+import { KV_VERSION_REQUIRED } from '../../../src/machine/kv/protocol/layout.ts';
+import { KvPort } from '../../../src/machine/kv-port.ts';
+import { nativeOpener } from '../../../src/machine/native-machine.ts';
+import { loadNative } from '../../../src/platform/addon/binding.ts';
+import { freeDeadBuffers } from '../../../src/platform/memory/gc-pressure.ts';
+import type { Settings } from '../../harness/flags.ts';
+import type { BenchCase, Context } from '../../harness/harness.ts';
+import type { Figures } from '../../harness/row.ts';
+import { sampleRate } from '../../harness/sampling.ts';
+import { median } from '../../harness/statistics.ts';
+import { versionsOf } from '../calls/setup.ts';
+import {
+  BATCH,
+  CREATE_INDEX,
+  fillSqlite,
+  type Order,
+  openOrders,
+  openSqlite,
+  orderOf,
+  SQLITE_MISSING,
+} from './orders.ts';
+
+const ROUNDS = 16;
+const BUILD_ROUNDS = 4;
+
+export function indexesCases(): BenchCase[] {
+  return Object.entries({ writes, reads, build }).map(([name, run]) => ({
+    suite: 'indexes',
+    name: `index-${name}`,
+    times: 9,
+    run,
+  }));
+}
+
+const countOf = ({ smoke, keys }: Settings): number => (smoke ? BATCH : keys);
+
+/** A load returns the number of its operations. It is undefined if its contender is missing. */
+type Loads = Record<string, (() => number | Promise<number>) | undefined>;
+
+/** Returns the CPU time per operation of each load, and the ratio of each of `pairs`. */
+async function compareCpu(
+  loads: Loads,
+  pairs: [string, string][],
+  settings: Settings,
+  rounds = ROUNDS,
+): Promise<Figures> {
+  const turns = Object.entries(loads).flatMap(([name, load]) => (load ? [{ name, load, us: [] as number[] }] : []));
+  const order = [...turns];
+  // The rounds before 0 warm up.
+  for (let round = settings.smoke ? rounds - 1 : -rounds / 4; round < rounds; round++) {
+    for (const { load, us } of order.reverse()) {
+      let operations = 0;
+      const window = async (): Promise<number> => {
+        const count = await load();
+        operations += count;
+        return count;
+      };
+      const before = process.cpuUsage();
+      await sampleRate(window, (1000 * settings.seconds) / ROUNDS);
+      const { user, system } = process.cpuUsage(before);
+      if (round >= 0) us.push((user + system) / operations);
+    }
+  }
+  const figures: Figures = Object.fromEntries(turns.map(({ name, us }) => [`${name}CpuUs`, median([...us])]));
+  for (const pair of pairs) {
+    const [one, other] = pair.map((name) => turns.find((turn) => turn.name === name)?.us);
+    const name = `${pair[0]}To${pair[1][0].toUpperCase()}${pair[1].slice(1)}`;
+    if (one && other) figures[name] = median(one.map((us, round) => us / other[round]));
+  }
+  return turns.some(({ name }) => name.startsWith('sqlite')) ? figures : { ...figures, sqliteMissing: SQLITE_MISSING };
+}
+
+async function writes({ settings }: Context): Promise<Figures> {
+  const count = countOf(settings);
+  const [own, earlier] = await versionsOf(settings);
+  await using base = earlier && (await openOrders(earlier, 'lone', count));
+  await using lone = await openOrders(own, 'lone', count);
+  await using kinds = await openOrders(own, 'kinds', count);
+  await using indexed = await openOrders(own, 'indexed', count);
+  await using sqlite = openSqlite(count);
+  const loads: Loads = {};
+  for (const [name, orders] of Object.entries({ base, lone, kinds, indexed, sqlite }))
+    loads[name] = orders && (() => orders.change('status'));
+  loads['otherField'] = () => indexed.change('units');
+  return await compareCpu(
+    loads,
+    [
+      ['lone', 'base'],
+      ['kinds', 'lone'],
+      ['indexed', 'kinds'],
+      ['otherField', 'kinds'],
+      ['indexed', 'sqlite'],
+    ],
+    settings,
+  );
+}
+
+async function reads({ settings }: Context): Promise<Figures> {
+  const [own] = await versionsOf(settings);
+  await using few = await openOrders(own, 'indexed', countOf(settings));
+  await using many = await openOrders(own, 'indexed', 10 * countOf(settings));
+  await using sqlite = openSqlite(countOf(settings));
+  const pages = { page: few.page, tenfoldPage: many.page, sqlitePage: sqlite?.page };
+  const counts = { count: few.count, tenfoldCount: many.count, sqliteCount: sqlite?.count };
+  return await compareCpu(
+    { ...pages, ...counts },
+    [
+      ['tenfoldPage', 'page'],
+      ['tenfoldCount', 'count'],
+      ['page', 'sqlitePage'],
+      ['count', 'sqliteCount'],
+    ],
+    settings,
+  );
+}
+
+/** Returns the unbuilt index of a shard on this thread. */
+function shardOf(count: number): Indexes {
+  const openNative = nativeOpener(loadNative('auto').binding, 0, 0);
+  const port = new KvPort(createMachine({ groupId: 0, replicaIndex: 0, openNative }));
+  port.requireVersion(KV_VERSION_REQUIRED);
+  for (let id = 0; id < count; id++)
+    port.call('apply', encodeAtomic([], [item.put(encodeUtf8(`{order:${id}}order`), json.encode(orderOf(id)))]));
+  const indexes = { byStatus: { of: 'order', by: (order: Order) => [order.status, order.at] } };
+  return new Indexes({ indexes } as AnyDefinition, port.kv, () => {});
+}
+
+function rebuild(indexes: Indexes): number {
+  indexes.reset();
+  indexes.finish();
+  return indexes.all[0].entries.count;
+}
+
+function liveBytes(): number {
+  freeDeadBuffers();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}
+
+/** The times are per order, so a linear build has the ratio 1. */
+async function build({ settings }: Context): Promise<Figures> {
+  const count = countOf(settings);
+  const [few, many] = [count, 10 * count].map(shardOf);
+  const before = liveBytes();
+  rebuild(few);
+  const memory = {
+    bytesPerEntry: (liveBytes() - before) / count,
+    countedBytesPerEntry: few.all[0].entries.bytes / count,
+  };
+  const database = fillSqlite(count);
+  const sqlite = (): number => {
+    database?.exec(`DROP INDEX IF EXISTS byStatus; ${CREATE_INDEX}`);
+    return count;
+  };
+  const loads = { build: () => rebuild(few), tenfold: () => rebuild(many), sqlite: database && sqlite };
+  const figures = await compareCpu(
+    loads,
+    [
+      ['tenfold', 'build'],
+      ['build', 'sqlite'],
+    ],
+    settings,
+    BUILD_ROUNDS,
+  );
+  database?.close();
+  return { ...figures, ...memory };
+}
