@@ -143,6 +143,11 @@ export class CatchUp {
     return needed;
   }
 
+  /** True if no member is known to be ahead, and no fetch is in flight. */
+  get isLevel(): boolean {
+    return this.#askTick < 0 && this.#source(false) < 0;
+  }
+
   /**
    * Returns the member to fetch from, or -1 if no member has a higher commit watermark than this replica. A first
    * request goes to the member that is furthest ahead, or to the leader in a tie. That member may be dead, so a retry

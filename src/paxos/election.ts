@@ -181,6 +181,15 @@ export class Election {
       ensures(wasCandidate || isPlanned || state.role !== CANDIDATE, 'C4: a tick alone must not start a campaign');
   }
 
+  /** The number of ticks before the one with a leader's next heartbeat or a follower's timeout, or 0 in an election. */
+  get silentTicks(): number {
+    const { role, tick, timing, leaderHint, relay } = this.#state;
+    if (role === CANDIDATE || !this.#mayPreVote || this.#isDue || this.campaignAt > 0) return 0;
+    if (role === FOLLOWER) return leaderHint < 0 || relay >= 0 ? 0 : Math.max(0, this.#deadline - tick - 1);
+    const ticks = Math.max(0, this.#heartbeatTick + timing.heartbeatTicks - tick - 1);
+    return this.#state.timeoutFactor === 1 && this.#heartbeats.hasQuorum(ticks) ? ticks : 0;
+  }
+
   /**
    * True if this replica may send pre-vote queries. A standby (non-voting member) sends them too, although it never
    * campaigns: if it was removed from the cluster without being told, it finds out from the responses (rule M20).

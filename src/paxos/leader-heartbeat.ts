@@ -257,10 +257,10 @@ export class LeaderHeartbeat {
     return this.confirmedRound > this.#firstRound && this.roundSerial - this.confirmedRound <= 1;
   }
 
-  /** Returns true if a quorum has responded within the election timeout (I18). */
-  hasQuorum(): boolean {
+  /** Returns true if a quorum has responded within the election timeout (I18), as seen `ticksAhead` from now. */
+  hasQuorum(ticksAhead = 0): boolean {
     const state = this.#state;
-    const oldest = state.tick - state.timing.electionTimeoutTicks * state.timeoutFactor;
+    const oldest = state.tick + ticksAhead - state.timing.electionTimeoutTicks * state.timeoutFactor;
     let members = state.selfBit;
     for (let m = 0; m < state.configuration.nodeIds.length; m++) {
       if (this.#lastReplyTick[m] >= oldest) members |= 1 << m;

@@ -426,6 +426,26 @@ export class Replica {
   }
 
   /**
+   * The number of ticks that may be run late, as long as they precede the next input. It is 0 unless this replica waits
+   * for nothing but the next heartbeat.
+   *
+   * ensures Z6: that many ticks emit no action, and a replica that has given or asked for a read grant has none
+   */
+  get silentTicks(): number {
+    const state = this.#state;
+    if (state.isQuiesced || state.voting !== 'trusted' || state.isBurdened || state.isSuperseded) return 0;
+    if (state.persistedSequence !== state.lastSequence || state.lagsNonVoters || !this.catchUp.isLevel) return 0;
+    if (state.holders !== 0 || this.grant.hasAsked || this.grant.needsRenewal || this.reads.isAsking) return 0;
+    return this.isLeader && !this.#leadsQuietly ? 0 : this.#election.silentTicks;
+  }
+
+  get #leadsQuietly(): boolean {
+    const { window, commitWatermark, mayLead, isTransferring } = this.#state;
+    if (window.nextSlot !== commitWatermark || this.#proposer.awaitedValues > 0) return false;
+    return mayLead && !isTransferring && this.#transfer.successor < 0 && this.preferredLeader.target < 0;
+  }
+
+  /**
    * Proposes the value with this length and checksum, whose bytes the driver holds, and returns its slot. `canPropose`
    * must be true.
    */

@@ -1,12 +1,13 @@
 /**
- * A bitmap of the idle groups whose lanes a worker does not poll. A client checks the bit after it publishes, and wakes
- * the group if the bit is set. For an active group that costs one load.
+ * Tells a worker which groups have news in their lanes, so that it need not poll the others. A set bit means that the
+ * worker listens.
  *
  *   worker                                client
- *   set the bit                           publish in the lane
- *   check the group's lanes again         bit set? clear it, count, ring the doorbell
+ *   bit clear? set it                     publish in the lane
+ *   read the group's lanes                bit set? clear it, count; ring the doorbell
  *
- * As with a doorbell, both first steps are sequentially consistent, so at least one side sees the other's.
+ * All steps are sequentially consistent. A client that finds the bit clear has therefore published before the worker
+ * sets it and reads the lanes.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -17,7 +18,7 @@ import { WORKER_QUIET_WORD, WORKER_STIRS_WORD } from './layout.ts';
 
 const WORDS = GROUPS_MAX / 32;
 
-/** Lets a client wake a worker thread and make it poll one particular group, which may have gone idle. */
+/** Lets a client wake a worker thread and make it poll one particular group. */
 export class GroupDoorbell {
   readonly #words: Int32Array;
   readonly #word: number;
@@ -42,14 +43,12 @@ export class GroupDoorbell {
   }
 }
 
-/** The worker's side of the bitmap of idle groups. A worker has one instance for each of its WALs. */
+/** The worker's side of the bitmap. A worker has one instance for each of its WALs. */
 export class WakeupBitmap {
   readonly #words: Int32Array;
-  /**
-   * The bits of the shared bitmap that this instance has set to mark its groups as idle. If such a bit is clear in the
-   * shared bitmap, a client has woken the group.
-   */
+  /** The bits of this instance's groups, which all lie in the words before `#end`. */
   readonly #own = new Int32Array(WORDS);
+  #end = 0;
   #wakeups: number;
 
   constructor(block: SharedArrayBuffer) {
@@ -57,32 +56,29 @@ export class WakeupBitmap {
     this.#wakeups = Atomics.load(this.#words, WORKER_STIRS_WORD);
   }
 
-  /**
-   * Marks a group as idle. The caller must then check the group's request queues once more, because a client may have
-   * published just before the bit was set.
-   */
+  /** Starts to listen for a group. The caller must then read its lanes. */
   add(group: GroupId): void {
     assert(group >= 0 && group < GROUPS_MAX, 'the group must be inside the wake-up bitmap');
     const bit = 1 << (group & 31);
     this.#own[group >> 5] = this.#own[group >> 5] | bit;
+    this.#end = Math.max(this.#end, (group >> 5) + 1);
     Atomics.or(this.#words, WORKER_QUIET_WORD + (group >> 5), bit);
   }
 
-  delete(group: GroupId): void {
-    assert(group >= 0 && group < GROUPS_MAX, 'the group must be inside the wake-up bitmap');
-    const bit = 1 << (group & 31);
-    this.#own[group >> 5] = this.#own[group >> 5] & ~bit;
-    Atomics.and(this.#words, WORKER_QUIET_WORD + (group >> 5), ~bit);
-  }
-
-  /** Calls `onWoken` for each idle group that a client has woken. */
+  /** Calls `onWoken` for each group for which a client has rung. The caller must then read its lanes. */
   poll(onWoken: (group: GroupId) => void): void {
     const wakeups = Atomics.load(this.#words, WORKER_STIRS_WORD);
     if (wakeups === this.#wakeups) return;
     this.#wakeups = wakeups;
-    for (let word = 0; word < WORDS; word++) {
-      let wokenBits = this.#own[word] & ~Atomics.load(this.#words, WORKER_QUIET_WORD + word);
-      for (let bit = 0; wokenBits !== 0; bit++, wokenBits >>>= 1) if ((wokenBits & 1) === 1) onWoken((word << 5) + bit);
+    this.scan(onWoken);
+  }
+
+  /** Like `poll`, but also finds the ring of a thread that was terminated before it could count. */
+  scan(onWoken: (group: GroupId) => void): void {
+    for (let word = 0; word < this.#end; word++) {
+      let bits = this.#own[word] & ~Atomics.load(this.#words, WORKER_QUIET_WORD + word);
+      if (bits !== 0) Atomics.or(this.#words, WORKER_QUIET_WORD + word, bits);
+      for (; bits !== 0; bits &= bits - 1) onWoken((word << 5) + 31 - Math.clz32(bits & -bits));
     }
   }
 }

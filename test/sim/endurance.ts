@@ -67,7 +67,9 @@ export class Endurance {
       const prng = this.#prng.fork(`member ${m}`);
       const events = this.#events();
       this.#members.push(new SimMember(m, 3, 1, this.#network, prng, () => NO_FAULTS, this.#counts, now, events));
-      this.#clients.push(new SimClient(m, 0, 3, this.#prng.fork(`client ${m}`), history, this.#counts, now));
+    }
+    for (let m = 0; m < 3; m++) {
+      this.#clients.push(new SimClient(m, 0, this.#members, this.#prng.fork(`client ${m}`), history, this.#counts, now));
     }
     for (const member of this.#members) member.start(this.#clients);
   }

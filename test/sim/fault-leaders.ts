@@ -97,7 +97,7 @@ export class LeaderCuts {
     if (this.#faults.transfer === 0) return;
     for (const { member, driver } of this.#successors(deposed)) {
       const to = member.seat.placeOf(deposed.index);
-      if (to >= 0) driver.transfer(to);
+      if (to >= 0) member.life?.host.group(driver.groupId)?.driver.transfer(to);
     }
   }
 }

@@ -339,6 +339,7 @@ export class FaultStrikes {
       if (!member.isRunning || member === target || to < 0) continue;
       for (const { driver, host } of member.life?.groups ?? []) {
         if (!driver.replica.isLeader) continue;
+        member.life?.host.group(driver.groupId);
         this.#struck.counts.transfer += 1;
         if (this.#farewellPrng.chance(0.5)) host.leaveWith(farewell(this.#struck.counts.transfer), to);
         else if (this.#farewellPrng.chance(0.4)) host.leave();

@@ -88,7 +88,7 @@ export class MemberChanges {
       const epochs = groups.map(({ driver }) => driver.replica.state.configuration.epoch);
       if (newest !== FIRST)
         for (const { group, set } of dueSteps(newest, epochs, this.#members.length))
-          groups[group]?.host.change?.want(set, true);
+          member.life?.host.group(group)?.change?.want(set, true);
       const mayGo = groups.every(({ driver: { replica } }) => replica.state.hasLeft && replica.epochs.isFounded);
       if (this.#isCutOff(member)) this.#wake(member);
       const isStranded = !this.#newest.members.some(({ id }) => areLinked(member, this.#members[id - 1]));
@@ -131,7 +131,7 @@ export class MemberChanges {
   #ask(): void {
     for (let asked = this.#prng.chance(0.2) ? 2 : 1; asked > 0; asked--) {
       const { life } = this.#prng.pick(this.#members);
-      const change = life?.groups[0]?.host.change;
+      const change = life?.host.group(0)?.change;
       const next = nextMembers(this.#newest, this.#draw(), this.#members.length);
       const { epoch, wanted } = this.#newest;
       const hasArrived = life?.groups.every(({ driver }) => driver.replica.state.configuration.epoch === epoch);

@@ -36,7 +36,7 @@ function play(seed: number, shape: Partial<SimOptions>, transferTick = -1) {
       isLoaded = tick < TICKS;
       const leader = members.find(({ life }) => life?.groups[0].driver.replica.isLeader);
       if (isLoaded && leader !== undefined && leader.index !== leaders.at(-1)) leaders.push(leader.index);
-      if (tick === transferTick) leader?.life?.groups[0].driver.transfer(2, true);
+      if (tick === transferTick) leader?.life?.host.group(0)?.driver.transfer(2, true);
     },
   }).run();
   assert.is(violation, '', `seed ${seed}`);

@@ -13,7 +13,7 @@ import { fromWords } from '../../src/base/bits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
 import { LaneClient } from '../../src/coordinator/calls/lane-client.ts';
-import { AtomicsWaker, Doorbell } from '../../src/rings/doorbell.ts';
+import { GroupDoorbell } from '../../src/rings/wakeup-bitmap.ts';
 import { createLane } from '../../src/rings/lane-writer.ts';
 import { LANE_WRITES, REPLY_OK } from '../../src/rings/layout.ts';
 import { createRing } from '../../src/rings/ring.ts';
@@ -74,7 +74,7 @@ export class SimClient implements ReadingClient {
   onWrite: (value: number) => void = () => {};
   readonly #id: number;
   readonly #members: number;
-  readonly #doorbells: readonly Doorbell[];
+  readonly #doorbells: readonly GroupDoorbell[];
   #lives = 0;
   readonly #prng: Prng;
   readonly #readPrng: Prng;
@@ -108,7 +108,7 @@ export class SimClient implements ReadingClient {
   constructor(
     id: number,
     group: GroupId,
-    members: number,
+    members: readonly { block: SharedArrayBuffer }[],
     prng: Prng,
     history: History,
     counts: FaultCounts,
@@ -116,11 +116,8 @@ export class SimClient implements ReadingClient {
   ) {
     this.group = group;
     this.#id = id;
-    this.#members = members;
-    this.#doorbells = Array.from({ length: members }, () => {
-      const word = new SharedArrayBuffer(128);
-      return new Doorbell(word, 0, new AtomicsWaker(word));
-    });
+    this.#members = members.length;
+    this.#doorbells = members.map(({ block }) => new GroupDoorbell(new Int32Array(block), group, { ring: () => true }));
     this.#prng = prng;
     this.#readPrng = prng.fork('reads');
     this.history = history;

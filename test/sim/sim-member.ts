@@ -17,6 +17,8 @@ import { recoverLoss, recoverRecord } from '../../src/replica/group/recovery.ts'
 import type { GroupData } from '../../src/replica/worker/protocol.ts';
 import { GroupScheduler, LogFailure } from '../../src/replica/worker/scheduler.ts';
 import { KeyMarks } from '../../src/rings/key-marks.ts';
+import { WORKER_WORDS } from '../../src/rings/layout.ts';
+import { WakeupBitmap } from '../../src/rings/wakeup-bitmap.ts';
 import { openWal } from '../../src/storage/wal/open.ts';
 import { groupData, ReplicaAssembly } from '../support/replica-assembly.ts';
 import { MonotonyChecker } from './checkers.ts';
@@ -37,11 +39,14 @@ import { SimDevice, SimDisk, SimSegmentReader } from './sim-disk.ts';
 import { LARGE_BYTES, SimMachine } from './sim-machine.ts';
 import { type SimNetwork, SimTransport } from './sim-network.ts';
 import { NoDescriptor } from './sim-snapshots.ts';
+import { visitSkipped } from './skipped-groups.ts';
 
 /**
  * After this many idle ticks, a log has appended a record that declares all of its earlier records durable (rule S11).
  */
 const IDLE_TICKS = 4;
+/** The skipped groups are checked only once in this many ticks, because a visit also ends their rest. */
+const PROBE_TICKS = 7;
 
 /**
  * Space for four forwarded runs of commands. Allocating a full-size queue would take longer than the rest of a start.
@@ -56,6 +61,8 @@ export type { Life, LifeGroup, MemberEvents } from './member-events.ts';
 export class SimMember {
   /** The member's node id minus one. It never changes. */
   readonly index: MemberIndex;
+  /** The worker's shared memory, through which clients wake its groups. */
+  readonly block = new SharedArrayBuffer(4 * WORKER_WORDS);
   readonly seat: Seat;
   readonly disk: SimDisk;
   readonly points: CrashPoints;
@@ -217,6 +224,7 @@ export class SimMember {
       living.map((group) => group.host),
       (group, error) => this.#onStopped(group.groupId, error),
       { onState: (state) => this.#counts.onLogState(state), onFlush: () => {} },
+      new WakeupBitmap(this.block),
     );
     // The replay at a start is free, because `restartTicks` covers its time.
     this.clock.workMs = 0;
@@ -382,7 +390,10 @@ export class SimMember {
     const endCrossings = countCrossings(life.groups, this.#counts);
     const work = this.#live(() => {
       life.device.advance();
-      return this.points.passSnapshot(life.host.doWork());
+      const done = life.host.doWork();
+      if (done === 0 && this.#now() % PROBE_TICKS === 0)
+        visitSkipped(life.host, (group) => this.#events.onViolation(`member ${this.index} skips the work of group ${group}`));
+      return this.points.passSnapshot(done);
     });
     for (const { driver, monotony, machine } of life.groups) {
       monotony.onEvent(this.index, driver.replica.state);

@@ -121,7 +121,7 @@ export class Simulator {
       const group = c % groups;
       const { history } = judges.of(group);
       const prng = this.#prng.fork(`client ${c}`);
-      const client = new SimClient(c, group, places, prng, history, this.#counts, now);
+      const client = new SimClient(c, group, this.#members, prng, history, this.#counts, now);
       client.largeChance = this.#faults.largeCommand;
       if (prng.fork('impatience').chance(this.#faults.impatience)) client.beImpatient();
       if (options.nodes === true) client.home = c % options.replicas;
@@ -309,7 +309,7 @@ export class Simulator {
   /** Restarts a client that died alone or with its node. If clients run in nodes, it restarts at a random node. */
   #restart(client: SimClient): void {
     const hosts = this.#members.flatMap(({ index, life }) => {
-      const host = life?.groups[client.group]?.host;
+      const host = life?.host.group(client.group);
       return host === undefined ? [] : [{ index, host }];
     });
     for (const { host } of hosts) removeLanes(host, client);

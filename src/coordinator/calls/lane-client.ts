@@ -324,6 +324,12 @@ export class LaneClient {
     return this.endStatus !== 0 && this.#unsettled < this.writer.inFlight;
   }
 
+  /** True if a worker has written something that the lane's owner has yet to handle. */
+  get hasNews(): boolean {
+    if (this.#repliesLeft > 0 || this.endStatus !== 0 || this.isFenced) return true;
+    return (this.routedTo >= 0 && !this.#consumers[this.routedTo].isEmpty()) || this.isReviewDue;
+  }
+
   /** Delivers at most `limit` replies, oldest first, and returns their number. */
   poll(onCompleted: OnCompleted, limit: number): number {
     let delivered = 0;

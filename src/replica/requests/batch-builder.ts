@@ -150,6 +150,10 @@ export class BatchBuilder {
     this.#length = length;
   }
 
+  get hasRemainder(): boolean {
+    return this.#remainder !== undefined;
+  }
+
   /** Forgets what was cut off during an earlier leadership. Its clients send those commands again. */
   dropRemainder(): void {
     this.#remainder = undefined;

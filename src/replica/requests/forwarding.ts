@@ -137,12 +137,12 @@ export class Forwarding {
     if (commit === this.#served[ANNOUNCED]) return;
     this.#served[ANNOUNCED] = commit;
     if (proposed > 0 || !this.#isAwaited) return;
-    this.#isAwaited = this.#driver.replica.state.window.nextSlot > commit || this.#hasQueued();
+    this.#isAwaited = this.#driver.replica.state.window.nextSlot > commit || this.hasQueued();
     this.#driver.announceCommit();
   }
 
   /** True if forwarded commands wait for a later round (worker/round-pacer.ts). */
-  #hasQueued(): boolean {
+  hasQueued(): boolean {
     for (let i = 0; i < this.sources.length; i++) if (!(this.sources[i] as ForwardQueue).isEmpty) return true;
     return false;
   }

@@ -205,6 +205,20 @@ export class LaneServer implements ReplyOwner {
     return index >= 0 && this.#next[0] <= sessions.lastApplied(index);
   }
 
+  /**
+   * False if the lane gets no further until its client rings or a slot is applied. Nothing announces free space in a
+   * ring, in a link or in the WAL, so a lane that waits for it has work.
+   */
+  hasWork(sessions: SessionTable): boolean {
+    const { reader } = this;
+    if (!reader.active) return false;
+    if (!this.isActive || reader.available() !== 0) return true;
+    if (this.isReads || this.#hasEnded) return false;
+    if (reader.isFencing || reader.isPaused || reader.reviewTicket !== this.#reportedTicket) return true;
+    const index = sessions.lookup(reader.session);
+    return index < 0 || this.#next[0] <= sessions.last[index];
+  }
+
   /** Copies the next contiguous replies to the completion ring. Returns their number, or 0 if the ring is full. */
   #copyRun(sessions: SessionTable, index: number): number {
     const ring = this.completions;

@@ -1,11 +1,11 @@
 /**
- * Tracks which groups of a WAL the worker visits in every iteration. The others are quiesced (`paxos/quiescence.ts`),
- * and are visited once in QUIESCE_FACTOR ticks, or less often if there are hundreds of shards. While the WAL grows, a
- * sweep finds quiesced groups whose old records prevent its truncation.
+ * Tracks which groups of a WAL the worker ticks (the active ones), and which of those its next iteration visits (the
+ * ready ones). The others are quiesced (`paxos/quiescence.ts`), and tick once in QUIESCE_FACTOR ticks, or less often if
+ * there are hundreds of shards. While the WAL grows, a sweep finds those whose old records prevent its truncation.
  *
- *   active ── idle at a tick ──▶ inactive
- *      ▲                            │
- *      └─ frame, lane, control message, tick, checkpoint of log time
+ *   ready ── no work after a visit ──▶ active ── quiesced and idle at a tick ──▶ inactive
+ *     ▲                                  │                                          │
+ *     └─ frame, lane, commit, control message, tick, checkpoint of log time ────────┘
  *
  * If thousands of groups held elections at once, they would exceed their timeouts. They therefore start quiesced and
  * wake a few at a time, in the same order on all members. They wake in the same way for a switch of the machine's
@@ -18,6 +18,7 @@ import type { GroupId } from '../../base/types.ts';
 import type { Replica } from '../../paxos/replica.ts';
 import type { WakeupBitmap } from '../../rings/wakeup-bitmap.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
+import { GroupQueue } from './group-queue.ts';
 import type { GroupRunner } from './group-runner.ts';
 
 /**
@@ -35,13 +36,16 @@ const SWEEP_BYTES = 1 << 20;
 const SWEPT_PER_TICK = 128;
 /**
  * The maximum number of idle groups that are activated at the same time only to take a snapshot. The limit exists
- * because each active group lengthens every iteration of the event loop.
+ * because each of them lengthens every iteration of the event loop.
  */
 const SWEPT_BUSY_MAX = 32;
+/** With more active groups than this, the quiet ones tick in turns (tick-turn.ts). */
+const TICKED_TOGETHER_MAX = 8;
 
 export class ActiveGroups {
-  /** The groups that the worker visits in every iteration of its event loop, in no particular order. */
+  /** The groups that the worker ticks, in no particular order. */
   readonly active: GroupRunner[] = [];
+  readonly ready: GroupQueue<GroupRunner>;
   readonly #groups: readonly GroupRunner[];
   /** By group id: whether the group is active. */
   readonly #isActive: boolean[] = [];
@@ -52,8 +56,8 @@ export class ActiveGroups {
   readonly #isKnown: boolean[] = [];
   readonly #byId: (GroupRunner | undefined)[] = [];
   /**
-   * The shared bitmap through which clients wake an inactive group. If it is undefined, a group that has clients stays
-   * active, so that their request queues are polled.
+   * The shared bitmap through which clients wake a group. If it is undefined, a group that has clients stays
+   * ready, so that their request queues are polled.
    */
   readonly #quiet: WakeupBitmap | undefined;
   readonly #onWoken = (id: GroupId): void => this.activate(this.#byId[id] as GroupRunner);
@@ -79,12 +83,14 @@ export class ActiveGroups {
   constructor(groups: readonly GroupRunner[], quiet?: WakeupBitmap, shards = 0) {
     this.#groups = groups;
     this.#quiet = quiet;
+    this.ready = new GroupQueue(groups);
     this.phases = Math.max((QUIESCE_FACTOR * TOGETHER) / TOGETHER_TICKS, shards);
     for (let i = 0; i < groups.length; i++) {
       const group = groups[i] as GroupRunner;
       this.#byId[group.groupId] = group;
       this.#isActive[group.groupId] = true;
       this.active.push(group);
+      quiet?.add(group.groupId);
       group.driver.replica.quiescence.onUnquiesced = () => this.activate(group);
       if (i >= AWAKE_AT_START) group.driver.replica.quiescence.startQuiesced();
     }
@@ -161,20 +167,28 @@ export class ActiveGroups {
   }
 
   /**
-   * Adds a group to those that the event loop visits, because it may have work. Pass `isKnown` as true if nothing has
+   * Makes a group active and ready, because it may have work. Pass `isKnown` as true if nothing has
    * happened that would change the group's reported status.
    */
   activate(group: GroupRunner, isKnown = false): void {
+    this.ready.add(group.groupId);
     if (!isKnown) this.#isKnown[group.groupId] = false;
     if (this.#isActive[group.groupId] === true || !group.isRunning) return;
     this.#isActive[group.groupId] = true;
-    this.#quiet?.delete(group.groupId);
     this.active.push(group);
   }
 
-  /** Called once per iteration. Activates the groups that clients have woken. */
+  /** Called once per iteration. Activates the groups for which clients have rung, and takes the ready ones. */
   poll(): void {
     this.#quiet?.poll(this.#onWoken);
+    this.ready.take();
+  }
+
+  /** Keeps a group ready if it has more work. */
+  afterVisit(group: GroupRunner): void {
+    if (!group.isRunning || !this.#isActive[group.groupId]) return;
+    if (this.#quiet === undefined || group.hasWork()) this.ready.add(group.groupId);
+    else if (this.active.length > TICKED_TOGETHER_MAX && !group.needsEveryTick) group.turn.rest();
   }
 
   /**
@@ -197,8 +211,10 @@ export class ActiveGroups {
 
   /** Called once per tick. Deactivates the groups that are idle. */
   release(): void {
+    this.#quiet?.scan(this.#onWoken);
     for (let i = this.active.length - 1; i >= 0; i--) {
       const group = this.active[i] as GroupRunner;
+      if (group.isRunning && group.turn.skipped > 0) continue;
       if (group.isRunning && !group.isQuiet(this.#quiet !== undefined)) {
         // If the group has work but is quiesced without a leader, wake it so that it holds an election.
         if (isLost(group.driver.replica)) group.driver.replica.quiescence.wake();
@@ -213,11 +229,7 @@ export class ActiveGroups {
       this.active[i] = this.active[this.active.length - 1] as GroupRunner;
       this.active.pop();
       this.#isActive[group.groupId] = false;
-      this.#quiet?.add(group.groupId);
       if (group.isRunning) this.#noteWakeTime(group);
-      // Check the group for work once more. A client that wrote a request just before the group was marked idle in the
-      // wake-up bitmap did not wake the group.
-      if (group.isRunning && !group.isQuiet(true)) this.activate(group);
     }
     assert(this.active.length <= this.#groups.length, 'a group must be in the active list at most once');
   }

@@ -273,7 +273,7 @@ export class GroupBuilder {
   *#replayRest(start: Generator<void, GroupRunner>, checkedEnd: Slot): Generator<void, GroupRunner> {
     const host = yield* start;
     const { driver } = host;
-    const end = this.#machines.get(host.groupId)?.user === undefined ? driver.replica.commitWatermark : checkedEnd;
+    const end = host.checkpoints === undefined ? driver.replica.commitWatermark : checkedEnd;
     while (driver.appliedWatermark < end && host.replaySlot()) {
       this.progress.goOn();
       yield;

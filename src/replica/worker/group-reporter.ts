@@ -184,28 +184,31 @@ export class GroupReporter {
   }
 
   /** Writes the statistics of one WAL, and the state of each of its active groups, to the shared status blocks. */
-  #reportLog({ log, groups, active }: GroupScheduler): void {
+  #reportLog(host: GroupScheduler): void {
+    const { log, groups } = host;
     // The WAL's statistics are stored only in the status block of its first group. Idle groups are not visited below,
     // so their status keeps its previous values.
     const first = this.statusOf((groups[0] as GroupRunner).groupId);
     first.setLog(log.submissions, log.appendedPosition);
     first.setLogKept(log.appendedPosition - log.firstPosition);
-    for (let i = 0; i < active.length; i++) {
-      const group = active[i] as GroupRunner;
-      this.#reportGroup(group);
-      if (!group.isRunning) continue;
-      if (this.#catchUps.size > 0) this.#reportCatchUp(group);
-      group.reporter?.report(this.#clock.ms);
-      group.courier?.tick();
-      group.checkpoints?.write(this.#clock.ms);
-      this.#divergences.get(group.groupId)?.tick(group.snapshots);
-    }
+    host.reportTurns(this.#reportTurn);
   }
 
-  #reportGroup({ groupId, driver, snapshots, isRunning }: GroupRunner): void {
+  readonly #reportTurn = (group: GroupRunner): void => {
+    this.#reportGroup(group);
+    if (!group.isRunning) return;
+    if (this.#catchUps.size > 0) this.#reportCatchUp(group);
+    group.reporter?.report(this.#clock.ms);
+    group.courier?.tick();
+    group.checkpoints?.write(this.#clock.ms);
+    this.#divergences.get(group.groupId)?.tick(group.snapshots);
+  };
+
+  #reportGroup({ groupId, driver, snapshots, isRunning, turn }: GroupRunner): void {
     const status = this.statusOf(groupId);
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
-    if (this.storeOf(groupId).tick()) snapshots?.request();
+    const store = this.storeOf(groupId);
+    for (let n = 0; n <= turn.skipped; n++) if (store.tick()) snapshots?.request();
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
     const { leaderHint } = driver.replica.state;

@@ -40,6 +40,11 @@ export class CheckpointWriter {
     this.#watermark = driver.appliedWatermark;
   }
 
+  /** True while an applied slot has no checkpoint. */
+  get isPending(): boolean {
+    return this.#driver.appliedWatermark > this.#watermark;
+  }
+
   /** Appends the checkpoints that are due. */
   write(clockMs: Float64Array): void {
     const { appliedWatermark, applier } = this.#driver;

@@ -92,6 +92,10 @@ export class TimeKeeper {
   #fruitfulBatches = 0;
   /** The first word of this leader's batches. It is that of earlier releases until the leader has opened a term. */
   tag = BATCH_MAGIC;
+  /** True if this visit has found something due, which may need a batch in every millisecond. */
+  isDue = false;
+  /** False if this visit has found that nothing waits for its time. */
+  mayBecomeDue = true;
 
   constructor(options: TimeKeeperOptions) {
     this.#driver = options.driver;
@@ -105,6 +109,8 @@ export class TimeKeeper {
   /** Starts over at a new leadership, and when the shard reaches RULES_08. A leader calls this before anything else. */
   review(): void {
     const { applier, replica } = this.#driver;
+    this.isDue = false;
+    this.mayBecomeDue = true;
     const hasTerms = applier.version.rules >= TERMS_FROM;
     if (replica.state.leadershipSerial === this.#serial && hasTerms === this.#hasTerms) return;
     this.#serial = replica.state.leadershipSerial;
@@ -271,9 +277,11 @@ export class TimeKeeper {
   proposeIfDue(): void {
     const { applier, replica } = this.#driver;
     const due = applier.dueMs;
+    this.mayBecomeDue = due !== NEVER;
     if (due === NEVER || applier.isClosing || !this.open()) return;
     const ms = this.#ms;
     ms[NOW] = Math.floor(ms[BASE] + this.#clockMs[0]);
+    this.isDue = ms[NOW] >= due;
     if (due - ms[NOW] < NEAR_MS) replica.quiescence.recordActivity();
     if (applier.logTimeMs < ms[EMPTY]) return;
     if (due !== ms[EMPTY_DUE] || applier.fruitfulBatches !== this.#fruitfulBatches) this.#futileBatches = 0;

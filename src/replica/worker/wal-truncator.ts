@@ -58,13 +58,13 @@ export class WalTruncator {
   }
 
   /**
-   * Plans or completes a WAL truncation, and returns the amount of work done. `active` lists the active groups, which
-   * are the only ones whose truncation points can have moved.
+   * Plans or completes a WAL truncation, and returns the amount of work done. The first `count` groups in
+   * `visited` are the only ones whose truncation points can have moved.
    */
-  work(active: readonly { readonly driver: GroupDriver }[]): number {
+  work(visited: readonly { readonly driver: GroupDriver }[], count = visited.length): number {
     const moved = this.#stopped.isMoving ? this.#move() : 0;
-    for (let i = 0; i < active.length && !this.#isDue; i++) {
-      const { groupId, replica } = active[i].driver;
+    for (let i = 0; i < count && !this.#isDue; i++) {
+      const { groupId, replica } = visited[i].driver;
       this.#isDue = replica.state.truncationPoint !== this.#seen[groupId];
     }
     if (this.#limit >= 0) return moved + this.#finish();

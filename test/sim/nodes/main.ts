@@ -39,6 +39,7 @@ const FLAGS = [
   whole('seconds', undefined, 1, 1_000_000, 'start no further seed after this time'),
   whole('jobs', 1, 1, 256, 'number of simulating processes'),
   whole('episodes', undefined, 1, 1000, 'episodes per seed; each seed draws the number by default'),
+  whole('shards', undefined, 1, 256, 'shards at the start of every story; each seed draws 1 or 2 by default'),
   list('without', 'features, and episodes by name or number, to leave out', isPart),
   list('only', 'the episodes to draw from', (name) => Object.hasOwn(STORY_EPISODES, name)),
   flag('notices', 'three voters with forced vote notices in every story'),
@@ -71,11 +72,12 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   const only = (values['only'] as string | undefined)?.split(',');
   const notices = values['notices'] === true;
   const costs = values['costs'] === true;
-  const options = { episodes, only, notices, costs, without: omitted };
+  const shards = values['shards'] as number | undefined;
+  const options = { episodes, shards, only, notices, costs, without: omitted };
   const totals = new Totals();
   const failures: NodesResult[] = [];
   const printReplay = (seed: number, without: readonly string[]): void => {
-    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${costs ? ' --costs' : ''}${isReal ? ' --processes' : ''}`;
+    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${costs ? ' --costs' : ''}${shards ? ` --shards ${shards}` : ''}${isReal ? ' --processes' : ''}`;
     console.log(
       `  replay: npm run verify -- nodes --from ${seed} --seeds 1${episodes ? ` --episodes ${episodes}` : ''}${flags} --trace`,
     );

@@ -110,6 +110,7 @@ export class Run {
     const { world, history } = operator.around;
     const story = new Story(new Prng(this.#seed).fork('story'), typeof script === 'function' ? {} : script);
     this.story = story;
+    if (typeof script !== 'function' && script.shards !== undefined) operator.around.settings.shards = script.shards;
     await world.run(() =>
       typeof script === 'function' ? script(operator) : story.play(operator).then(() => checkEnd?.(operator)),
     );

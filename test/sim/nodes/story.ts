@@ -152,6 +152,8 @@ export function canOverlap(one: string, other: string): boolean {
 }
 
 export interface StoryOptions {
+  /** The number of shards at the start. */
+  shards?: number | undefined;
   /** By default, the seed draws the number. */
   episodes?: number | undefined;
   /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants`, `notices` and `costs`. */

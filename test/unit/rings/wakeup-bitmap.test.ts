@@ -13,7 +13,6 @@ function make() {
     const stirred: number[] = [];
     quiet.poll((group) => {
       stirred.push(group);
-      quiet.delete(group);
     });
     return stirred;
   };
@@ -43,13 +42,25 @@ test('each log of a worker hears of its own groups', () => {
   assert.equal([poll(one), poll(other)], [[], [5]]);
 });
 
-test('a group that is in use costs its clients nothing but a look', () => {
-  const { block, words, bell } = make();
+test('a ring during the visit that an earlier ring has caused is reported too', () => {
+  const { block, bell, poll } = make();
   const quiet = new WakeupBitmap(block);
   quiet.add(3);
-  quiet.delete(3);
   bell(3).ring();
-  assert.is(words[WORKER_STIRS_WORD], 0);
+  quiet.poll(() => bell(3).ring());
+  assert.equal([poll(quiet), poll(quiet)], [[3], []]);
+});
+
+test('a scan finds the ring of a client that ended before it could count', () => {
+  const { block, words, bell, poll } = make();
+  const quiet = new WakeupBitmap(block);
+  quiet.add(40);
+  bell(40).ring();
+  words[WORKER_STIRS_WORD] = 0;
+  const found = poll(quiet);
+  assert.equal(found, []);
+  quiet.scan((group) => found.push(group));
+  assert.equal(found, [40]);
 });
 
 test.run();

@@ -12,6 +12,7 @@ function make() {
   const groups = [0, 1, 2].map((groupId) => ({
     groupId,
     isRunning: true,
+    turn: { skipped: 0 },
     /** What it says each time that it is asked; the last word holds. */
     quiet: [false],
     isQuiet(): boolean {
@@ -63,9 +64,16 @@ test('a group that quiesces at once updates its status before it is deactivated'
 });
 
 test('a write to a lane just before deactivation is not missed', () => {
-  const { groups, active, release } = make();
-  (groups[1] as (typeof groups)[0]).quiet = [true, true, false];
-  release();
+  const { block, groups, attention, active } = make();
+  groups[1].quiet = [true];
+  attention.release();
+  groups[1].isQuiet = () => {
+    new GroupDoorbell(new Int32Array(block), 1, { ring: () => true }).ring();
+    return true;
+  };
+  attention.release();
+  assert.equal(active(), [0, 2]);
+  attention.poll();
   assert.equal(active(), [0, 1, 2]);
 });
 
@@ -93,7 +101,7 @@ test('groups start quiesced and wake a few at a time, as do those that lose thei
       replica.state.leaderHint = 0;
       replica.quiescence.onUnquiesced();
     };
-    return { groupId, isRunning: true, isQuiet: () => replica.state.isQuiesced, driver: { replica } };
+    return { groupId, isRunning: true, turn: { skipped: 0 }, isQuiet: () => replica.state.isQuiesced, driver: { replica } };
   });
   const attention = new ActiveGroups(groups as unknown as GroupRunner[]);
   const release = (): void => {

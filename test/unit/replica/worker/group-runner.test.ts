@@ -73,12 +73,11 @@ test('a follower takes nothing from a lane, even from one that names it', () => 
 test('what was completed is counted for the doorbell of the client', () => {
   const cluster = led();
   const lane = openLane(cluster);
-  const group = groupOf(cluster, 0);
-  group.completed = 0;
+  const take = () => cluster.members.slice(0, 2).map(({ host }) => host?.takeCompleted());
+  take();
   for (let n = 0; n < 12; n++) put(lane.writer, n);
   cluster.settle();
-  assert.is(group.completed, 12);
-  assert.is(groupOf(cluster, 1).completed, 0);
+  assert.equal(take(), [12, 0]);
 });
 
 test('a removed lane is no longer read, but the others are', () => {

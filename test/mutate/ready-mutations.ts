@@ -1,0 +1,31 @@
+/** Mutations of the ready groups, the ticks in turns, the polled lanes and the order of a replay. */
+import { type Mutation, m } from './mutation.ts';
+
+const SCHEDULER = 'replica/worker/scheduler';
+const RUNNER = 'replica/worker/group-runner';
+const TURN = 'replica/worker/tick-turn';
+const LANE = 'replica/requests/lane-server';
+const POLLED = 'coordinator/calls/polled-lanes';
+const READY = ['unit/replica/worker/ready-groups'];
+const SILENT = ['property/silent-ticks'];
+const REPLAY = ['unit/replica/worker/replay-order'];
+const POLLS = ['unit/coordinator/calls/polled-lanes'];
+
+export const READY_MUTATIONS: readonly Mutation[] = [
+  m('replica/worker/active-groups', 'group.hasWork()', 'true', 'visits: every active group is ready', READY),
+  m('rings/wakeup-bitmap', 'if (bits !== 0)', 'if (false)', 'visits: only the first ring is heard', READY),
+  m('replica/group/driver', 'this.onAppended(this.groupId);', '', 'visits: a durable vote is not counted', READY),
+  m(RUNNER, 'state.commitWatermark !== commitWatermark || ', '', 'visits: a commit wakes no group', READY),
+  m(LANE, '!this.isActive || reader.available() !== 0', '!this.isActive', 'visits: a held leader rests', READY),
+  m(LANE, 'index < 0 || this.#next[0] <= sessions.last[index]', 'index < 0', 'visits: replies wait for a tick', READY),
+  m(TURN, 'this.#owed += 1;', '', 'visits: ticks that were put off are lost', READY),
+  m(RUNNER, 'this.turn.catchUp();', '', 'visits: a command overtakes earlier ticks', READY),
+  m(RUNNER, 'this.#time.mayBecomeDue', 'false', 'visits: an expiry waits for a turn', READY),
+  m(SCHEDULER, 'this.#guarded(interrupt, group);', '', 'visits: a suspicion overtakes earlier ticks', READY),
+  m(SCHEDULER, 'this.#ticksSinceReport += 1;', '', 'visits: a late worker never reports a group', READY),
+  m('paxos/election', 'this.#deadline - tick - 1', 'this.#deadline - tick', 'visits: an election is late', SILENT),
+  m('paxos/election', 'heartbeatTicks - tick - 1', 'heartbeatTicks - tick', 'visits: a heartbeat is late', SILENT),
+  m('paxos/replica', 'state.holders !== 0 || this.grant.hasAsked || ', '', 'visits: a grant ends late', SILENT),
+  m(POLLED, 'isFull || lane.hasNews', 'lane.hasNews', 'visits: the calls of a silent lane never time out', POLLS),
+  m('replica/worker/replay-order', ' && nextPosition() < end', '', 'visits: each shard reads the whole log', REPLAY),
+];

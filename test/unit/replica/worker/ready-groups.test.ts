@@ -1,0 +1,140 @@
+/** A worker visits only the groups that have work, and its quiet groups tick in turns without any effect on their timing. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Prng } from '../../../../src/base/prng.ts';
+import { GroupQueue } from '../../../../src/replica/worker/group-queue.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { TURN_TICKS_MAX } from '../../../../src/replica/worker/tick-turn.ts';
+import { ShardedWorkers, send, takeReplies } from '../../../support/sharded-workers.ts';
+
+const SHARDS = 12;
+const groupsOf = ({ workers }: ShardedWorkers): GroupRunner[] => workers.flatMap(({ host }) => host.groups);
+
+/** Counts the calls of a method on each object. */
+function count<Name extends string>(objects: Record<Name, (...args: never[]) => unknown>[], name: Name): number[] {
+  const counts = objects.map(() => 0);
+  for (const [i, object] of objects.entries()) {
+    const method = object[name].bind(object);
+    object[name] = (...args) => {
+      counts[i] += 1;
+      return method(...args);
+    };
+  }
+  return counts;
+}
+
+const test = suite('replica/worker: ready groups');
+
+test('a queue lists each added group once, in the order of the ids', () => {
+  const queue = new GroupQueue([1, 31, 32, 95].map((groupId) => ({ groupId })));
+  const take = (...ids: number[]): number[] => {
+    for (const id of ids) queue.add(id);
+    queue.take();
+    return queue.taken.slice(0, queue.count).map(({ groupId }) => groupId);
+  };
+  assert.equal([take(), take(95, 31, 95, 1), take()], [[1, 31, 32, 95], [1, 31, 95], []]);
+});
+
+for (const replicas of [1, 3])
+  test(`with ${replicas} replicas, commands are answered without a tick, and no other shard is visited`, async () => {
+    using cluster = await new ShardedWorkers().start(replicas, SHARDS);
+    const lanes = cluster.openLanes();
+    cluster.pass(7);
+    const visits = count(groupsOf(cluster), 'execute');
+    for (let n = 0; n < 3; n++) {
+      send(lanes[5]);
+      assert.not(lanes[5].hasNews);
+      cluster.settle();
+      assert.equal([lanes[5].hasNews, takeReplies(lanes[5])], [true, 1]);
+    }
+    assert.ok(visits.every((times, i) => times > 0 === (i % SHARDS === 5)));
+  });
+
+test('replies that did not fit their ring follow without a tick or a ring of the client', async () => {
+  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  const [lane] = cluster.openLanes(1 << 12);
+  for (let n = 0; n < 1000; n++) send(lane);
+  let rounds = 0;
+  do cluster.settle();
+  while (takeReplies(lane) > 0 && ++rounds > 0);
+  assert.equal([lane.inFlight, rounds > 1], [0, true]);
+});
+
+test('a held leader takes its waiting command in the first iteration after the hold', async () => {
+  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  const [lane] = cluster.openLanes();
+  let holds = true;
+  Object.assign(groupsOf(cluster)[0].driver, { pacer: { holds: () => holds } });
+  send(lane);
+  cluster.pass(7);
+  assert.is(takeReplies(lane), 0);
+  holds = false;
+  cluster.settle();
+  assert.is(takeReplies(lane), 1);
+});
+
+test('the contracts notice work that was given to a group behind the scheduler', async () => {
+  using cluster = await new ShardedWorkers().start(1, SHARDS);
+  cluster.openLanes();
+  cluster.settle();
+  groupsOf(cluster)[3].afterSlot(() => {});
+  cluster.settle();
+  assert.match(cluster.warnings.join(), /shard 3 stopped.*not ready must have no work/);
+});
+
+test('a quiet group has one turn per heartbeat, unless it leads and something waits for its time', async () => {
+  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  cluster.openLanes();
+  const drivers = groupsOf(cluster).map(({ driver }) => driver);
+  Object.defineProperty(drivers[0].applier, 'dueMs', { value: 30_000 });
+  cluster.pass(20);
+  const turns = count(drivers, 'onTick');
+  cluster.pass(4 * TURN_TICKS_MAX);
+  assert.equal(turns, [4 * TURN_TICKS_MAX, ...new Array(3 * SHARDS - 1).fill(4)]);
+});
+
+test('a late worker reports every group, although each heartbeat falls on the second of two ticks', async () => {
+  for (const offset of [10, 11]) {
+    using cluster = await new ShardedWorkers().start(3, SHARDS, ({ tuning }) => void (tuning.heartbeatTicks = 4));
+    cluster.openLanes();
+    cluster.pass(offset);
+    const reports = count(groupsOf(cluster).flatMap(({ reporter }) => reporter ?? []), 'report');
+    cluster.pass(20, 2);
+    assert.ok(Math.min(...reports) >= 4, `${reports}`);
+  }
+});
+
+/** Returns the roles, rounds, commits and leases after each tick of a run in which the leaders' worker stalls. */
+async function trace(takesTurns: boolean, isSuspected: boolean): Promise<{ lines: string[]; turns: number }> {
+  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  const groups = groupsOf(cluster);
+  if (!takesTurns) for (const { turn } of groups) turn.rest = () => {};
+  const turns = count(groups.map(({ driver }) => driver), 'onTick');
+  const [lanes, prng, lines, end] = [cluster.openLanes(), new Prng(1), [] as string[], new Float64Array(1)];
+  for (let tick = 0; tick < 200; tick++) {
+    if (tick < 32) send(prng.pick(lanes));
+    if (tick === 43) cluster.stalled.add(cluster.workers[0]);
+    if (tick === 46 && isSuspected) for (const { host } of cluster.running) host.suspect(0);
+    if (tick === 150) cluster.stalled.clear();
+    cluster.pass(1);
+    for (const [i, { driver }] of groups.entries()) {
+      const { role, promisedBallot, commitWatermark, isQuiesced } = driver.replica.state;
+      driver.replica.writeLeaseEnd(end, 0);
+      const lease = end[0] > cluster.nowMs ? end[0] : 0;
+      if (tick === 40) assert.is(lease > 0, i < SHARDS);
+      lines.push(`${[tick, i, role, promisedBallot, commitWatermark, isQuiesced, driver.replica.confirmedRound, lease]}`);
+    }
+  }
+  assert.is(groups.slice(SHARDS).filter(({ driver }) => driver.replica.isLeader).length, SHARDS);
+  assert.equal(cluster.warnings, []);
+  return { lines, turns: turns.reduce((sum, each) => sum + each) };
+}
+
+for (const isSuspected of [false, true])
+  test(`Z6: turns move no heartbeat, lease or election by a tick, ${isSuspected ? 'with' : 'without'} a suspicion`, async () => {
+    const [inTurns, together] = [await trace(true, isSuspected), await trace(false, isSuspected)];
+    for (const [i, line] of inTurns.lines.entries()) assert.is(line, together.lines[i]);
+    assert.ok(inTurns.turns < 0.8 * together.turns, `${inTurns.turns} of ${together.turns}`);
+  });
+
+test.run();
