@@ -4,6 +4,7 @@
  *   shards-<count>   maximum throughput through the low-level lane API; these results are also printed as a table
  *   put-<count>      `store.put` on three durable replicas, with 1, 64 and 4,096 callers in turn
  *   pairs-<load>     each count with each number of workers (pairs.bench.ts)
+ *   restart-<count>, few-callers-<count>   what shards cost apart from their commands (fixed-costs.bench.ts)
  */
 import { Histogram } from '../../../src/base/histogram.ts';
 import { kv, openCluster, text } from '../../../src/index.ts';
@@ -12,6 +13,7 @@ import { type BenchCase, type Context, windowed } from '../../harness/harness.ts
 import type { Figures } from '../../harness/row.ts';
 import { PromiseLoad } from '../../loads/promise-load.ts';
 import { laneSubject } from '../engine/engine.bench.ts';
+import { fixedCostsCases } from './fixed-costs.bench.ts';
 import { pairsCases } from './pairs.bench.ts';
 
 const CALLERS = [4096, 64, 1];
@@ -29,6 +31,7 @@ export function shardsCases(settings: Settings): BenchCase[] {
       name: `put-${shards}`,
       run: (context: Context) => puts(context, shards),
     })),
+    ...fixedCostsCases(settings),
     ...pairsCases(settings),
   ];
 }
