@@ -69,7 +69,9 @@ export class Endurance {
       this.#members.push(new SimMember(m, 3, 1, this.#network, prng, () => NO_FAULTS, this.#counts, now, events));
     }
     for (let m = 0; m < 3; m++) {
-      this.#clients.push(new SimClient(m, 0, this.#members, this.#prng.fork(`client ${m}`), history, this.#counts, now));
+      this.#clients.push(
+        new SimClient(m, 0, this.#members, this.#prng.fork(`client ${m}`), history, this.#counts, now),
+      );
     }
     for (const member of this.#members) member.start(this.#clients);
   }

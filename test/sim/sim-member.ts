@@ -392,7 +392,9 @@ export class SimMember {
       life.device.advance();
       const done = life.host.doWork();
       if (done === 0 && this.#now() % PROBE_TICKS === 0)
-        visitSkipped(life.host, (group) => this.#events.onViolation(`member ${this.index} skips the work of group ${group}`));
+        visitSkipped(life.host, (group) =>
+          this.#events.onViolation(`member ${this.index} skips the work of group ${group}`),
+        );
       return this.points.passSnapshot(done);
     });
     for (const { driver, monotony, machine } of life.groups) {

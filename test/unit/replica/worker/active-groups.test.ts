@@ -101,7 +101,13 @@ test('groups start quiesced and wake a few at a time, as do those that lose thei
       replica.state.leaderHint = 0;
       replica.quiescence.onUnquiesced();
     };
-    return { groupId, isRunning: true, turn: { skipped: 0 }, isQuiet: () => replica.state.isQuiesced, driver: { replica } };
+    return {
+      groupId,
+      isRunning: true,
+      turn: { skipped: 0 },
+      isQuiet: () => replica.state.isQuiesced,
+      driver: { replica },
+    };
   });
   const attention = new ActiveGroups(groups as unknown as GroupRunner[]);
   const release = (): void => {

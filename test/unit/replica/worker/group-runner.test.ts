@@ -272,7 +272,7 @@ function recovering() {
     groupId: 0,
     replica: {
       isLeader: true,
-      state: { leadershipSerial: 3, hasState: true, window: { nextSlot: 5 } },
+      state: { leadershipSerial: 3, hasState: true, window: { nextSlot: 5 }, timing: {}, leaderHint: -1 },
       recoveryEnd: 5,
       quiescence: { recordActivity: () => {} },
     },

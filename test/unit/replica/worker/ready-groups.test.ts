@@ -98,7 +98,10 @@ test('a late worker reports every group, although each heartbeat falls on the se
     using cluster = await new ShardedWorkers().start(3, SHARDS, ({ tuning }) => void (tuning.heartbeatTicks = 4));
     cluster.openLanes();
     cluster.pass(offset);
-    const reports = count(groupsOf(cluster).flatMap(({ reporter }) => reporter ?? []), 'report');
+    const reports = count(
+      groupsOf(cluster).flatMap(({ reporter }) => reporter ?? []),
+      'report',
+    );
     cluster.pass(20, 2);
     assert.ok(Math.min(...reports) >= 4, `${reports}`);
   }
@@ -109,7 +112,10 @@ async function trace(takesTurns: boolean, isSuspected: boolean): Promise<{ lines
   using cluster = await new ShardedWorkers().start(3, SHARDS);
   const groups = groupsOf(cluster);
   if (!takesTurns) for (const { turn } of groups) turn.rest = () => {};
-  const turns = count(groups.map(({ driver }) => driver), 'onTick');
+  const turns = count(
+    groups.map(({ driver }) => driver),
+    'onTick',
+  );
   const [lanes, prng, lines, end] = [cluster.openLanes(), new Prng(1), [] as string[], new Float64Array(1)];
   for (let tick = 0; tick < 200; tick++) {
     if (tick < 32) send(prng.pick(lanes));
@@ -122,7 +128,9 @@ async function trace(takesTurns: boolean, isSuspected: boolean): Promise<{ lines
       driver.replica.writeLeaseEnd(end, 0);
       const lease = end[0] > cluster.nowMs ? end[0] : 0;
       if (tick === 40) assert.is(lease > 0, i < SHARDS);
-      lines.push(`${[tick, i, role, promisedBallot, commitWatermark, isQuiesced, driver.replica.confirmedRound, lease]}`);
+      lines.push(
+        `${[tick, i, role, promisedBallot, commitWatermark, isQuiesced, driver.replica.confirmedRound, lease]}`,
+      );
     }
   }
   assert.is(groups.slice(SHARDS).filter(({ driver }) => driver.replica.isLeader).length, SHARDS);

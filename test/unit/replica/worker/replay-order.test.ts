@@ -87,7 +87,10 @@ for (const [title, machineSetup] of SETUPS)
     }
     context.readBytes = 0;
     using cluster = await new ShardedWorkers().start(1, SHARDS, onDisk);
-    assert.ok(stateOf(cluster).every(([commands]) => commands >= ROUNDS - 1), 'the start replays all known commits');
+    assert.ok(
+      stateOf(cluster).every(([commands]) => commands >= ROUNDS - 1),
+      'the start replays all known commits',
+    );
     cluster.pass(50);
     assert.equal(stateOf(cluster), before);
     const times = context.readBytes / (SHARDS * ROUNDS * COMMAND_BYTES);
