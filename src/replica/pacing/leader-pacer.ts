@@ -17,6 +17,8 @@ import { PaceInterval, VoterPace } from './voter-pace.ts';
 const STALLED_SHARE = 0.02;
 /** Averages cover about this much work. */
 const RECENT_WORK_MS = 2000;
+/** The times over which the demand and the longest command fade. */
+const LONGEST_KEPT_MS = 20_000;
 const DEMAND_MS = 3000;
 /** A voter is reported as setting the pace for this long after it has held the leaders, or has had a backlog this large. */
 const REPORTED_MS = 3000;
@@ -28,6 +30,8 @@ export class LeaderPacer {
   /** The masks of the lagging voters for which the leaders wait, and of those for which they do not. */
   pacedBy = 0;
   leftBehind = 0;
+  /** True while the leaders are held for a majority. Timers wait only then, because they pile up into long slots. */
+  holdsTimers = false;
   readonly #clockMs: Float64Array;
   readonly #usedMs: Float64Array;
   readonly #groups: GroupProgress[] = [];
@@ -75,6 +79,7 @@ export class LeaderPacer {
       this.#groups.length > 0 ? usedMs : 0,
       interval.stepMs * Math.max(0, 1 - gapMs / RECENT_WORK_MS),
     );
+    interval.longestMs = Math.max(interval.stepMs, interval.longestMs * Math.max(0, 1 - gapMs / LONGEST_KEPT_MS));
     const demand = interval.wasHeld ? 1 : usedMs / (gapMs || 1);
     interval.demand += (demand - interval.demand) * Math.min(1, gapMs / DEMAND_MS);
     const led = this.#visitGroups();
@@ -85,6 +90,7 @@ export class LeaderPacer {
     const creditMs = this.#stalledCreditMs + STALLED_SHARE * interval.elapsedMs - interval.workMs;
     this.#stalledCreditMs = this.#heldMs > PACING_STALL_MS ? Math.min(creditMs, TICK_MS) : 0;
     this.#holds = interval.wasHeld && this.#stalledCreditMs <= 0;
+    this.holdsTimers &&= this.#holds;
   }
 
   /** Collects the inputs of this update, and returns one of the groups that this worker leads. */
@@ -135,7 +141,9 @@ export class LeaderPacer {
       pace.isHeard = false;
       pace.backlogMs = pace.completedMs = 0;
     }
-    const holding = quorums.isLeaderQuorum(heard & ~outrun) ? outrun & awaited : outrun;
+    const hasMajority = quorums.isLeaderQuorum(heard & ~outrun);
+    this.holdsTimers = !hasMajority;
+    const holding = hasMajority ? outrun & awaited : outrun;
     for (let m = 0; m < nodeIds.length; m++) {
       const bit = 1 << m;
       if ((holding & bit) !== 0) this.#heldAtMs[m] = this.#clockMs[0];

@@ -26,6 +26,8 @@ const UNSATURATED_SHARE = 0.92;
 /** A speed is measured for at least this long. The time doubles whenever the voter has used up the leader's patience. */
 const MEASURE_MS_MIN = 1000;
 const MEASURE_MS_MAX = 32_000;
+/** Timers keep a held leader busy, so its idle time alone would not end the wait for a voter. */
+const HOLD_MS_MAX = 1500;
 /** A voter is in step again once its backlog has been small for this long. */
 const IN_STEP_MS = 2000;
 
@@ -38,6 +40,8 @@ export class PaceInterval {
   ledShare = 1;
   /** The longest recent time for which a machine ran without a pause. Reports are late by a few of those. */
   stepMs = 0;
+  /** The same over a longer time, within which a voter reaches that command too. */
+  longestMs = 0;
   /** The part of the recent time in which its machines were busy, or its leaders were held. */
   demand = 0;
   wasHeld = false;
@@ -60,6 +64,8 @@ export class VoterPace {
   #creditMs = 0;
   /** The time for which the voter has left the leader idle, less what it has earned. */
   #waitedMs = 0;
+  /** The time for which the voter has held the leader without a break. */
+  #holdMs = 0;
   /** How long the backlog has been large, or small. One of them is 0. */
   #largeMs = 0;
   #smallMs = 0;
@@ -115,10 +121,11 @@ export class VoterPace {
     this.#isSlow = !this.isAwaited;
   }
 
-  #spendPatience({ elapsedMs, workMs, ledShare, stepMs }: PaceInterval): void {
-    const idleMs = this.isAwaited && this.isOutrun ? Math.max(0, elapsedMs - workMs / ledShare) : 0;
+  #spendPatience({ elapsedMs, workMs, ledShare, longestMs }: PaceInterval): void {
+    this.#holdMs = this.isAwaited && this.isOutrun ? this.#holdMs + elapsedMs : 0;
+    const idleMs = this.#holdMs > 0 ? Math.max(0, elapsedMs - workMs / ledShare) : 0;
     this.#waitedMs = Math.max(0, this.#waitedMs + idleMs - (PATIENCE_PER_WORK * this.completedMs) / ledShare);
-    if (this.#waitedMs <= VOTER_PATIENCE_MS + 2 * stepMs) return;
+    if (this.#waitedMs <= VOTER_PATIENCE_MS + 1.5 * longestMs && this.#holdMs <= HOLD_MS_MAX + 3 * longestMs) return;
     this.isAwaited = false;
     this.#isSlow = true;
     this.#measureMs = Math.min(2 * this.#measureMs, MEASURE_MS_MAX);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { HEARTBEAT_APPLIED, M_FROM, MESSAGE_FIELDS } from '../../../../src/paxos/message.ts';
+import { HEARTBEAT_APPLIED, M_COMMIT, M_FROM, MESSAGE_FIELDS } from '../../../../src/paxos/message.ts';
 import { Quorums } from '../../../../src/paxos/quorum.ts';
 import { FirstCatchUp, WorkerCatchUp } from '../../../../src/replica/pacing/first-catch-up.ts';
 import { GroupProgress } from '../../../../src/replica/pacing/group-progress.ts';
@@ -13,7 +13,7 @@ const test = suite('replica/pacing');
 const SILENT = -1;
 
 /** A leader that applies one slot of 10 ms in each tick unless it is held, and followers with the given speeds. */
-function makeLeader(members = 3, voters = 2 ** members - 1) {
+function makeLeader(members = 3, voters = 2 ** members - 1, lacksSlots = false) {
   const [clockMs, usedMs, reply] = [new Float64Array(1), new Float64Array(1), new Float64Array(MESSAGE_FIELDS)];
   const applied = Array.from({ length: members }, () => 0);
   const quorums = new Quorums(members, undefined, undefined, voters);
@@ -29,6 +29,7 @@ function makeLeader(members = 3, voters = 2 ** members - 1) {
         if (speed === SILENT) continue;
         applied[i + 1] = Math.min(applied[0], applied[i + 1] + speed);
         [reply[M_FROM], reply[HEARTBEAT_APPLIED]] = [i + 1, Math.floor(applied[i + 1])];
+        reply[M_COMMIT] = lacksSlots ? reply[HEARTBEAT_APPLIED] : applied[0];
         if (tick % 5 === 0) group.onReply(reply);
       }
       pacer.onTick(group);
@@ -58,7 +59,8 @@ test('a majority, and every voter that is half as fast, keeps a small backlog at
   );
 });
 
-test('a standby and a silent voter are not awaited', () => {
+test('a standby, a silent voter and one behind a slow link are not awaited', () => {
+  assert.is(makeLeader(3, 0b111, true)(10_000, [1, 0.6]).lostMs, 0);
   assert.is(makeLeader(4, 0b0111)(10_000, [1, 1, 0.6]).lostMs, 0);
   const run = makeLeader();
   run(1000, [1, 1]);
