@@ -39,6 +39,7 @@ import type { LaneClient } from './lane-client.ts';
 import { LaneRegistry } from './lane-registry.ts';
 import { publishLifecycle } from './lifecycle-events.ts';
 import { LocalReads } from './local-reads.ts';
+import { PolledLanes } from './polled-lanes.ts';
 import { Proposals } from './proposals.ts';
 import { Router } from './router.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from './session.ts';
@@ -139,11 +140,7 @@ export class Dispatcher implements LaneHost, SessionHost {
    */
   readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: MESSAGES + 1 }, () => []);
   readonly #active = new Set<Proposals>();
-  /**
-   * The lanes that have been used recently. Only these lanes are polled for replies,
-   * because there may be thousands of idle lanes.
-   */
-  readonly #polled = new Set<Proposals>();
+  readonly #polled = new PolledLanes();
   readonly #localReads: LocalReads | undefined;
   readonly #shared: Int32Array;
   #isClosing = false;
@@ -190,7 +187,7 @@ export class Dispatcher implements LaneHost, SessionHost {
     this.completionLoop = new CompletionLoop(
       new (runsWorkers === true ? LocalSleeper : Sleeper)(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
       () => this.#turn(),
-      () => this.#dropIdleLanes(),
+      () => this.#onTimer(),
       this.#sequentialSpin(clientDoorbell),
     );
   }
@@ -396,18 +393,15 @@ export class Dispatcher implements LaneHost, SessionHost {
   }
 
   #turn(): number {
-    let work = this.router.check();
-    for (const proposals of this.#polled) work += proposals.poll();
-    return work + this.lanes.poll();
+    const rerouted = this.router.check();
+    if (rerouted > 0) this.#polled.requestFullPoll();
+    return rerouted + this.#polled.poll() + this.lanes.poll();
   }
 
-  /**
-   * Stops polling the lanes that have no call in flight. Returns true if at least one lane still needs to be polled for
-   * replies.
-   */
-  #dropIdleLanes(): boolean {
-    for (const proposals of this.#polled) if (proposals.becomeIdle()) this.#polled.delete(proposals);
-    return this.#polled.size > 0;
+  /** Makes the next turn check all deadlines, and returns true if any lane has calls in flight. */
+  #onTimer(): boolean {
+    this.#polled.requestFullPoll();
+    return !this.#polled.isEmpty;
   }
 
   /**
@@ -509,8 +503,6 @@ export class Dispatcher implements LaneHost, SessionHost {
 
   /** The number of calls that wait for a reply. */
   get inFlight(): number {
-    let count = 0;
-    for (const proposals of this.#polled) count += proposals.pending;
-    return count;
+    return this.#polled.pending;
   }
 }

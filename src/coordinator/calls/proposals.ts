@@ -152,6 +152,11 @@ export class Proposals {
     return this.#queue.isMetered || (this.lane.isOpen && this.lane.writer.isWindowFull);
   }
 
+  /** See `PolledLane`. Nothing announces that the worker's window has room for a waiting call. */
+  get hasNews(): boolean {
+    return this.#queue.size > 0 || this.lane.hasNews;
+  }
+
   /** Marks the lane as idle unless a reply is outstanding, and returns whether it is idle. */
   becomeIdle(): boolean {
     this.isIdle = this.isOver || (this.lane.isOpen && this.pending === 0);
