@@ -18,7 +18,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(RUNNER, 'applier.slice?.isSpent !== true', 'true', 'overload: every busy shard prolongs an iteration', SLICES),
   m(
     'replica/worker/scheduler',
-    'this.#firstToExecute = i + 1',
+    'this.#firstToExecute = group.groupId + 1',
     'void 0',
     'overload: a busy shard starves the others',
     SLICES,
