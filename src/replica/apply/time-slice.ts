@@ -31,8 +31,8 @@ export class TimeSlice {
   isSpent = false;
   /** The number of calls of the machine that may share one `charge`. */
   stride = 1;
-  /** The time for which this worker has run its machines since it started. */
-  readonly usedMs = new Float64Array(1);
+  /** The time for which this worker has run its machines since it started, and the part of that for timers. */
+  readonly usedMs = new Float64Array(2);
   readonly #clock: SliceClock;
   readonly #lengthMs: number;
   readonly #ms = new Float64Array(2);

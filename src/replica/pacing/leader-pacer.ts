@@ -9,7 +9,7 @@
  * @hot
  */
 import { MEMBERS_MAX, TICK_MS } from '../../base/limits.ts';
-import { PACING_STALL_MS } from '../../base/queueing.ts';
+import { APPLY_LAG_MS_MAX, PACING_STALL_MS } from '../../base/queueing.ts';
 import type { GroupProgress, PacedGroup } from './group-progress.ts';
 import { PaceInterval, VoterPace } from './voter-pace.ts';
 
@@ -30,24 +30,23 @@ export class LeaderPacer {
   /** The masks of the lagging voters for which the leaders wait, and of those for which they do not. */
   pacedBy = 0;
   leftBehind = 0;
-  /** True while the leaders are held for a majority. Timers wait only then, because they pile up into long slots. */
-  holdsTimers = false;
   readonly #clockMs: Float64Array;
   readonly #usedMs: Float64Array;
   readonly #groups: GroupProgress[] = [];
   readonly #paces = Array.from({ length: MEMBERS_MAX }, () => new VoterPace());
   readonly #heldAtMs = new Float64Array(MEMBERS_MAX).fill(Number.NEGATIVE_INFINITY);
   readonly #interval = new PaceInterval();
-  /** The clock and the machine time at the last update. */
-  readonly #updated = new Float64Array(2);
+  /** The clock and the machine times at the last update. */
+  readonly #updated = new Float64Array(3);
   #recentMs = 0;
   #recentLedMs = 0;
   /** How long the leaders have been held without any progress of a voter that they outrun. */
   #heldMs = 0;
+  #heldTimersMs = 0;
   #stalledCreditMs = 0;
   #holds = false;
 
-  /** `usedMs[0]` is the time for which the worker has run its machines. */
+  /** `usedMs[0]` is the time for which the worker has run its machines, and `usedMs[1]` the part for timers. */
   constructor(clockMs: Float64Array, usedMs: Float64Array) {
     this.#clockMs = clockMs;
     this.#usedMs = usedMs;
@@ -74,6 +73,8 @@ export class LeaderPacer {
     const usedMs = this.#usedMs[0] - this.#updated[1];
     this.#updated[0] = this.#clockMs[0];
     this.#updated[1] = this.#usedMs[0];
+    const timersMs = this.#usedMs[1] - this.#updated[2];
+    this.#updated[2] = this.#usedMs[1];
     interval.elapsedMs = Math.min(gapMs, usedMs + GAP_MS_MAX);
     interval.stepMs = Math.max(
       this.#groups.length > 0 ? usedMs : 0,
@@ -85,12 +86,14 @@ export class LeaderPacer {
     const led = this.#visitGroups();
     this.pacedBy = this.leftBehind = 0;
     interval.wasHeld = led !== undefined && this.#decide(led);
-    // A voter that the majority needs may report nothing for long, as while it restores a snapshot.
+    // A voter that the majority needs may report nothing for long, as while it restores a snapshot. It may also never
+    // keep up with the timers, which are not held because they would pile up into long slots.
+    this.#heldTimersMs = interval.wasHeld ? this.#heldTimersMs + timersMs : 0;
     this.#heldMs = interval.wasHeld ? this.#heldMs + interval.elapsedMs : 0;
-    const creditMs = this.#stalledCreditMs + STALLED_SHARE * interval.elapsedMs - interval.workMs;
+    const creditMs =
+      this.#stalledCreditMs + STALLED_SHARE * interval.elapsedMs - Math.max(0, interval.workMs - timersMs);
     this.#stalledCreditMs = this.#heldMs > PACING_STALL_MS ? Math.min(creditMs, TICK_MS) : 0;
     this.#holds = interval.wasHeld && this.#stalledCreditMs <= 0;
-    this.holdsTimers &&= this.#holds;
   }
 
   /** Collects the inputs of this update, and returns one of the groups that this worker leads. */
@@ -127,6 +130,7 @@ export class LeaderPacer {
   /** Updates each voter's pace, and returns true if the leaders must wait. */
   #decide({ state }: PacedGroup): boolean {
     const { nodeIds, quorums } = state.configuration;
+    const mayEndSoon = this.#heldMs <= PACING_STALL_MS && this.#heldTimersMs < APPLY_LAG_MS_MAX;
     let heard = state.selfBit;
     let outrun = 0;
     let awaited = 0;
@@ -136,14 +140,12 @@ export class LeaderPacer {
       if (pace.isHeard) heard |= 1 << m;
       if (pace.isOutrun) outrun |= 1 << m;
       if (pace.isAwaited) awaited |= 1 << m;
-      if (pace.isOutrun && pace.completedMs > 0 && this.#heldMs <= PACING_STALL_MS) this.#heldMs = 0;
+      if (pace.isOutrun && pace.completedMs > 0 && mayEndSoon) this.#heldMs = 0;
       if (pace.backlogMs > REPORTED_BACKLOG_MS) this.#heldAtMs[m] = this.#clockMs[0];
       pace.isHeard = false;
       pace.backlogMs = pace.completedMs = 0;
     }
-    const hasMajority = quorums.isLeaderQuorum(heard & ~outrun);
-    this.holdsTimers = !hasMajority;
-    const holding = hasMajority ? outrun & awaited : outrun;
+    const holding = quorums.isLeaderQuorum(heard & ~outrun) ? outrun & awaited : outrun;
     for (let m = 0; m < nodeIds.length; m++) {
       const bit = 1 << m;
       if ((holding & bit) !== 0) this.#heldAtMs[m] = this.#clockMs[0];

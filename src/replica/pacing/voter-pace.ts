@@ -125,7 +125,8 @@ export class VoterPace {
     this.#holdMs = this.isAwaited && this.isOutrun ? this.#holdMs + elapsedMs : 0;
     const idleMs = this.#holdMs > 0 ? Math.max(0, elapsedMs - workMs / ledShare) : 0;
     this.#waitedMs = Math.max(0, this.#waitedMs + idleMs - (PATIENCE_PER_WORK * this.completedMs) / ledShare);
-    if (this.#waitedMs <= VOTER_PATIENCE_MS + 1.5 * longestMs && this.#holdMs <= HOLD_MS_MAX + 3 * longestMs) return;
+    const commandMs = this.backlogMs >= 0.8 * longestMs ? longestMs : 0;
+    if (this.#waitedMs <= VOTER_PATIENCE_MS + 1.5 * commandMs && this.#holdMs <= HOLD_MS_MAX + 3 * commandMs) return;
     this.isAwaited = false;
     this.#isSlow = true;
     this.#measureMs = Math.min(2 * this.#measureMs, MEASURE_MS_MAX);

@@ -197,6 +197,13 @@ scenario(
   },
 );
 
+scenario('timers that outrun the followers do not stop cheap writes', [1, 2, 2], async (scene, [leader]) => {
+  const timer = (id: number) => ({ ms: 0, afterMs: 500 + 25 * id, later: [{ id, ms: 20 }] });
+  await at(leader, (node) => Promise.all(seedsFrom(0, 400).map((id) => node.propose(`key-${id}`, timer(id)))));
+  await scene.world.sleep(7000);
+  for (let i = 0; i < 5; i++) expectWithin(await scene.probe(leader), 0, 1000, 'the time of a write');
+});
+
 scenario('a lagging voter that is needed sets the pace', [1, 1, 4], (scene, [leader, other, slow]) =>
   scene.saturate(leader, async () => {
     await scene.world.sleep(8000);

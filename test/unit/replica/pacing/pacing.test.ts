@@ -14,7 +14,7 @@ const SILENT = -1;
 
 /** A leader that applies one slot of 10 ms in each tick unless it is held, and followers with the given speeds. */
 function makeLeader(members = 3, voters = 2 ** members - 1, lacksSlots = false) {
-  const [clockMs, usedMs, reply] = [new Float64Array(1), new Float64Array(1), new Float64Array(MESSAGE_FIELDS)];
+  const [clockMs, usedMs, reply] = [new Float64Array(1), new Float64Array(2), new Float64Array(MESSAGE_FIELDS)];
   const applied = Array.from({ length: members }, () => 0);
   const quorums = new Quorums(members, undefined, undefined, voters);
   const configuration = { nodeIds: [...applied], peers: 2 ** members - 2, quorums };
