@@ -74,6 +74,10 @@ test('the wallets of the manual pay each other, and their routing keys can be li
   for (const program of programs) assert.is(run(program), printed(program).join(''));
 });
 
+test('the index of the manual counts and pages its orders', () => {
+  assert.is(run(blocksOf('src/docs/indexes.md')[0]), '1\na 30\n');
+});
+
 more('a migration is tried on a backup, and a step that throws fails only the trial', () => {
   const [first, second] = compiledWallets();
   const trial = blocksOf('src/docs/changing-a-machine.md')[0].replace('wallet.ts', 'wallet.mjs');
