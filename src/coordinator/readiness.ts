@@ -57,7 +57,7 @@ export function checkRepairable(cluster: Coordinator): void {
     if (2 * replicas.length < count) continue;
     throw new SynodError(
       'ERR_SYNOD_LOG_DAMAGED',
-      `The log of shard ${shard} in ${cluster.config.directory} is damaged at ${listOf('replica', replicas)}, so no majority has every acknowledged command. Restore a copy of the directory, or a backup.`,
+      `The log of shard ${shard} in ${cluster.config.directory} is damaged at ${listOf('replica', replicas)}, so no majority has every acknowledged command. Restore a copy or a backup into an empty directory.`,
     );
   }
 }

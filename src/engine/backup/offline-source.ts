@@ -40,7 +40,10 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
     const member = await OfflineReplica.open(dataDir, options.machine);
     const [damage] = member.damages;
     if (damage !== undefined)
-      throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `${damage}. Use the directory of another node.`);
+      throw new SynodError(
+        'ERR_SYNOD_LOG_DAMAGED',
+        `${damage}. Use the directory of another node, or put back an intact copy of the file.`,
+      );
     const channels = new MessageChannels();
     yield* takeBackup(stoppedSource(member, options.until ?? new Map(), channels), options);
     const { losses } = channels;

@@ -83,7 +83,7 @@ export function* openHostedLog(
     const message =
       `${damageText(log.damage)}. Replica ${data.memberIndex} keeps the records before the damage, and does not ` +
       'vote until it has recovered the rest from the other replicas. If most of them are damaged too, ' +
-      'restore a backup, or run synod recover on a node.';
+      'restore a backup, or put any missing files back and run synod recover on a node.';
     post({ kind: 'warning', message });
   }
   const groups = yield* builder.makeHosts(hosted, drivers, log.log);
@@ -130,8 +130,8 @@ function recover(
       mayRejoin: data.memberCount >= REJOIN_MEMBERS_MIN,
       hasLostState: log.hasLostState,
       end: log.end,
-      // One of two voters cannot rejoin, but the other has every acknowledged command.
-      mayBeShort: data.memberCount === 2 && (log.end ?? 0) > 0,
+      // One of two voters cannot rejoin, but can catch up from an older copy of its whole WAL.
+      mayBeShort: data.memberCount === 2,
     },
     {
       onRecord: (record) => recoverRecord(drivers.get(record.group) as GroupDriver, record),
@@ -262,7 +262,7 @@ function openDurable(
 ): WorkerLog {
   const extent = new ExtentFile(options.directory);
   const mayBeShort = options.hasLostState || options.mayBeShort === true;
-  if (mayBeShort) extent.clear();
+  if (options.hasLostState) extent.clear();
   const { log, recovery } = openWal({
     extent,
     expected: { end: mayBeShort ? 0 : options.end, groups: options.groupIds },

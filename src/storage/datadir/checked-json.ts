@@ -11,6 +11,8 @@ import { crc32c } from '../../base/crc32c.ts';
 
 const CHECKSUM = /, "crc32c": (\d+)\}\s*$/;
 
+export class ChecksumError extends Error {}
+
 function checksumOf(text: string): number {
   const bytes = Buffer.from(text);
   return crc32c(bytes, 0, bytes.length, 0) >>> 0;
@@ -25,7 +27,7 @@ export function formatChecked(content: object): string {
 export function parseChecked<T>(text: string): T {
   const found = CHECKSUM.exec(text);
   if (found !== null && Number(found[1]) !== checksumOf(text.slice(0, found.index)))
-    throw new Error('The checksum does not match.');
+    throw new ChecksumError('The checksum does not match.');
   const { crc32c: _checksum, ...content } = JSON.parse(text);
   return content as T;
 }

@@ -21,7 +21,7 @@ import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import { syncDirectory } from '../../platform/sync-path.ts';
-import { formatChecked, parseChecked } from './checked-json.ts';
+import { ChecksumError, formatChecked, parseChecked } from './checked-json.ts';
 import { explainDenial } from './ownership.ts';
 
 /** Returns a random positive integer below 2^53, for use as an id such as a cluster id. */
@@ -70,9 +70,11 @@ export function readJson<T>(path: string): T {
   try {
     return parseChecked<T>(readFileSync(path, 'utf8'));
   } catch (cause) {
+    const problem =
+      cause instanceof ChecksumError ? 'fails its checksum, so it was damaged or edited' : 'cannot be read';
     throw (
       explainDenial(path, cause, dirname(path)) ??
-      new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read. Restore it from a backup.`, { cause })
+      new SynodError('ERR_SYNOD_DIRECTORY', `${path} ${problem}. Restore it from a backup.`, { cause })
     );
   }
 }

@@ -44,7 +44,7 @@ export function checkLogEnds(dataDirs: readonly string[], logs: number): void {
     if (short.length <= tolerated) continue;
     throw new SynodError(
       'ERR_SYNOD_LOG_DAMAGED',
-      `Acknowledged commands may be lost, because these files are missing or were shortened: ${short.join(', ')}. Nothing was changed. Put them back, or restore a backup into a new directory.`,
+      `Acknowledged commands may be lost, because these files are missing or were shortened: ${short.join(', ')}. Nothing was changed. Put them back, or restore a copy or a backup into an empty directory.`,
     );
   }
 }

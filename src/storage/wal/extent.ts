@@ -36,7 +36,9 @@ export class ExtentFile {
   raise(end: LogPosition): void {
     const path = join(this.#directory, `${end.toString(16).padStart(16, '0')}.extent`);
     try {
-      const before = this.#path ?? this.#find().at(0);
+      // Copying one directory over another leaves several.
+      const [before, ...surplus] = this.#path === undefined ? this.#find() : [this.#path];
+      for (const other of surplus) rmSync(other);
       if (before === undefined) writeFileSync(path, '', { mode: dataFileMode(path) });
       else renameSync(before, path);
       this.#path = path;

@@ -109,6 +109,7 @@ export function damageError(damage: LogDamage): SynodError {
   return new SynodError(
     'ERR_SYNOD_LOG_DAMAGED',
     `${damageText(damage)}. The log was left unchanged. Restore the file if you have an intact copy; otherwise ` +
-      'replace this replica. If it is the only one, restore a backup, or run synod recover on a node.',
+      'replace this replica. If the others are no majority, restore a copy or a backup into an empty directory, or run ' +
+      'synod recover on a node.',
   );
 }

@@ -149,7 +149,7 @@ class Deployment {
   /** Starts the hosts, checks the outcome, and kills them. Returns true if they served. */
   async check(): Promise<boolean> {
     const { hosts } = this;
-    if (hosts.length > 1) {
+    if (hosts.length > 2) {
       await this.#start([hosts[0], hosts[2]]);
       await this.#serves(2000);
     }
@@ -203,7 +203,7 @@ async function tryEachFile(
     deployment.inflict(path, mishap, isEverywhere);
     try {
       const serves = (await deployment.check()) || (await deployment.check());
-      if (isData && replicas > 1 && !isEverywhere && (ending === 'close' || ending === 'kill'))
+      if (isData && replicas > 2 && !isEverywhere && (ending === 'close' || ending === 'kill'))
         assert.ok(serves, 'the other replicas supply the data');
     } catch (error) {
       throw new Error(`${what}: ${(error as Error).message}`, { cause: error });
@@ -222,5 +222,9 @@ for (const kind of ['cluster', 'nodes'])
       test(`T18: no file gives a wrong state after a ${ending} (${kind}, ${replicas} replicas)`, async () => {
         await expectToPass([1], (operator) => tryEachFile(operator, kind, replicas, ending), { snapshotLogBytes: 0 });
       });
+
+test('T18: no file gives a wrong state at two voters', async () => {
+  await expectToPass([1], (operator) => tryEachFile(operator, 'nodes', 2, 'close'), { snapshotLogBytes: 0 });
+});
 
 test.run();

@@ -44,6 +44,8 @@ for (const native of NATIVE_MODES) {
       recoveredBytes,
       deviceReason,
       isShort: false,
+      withoutImage: [],
+      withoutVotes: [],
     });
     assert.match(deviceReason, 'set by the durability option');
     assert.is(status.role, ROLE_FOLLOWER);

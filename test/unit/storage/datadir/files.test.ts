@@ -79,4 +79,10 @@ test('ids are positive, below 2^53, and unique', () => {
   assert.is(new Set(ids).size, ids.length);
 });
 
+test('an edited file is refused because of its checksum', () => {
+  const path = join(root, 'edited.json');
+  writeFileSync(path, '{"one":3, "crc32c": 540209650}');
+  assert.throws(() => readJson(path), /edited.json fails its checksum/);
+});
+
 test.run();

@@ -1,5 +1,5 @@
 /** Segments that are missing or shortened at either end of a WAL on real files (rule T18). */
-import { mkdtempSync, readdirSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import { mkdtempSync, readdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -125,14 +125,41 @@ test('the end at a clean shutdown protects a log without an extent', () => {
   assert.throws(() => run(0, { end }), /01\.seg .*when it was closed/);
 });
 
-test('a log that is known to be lost or may be short starts a new extent', () => {
-  for (const change of [{ hasLostState: true }, { mayBeShort: true }]) {
-    run(1);
-    const { end } = run(1);
-    for (const { file } of inspectLog(directory).segments) rmSync(file);
-    run(1, { ...change, end });
-    assert.is(run(0).records, 1);
-  }
+test('a log that is known to be lost starts a new extent', () => {
+  run(1);
+  const { end } = run(1);
+  for (const number of [0, 1]) rmSync(segment(number));
+  run(1, { hasLostState: true, end });
+  assert.is(run(0).records, 1);
+});
+
+test('one of two voters accepts an older copy of its log, but no missing segment', () => {
+  run(1);
+  const earlier = extentFile();
+  const { end } = run(1);
+  rmSync(segment(1));
+  assert.throws(() => run(0, { mayBeShort: true, end }), /is missing/);
+  renameSync(extentFile(), earlier);
+  truncateSync(segment(0), FIRST_STEP_BYTES);
+  assert.is(run(0, { mayBeShort: true, end }).records, 1);
+});
+
+test('offline tools read a segment that was put back after its loss was recorded', () => {
+  run(1);
+  run(1);
+  renameSync(segment(1), join(directory, 'aside'));
+  run(0, { mayRejoin: true });
+  renameSync(join(directory, 'aside'), segment(1));
+  assert.is(inspectLog(directory).records, 2);
+});
+
+test('a start leaves only one extent', () => {
+  run(1);
+  const earlier = extentFile();
+  run(1);
+  writeFileSync(earlier, '');
+  run(0);
+  assert.is(readdirSync(directory).filter((name) => name.endsWith('.extent')).length, 1);
 });
 
 test.run();
