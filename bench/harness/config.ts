@@ -1,6 +1,9 @@
 /** Applies the file of `--config` to the benchmark's settings. A flag takes precedence over the file. */
+
+import { checkShardCount, hasTransactions } from '../../src/api/transactions-option.ts';
 import { readMeasuredConfig } from '../../src/cli/load/measured-config.ts';
 import { validateOptions } from '../../src/config/validate.ts';
+import { definitionOf } from '../../src/machine/hosting/load.ts';
 import type { Settings } from './flags.ts';
 
 /** The settings that have a field of their own in the benchmark's settings. */
@@ -14,7 +17,7 @@ const OF_NODES: readonly string[] = ['transport', 'rdmaProvider'];
  */
 export async function withConfig(flags: Settings): Promise<{ settings: Settings; unused: string[] }> {
   const unused: string[] = [];
-  if (flags.config === undefined) return { settings: flags, unused };
+  if (flags.config === undefined) return { settings: await withMachineShards(flags), unused };
   const file = await readMeasuredConfig(flags.config);
   const [own, options, nodeOptions]: Record<string, unknown>[] = [{}, {}, {}];
   for (const [name, value] of Object.entries({ ...file.options, ...file.others })) {
@@ -27,5 +30,12 @@ export async function withConfig(flags: Settings): Promise<{ settings: Settings;
   const settings: Settings = { ...flags, ...own, given: [...flags.given, ...Object.keys(own)], options, nodeOptions };
   // Settings that contradict each other would otherwise fail every case separately.
   validateOptions({ ...options, shards: settings.shards, durability: 'memory' });
-  return { settings, unused };
+  return { settings: await withMachineShards(settings), unused };
+}
+
+/** A machine with transactions gets one shard. The case that runs a machine reports if it cannot be loaded. */
+async function withMachineShards(settings: Settings): Promise<Settings> {
+  const definition = await definitionOf(settings.machine).catch(() => undefined);
+  if (settings.given.includes('shards')) checkShardCount(definition, settings.shards);
+  return hasTransactions(definition) ? { ...settings, shards: 1 } : settings;
 }

@@ -8,6 +8,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LATEST_RULES } from '../../src/base/rules.ts';
+import type { Entry } from '../../src/client/atomic-calls.ts';
 import { defineMachine } from '../../src/machine/define-machine.ts';
 import { encodeTrim, readOutcome } from '../../src/machine/kv/protocol/message-commands.ts';
 import { encodeRequest } from '../../src/machine/kv/protocol/request.ts';
@@ -16,6 +17,7 @@ import { loadNative, type NativeBinding } from '../../src/platform/addon/binding
 import { BindingScope } from '../../src/platform/addon/scoped-binding.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { AppliedMachine } from '../support/applied-machine.ts';
+import { add, bankWith, payloadOf, SINGLE } from '../support/atomic-bank.ts';
 import { effort } from '../support/effort.ts';
 import { codecsOf, definitionOf, historyAfter, payloadsOf, stories } from '../support/random-machines.ts';
 
@@ -99,6 +101,50 @@ function compareStories(): void {
 for (let round = 1; round <= effort(1, 20); round++)
   withAddon(`replies, digests, changes and snapshots are the same with runs (round ${round})`, compareStories);
 
+const bankKeys = fc.oneof(
+  { weight: 50, arbitrary: fc.constantFrom('a', 'b', 'c', 'd') },
+  { weight: 1, arbitrary: fc.constant('long'.repeat(40)) },
+);
+const entries = fc.tuple(bankKeys, fc.integer({ min: -3, max: 40 })).map(([key, n]): Entry => {
+  if (n > 38) return [key, { type: n === 39 ? 'names' : 'effects' }];
+  return n === -3 ? add(key, -1e9) : add(key, n, n % 9 === 0 ? `rare${n}` : 'balance');
+});
+/** A long transaction has more entries than a run has rows. */
+const long = fc
+  .integer({ min: 60, max: 99 })
+  .map((length) => [add('a', 1), ...Array.from({ length }, () => add('b', 1))]);
+const bankCalls = fc.record({
+  list: fc.oneof({ weight: 30, arbitrary: fc.array(entries, { maxLength: 4 }) }, { weight: 1, arbitrary: long }),
+  id: fc.option(fc.nat(200), { freq: 2 }),
+});
+
+withAddon('transactions among single commands give the same results with runs', () => {
+  const batches = fc.array(fc.array(bankCalls, { maxLength: 90, size: 'max' }), { minLength: 3, maxLength: 5 });
+  const property = fc.property(batches, fc.integer({ min: 1, max: 40 }), (batches, gap) => {
+    const scope = new BindingScope(binding as NativeBinding);
+    const replicas = [
+      open(bankWith()),
+      open(bankWith(), scope.binding),
+      open(bankWith(), scope.binding, sliceOf([gap])),
+    ];
+    for (const replica of replicas) replica.raiseRules(LATEST_RULES);
+    for (const batch of batches) {
+      const payloads = batch.map(({ list, id }) => {
+        const payload = list.length === 1 ? SINGLE.encodeCommand(...list[0]) : payloadOf(...list);
+        return id === null
+          ? payload
+          : encodeRequest(new Uint8Array(16).fill(id), new Uint8Array(8), 1000, payload).slice();
+      });
+      const [expected, ...others] = replicas.map((replica) => [replica.apply(...payloads), replica.applier.digest]);
+      for (const other of others) deepStrictEqual(other, expected);
+    }
+    const [expected, ...images] = replicas.map(imageOf);
+    scope.release();
+    for (const image of images) assert.ok(image.equals(expected), 'the snapshots differ');
+  });
+  fc.assert(property, { numRuns: effort(25, 1000), endOnFailure: true });
+});
+
 /** Returns a replica that has learned which names its commands read, and the log of its calls to the addon. */
 function counted(machine: Defined = counter): {
   replica: AppliedMachine;
@@ -128,6 +174,15 @@ withAddon('a group of commands with ids costs two calls, and so does a single co
   replica.apply(command('k1', 'count'));
   assert.equal(calls, ['ReadAhead', 'ApplyPending', 'ReadAhead', 'ApplyPending']);
   assert.is(replica.read('k1'), 14);
+});
+
+withAddon('transactions share runs too, and one with too many keys for a run ends it', () => {
+  const { replica, calls } = counted();
+  const counting = (...keys: string[]): Uint8Array => payloadOf(...keys.map((key): Entry => [key, ['count']]));
+  replica.apply(...Array.from({ length: 64 }, (_, i) => counting(`k${i}`, 'hot')));
+  assert.equal(calls.splice(0), ['ReadAhead', 'ApplyPending', 'ReadAhead', 'ApplyPending']);
+  replica.apply(counting('first', ...Array<string>(70).fill('hot')), counting('hot'));
+  assert.equal([calls.includes('PortApply'), replica.read('hot')], [true, 135]);
 });
 
 withAddon('a timer with a delay does not end the run', () => {

@@ -75,6 +75,9 @@ export const table = defineMachine({ state: 'store', apply: { add: (_, { n }: { 
 export const named = defineMachine<number, null, string>({ state: 'store', apply: () => '', query: () => '' });
 export const client: TypedClient<number, null, string> = openClient({ url: '', machine: named });
 export const inferred = openClient({ url: '', machine: named });
+export const looseClient: TypedClient<any, any, any> = client;
+export const wideClient: TypedClient<unknown, unknown, unknown> = client;
+export const wide: MachineHandle<import('synod').Machine<unknown, unknown, unknown>> = await openTestCluster({ machine: named });
 export const lone = await openTestCluster({ machine: table });
 const bank = await openTestCluster({ machine: combineMachines({ name: 'bank', version: 1, kinds: { '': table, 'card:': named } }) });
 export const replies: [number, string] = [await bank.propose(id, { type: 'add', n: 1 }), await bank.propose('card:1', 1)];

@@ -1,4 +1,6 @@
 /** Turns the flag `--command` of `synod tune` and of the benchmarks into commands for a user's state machine. */
+
+import { kindsOf, prefixesOf } from '../../api/kinds.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';
 import { FlagError } from '../args/flags.ts';
 
@@ -24,6 +26,23 @@ export function jsonCommands(command: string): CommandAt {
     throw new FlagError('--command', `expected JSON, such as '${EXAMPLE_COMMAND}', got '${command}'`);
   }
   return (n) => JSON.parse(textAt(command, n));
+}
+
+/**
+ * Makes the first call with each prefix of the machine's kinds, and returns the first that succeeds. That is '' for a
+ * machine without kinds. If none succeeds, it throws the last error.
+ */
+export async function acceptedPrefix(machine: string, call: (prefix: string) => Promise<unknown>): Promise<string> {
+  let failure: unknown;
+  for (const prefix of prefixesOf(kindsOf((await definitionOf(machine)) ?? {}))) {
+    try {
+      await call(prefix);
+      return prefix;
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
 }
 
 /** Returns the error for a machine that failed on the first command, after which a measurement would mean nothing. */

@@ -2,9 +2,12 @@
  * Decides what `synod tune` measures: the machine, its load, the replicas, and the settings to compare with. A flag
  * takes precedence over the file of `--config`, and that over the directory of `--directory`.
  */
+
+import { checkShardCount, hasTransactions } from '../../api/transactions-option.ts';
 import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
 import { type ClusterOptions, type Config, validateOptions } from '../../config/index.ts';
 import { measureHost, planLayout } from '../../config/layout-plan.ts';
+import { definitionOf } from '../../machine/hosting/load.ts';
 import { FlagError } from '../args/flags.ts';
 import { readMeasuredConfig } from '../load/measured-config.ts';
 import { EXAMPLE_COMMAND, machineCommands } from '../load/user-commands.ts';
@@ -35,6 +38,8 @@ export interface Subject {
   config: Readonly<Config>;
   /** True if the advice is for nodes. This host then stands for one of them, and by default runs one replica. */
   isNode: boolean;
+  /** True if the machine has transactions, which leave no choice of shards and workers. */
+  needsOneShard: boolean;
   members: number;
   existing: ExistingCluster | undefined;
   /** The names of the file's settings that the trials leave out. */
@@ -57,16 +62,19 @@ export async function readSubject(flags: SubjectFlags, cores: number): Promise<S
   };
   const config = validateOptions({ ...options, shards: shards ?? existing?.shards, durability: 'memory' });
   const commands = await commandsFor(config.machine, flags.command);
+  const definition = commands && (await definitionOf(config.machine));
+  checkShardCount(definition, shards ?? 1);
+  const needsOneShard = hasTransactions(definition);
   const inFlight = flags.inFlight ?? (commands === undefined ? SESSION_INFLIGHT_MAX : CALLERS_MAX);
   const members = (file?.others['members'] as readonly unknown[] | undefined)?.length;
   return {
     load: { options, payload: flags.payload, keys: Math.min(flags.keys, KEYS_TRIED_MAX), inFlight, commands },
-    ...{ config, isNode, existing, unused: Object.keys(file?.others ?? {}) },
+    ...{ config, isNode, needsOneShard, existing, unused: Object.keys(file?.others ?? {}) },
     members: isNode ? (members ?? flags.replicas ?? MEMBERS_DEFAULT) : config.replicas,
     baseline(shardsMin) {
       const settings = {
         ...config,
-        shards: Math.max(config.shards, shardsMin),
+        shards: needsOneShard ? 1 : Math.max(config.shards, shardsMin),
         workers,
         replicas: isNode ? undefined : config.replicas,
         durability: options.durability ?? 'auto',

@@ -6,7 +6,7 @@ import { Histogram } from '../../base/histogram.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../index.ts';
 import { FlagError } from '../args/flags.ts';
 import { KEY_BYTES, keyName } from '../load/key-table.ts';
-import { type CommandAt, commandError } from '../load/user-commands.ts';
+import { acceptedPrefix, type CommandAt, commandError } from '../load/user-commands.ts';
 import type { Layout } from './search.ts';
 import { KEY_MEMORY_BYTES } from './sizing.ts';
 
@@ -88,14 +88,15 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
 /** Makes the call with the number `n`. The calls go through the keys in order, and then start again. */
 type Call = (n: number) => Promise<unknown>;
 
-async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands }: Load): Promise<Call> {
+async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands, options }: Load): Promise<Call> {
+  let prefix = '';
   const size = batchSize(inFlight);
   const over = <Value>(
     valueAt: (n: number) => Value,
     one: (key: string, value: Value) => Promise<unknown>,
     many: (entries: [string, Value][]) => Promise<unknown>,
   ): Call => {
-    const entries = Array.from({ length: keys }, (_, n): [string, Value] => [keyName(n), valueAt(n)]);
+    const entries = Array.from({ length: keys }, (_, n): [string, Value] => [prefix + keyName(n), valueAt(n)]);
     if (size === 1) return (n) => one(entries[n % keys][0], entries[n % keys][1]);
     const batches = Array.from({ length: Math.ceil(keys / size) }, (_, batch) =>
       Array.from({ length: size }, (_, n) => entries[(batch * size + n) % keys]),
@@ -111,7 +112,8 @@ async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands }: 
     );
   }
   const commandAt = commands.at as (n: number) => Uint8Array;
-  await cluster.propose(keyName(0), commandAt(0)).catch((error) => {
+  const first = (kind: string): Promise<unknown> => cluster.propose(kind + keyName(0), commandAt(0));
+  prefix = await acceptedPrefix(String(options.machine), first).catch((error) => {
     throw commandError(commands.text, error);
   });
   return over(

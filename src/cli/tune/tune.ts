@@ -147,6 +147,7 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
   };
   const workersMax = workersToTry(subject, flags, home);
   say(subjectText(subject, cores));
+  if (subject.needsOneShard) say('The machine has transactions, so only one shard and one worker are measured.');
   // The first run also warms up this thread, which would otherwise be cold only for the baseline.
   const firstMs = Math.min(FIRST_RUN_MS, (flags.seconds ?? SECONDS_MAX) * 50);
   const firstRun = { directory: join(home, 'first'), warmMs: firstMs, measureMs: firstMs, measuresState: true, signal };
@@ -183,14 +184,22 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
 }
 
 function planFor(subject: Subject, { keys, seconds }: Flags, bytesPerKey: number, workersMax: number): Plan {
-  const shardsMin = shardsToHold(keys, bytesPerKey, subject.load.commands !== undefined);
+  const { needsOneShard } = subject;
+  const shardsMin = shardsToHold(keys, bytesPerKey, subject.load.commands !== undefined && !needsOneShard);
+  const state = `${keys} keys of ${Math.round(bytesPerKey)} bytes`;
+  if (needsOneShard && shardsMin > 1)
+    throw new FlagError(
+      '--keys',
+      `${state} have no room to double in the one shard of a machine with transactions; divide them among several clusters, or use messages`,
+    );
   if (shardsMin > GROUPS_MAX) {
-    const state = `${keys} keys of ${Math.round(bytesPerKey)} bytes`;
     throw new FlagError('--keys', `${state} do not fit in ${GROUPS_MAX} shards; divide them among several clusters`);
   }
   const baseline = subject.baseline(shardsMin);
   // Each shard needs a command in flight to be of any use.
-  const candidates = candidatesFor(baseline, { shardsMin, shardsMax: subject.load.inFlight, workersMax });
+  const candidates = needsOneShard
+    ? []
+    : candidatesFor(baseline, { shardsMin, shardsMax: subject.load.inFlight, workersMax });
   const trials = trialsMax(candidates.length);
   const trialMs = seconds === undefined ? TRIAL_MS : (1000 * seconds) / trials;
   return { baseline, candidates, shardsMin, trials, trialMs, warmMs: trialMs * WARM_SHARE };

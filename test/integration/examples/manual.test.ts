@@ -53,7 +53,10 @@ test('the wallet of the manual confirms an order once, and returns an unconfirme
   assert.equal([run(program), printed.length], [printed.join(''), 3]);
 });
 
-for (const [page, file] of [['kinds', 'shop.mjs']])
+for (const [page, file] of [
+  ['kinds', 'shop.mjs'],
+  ['transactions', 'bank.mjs'],
+])
   test(`the programs of ${page}.md print what their comments show`, () => {
     const [machine, ...programs] = blocksOf(`src/docs/${page}.md`).filter((block) => block.includes('import '));
     writeFileSync(join(home, file), machine);

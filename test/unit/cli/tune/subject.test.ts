@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { readSubject, type Subject, type SubjectFlags } from '../../../../src/cli/tune/subject.ts';
+import { MachineModules } from '../../../support/machine-modules.ts';
 
 const test = suite('cli/tune/subject');
 
@@ -36,6 +37,14 @@ test("a node's file measures one replica, against the workers that a node would 
 test('a machine and its command are refused without each other', async () => {
   assert.match(await subjectOf('machine: ./ledger.mjs').then(() => 'no error', String), '--command: missing');
   assert.match(await subjectOf('', { command: '1' }).then(() => 'no error', String), '--command: needs a machine');
+});
+
+test('a machine with transactions gets one shard, and a file with more is refused', async () => {
+  using modules = new MachineModules();
+  const flags = { machine: modules.define("state: 'store', transactions: true, apply() {}, query() {}"), command: '1' };
+  const { baseline, needsOneShard } = await subjectOf('', flags);
+  assert.equal([baseline(1), needsOneShard], [{ shards: 1, workers: 1 }, true]);
+  assert.match(await subjectOf('shards: 2', flags).then(() => 'no error', String), 'one shard, not on 2');
 });
 
 test.run();

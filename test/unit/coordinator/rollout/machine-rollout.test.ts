@@ -6,12 +6,13 @@ import { REASONS } from '../../../../src/api/link-reasons.ts';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
 import { typedProtocol } from '../../../../src/api/typed-protocol.ts';
 import { AWAKE_AT_START } from '../../../../src/base/limits.ts';
-import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
+import { RULES_06, RULES_07, RULES_08, RULES_10 } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { prepareMachine } from '../../../../src/coordinator/rollout/machine-deployment.ts';
 import { MachineRollout } from '../../../../src/coordinator/rollout/machine-rollout.ts';
 import { RulesAgreement } from '../../../../src/coordinator/rollout/rules-agreement.ts';
 import { MachineExchange, ownMachine } from '../../../../src/transport/connection/machine-block.ts';
+import { add, payloadOf } from '../../../support/atomic-bank.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { MachineModules } from '../../../support/machine-modules.ts';
 
@@ -157,6 +158,25 @@ test('peers conflict if their codecs differ, or their time zones while one of th
   assert.match(conflict({ timeZone: 'UTC' }, { timeZone: 'Asia/Tokyo', isZoneOpen: true }) ?? '', 'time zones');
   assert.is(conflict({ timeZone: 'UTC' }, { timeZone: 'Asia/Tokyo' }), undefined);
   assert.is(conflict({ codec: 'json', timeZone: 'UTC', isZoneOpen: true }, {}), undefined, 'a raw machine has neither');
+});
+
+test('the level of transactions needs the option on every member, and a transaction waits for it', async () => {
+  using modules = new MachineModules();
+  const machine = modules.define("state: 'store', transactions: true, apply() {}, query() {}");
+  const [{ rollout, setup, announced }, without] = [await rolloutOf({ machine }), await rolloutOf()];
+  for (const id of [1, 3]) without.rollout.onHandshake(id, { ...without.announced, wants: RULES_10 });
+  rollout.onHandshake(1, announced);
+  rollout.onHandshake(3, { ...announced, wants: undefined });
+  assert.equal([setup.agreement.rules, without.setup.agreement.rules], [RULES_08, RULES_08]);
+  const hold = (timeout: number) => rollout.hold(payloadOf(add('ann', 1)), { timeout }, 0);
+  const waiting = hold(60_000);
+  assert.match(`${await hold(1)?.catch(String)}`, /every member has connected/);
+  rollout.onHandshake(3, announced);
+  assert.is(setup.agreement.rules, RULES_10);
+  rollout.onRules(0, RULES_10);
+  await waiting;
+  assert.is(hold(1), undefined);
+  assert.match(refusal({ ...announced, activeRules: RULES_10 }, { rules: RULES_08 }), /rules of Synod 0.10/);
 });
 
 test.run();

@@ -1,0 +1,120 @@
+/** Mistakes in kinds, in `onMessage` and in transactions across keys. */
+import { type Mutation, m } from './mutation.ts';
+
+const MACHINE = 'machine/store-backed/store-machine';
+const WRITES = 'machine/store-backed/store-transaction';
+const CONTEXT = 'machine/definition/call-context';
+const GATE = 'machine/hosting/command-gate';
+const CALLS = 'client/atomic-calls';
+const ROLLOUT = 'coordinator/rollout/machine-rollout';
+const KINDS = ['unit/machine/combine-machines'];
+const CHANGES = ['unit/coordinator/rollout/kind-changes'];
+const ATOMIC = ['unit/machine/store-backed/atomic'];
+const RUNS = ['property/command-run'];
+const LEVEL = [`unit/${ROLLOUT}`];
+
+export const KIND_MUTATIONS: readonly Mutation[] = [
+  m('api/kinds', 'since <= version &&', '', 'kinds: a new kind applies before the switch', KINDS),
+  m('api/kinds', 'version < until', 'true', 'kinds: a removed kind stays', KINDS),
+  m(MACHINE, 'this.#selectKind(timer.route,', 'void (timer.route,', 'kinds: a timer runs in the last kind', KINDS),
+  m(MACHINE, 'send(sender, reply)', 'reply', 'kinds: the reply of onMessage is dropped', KINDS),
+  m(
+    MACHINE,
+    'this.applierOf(value, command)',
+    'this.applierOf(value, command) ?? messageHandlerOf(this.context.definition, value)',
+    'kinds: a caller reaches onMessage',
+    KINDS,
+  ),
+  m(
+    'coordinator/rollout/kind-changes',
+    'prefixesOf(kinds, stored.version)',
+    'prefixesOf(kinds)',
+    'kinds: they are not compared at the active version',
+    CHANGES,
+  ),
+  m(
+    'api/machine-identity',
+    'differInKinds(one, other, active)',
+    'false',
+    'kinds: an empty node joins with others',
+    CHANGES,
+  ),
+];
+
+export const ATOMIC_MUTATIONS: readonly Mutation[] = [
+  m('api/transactions-option', 'shards === 1 ||', 'true ||', 'atomic call: the machine opens on several shards', [
+    'integration/machines/transactions',
+  ]),
+  m(MACHINE, 'this.#options.shards !== 1', 'false', 'atomic call: one of several shards applies it', ATOMIC),
+  m(
+    WRITES,
+    'continueAt(bytes, from, to) {',
+    'continueAt(bytes, from, to) { const { entry } = this; this.prepare(); this.commit(); this.entry = entry; this.#isWritable = true;',
+    'atomic call: each entry commits alone',
+    ATOMIC,
+  ),
+  m(
+    MACHINE,
+    'this.context.continueAt(from, to);',
+    'this.messages.drafts.commit(call); this.context.continueAt(from, to);',
+    'atomic call: a refused one sends its messages',
+    ATOMIC,
+  ),
+  m(
+    CONTEXT,
+    'this.#isContinued = true;',
+    'this.#isContinued = true; this.#changes = undefined;',
+    'atomic call: only the last entry sets timers',
+    ATOMIC,
+  ),
+  m(
+    WRITES,
+    '!routes[at].hasKey(bytes, from, to)',
+    'true',
+    'atomic call: two entries of a key do not share their writes',
+    ATOMIC,
+  ),
+  m(WRITES, 'let k = 0; k < this.#routeCount', 'let k = 0; k < 1', 'atomic call: the run keeps an old value', RUNS),
+  m(
+    WRITES,
+    'routes[i].runRoute === 0',
+    'routes[0].runRoute === 0',
+    'atomic call: a key without a row stays in the run',
+    RUNS,
+  ),
+  m(CONTEXT, 'this.#isContinued = true;', '', 'atomic call: all entries draw the same numbers', ATOMIC),
+  m(
+    CALLS,
+    'this.#receiver, ATOMIC_KEY, entries',
+    'this.#receiver, entries[0]?.[0] ?? ATOMIC_KEY, entries',
+    'atomic call: the first key owns the id',
+    ATOMIC,
+  ),
+  m(MACHINE, 'reply.isRetryable = true;', '', 'atomic call: an early one uses up its id', ATOMIC),
+  m(
+    GATE,
+    'this.#admitOne(entry, isCommand, ONLY_SHARD)',
+    'entry',
+    'atomic call: remote entries bypass the schema',
+    ATOMIC,
+  ),
+  m(GATE, '.some(mayGrow)', '.every(mayGrow)', 'atomic call: one entry lets the others grow a full state', ATOMIC),
+  m(MACHINE, '>= TRANSACTIONS_FROM', '>= 0', 'atomic call: it is applied before its level', ATOMIC),
+  m(ROLLOUT, ': DEFAULT_RULES', ': rules', 'atomic call: the first node with the option closes the way back', LEVEL),
+  m(ROLLOUT, '= this.#isEarlyTransaction(command)', '= false', 'atomic call: it does not wait for its level', LEVEL),
+  m(
+    'replica/worker/version-switcher',
+    'Math.min(agreed, TERMS_FROM)',
+    'agreed',
+    'atomic call: its level is logged without a term',
+    ['unit/replica/worker/version-switcher'],
+  ),
+  m(
+    MACHINE,
+    '>= TRANSACTIONS_FROM',
+    '>= TRANSACTIONS_FROM && this.definition.transactions',
+    'atomic call: a replay needs the option',
+    ATOMIC,
+  ),
+  m(MACHINE, 'entry === ENTRIES_MAX', 'false', 'atomic call: a replica takes any number of entries', ATOMIC),
+];
