@@ -19,6 +19,7 @@ import { readRefusal } from '../api/refusals.ts';
 import { groupOfKey } from '../api/routing.ts';
 import { NO_ROUTING_KEY, type TypedProtocol, TypedReceiver } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
+import { KEY_BYTES_MAX } from '../base/limits.ts';
 import { ATOMIC_KEY } from './command-ids.ts';
 import { proposeValue, refuseUnknownOption } from './machine-call.ts';
 
@@ -48,8 +49,9 @@ export function checkedEntries(
   try {
     for (; index < list.length; index++) {
       checkPair(list[index]);
-      // No entry is routed, so nothing else would check its key.
-      groupOfKey(list[index][0], 1);
+      // No entry is routed, so nothing else would check its key. A short one fits in any encoding.
+      const key = list[index][0];
+      if (typeof key !== 'string' || key === '' || 3 * key.length > KEY_BYTES_MAX) groupOfKey(key, 1);
     }
   } catch (error) {
     throw atEntry(error, index);

@@ -42,13 +42,14 @@ export function describeKindChange(stored: MachineFile, kinds: Kinds, version: n
   if (added.length + removed.length === 0) return undefined;
   const next = Math.max(version, stored.version + 1);
   const list = (prefixes: string[], suffix = ''): string => prefixes.map((one) => inspect(one) + suffix).join(', ');
-  const options = [
-    `version: ${next}`,
-    ...(added.length > 0 ? [`since: { ${list(added, `: ${next}`)} }`] : []),
-    ...(removed.length > 0 ? [`until: { ${list(removed, `: ${next}`)} }`] : []),
+  const option = (name: string, prefixes: string[]): string =>
+    `give combineMachines version: ${next} and ${name}: { ${list(prefixes, `: ${next}`)} }.`;
+  const sentences = [
+    `At version ${stored.version}, the cluster has the kinds ${list(before)}, but this code has ${list(after) || 'none'}, so the replicas would diverge.`,
+    removed.includes('') && "A machine without kinds counts as the kind ''.",
+    removed.length > 0 &&
+      `Put ${list(removed)} back. Only if you mean to remove that permanently, also ${option('until', removed)}`,
+    added.length > 0 && `To add ${list(added)}, ${option('since', added)}`,
   ];
-  return (
-    `At version ${stored.version}, the cluster has the kinds ${list(before)}, but this code has ${list(after) || 'none'}, ` +
-    `so the replicas would diverge. Keep the present kinds, and give combineMachines ${options.join(' and ')}.`
-  );
+  return sentences.filter(Boolean).join(' ');
 }

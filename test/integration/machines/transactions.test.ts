@@ -4,11 +4,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { json } from '../../../src/api/codecs.ts';
+import { structured } from '../../../src/api/structured-codec.ts';
 import { openClient } from '../../../src/client/index.ts';
 import {
   combineMachines,
   defineMachine,
-  json,
   kv,
   loadConfig,
   type Machine,
@@ -16,7 +17,6 @@ import {
   openPort,
   restore,
   type StoreView,
-  structured,
 } from '../../../src/index.ts';
 import { openTestCluster, type Random, simulate } from '../../../src/testing/index.ts';
 import { add, bankWith } from '../../support/atomic-bank.ts';
@@ -53,7 +53,9 @@ for (const [name, codec] of Object.entries({ json, structured, reversed }))
       });
       const { url } = endpoint;
       await using client =
-        codec === reversed ? openClient({ url, machine, timeout: SLOW.timeoutMs }) : openClient<UntypedMachine>({ url, timeout: SLOW.timeoutMs });
+        codec === reversed
+          ? openClient({ url, machine, timeout: SLOW.timeoutMs })
+          : openClient<UntypedMachine>({ url, timeout: SLOW.timeoutMs });
       try {
         assert.equal(await client.proposeAtomic(entries, { id: 'first' }), [5, 2]);
         assert.equal(await client.proposeAtomic([add('ann', -1), add('ann', 1)]), [4, 5]);

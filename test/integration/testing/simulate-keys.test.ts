@@ -71,9 +71,11 @@ test('a message is overtaken by one that another key sends later, and the failur
 });
 
 test('settled fails a run if it is false or asynchronous, or if messages never end', async () => {
-  const failure = (settled: () => unknown) => failureOf(simulate(machine, { seeds: 1, call, settled }));
+  const failure = (settled: (states: (prefix: string) => unknown) => unknown) =>
+    failureOf(simulate(machine, { seeds: 1, call, settled }));
   assert.match(await failure(() => false), /settled returned false/);
   assert.match(await failure(() => Promise.reject(new Error('late'))), /must be synchronous/);
+  assert.match(await failure((states) => states('sinks:')), /matches none of the kinds/);
   const endless = simulate(machine, {
     seeds: 1,
     replicas: 1,

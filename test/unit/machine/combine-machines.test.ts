@@ -202,6 +202,17 @@ test('only send reaches onMessage, without the schema, and the reply goes to the
   assert.equal([shard.read('ann'), shard.read('bob')], ['a: answer of bob', 'a: ']);
 });
 
+test('the first command of a kind that took only messages is unknown until the switch', () => {
+  const first = (requiredVersion: (command: { type: string }) => number) =>
+    kind('a', { apply: { reset: () => 'done' }, onMessage, requiredVersion });
+  const shard = start(
+    combine({ 'a:': first(() => 2), '': first(({ type }) => (type === 'reset' ? 2 : 1)) }, { version: 2 }),
+  );
+  for (const key of ['a:1', 'ann']) assert.throws(() => shard.propose(key, { type: 'reset' }), /no handler/);
+  shard.switchTo(2);
+  for (const key of ['a:1', 'ann']) assert.is(shard.propose(key, { type: 'reset' }), 'done');
+});
+
 test('a refused reply returns to the replier', () => {
   const shard = start(kind('a', { version: 1, onMessage }));
   tell(shard, 'ann', 'bob', 'babble');

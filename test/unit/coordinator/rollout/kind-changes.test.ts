@@ -49,7 +49,7 @@ test('a kind needs a new version and since, and a rollback before the switch sti
 test('a kind leaves through until, and its code may go after the switch', () => {
   open(1, ['a:', 'b:']).noteActive(1);
   const ending = open(2, ['a:', 'b:'], { until: { 'b:': 2 } });
-  assert.throws(() => open(2, ['a:']), /until: \{ 'b:': 2 \}/);
+  assert.throws(() => open(2, ['a:']), /Put 'b:' back.*until: \{ 'b:': 2 \}/);
   ending.noteActive(2);
   open(2, ['a:']);
 });

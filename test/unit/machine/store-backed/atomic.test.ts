@@ -187,7 +187,8 @@ test('the caller refuses too many entries, a wrong entry and a wrong option', ()
   for (const call of [check(many(101)), check(endless()), check('ann'), check([], 'id'), check([], { Id: 'x' })])
     throws(call, { code: 'ERR_SYNOD_CONFIG' });
   throws(check([add('ann', 1), ['bob']]), { code: 'ERR_SYNOD_CONFIG', entry: 1 });
-  throws(check([add('ann', 1), add('', 1)]), { code: 'ERR_SYNOD_KEY', entry: 1 });
+  for (const key of ['', '€'.repeat(342)])
+    throws(check([add('ann', 1), add(key, 1)]), { code: 'ERR_SYNOD_KEY', entry: 1 });
   throws(() => checkedEntries('readAtomic', [], { consistancy: 'stale' }), /readAtomic has no option/);
 });
 
