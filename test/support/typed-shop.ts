@@ -57,6 +57,7 @@ export const both: [string, number] = await handle.proposeAtomic([[\`order:\${id
 export const seen: [number, Order | undefined] = await openClient<typeof shop>({ url: '' }).readAtomic([['article:1', null], ['order:1', null]]);
 export const many: number[] = await handle.proposeAtomic([1, 2].map((n) => [\`article:\${n}\`, { type: 'restock', units }]));
 export const mixed: [string, ...number[]] = await handle.proposeAtomic([['order:1', { type: 'pay' }], ...[1].map((n) => [\`article:\${n}\`, { type: 'restock', units }] as const)]);
+await handle.proposeAtomic([]);
 declare const built: import('synod').CallTo<typeof shop>[];
 export const some = await handle.proposeAtomic(built);
 const [swapped]: [number] = await handle.proposeAtomic([['order:1', { type: 'pay' }]]); // error: 'string' is not assignable
