@@ -3,6 +3,7 @@
  * leader of every shard. If a step fails, no thread or lock is left behind.
  */
 
+import { TRANSACTIONS_FROM } from '../base/rules.ts';
 import { type ClusterOptions, type Config, disposableWarning, pinDirectory, validateOptions } from '../config/index.ts';
 import { Coordinator } from '../coordinator/coordinator.ts';
 import { awaitDirectory, closeOnFailure, compileEarly, openWorkers, startCoordinator } from '../coordinator/open.ts';
@@ -85,7 +86,7 @@ async function startCluster(
   held?: HeldDirectory,
   probes?: StartProbes,
 ): Promise<Coordinator> {
-  const directory = takeDirectory(config, held);
+  const directory = takeDirectory(config, held, machine.wantedRules >= TRANSACTIONS_FROM);
   const make = (): Coordinator => {
     const hosted = Array.from({ length: config.replicas }, (_, member) => member);
     const nodeIds = hosted.map((member) => member + 1);
@@ -110,11 +111,11 @@ async function startCluster(
   });
 }
 
-function takeDirectory(config: Config, held: HeldDirectory | undefined): OpenedDirectory {
+function takeDirectory(config: Config, held: HeldDirectory | undefined, hasTransactions: boolean): OpenedDirectory {
   const { directory, replicas, shards, lostReplicas, durability, payloadBytesMax } = config;
   if (directory === undefined || durability === 'memory') return volatileDirectory();
   return openDirectory(
-    { directory, replicas, shards, workers: workersAsked(config), lostReplicas, payloadBytesMax },
+    { directory, replicas, shards, workers: workersAsked(config), lostReplicas, payloadBytesMax, hasTransactions },
     held,
   );
 }

@@ -40,9 +40,12 @@ import { completeShape } from './stored-formats.ts';
 const FORMAT = 5;
 /** The format while resharded data is not yet installed in every replica. */
 const FORMAT_SWITCHING = 6;
-/** These two formats, and their equivalents up to release 0.6 and in release 0.7. */
-const ORDINARY_FORMATS = [1, 3, FORMAT];
-const SWITCHING_FORMATS = [2, 4, FORMAT_SWITCHING];
+/** The same two once a machine with transactions has opened the directory, so that its logs may hold the rules of 0.10. */
+const FORMAT_10 = 7;
+const FORMAT_10_SWITCHING = 8;
+/** These formats, and their equivalents up to release 0.6 and in release 0.7. */
+const ORDINARY_FORMATS = [1, 3, FORMAT, FORMAT_10];
+const SWITCHING_FORMATS = [2, 4, FORMAT_SWITCHING, FORMAT_10_SWITCHING];
 /** A replica that lost its state can rejoin only if the others can elect a leader without it. */
 const REPLICAS_TO_REJOIN = 3;
 
@@ -55,6 +58,8 @@ export interface StoredConfig {
   workers: number;
   /** The limit that a new directory records as its default. */
   payloadBytesMax?: number;
+  /** True if the cluster will log the rules of 0.10. */
+  hasTransactions?: boolean;
   /**
    * What to do if a replica's directory is missing: fail to start ('refuse'), or let the replica catch up from the
    * others before it votes again ('rejoin').
@@ -161,7 +166,8 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
             `The logs of replica ${replica} are older than the rest of its directory. It catches up from the ` +
               'other replicas before it votes.',
           );
-        settle(config.directory, { ...cluster, format: FORMAT, settledBoots: boots }, identities);
+        const format = config.hasTransactions === true ? FORMAT_10 : Math.max(cluster.format, FORMAT);
+        settle(config.directory, { ...cluster, format, settledBoots: boots }, identities);
       },
       lock: held.name,
       release: (ends = []) => {
@@ -220,7 +226,9 @@ function readCluster(directory: string): ClusterFile | undefined {
   const cluster = completeShape(readCounted<ClusterFile, 'settledBoots'>(path, 'settledBoots'));
   const isSwitching = SWITCHING_FORMATS.includes(cluster.format);
   if (!ORDINARY_FORMATS.includes(cluster.format) && !isSwitching)
-    throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
+    throw mismatch(
+      `${path} has format ${cluster.format}, this version reads ${FORMAT_10}: use the version that made it.`,
+    );
   try {
     if (isSwitching) return completeSwitch(directory, cluster);
     for (let replica = 0; replica < cluster.replicas; replica++) removeStages(replicaDirectoryOf(directory, replica));
@@ -244,7 +252,8 @@ export function switchGeneration(directory: string, next: Pick<ClusterFile, 'clu
   const path = join(directory, 'cluster.json');
   const old = readJson<ClusterFile>(path);
   const generation = (old.generation ?? 0) + 1;
-  writeDurably(directory, path, { ...old, ...next, format: FORMAT_SWITCHING, settledBoots: 0, generation });
+  const format = old.format === FORMAT_10 ? FORMAT_10_SWITCHING : FORMAT_SWITCHING;
+  writeDurably(directory, path, { ...old, ...next, format, settledBoots: 0, generation });
   readCluster(directory);
 }
 
@@ -253,7 +262,7 @@ export function switchGeneration(directory: string, next: Pick<ClusterFile, 'clu
  * killed during an earlier attempt may have left its last change unsynced, so each step syncs what it relies on.
  */
 function completeSwitch(directory: string, switching: ClusterFile): ClusterFile {
-  const cluster = { ...switching, format: FORMAT };
+  const cluster = { ...switching, format: switching.format === FORMAT_10_SWITCHING ? FORMAT_10 : FORMAT };
   syncDirectory(directory);
   for (let replica = 0; replica < cluster.replicas; replica++) {
     const dataDir = replicaDirectoryOf(directory, replica);
