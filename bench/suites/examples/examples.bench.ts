@@ -44,13 +44,15 @@ interface Example {
   load(cluster: Handle, modules: string): Round | Promise<Round>;
 }
 
+/** Pages are named relative to the manual. */
+const FAST_WALLETS = '../../bench/fast-wallets.md';
 const WALLET = { page: 'tutorial.md', file: 'wallet.ts', options: { shards: SHARDS, workers: 1 } };
 const EXAMPLES: Readonly<Record<string, Example>> = {
   'wallet-holds': { ...WALLET, page: 'machines.md', file: 'wallet-holds.mjs', load: orders },
   wallet: { ...WALLET, load: singleCalls(deposit) },
   'wallet-workers': { ...WALLET, options: { shards: SHARDS, workers: SHARDS }, load: singleCalls(deposit) },
   'wallet-propose-many': { ...WALLET, load: batchedDeposits },
-  'wallet-lanes': { ...WALLET, page: 'machine-speed.md', file: 'fast-wallets.ts', load: laneDeposits },
+  'wallet-lanes': { ...WALLET, page: FAST_WALLETS, file: 'fast-wallets.ts', load: laneDeposits },
   ledger: { ...WALLET, page: 'plain-state.md', file: 'ledger.ts', load: singleCalls(transfer) },
 };
 
@@ -151,7 +153,7 @@ function batchedDeposits(cluster: Handle): Round {
 }
 
 async function laneDeposits(cluster: Handle, modules: string): Promise<Round> {
-  const { sendPayments } = (await import(saveExample(modules, 'machine-speed.md', 'send-payments.ts'))) as {
+  const { sendPayments } = (await import(saveExample(modules, FAST_WALLETS, 'send-payments.ts'))) as {
     sendPayments(lane: Lane, payments: Int32Array): Promise<number>;
   };
   const count = 4 * CUSTOMERS;

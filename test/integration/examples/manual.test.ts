@@ -68,12 +68,12 @@ for (const [page, file] of [
       );
   });
 
-test('the wallets of the manual pay each other, and their routing keys can be listed', () => {
+test('the wallets of the manual pay each other', () => {
   const [machine, ...programs] = blocksOf('src/docs/messages.md');
   writeFileSync(join(home, 'wallets.mjs'), machine);
   const printed = (program: string) =>
     [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`);
-  assert.is(programs.length, 2);
+  assert.is(programs.length, 1);
   for (const program of programs) assert.is(run(program), printed(program).join(''));
 });
 

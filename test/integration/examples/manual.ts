@@ -13,7 +13,7 @@ import * as assert from 'uvu/assert';
 import { walletSources } from '../../support/tutorial-wallets.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
-const PAGES = ['store', 'recipes', 'machines', 'plain-state', 'machine-speed', 'using', 'client'];
+const PAGES = ['store', 'recipes', 'machines', 'plain-state', '../../bench/fast-wallets', 'using', 'client'];
 const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
 /** The names that the examples expect the surrounding application to define. */
 const AROUND = `
