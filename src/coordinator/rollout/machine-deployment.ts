@@ -61,6 +61,8 @@ export class MachineDeployment {
   readonly setup: MachineSetup & { agreement: Agreement };
   /** The level of rules that this machine needs. It is logged once every member asks for it. */
   readonly wantedRules: number;
+  /** True for a node without data that enters a running cluster. */
+  readonly isNewcomer: boolean;
   readonly snapshotsAtClose: boolean;
   readonly warnings: string[] = [];
   /** The folders that get a `machine.json`. There are none if nothing is stored on disk. */
@@ -98,6 +100,7 @@ export class MachineDeployment {
     if (kindChange) throw mismatch(`${directory} cannot be opened with ${machineLabel(identity)}. ${kindChange}`);
     const isJustRestored = isNode && directory !== '' && recorded === undefined && isRestored(directory);
     const isFounding = isJustRestored || (bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined);
+    this.isNewcomer = isNode && stored === undefined && !isFounding;
     if (machine.stateProblem !== undefined) {
       const text = `The machine's state does not survive a snapshot: ${machine.stateProblem}.`;
       // Existing data must stay accessible, and so must its cluster to a new member.

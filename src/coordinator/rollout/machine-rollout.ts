@@ -190,8 +190,6 @@ export class MachineRollout {
 
   onRules(shard: number, level: number): void {
     this.rules.onApplied(shard, level);
-    // A command that also needs a version is held again.
-    if (this.rules.applied >= TRANSACTIONS_FROM) this.#release();
     if (this.#noteRules(level)) this.update();
   }
 
@@ -202,6 +200,8 @@ export class MachineRollout {
     this.#record(() => {
       rulesStore.rules = level;
     });
+    // A command that also needs a version is held again.
+    if (level >= TRANSACTIONS_FROM) this.#release();
     return true;
   }
 
@@ -240,8 +240,15 @@ export class MachineRollout {
     return isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
   }
 
+  /**
+   * Later commands overtake a transaction that waits, so it waits only if the cluster seems to lack the level. A newcomer
+   * cannot tell before its first handshake. If it sends one too early, the shard refuses it without effect.
+   */
   #isEarlyTransaction(command: Uint8Array): boolean {
-    if (this.#deployment.wantedRules < TRANSACTIONS_FROM || this.rules.applied >= TRANSACTIONS_FROM) return false;
+    const { wantedRules, rulesStore, isNewcomer } = this.#deployment;
+    if (wantedRules < TRANSACTIONS_FROM || Math.max(rulesStore.rules, this.rules.applied) >= TRANSACTIONS_FROM)
+      return false;
+    if (isNewcomer && this.#members.size === 0) return false;
     return ArrayBuffer.isView(command) && isAtomic(withoutId(command));
   }
 

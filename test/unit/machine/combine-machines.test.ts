@@ -202,15 +202,18 @@ test('only send reaches onMessage, without the schema, and the reply goes to the
   assert.equal([shard.read('ann'), shard.read('bob')], ['a: answer of bob', 'a: ']);
 });
 
-test('the first command of a kind that took only messages is unknown until the switch', () => {
-  const first = (requiredVersion: (command: { type: string }) => number) =>
-    kind('a', { apply: { reset: () => 'done' }, onMessage, requiredVersion });
-  const shard = start(
-    combine({ 'a:': first(() => 2), '': first(({ type }) => (type === 'reset' ? 2 : 1)) }, { version: 2 }),
-  );
-  for (const key of ['a:1', 'ann']) assert.throws(() => shard.propose(key, { type: 'reset' }), /no handler/);
+test('until the switch, the first command of a kind is unknown, but old types that merely wait are applied', () => {
+  const requiredVersion = ({ type }: { type: string }): number => (type === 'reset' ? 2 : 1);
+  const apply = { reset: () => 'done' };
+  const kinds = {
+    'new:': kind('a', { apply, onMessage, requiredVersion }),
+    'old:': kind('b', { apply, requiredVersion }),
+  };
+  const shard = start(combine(kinds, { version: 2 }));
+  assert.throws(() => shard.propose('new:1', { type: 'reset' }), /no handler/);
+  assert.is(shard.propose('old:1', { type: 'reset' }), 'done');
   shard.switchTo(2);
-  for (const key of ['a:1', 'ann']) assert.is(shard.propose(key, { type: 'reset' }), 'done');
+  assert.is(shard.propose('new:1', { type: 'reset' }), 'done');
 });
 
 test('a refused reply returns to the replier', () => {

@@ -179,4 +179,17 @@ test('the level of transactions needs the option on every member, and a transact
   assert.match(refusal({ ...announced, activeRules: RULES_10 }, { rules: RULES_08 }), /rules of Synod 0.10/);
 });
 
+test('a transaction keeps its place in call order at a node that enters a cluster with the level', async () => {
+  using modules = new MachineModules();
+  const machine = modules.define("state: 'store', transactions: true, apply() {}, query() {}");
+  const [newcomer, founder] = [await rolloutOf({ machine }), await rolloutOf({ machine, bootstrap: true })];
+  const hold = ({ rollout }: typeof founder) => rollout.hold(payloadOf(add('ann', 1)), undefined, 60_000);
+  const waiting = hold(founder);
+  assert.equal([hold(newcomer), waiting === undefined], [undefined, false]);
+  for (const { rollout, announced } of [newcomer, founder])
+    rollout.onHandshake(1, { ...announced, activeRules: RULES_10 });
+  await waiting;
+  assert.equal([hold(newcomer), hold(founder)], [undefined, undefined]);
+});
+
 test.run();
