@@ -59,6 +59,7 @@ export class ShardIndex implements HostedIndex {
   /** `stored` is `{key}name`, and `reply` answers its read. `size` is the length of the value, or -1 without one. */
   update(stored: KeyBuffer, key: string, name: string, reply: Uint8Array, size: number): void {
     const { words, length } = stored;
+    if (!this.hasMatched) this.#warnOfOptions();
     this.hasMatched = true;
     const keyAt = size < 0 ? 0 : this.#writeParts(key, name, reply, size, ENTRY_BYTES_MAX - 1 - length);
     for (let i = 0; i < length; i += 4) draftView.setInt32(keyAt + i, words[i >> 2], true);
@@ -67,11 +68,20 @@ export class ShardIndex implements HostedIndex {
     else this.entries.set(record);
   }
 
+  /** They cannot be refused, because a machine of an earlier release may have such an object for its own use. */
+  #warnOfOptions(): void {
+    const unknown = Object.keys(this.#definition).filter((option) => option !== 'of' && option !== 'by');
+    const text = `the index ${this.name} ignores ${unknown.join(' and ')}. Its only options are of and by.`;
+    if (unknown.length > 0) this.#warn(`options of index ${this.name}`, () => text);
+  }
+
   /** Returns the offset of the stored key in `draft`, or 0 if the value has no entry. */
   #writeParts(key: string, name: string, reply: Uint8Array, size: number, room: number): number {
     const definition = this.#definition;
     let parts: readonly unknown[] | undefined;
     try {
+      if (definition.by !== undefined && typeof definition.by !== 'function')
+        throw new TypeError('by must be a function, such as (order) => [order.status].');
       // Each index decodes its own copy, because `by` may change it, for example by sorting an array.
       const value = decodeAt(this.#codec, reply, KV_REPLY_BYTES, KV_REPLY_BYTES + size);
       parts = definition.by === undefined ? NO_PARTS : definition.by(value, { key, name });

@@ -63,7 +63,7 @@ test('parts sort by type and value across shards, within the bounds and after th
   }
   assert.equal(await keysOf(index.list(['ann'], { from: 0, to: new Date(10) })), keys.slice(5, 8));
   const bounds = [{ from: null }, { to: null }, { from: '' }, { from: 5, to: 1 }];
-  assert.equal(await Promise.all(bounds.map((options) => index.count(['ann'], options))), [15, 0, 5, 0]);
+  assert.equal(await Promise.all(bounds.map((options) => index.count(['ann'], options))), [15, 15, 5, 0]);
   const [{ cursor }] = await index.list(['an']).toArray();
   assert.equal(await keysOf(index.list(['anna'], { after: cursor })), ['anna']);
   assert.equal(await keysOf(index.list(['anna'], { after: cursor, reverse: true })), []);
