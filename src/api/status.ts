@@ -74,7 +74,7 @@ export interface IndexesStatus {
   isFull: boolean;
   /** The number of entries in all indexes. */
   entries: number;
-  /** Their memory. `memory.usedBytes` includes an index once it is built. */
+  /** Their memory. `memory.usedBytes` includes an index once it is built and fits. */
   bytes: number;
   /** How often a value was left out since the worker started, because it was unreadable or `by` failed. */
   failures: number;

@@ -165,7 +165,17 @@ export class MemoryGauge {
     this.#contribute(CLIENT_MEMORY_FULL_HEAPS_WORD, flags, flag, isFull ? 1 : 0);
   }
 
-  /** The memory of the indexes that some shard still builds. It is not a part of `usedBytes`. */
+  /** `usedBytes` without `bufferBytes`. */
+  get dataBytes(): number {
+    return this.#bytes(CLIENT_MEMORY_USED_WORD) - this.#bytes(CLIENT_MEMORY_BUFFERS_WORD);
+  }
+
+  /** True if the state would not be full with `pendingBytes` added. */
+  get fitsPending(): boolean {
+    return this.limitBytes === 0 || this.usedBytes + this.pendingBytes < this.limitBytes;
+  }
+
+  /** The memory of the indexes that some shard still builds, or that would fill the state. `usedBytes` lacks it. */
   get pendingBytes(): number {
     return this.#bytes(CLIENT_INDEX_PENDING_WORD);
   }

@@ -26,6 +26,13 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
     PROPERTY,
   ),
   m(BUILDER, 'other.bytes - one.bytes', 'one.bytes - other.bytes', 'index: the smallest one gives way', WORKERS),
-  m(BUILDER, 'index.lacksRoom || share', 'share', 'index: a further attempt fills the memory', WORKERS),
-  m('replica/worker/index-meter', ' && gauge.hasBuiltIndex(i)', '', 'index: a doomed build refuses writes', WORKERS),
+  m(BUILDER, 'lacksRoom ? 1', 'lacksRoom ? SLACK', 'index: a further attempt exceeds the limit', WORKERS),
+  m('replica/worker/index-meter', 'gauge.fitsPending', 'true', 'index: a new one fills the state', WORKERS),
+  m(
+    'replica/worker/index-meter',
+    ' && gauge.hasBuiltIndex(i)',
+    '',
+    'index: one counts before every shard has it',
+    WORKERS,
+  ),
 ];

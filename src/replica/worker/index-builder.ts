@@ -1,15 +1,15 @@
 /**
  * Builds the indexes of a worker's groups between its iterations, and keeps them within the memory limit.
  *
- *   building ─ every shard of the process has it ─▶ counted as used memory
+ *   building ─ every shard of the process has it, and it fits ─▶ counted as used memory
  *      │ ▲
  *      ▼ └─ the state has shrunk, or has changed and a pause has passed
  *   suspended in every shard of the process, because a query needs all of them
  *
- * The memory of a build refuses no command. It is the build that gives way.
+ * An index that is not counted refuses no command, so deploying one never fills the state. It is the index that gives way.
  */
 import { IDLE_MS } from '../../base/limits.ts';
-import type { HostedIndexes } from '../../machine/hosted-machine.ts';
+import type { HostedIndex, HostedIndexes } from '../../machine/hosted-machine.ts';
 import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import type { MemoryGauge } from '../../rings/memory-gauge.ts';
 import type { Applier } from '../apply/applier.ts';
@@ -24,6 +24,8 @@ const STEPS_PER_ROUND = 16;
 export const STALLED_MS = 30_000;
 /** A full store is slightly above its limit, and must still get its indexes back after a restart. */
 const SLACK = 9 / 8;
+/** Even a counted index gives way here, because a node that lacks it accepts writes that this one would refuse. */
+const COUNTED_SLACK = 5 / 4;
 /** Within this time every worker has dropped a suspended index. Only then may another one be blamed. */
 const RELEASE_MS = 2 * IDLE_MS;
 /** The pause before another attempt doubles between these bounds. It ends early if the state loses SHRUNK_SHARE. */
@@ -41,6 +43,11 @@ interface Shard {
   readonly group: IndexedGroup;
   readonly indexes: HostedIndexes;
   readonly meter: IndexMeter;
+}
+
+/** The share of the limit at which an index is dropped. A further attempt gets no slack, or it would soon fail again. */
+function ceilingOf({ lacksRoom, isCounted }: HostedIndex): number {
+  return lacksRoom ? 1 : isCounted ? COUNTED_SLACK : SLACK;
 }
 
 export class IndexBuilder {
@@ -102,6 +109,7 @@ export class IndexBuilder {
     if (this.#shards.length === 0) return;
     if (this.#suspended !== 0 && this.#mayRetry()) this.#gauge.replaceSuspended(this.#suspended, 0);
     this.#adoptSuspensions();
+    if (this.#busy.size === 0) this.#makeRoom(this.#shards[0].indexes);
     if (this.#unsettled.size > 0) for (const shard of this.#unsettled) this.#measure(shard);
   }
 
@@ -138,18 +146,17 @@ export class IndexBuilder {
   }
 
   #usedShare(moreBytes = 0): number {
-    const { usedBytes, bufferBytes, limitBytes } = this.#gauge;
-    return limitBytes === 0 ? 0 : (usedBytes - bufferBytes + moreBytes) / limitBytes;
+    const { dataBytes, limitBytes } = this.#gauge;
+    return limitBytes === 0 ? 0 : (dataBytes + moreBytes) / limitBytes;
   }
 
-  /** Returns true if a shard's build may go on. Otherwise it suspends the largest index that is being built. */
+  /** Returns true if a shard's build may go on. Otherwise it suspends the largest index that exceeds its ceiling. */
   #makeRoom({ all }: HostedIndexes): boolean {
     const share = this.#usedShare(this.#gauge.pendingBytes);
     if (share < 1) return true;
-    // A further attempt gets no slack, because its success would make the node refuse writes.
     const [largest] = all
       .map((index, position) => ({ index, position, bytes: this.#bytesOf(position) }))
-      .filter(({ index }) => index.state === 'building' && (index.lacksRoom || share >= SLACK))
+      .filter(({ index }) => index.state !== 'suspended' && share >= ceilingOf(index))
       .sort((one, other) => other.bytes - one.bytes);
     if (largest === undefined) return true;
     if (this.#clock.ms[0] - this.#suspendedAtMs < RELEASE_MS) return false;

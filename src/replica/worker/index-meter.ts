@@ -57,7 +57,6 @@ export class IndexMeter {
     if (restores !== this.#restores) this.#furthest = 0;
     this.#isFirstBuild = isBuilding && (this.#isFirstBuild || restores !== this.#restores);
     this.#restores = restores;
-    gauge.setBuilding(words, STATUS_INDEX_BUILD_WORD, isBuilding);
     let flags = INDEXES_DECLARED | (isBuilding ? INDEXES_BUILDING : 0);
     let entries = 0;
     let failures = 0;
@@ -67,8 +66,10 @@ export class IndexMeter {
     let isSettled = !isBusy;
     for (let i = 0; i < all.length; i++) {
       const index = all[i];
-      index.isCounted ||= index.state === 'complete' && gauge.hasBuiltIndex(i);
-      if (index.isCounted) index.lacksRoom = false;
+      if (!index.isCounted && index.state === 'complete' && gauge.hasBuiltIndex(i)) {
+        index.lacksRoom = false;
+        index.isCounted = gauge.fitsPending;
+      }
       hasSuspended ||= index.state === 'suspended';
       entries += index.entries.count;
       failures += index.failures;
@@ -78,9 +79,11 @@ export class IndexMeter {
       if (index.lacksRoom) flags |= INDEXES_FULL;
       else if (index.state === 'building' && this.#isFirstBuild && isAdvancing) flags |= INDEXES_AWAITED;
     }
-    gauge.setWaiting(words, STATUS_INDEX_WAITING_WORD, hasSuspended);
     gauge.setPending(words, STATUS_INDEX_PENDING_WORD, Math.floor(pending / GAUGE_UNIT_BYTES));
     gauge.setShare(words, STATUS_INDEX_SHARE_WORD, Math.floor((bytes - pending) / GAUGE_UNIT_BYTES));
+    // A build ends only now, so that whoever decides whether its index fits sees all of its memory.
+    gauge.setBuilding(words, STATUS_INDEX_BUILD_WORD, isBuilding);
+    gauge.setWaiting(words, STATUS_INDEX_WAITING_WORD, hasSuspended);
     storeNumber(words, STATUS_INDEX_ENTRIES_WORD, entries);
     storeNumber(words, STATUS_INDEX_BYTES_WORD, bytes);
     storeNumber(words, STATUS_INDEX_FAILURES_WORD, failures);

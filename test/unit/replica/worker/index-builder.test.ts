@@ -73,10 +73,30 @@ test('built indexes count as used memory, and deletes free it', () => {
   assert.is(gauge.usedBytes, 0);
 });
 
-test('a state that was full gets its indexes back', () => {
-  const { gauge, run, counts } = setUp(6.2);
+test('an index slightly above the limit answers and refuses no write, until the state grows or shrinks', () => {
+  for (const [laterMib, count, usedMib] of [
+    [7, -NO_ROOM, 7],
+    [5, VALUES, 7],
+  ]) {
+    const { gauge, run, counts, setStore } = setUp(6.2);
+    assert.equal([run(3).wasFull, gauge.isFull, counts('wide')], [false, false, [VALUES, VALUES]]);
+    assert.is(Math.round(gauge.usedBytes / MIB), 6);
+    setStore(laterMib);
+    run(3);
+    assert.equal([...counts('wide'), ...counts('narrow')], [count, count, VALUES, VALUES]);
+    assert.equal([gauge.isFull, gauge.pendingBytes, Math.round(gauge.usedBytes / MIB)], [false, 0, usedMib]);
+  }
+});
+
+test("a state that grows to its limit keeps its indexes, unless another node's writes push it far beyond", () => {
+  const { gauge, run, counts, setStore } = setUp(0);
   run(2);
+  setStore(7.2);
+  run(3);
   assert.equal([counts('wide'), gauge.isFull], [[VALUES, VALUES], true]);
+  setStore(8);
+  run(3);
+  assert.equal([...counts('wide'), ...counts('narrow')], [-NO_ROOM, -NO_ROOM, VALUES, VALUES]);
 });
 
 test('an index that does not fit is dropped in every worker, and harms neither writes nor other indexes', () => {
