@@ -3,7 +3,9 @@ import { mock } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { json } from '../../../../src/api/codecs.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import type { TakenJob } from '../../../../src/client/recipes/queue-workers.ts';
 import { mayGrow } from '../../../../src/machine/kv/protocol/encode.ts';
@@ -25,8 +27,11 @@ async function stage(count: number, attemptsMax = 10) {
   const runs = new Array<number>(count).fill(0);
   const errors: SynodError[] = [];
   const isDrained = () => jobs.status().then(({ waiting, taken }) => waiting + taken === 0);
-  /** Runs a worker until the queue is empty or `work` has crashed it, and then lets its claims expire. */
-  const run = async (work: Work, { ttlMs = TTL_MS, host = cluster.process() } = {}): Promise<void> => {
+  /** Runs a worker until the queue is empty or `work` has crashed it, and then lets its claims expire. `skip` passes idle time. */
+  const run = async (
+    work: Work,
+    { ttlMs = TTL_MS, host = cluster.process(), skip = (_ms: number): void => {} } = {},
+  ): Promise<void> => {
     const stop = new AbortController();
     const crash = (): void => {
       host.propose = () => Promise.reject(new SynodError('ERR_SYNOD_CLOSED', 'The process has ended.'));
@@ -40,7 +45,11 @@ async function stage(count: number, attemptsMax = 10) {
       },
       { concurrency: 10, ttlMs, signal: stop.signal, onError: (error) => errors.push(error as SynodError) },
     );
-    await until(() => stop.signal.aborted || isDrained(), 100 * TTL_MS);
+    await until(async () => {
+      const { waiting, taken } = await jobs.status();
+      if (taken === 0 && waiting > 0 && waiting === (await jobs.delayed())) skip(TTL_MS / 10);
+      return stop.signal.aborted || waiting + taken === 0;
+    }, 100 * TTL_MS);
     stop.abort();
     await working;
     cluster.advance(ttlMs);
@@ -106,6 +115,25 @@ test('a job that runs alone can wait for a new job, and no other suspect joins i
   assert.equal([...done], [2, 0, 1]);
 });
 
+test('a new job does not wait for all suspects', async () => {
+  const { jobs, run, failed } = await stage(10, 2);
+  await run(crashAtOnce);
+  await jobs.add(10);
+  const block = blocker();
+  const order: number[] = [];
+  await run(({ value }) => order.push(value) && block(60_000), { skip: block });
+  assert.equal([order.slice(0, 3), order.length, await failed()], [[0, 10, 1], 11, []]);
+});
+
+test('jobs that have failed often under an earlier release run together', async () => {
+  const { cluster, run, runs } = await stage(5);
+  const { store } = recipeStore<unknown>(cluster.process(), 'queue', 'jobs', { '': json }, {});
+  for await (const { key, value } of store.list('wait/')) await store.put(key, { ...(value as object), attempt: 4 });
+  const attempts: number[] = [];
+  await run(({ attempt }) => attempts.push(attempt) && until(() => !runs.includes(0)));
+  assert.equal(attempts, [5, 5, 5, 5, 5]);
+});
+
 test('suspects run even if a full state cannot take them back', async () => {
   const { cluster, run, failed } = await stage(3, 3);
   for (let i = 0; i < 2; i++) await run(crashAtOnce);
@@ -130,7 +158,7 @@ for (const share of [0.04, 0.2, 0.45])
 test('jobs that block together until their claims expire are reported, and none fails', async () => {
   const { run, runs, errors, failed } = await stage(10);
   const block = blocker();
-  await run(() => turn().then(() => block(TTL_MS / 5)));
+  await run(() => turn().then(() => block(TTL_MS / 5)), { skip: block });
   assert.equal([await failed(), Math.max(...runs)], [[], 3]);
   assert.is(
     errors.length,
