@@ -153,6 +153,7 @@ export class ActiveGroups {
       const group = this.#groups[this.#unswept];
       if (!group.snapshots?.isBlockingTruncation(log.appendedPosition, log.firstPosition)) continue;
       this.activate(group);
+      group.turn.request();
       room -= 1;
     }
   }
@@ -187,8 +188,19 @@ export class ActiveGroups {
   /** Keeps a group ready if it has more work. */
   afterVisit(group: GroupRunner): void {
     if (!group.isRunning || !this.#isActive[group.groupId]) return;
-    if (this.#quiet === undefined || group.hasWork()) this.ready.add(group.groupId);
-    else if (this.active.length > TICKED_TOGETHER_MAX && !group.needsEveryTick) group.turn.rest();
+    const hasWork = this.#quiet === undefined || group.hasWork();
+    if (hasWork) this.ready.add(group.groupId);
+    group.turn.mayRest = !hasWork && this.active.length > TICKED_TOGETHER_MAX && !group.needsEveryTick;
+    group.turn.rest();
+  }
+
+  /** Makes a group ready after a frame, a durable record or a tick, unless that has concerned only its core. */
+  afterInput(group: GroupRunner): void {
+    if (!this.#isActive[group.groupId] || group.hasChanged) this.activate(group);
+    else {
+      this.#isKnown[group.groupId] = false;
+      group.turn.rest();
+    }
   }
 
   /**

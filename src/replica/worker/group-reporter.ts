@@ -208,7 +208,7 @@ export class GroupReporter {
     const status = this.statusOf(groupId);
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
     const store = this.storeOf(groupId);
-    for (let n = 0; n <= turn.skipped; n++) if (store.tick()) snapshots?.request();
+    for (let n = 0; n < turn.unreported; n++) if (store.tick()) snapshots?.request();
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
     const { leaderHint } = driver.replica.state;

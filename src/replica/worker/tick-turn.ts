@@ -1,77 +1,79 @@
 /**
- * Lets a quiet group put off the ticks in which its core would do nothing, because with many groups a tick costs mostly
- * cache misses. The group runs them at its next turn, or before anything else happens to it.
+ * Spares a quiet group most of its ticks, because with many groups a tick costs mostly cache misses. The group puts off
+ * the ticks in which its core would emit nothing, and runs them before the core's next input.
  *
- *   worker's ticks   1    2    3    4    5
- *   leader           ·    ·    ·    ·    1 2 3 4 5, heartbeat
- *   follower         ·    ·    1 2, frame
+ *   worker's ticks   1    2    3             4    5
+ *   leader           ·    ·    ·             ·    1 2 3 4 5, heartbeat
+ *   follower         ·    ·    1 2 3, frame  ·    ·
  *
- * The core thus gets the same ticks and messages in the same order, and every heartbeat and timeout falls on the same
- * tick as without turns.
+ * The core thus gets the same ticks and messages in the same order, and no heartbeat or timeout moves. A turn is a tick
+ * at which the group is also reported and visited. For a group that is not quiet, every tick is one.
  * @hot
  */
 import { HEARTBEAT_TICKS } from '../../base/limits.ts';
-import type { MemberIndex, Slot } from '../../base/types.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
-/** A group has a turn at least once in this many ticks, for its status, its links and its snapshots. */
-export const TURN_TICKS_MAX = HEARTBEAT_TICKS;
+/**
+ * The most ticks from one turn to the next. It must stay below HAND_OVER_TICKS (wal-health.ts). A user's machine has its
+ * turns more often, because its hashes and idle snapshots begin in them.
+ */
+export const TURN_TICKS_MAX = 3 * HEARTBEAT_TICKS;
 
 export class TickTurn {
-  /** The number of ticks that were put off since the last turn. */
+  /** The numbers of ticks since the last turn, and since the group's status was last reported. */
   skipped = 0;
+  unreported = 0;
+  /** True if the last visit has left nothing outside the driver that waits for a tick. */
+  mayRest = false;
   readonly #driver: GroupDriver;
-  /** The ticks that may still be put off, and those that the core has yet to run. */
-  #left = 0;
+  readonly #skippedMax: number;
+  /** The ticks that may still be put off, or -1 unless the group is quiet, and those that the core has yet to run. */
+  #left = -1;
   #owed = 0;
-  /** The commit watermark and the leader at the last turn. The next tick reports a change. */
-  #commit: Slot = -1;
-  #leader: MemberIndex = -1;
+  #isRequested = true;
 
   constructor(driver: GroupDriver) {
     this.#driver = driver;
+    this.#skippedMax = (driver.applier.slice === undefined ? TURN_TICKS_MAX : HEARTBEAT_TICKS) - 1;
+  }
+
+  /** True before a turn, and after one that had no report, such as the second of a late worker's two ticks. */
+  get needsReport(): boolean {
+    return this.#isNext || this.unreported > this.skipped + 1;
   }
 
   /** True if the next tick is this group's turn. */
-  get isNext(): boolean {
-    return this.#left === 0;
+  get #isNext(): boolean {
+    return this.#left < 0 || this.#isRequested || this.skipped >= this.#skippedMax;
   }
 
-  /** Puts a tick off, or returns false if it is this group's turn. */
-  skip(): boolean {
-    if (this.#left === 0) return false;
+  /** Counts a tick of the worker. Returns true if it is put off, and false if the caller must run it. */
+  putOff(): boolean {
+    this.skipped = this.#isNext ? 0 : this.skipped + 1;
+    this.unreported += 1;
+    this.#isRequested = false;
+    if (this.skipped === 0 || this.#left === 0) return false;
     this.#left -= 1;
     this.#owed += 1;
-    this.skipped += 1;
     return true;
   }
 
-  /** Starts a turn, whose own tick the caller then runs. */
-  begin(): void {
-    const { commitWatermark, leaderHint } = this.#driver.replica.state;
-    this.catchUp();
-    this.skipped = 0;
-    this.#commit = commitWatermark;
-    this.#leader = leaderHint;
-  }
-
-  /** Runs the ticks that were put off. It must precede every other input of the core. */
+  /** Runs the ticks that were put off. It must precede every input of the core. */
   catchUp(): void {
     const owed = this.#owed;
-    this.#left = this.#owed = 0;
+    this.#left = -1;
+    this.#owed = 0;
     if (owed > 0) this.#driver.onSilentTicks(owed);
   }
 
   /** Makes the next tick a turn, however quiet the group is. */
   request(): void {
-    this.#left = 0;
-    this.#commit = -1;
+    this.#isRequested = true;
   }
 
-  /** Allows the next ticks to be put off. Call it after a visit, if nothing outside the driver waits for a tick. */
+  /** Allows the next ticks to be put off. Call it after the input that followed `catchUp`. */
   rest(): void {
-    const { commitWatermark, leaderHint } = this.#driver.replica.state;
-    if (commitWatermark !== this.#commit || leaderHint !== this.#leader) return;
-    this.#left = Math.min(this.#driver.silentTicks, TURN_TICKS_MAX - 1 - this.skipped) | 0;
+    const ticks = this.mayRest && !this.#isRequested ? this.#driver.silentTicks | 0 : 0;
+    this.#left = ticks > 0 ? ticks : -1;
   }
 }

@@ -12,7 +12,7 @@ function make() {
   const groups = [0, 1, 2].map((groupId) => ({
     groupId,
     isRunning: true,
-    turn: { skipped: 0 },
+    turn: { skipped: 0, request: () => {} },
     /** What it says each time that it is asked; the last word holds. */
     quiet: [false],
     isQuiet(): boolean {

@@ -272,7 +272,14 @@ function recovering() {
     groupId: 0,
     replica: {
       isLeader: true,
-      state: { leadershipSerial: 3, hasState: true, window: { nextSlot: 5 }, timing: {}, leaderHint: -1 },
+      state: {
+        leadershipSerial: 3,
+        hasState: true,
+        window: { nextSlot: 5 },
+        timing: {},
+        configuration: {},
+        leaderHint: -1,
+      },
       recoveryEnd: 5,
       quiescence: { recordActivity: () => {} },
     },

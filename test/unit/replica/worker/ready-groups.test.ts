@@ -5,6 +5,7 @@ import { Prng } from '../../../../src/base/prng.ts';
 import { GroupQueue } from '../../../../src/replica/worker/group-queue.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { TURN_TICKS_MAX } from '../../../../src/replica/worker/tick-turn.ts';
+import { StatusReader } from '../../../../src/rings/status-block.ts';
 import { ShardedWorkers, send, takeReplies } from '../../../support/sharded-workers.ts';
 
 const SHARDS = 12;
@@ -82,34 +83,37 @@ test('the contracts notice work that was given to a group behind the scheduler',
   assert.match(cluster.warnings.join(), /shard 3 stopped.*not ready must have no work/);
 });
 
-test('a quiet group has one turn per heartbeat, unless it leads and something waits for its time', async () => {
+test('a quiet group is visited only in its turns, unless it leads and something waits for its time', async () => {
   using cluster = await new ShardedWorkers().start(3, SHARDS);
   cluster.openLanes();
   const drivers = groupsOf(cluster).map(({ driver }) => driver);
   Object.defineProperty(drivers[0].applier, 'dueMs', { value: 30_000 });
   cluster.pass(20);
-  const turns = count(drivers, 'onTick');
+  const visits = count(groupsOf(cluster), 'execute');
   cluster.pass(4 * TURN_TICKS_MAX);
-  assert.equal(turns, [4 * TURN_TICKS_MAX, ...new Array(3 * SHARDS - 1).fill(4)]);
+  assert.equal(visits, [4 * TURN_TICKS_MAX, ...new Array(3 * SHARDS - 1).fill(4)]);
 });
 
-test('a late worker reports every group, although each heartbeat falls on the second of two ticks', async () => {
+test('a late worker reports every group, also if its turn is the second of two ticks', async () => {
   for (const offset of [10, 11]) {
-    using cluster = await new ShardedWorkers().start(3, SHARDS, ({ tuning }) => void (tuning.heartbeatTicks = 4));
+    using cluster = await new ShardedWorkers().start(3, SHARDS);
     cluster.openLanes();
     cluster.pass(offset);
     const reports = count(
       groupsOf(cluster).flatMap(({ reporter }) => reporter ?? []),
       'report',
     );
-    cluster.pass(20, 2);
-    assert.ok(Math.min(...reports) >= 4, `${reports}`);
+    cluster.pass(4 * TURN_TICKS_MAX, 2);
+    assert.ok(Math.min(...reports) >= 3 && Math.max(...reports) <= 5, `${reports}`);
   }
 });
 
 /** Returns the roles, rounds, commits and leases after each tick of a run in which the leaders' worker stalls. */
 async function trace(takesTurns: boolean, isSuspected: boolean): Promise<{ lines: string[]; turns: number }> {
-  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  const statuses: StatusReader[] = [];
+  using cluster = await new ShardedWorkers().start(3, SHARDS, ({ logs }) => {
+    for (const { status } of logs[0].groups) statuses.push(new StatusReader(status));
+  });
   const groups = groupsOf(cluster);
   if (!takesTurns) for (const { turn } of groups) turn.rest = () => {};
   const turns = count(
@@ -129,7 +133,7 @@ async function trace(takesTurns: boolean, isSuspected: boolean): Promise<{ lines
       const lease = end[0] > cluster.nowMs ? end[0] : 0;
       if (tick === 40) assert.is(lease > 0, i < SHARDS);
       lines.push(
-        `${[tick, i, role, promisedBallot, commitWatermark, isQuiesced, driver.replica.confirmedRound, lease]}`,
+        `${[tick, i, statuses[i].leaderHint, role, promisedBallot, commitWatermark, isQuiesced, driver.replica.confirmedRound, lease]}`,
       );
     }
   }
