@@ -18,6 +18,7 @@ export const READY_MUTATIONS: readonly Mutation[] = [
   m(RUNNER, 'commitWatermark !== this.#seenCommit || ', '', 'visits: a commit wakes no group', READY),
   m(LANE, '!this.isActive || reader.available() !== 0', '!this.isActive', 'visits: a held leader rests', READY),
   m(LANE, 'index < 0 || this.#next[0] <= sessions.last[index]', 'index < 0', 'visits: replies wait for a tick', READY),
+  m('replica/group/driver', 'if (replica.isLeader)', 'if (false)', 'visits: a read renews a shorter lease', READY),
   m(TURN, 'this.#owed += 1;', '', 'visits: ticks that were put off are lost', READY),
   m(SCHEDULER, '!isRoutine(kind)', 'true', 'visits: every heartbeat causes a visit', READY),
   m(RUNNER, 'if (!this.#hasNewLeadership())', 'if (true)', 'visits: a leadership is always new', READY),

@@ -123,6 +123,7 @@ async function trace(takesTurns: boolean, isSuspected: boolean): Promise<{ lines
   const [lanes, prng, lines, end] = [cluster.openLanes(), new Prng(1), [] as string[], new Float64Array(1)];
   for (let tick = 0; tick < 200; tick++) {
     if (tick < 32) send(prng.pick(lanes));
+    if (tick > 33 && tick < 39) cluster.workers[0].host.group(tick % SHARDS)?.driver.beginReadRound();
     if (tick === 43) cluster.stalled.add(cluster.workers[0]);
     if (tick === 46 && isSuspected) for (const { host } of cluster.running) host.suspect(0);
     if (tick === 150) cluster.stalled.clear();
