@@ -12,6 +12,7 @@
  * @hot
  */
 import { assert } from '../../base/assert.ts';
+import { TICK_MS } from '../../base/limits.ts';
 import { TERMS_FROM } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
 import { BATCH_MAGIC } from '../../rings/layout.ts';
@@ -92,8 +93,8 @@ export class TimeKeeper {
   #fruitfulBatches = 0;
   /** The first word of this leader's batches. It is that of earlier releases until the leader has opened a term. */
   tag = BATCH_MAGIC;
-  /** True if this visit has found something due, which may need a batch in every millisecond. */
-  isDue = false;
+  /** True if this visit has found something that is due by the next tick. */
+  isDueSoon = false;
   /** False if this visit has found that nothing waits for its time. */
   mayBecomeDue = true;
 
@@ -109,7 +110,7 @@ export class TimeKeeper {
   /** Starts over at a new leadership, and when the shard reaches RULES_08. A leader calls this before anything else. */
   review(): void {
     const { applier, replica } = this.#driver;
-    this.isDue = false;
+    this.isDueSoon = false;
     this.mayBecomeDue = true;
     const hasTerms = applier.version.rules >= TERMS_FROM;
     if (replica.state.leadershipSerial === this.#serial && hasTerms === this.#hasTerms) return;
@@ -281,7 +282,7 @@ export class TimeKeeper {
     if (due === NEVER || applier.isClosing || !this.open()) return;
     const ms = this.#ms;
     ms[NOW] = Math.floor(ms[BASE] + this.#clockMs[0]);
-    this.isDue = ms[NOW] >= due;
+    this.isDueSoon = due - ms[NOW] <= (replica.state.timing.tickMs ?? TICK_MS);
     if (due - ms[NOW] < NEAR_MS) replica.quiescence.recordActivity();
     if (applier.logTimeMs < ms[EMPTY]) return;
     if (due !== ms[EMPTY_DUE] || applier.fruitfulBatches !== this.#fruitfulBatches) this.#futileBatches = 0;

@@ -74,6 +74,22 @@ test('a held leader takes its waiting command in the first iteration after the h
   assert.is(takeReplies(lane), 1);
 });
 
+test('an expiry between two ticks is logged by the first iteration after it', async () => {
+  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  const [lane] = cluster.openLanes();
+  const { applier } = groupsOf(cluster)[0].driver;
+  send(lane);
+  cluster.settle();
+  const dueMs = applier.logTimeMs + 73;
+  Object.defineProperty(applier, 'dueMs', { value: dueMs });
+  cluster.workers[0].host.group(0);
+  cluster.pass(7);
+  cluster.nowMs += 3;
+  cluster.workers[0].ports.readClock();
+  cluster.settle();
+  assert.is(applier.logTimeMs, dueMs);
+});
+
 test('the contracts notice work that was given to a group behind the scheduler', async () => {
   using cluster = await new ShardedWorkers().start(1, SHARDS);
   cluster.openLanes();
