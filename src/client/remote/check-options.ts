@@ -36,6 +36,8 @@ export function checkClientOptions(options: { tls?: object; timeout?: number }):
 
 export function checkCallOptions(options: object | undefined): void {
   if (options === undefined || options === null) return;
+  if (typeof options !== 'object')
+    throw invalid(`Invalid options: expected an object such as { timeout: 5000 }, got ${String(options)}.`);
   checkNames(options, CALL_OPTIONS);
   if ((options as { id?: unknown }).id !== undefined)
     throw invalid('A read takes no id, because it is always safe to repeat.');

@@ -10,7 +10,8 @@ test('each wrong argument or option is harmless or gets a typed error', async ()
   const endings = await observeWrongArguments(THIS_CHECKOUT);
   assert.equal(faultsOf(endings), []);
   for (const host of ['cluster', 'node', 'client'])
-    assert.is(endings.get(`${host}.propose(_, _, 'order-1')`), 'ERR_SYNOD_CONFIG');
+    for (const call of ['propose(_, _', 'read(_, _', 'proposeMany(_'])
+      assert.is(endings.get(`${host}.${call}, 'order-1')`), 'ERR_SYNOD_CONFIG');
 });
 
 test('the comparison reports a raw error and a changed code, but not a correction', () => {

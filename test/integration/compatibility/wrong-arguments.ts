@@ -48,7 +48,9 @@ async function endingOf(call: () => unknown): Promise<string> {
     const result = Object(await call());
     await (result.toArray ?? result.commit ?? result[Symbol.asyncDispose] ?? result.close)?.call(result);
     return ACCEPTED;
-  } catch (error) {
+  } catch (thrown) {
+    // A batch gives a raw error a code.
+    const error = 'results' in Object(thrown) ? (thrown as Error).cause : thrown;
     if (error === STOPPED.reason) return ACCEPTED;
     return (error as Error).name === 'SynodError' ? (error as { code: string }).code : String(error);
   }
@@ -85,6 +87,9 @@ const callsWith =
   () => ({
     propose: ['k', payload, { ...LIMITS, id: undefined }],
     proposeMany: [[['k', payload]], LIMITS],
+    proposeAtomic: [[['k', payload]], LIMITS],
+    readAtomic: [[['k', payload]], READING],
+    index: ['name'],
     tryPropose: ['k', payload],
     read: ['k', payload, READING],
     subscribe: ['k', payload, { signal: LIMITS.signal }],
