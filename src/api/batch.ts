@@ -211,10 +211,11 @@ export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
   encode = (_key: string, command: Command) => command as Uint8Array,
   decode = copyBytes as (bytes: Uint8Array, offset: number, length: number) => Reply,
 ): Promise<Reply[]> {
-  const unknown =
-    typeof options === 'object'
-      ? Object.keys(options ?? {}).find((name) => name !== 'timeout' && name !== 'signal')
-      : undefined;
+  if (options !== undefined && typeof options !== 'object') {
+    const message = `Invalid options: expected an object such as { timeout: 5000 }, got ${show(options)}.`;
+    return Promise.reject(new SynodError('ERR_SYNOD_CONFIG', message));
+  }
+  const unknown = Object.keys(options ?? {}).find((name) => name !== 'timeout' && name !== 'signal');
   if (unknown !== undefined)
     return Promise.reject(
       new SynodError('ERR_SYNOD_CONFIG', `proposeMany has no option ${show(unknown)}. It takes timeout and signal.`),

@@ -79,9 +79,8 @@ export interface Restored {
  * await restore('nightly.synod', './new-data', { shards: 8 });
  */
 export async function restore(file: string, directory: string, options: RestoreOptions = {}): Promise<Restored> {
-  if (typeof file !== 'string') throw invalidOption('file', file, 'the path of a backup');
+  if (typeof file === 'object') throw invalidOption('file', file, 'the path of a backup');
   if (typeof directory !== 'string') throw invalidOption('directory', directory, 'a path');
-  if (options === null) return restore(file, directory);
   const config = checkOptions(options);
   const reader = new BackupReader(file);
   try {
