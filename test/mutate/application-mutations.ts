@@ -43,7 +43,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
 
 export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   m('api/transactions-option', 'shards === 1 ||', 'true ||', 'atomic call: the machine opens on several shards', [
-    'integration/machines/transactions',
+    'unit/open/machine-shards',
   ]),
   m(MACHINE, 'this.#options.shards !== 1', 'false', 'atomic call: one of several shards applies it', ATOMIC),
   m(
