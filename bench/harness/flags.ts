@@ -25,6 +25,7 @@ export const SUITES = [
   'workloads',
   'distance',
   'overload',
+  'transfers',
   ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'nodes'] as const),
   ...([
     'shards',

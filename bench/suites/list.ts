@@ -36,6 +36,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'goodput against offered load on three nodes, from half to ten times their capacity',
     cases: async (settings) => (await import('./overload/overload.bench.ts')).overloadCases(settings),
   },
+  transfers: {
+    about: 'atomic transfers on three nodes, uniform and skewed, beside one routing key, messages and a Redis script',
+    cases: async () => (await import('./transfers/transfers.bench.ts')).transfersCases(),
+  },
   calls: {
     about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
     cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),
