@@ -81,7 +81,7 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     cases: async () => (await import('./nodes/nodes.bench.ts')).nodesCases(),
   },
   shards: {
-    about: 'lanes and puts for each shard count in --sweep, and puts and a machine for each number of workers',
+    about: 'lanes, puts and restarts for each shard count in --sweep, and two loads for each number of workers',
     cases: async (settings) => (await import('./shards/shards.bench.ts')).shardsCases(settings),
   },
   reshard: {
