@@ -58,7 +58,18 @@ export const LONG_STORIES = paths({
   'model/exhaustive': ['exhaustive'],
   native: ['bad-blocks', 'crash-points', 'faults', 'isolate'],
   property: ['kv-native.property', 'session-table.property', 'store-model.property'],
-  'sim/nodes': ['directory-states', 'divergence', 'forks', 'message-copies', 'resharding', 'rolling'],
+  'sim/nodes': [
+    'atomic-bank',
+    'indexes',
+    'missing-files',
+    'unequal-hosts',
+    'directory-states',
+    'divergence',
+    'forks',
+    'message-copies',
+    'resharding',
+    'rolling',
+  ],
 });
 
 /** Long files that do not fit into the CPU budget of `.ci/run`. Only `.ci/release` runs them. */
