@@ -44,6 +44,8 @@ const BUFFER_SHARE_MAX = 7 / 8;
 const SMALL_SHARE = 1 / 16;
 /** A store of this size is small, however many there are. */
 const SMALL_STORE_BYTES = 1 << 16;
+/** Commands in flight take a state slightly past its limit. With its indexes, it must be full again after a restart. */
+const FULL_SHARE = 33 / 32;
 /** A measurement of the resident memory is used for this long. */
 const RESIDENT_MS = 5;
 
@@ -170,12 +172,12 @@ export class MemoryGauge {
     return this.#bytes(CLIENT_MEMORY_USED_WORD) - this.#bytes(CLIENT_MEMORY_BUFFERS_WORD);
   }
 
-  /** True if the state would not be full with `pendingBytes` added. */
+  /** True if the state with `pendingBytes` added is no larger than one that has just become full. */
   get fitsPending(): boolean {
-    return this.limitBytes === 0 || this.usedBytes + this.pendingBytes < this.limitBytes;
+    return this.limitBytes === 0 || this.usedBytes + this.pendingBytes < FULL_SHARE * this.limitBytes;
   }
 
-  /** The memory of the indexes that some shard still builds, or that would fill the state. `usedBytes` lacks it. */
+  /** The memory of the indexes that some shard still builds, or that do not fit. `usedBytes` lacks it. */
   get pendingBytes(): number {
     return this.#bytes(CLIENT_INDEX_PENDING_WORD);
   }

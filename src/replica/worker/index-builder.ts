@@ -6,7 +6,8 @@
  *      ▼ └─ the state has shrunk, or has changed and a pause has passed
  *   suspended in every shard of the process, because a query needs all of them
  *
- * An index that is not counted refuses no command, so deploying one never fills the state. It is the index that gives way.
+ * An index that is not counted refuses no command, and gives way itself. One that ends within 1/32 above the limit is
+ * counted, because a state that was full before a restart looks the same.
  */
 import { IDLE_MS } from '../../base/limits.ts';
 import type { HostedIndex, HostedIndexes } from '../../machine/hosted-machine.ts';

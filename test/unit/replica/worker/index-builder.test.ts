@@ -73,6 +73,12 @@ test('built indexes count as used memory, and deletes free it', () => {
   assert.is(gauge.usedBytes, 0);
 });
 
+test('a state that was full is full again after a restart, and has its indexes', () => {
+  const { gauge, run, counts } = setUp(6);
+  run(3);
+  assert.equal([counts('wide'), gauge.isFull, gauge.pendingBytes], [[VALUES, VALUES], true, 0]);
+});
+
 test('an index slightly above the limit answers and refuses no write, until the state grows or shrinks', () => {
   for (const [laterMib, count, usedMib] of [
     [7, -NO_ROOM, 7],
