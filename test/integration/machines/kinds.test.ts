@@ -7,6 +7,7 @@ import { openClient } from '../../../src/client/index.ts';
 import { openPort } from '../../../src/index.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { RedeployedNodes } from '../../support/redeployed-nodes.ts';
+import { until } from '../../support/until.ts';
 
 const test = suite('kinds on nodes');
 
@@ -21,6 +22,8 @@ test('a rolling deployment adds a kind, which every entrance then selects', asyn
       `combineMachines({ name: 'bank', version: 2, kinds: { '': ${kind('wallet')}, 'card:': ${kind('card')} }, ${more} })`,
     );
   await stage.start(2, { shards: 2, machine: stage.save(kind('wallet', "name: 'bank', version: 1")) });
+  // A new node is ready before its first switch, which is when its directory records the kinds.
+  await until(() => nodes.every((node) => node.status().machine?.activeVersion === 1));
   await rejects(stage.restart(0, { machine: combined('') }), {
     code: 'ERR_SYNOD_DIRECTORY_MISMATCH',
     message: /since/,

@@ -23,6 +23,7 @@ import { add, bankWith } from '../../support/atomic-bank.ts';
 import { openEndpoint } from '../../support/http-endpoint.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { RedeployedNodes } from '../../support/redeployed-nodes.ts';
+import { until } from '../../support/until.ts';
 
 const test = suite('transactions');
 
@@ -179,6 +180,7 @@ test('a transaction waits until every member has the option, and only then is th
   const [plain, machine] = [SUMS, `${SUMS}, transactions: true`].map((fields) => stage.modules.define(fields));
   const format = (): number => JSON.parse(readFileSync(join(stage.directoryOf(0), 'node.json'), 'utf8')).format;
   await stage.start(2, { machine: plain, shards: 1 });
+  await until(() => format() === 6);
   await stage.restart(0, { machine });
   const waiting = stage.nodes[0].proposeAtomic(PAIR);
   assert.equal([await stage.nodes[0].propose('ann', 10), format()], [10, 6]);
