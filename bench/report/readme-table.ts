@@ -1,4 +1,4 @@
-/** Formats the table of the README from the saved runs of the default run and of the suites `service`, `distance` and `overload`. */
+/** Formats the table of the README from the saved runs of the default run and of the other suites in README_PARTS. */
 import type { Row } from '../harness/row.ts';
 import { PEERS } from '../suites/headline/cases.ts';
 import { cell, rounded, timesText, timeText } from './text.ts';
@@ -23,6 +23,12 @@ export const README_PARTS: readonly Part[] = [
     suite: 'service',
     cases: ['put-3', 'put-48', 'put-255', 'mix-48', 'wallet-48'],
     cells: rateCells,
+  },
+  {
+    heading: 'Transactions: three nodes, 768 callers',
+    suite: 'transfers',
+    cases: ['uniform'],
+    cells: (row) => rateCells({ ...row, title: 'a transfer with an id' }),
   },
   {
     heading: 'Distance: three nodes with simulated 60 ms round trips, called at a follower',

@@ -66,6 +66,7 @@ test("the README's table has peak rates, the service, distance and overload, and
     .concat(
       CALLS.map((call) => `${call}-60ms`),
       'costly-commands',
+      'uniform',
     );
   assert.ok(rows.every((row) => names.includes(row.case)));
 });
