@@ -117,7 +117,13 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'overload: a metered lane takes every call',
     CALLS,
   ),
-  m(QUEUE, 'this.#isMetered ? isUrgent', 'this.#isMetered ? false', 'overload: an urgent command waits', CALLS),
+  m(
+    'coordinator/calls/proposals',
+    'mayOvertake = isUrgent(options)',
+    'mayOvertake = false',
+    'overload: an urgent command waits',
+    CALLS,
+  ),
   m(
     'client/store/keep-alive',
     'urgent({ timeout: this.ttlMs })',
