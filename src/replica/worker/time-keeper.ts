@@ -86,6 +86,8 @@ export class TimeKeeper {
   /** The leader is open once it has applied this many slots. It is -1 until the opening is proposed. */
   #openingEnd: Slot = -1;
   #isOpen = false;
+  /** True if an empty batch has found no room since the last `review`. Nothing announces when there is room again. */
+  awaitsRoom = false;
   /** True once the calendar has been proposed ahead of this leader's reads, or was not needed. */
   #hasCoveredReads = false;
   /** The number of empty batches since the last one that had an effect, and the applier's count of those. */
@@ -109,6 +111,7 @@ export class TimeKeeper {
 
   /** Starts over at a new leadership, and when the shard reaches RULES_08. A leader calls this before anything else. */
   review(): void {
+    this.awaitsRoom = false;
     const { applier, replica } = this.#driver;
     this.isDueSoon = false;
     this.mayBecomeDue = true;
@@ -163,6 +166,7 @@ export class TimeKeeper {
   /** Proposes an empty batch with log time 0, which a leader may do before it is open. */
   #proposeEarly(tag: number, setsCalendar: boolean): boolean {
     const length = this.#driver.canPropose(this.#batchBytes) ? this.#batch.buildEmpty() : 0;
+    this.awaitsRoom = length === 0;
     if (length === 0) return false;
     const { stagedWords } = this.#log;
     const { offset } = this.#batch;
@@ -250,6 +254,7 @@ export class TimeKeeper {
   /** Proposes an empty batch with the current log time and calendar. */
   #proposeTime(): boolean {
     const length = this.#driver.canPropose(this.#batchBytes) ? this.#batch.buildEmpty() : 0;
+    this.awaitsRoom = length === 0;
     if (length === 0) return false;
     const ms = this.#ms;
     // The wall clock is read first, so that a pause between the readings cannot put the calendar ahead.
