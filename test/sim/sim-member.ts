@@ -82,6 +82,8 @@ export class SimMember {
   /** True from when the directory is replaced by an old copy until the member is verified. */
   hasOldCopy = false;
   #announcedEpoch = 0;
+  /** The clock's reading in the first iteration after the last tick. A retry that is due later waits for the next tick. */
+  #tickedAtMs: number | undefined;
   /** The log position that must be durable before rejoining is complete. */
   #rejoinedAt = -1;
   /**
@@ -387,11 +389,12 @@ export class SimMember {
     const life = this.life as Life;
     if (this.clock.isBusy) return 0;
     this.clock.beginTurn();
+    this.#tickedAtMs ??= this.clock.ms[0];
     const endCrossings = countCrossings(life.groups, this.#counts);
     const work = this.#live(() => {
       life.device.advance();
       const done = life.host.doWork();
-      if (done === 0 && this.#now() % PROBE_TICKS === 0)
+      if (done === 0 && this.#now() % PROBE_TICKS === 0 && this.clock.ms[0] === this.#tickedAtMs)
         visitSkipped(life.host, (group) =>
           this.#events.onViolation(`member ${this.index} skips the work of group ${group}`),
         );
@@ -437,6 +440,7 @@ export class SimMember {
       this.#counts.rest += host.groups.filter(({ driver }) => driver.replica.state.isQuiesced).length;
       this.#idleTicks = device.isIdle && host.log.submissions === this.#submissions ? this.#idleTicks + 1 : 0;
       this.#submissions = host.log.submissions;
+      this.#tickedAtMs = undefined;
       this.#live(() => {
         host.tick();
         return 1;

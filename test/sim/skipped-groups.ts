@@ -3,7 +3,7 @@ import type { GroupScheduler } from '../../src/replica/worker/scheduler.ts';
 
 /**
  * Visits each active group that is not ready, and calls `onLost` for one that had work. Call it after an iteration that
- * did nothing. Retries that have become due meanwhile count as work too, so the clock must move only with the ticks.
+ * did nothing. Retries that are due count as work too, so the clock must not have moved since the last tick.
  */
 export function visitSkipped(host: GroupScheduler, onLost: (group: number) => void): void {
   for (const group of host.active) {
