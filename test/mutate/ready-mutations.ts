@@ -20,6 +20,8 @@ export const READY_MUTATIONS: readonly Mutation[] = [
   m(LANE, 'index < 0 || this.#next[0] <= sessions.last[index]', 'index < 0', 'visits: replies wait for a tick', READY),
   m('replica/group/driver', 'if (replica.isLeader)', 'if (false)', 'visits: a read renews a shorter lease', READY),
   m(RUNNER, 'this.#time.isDueSoon', 'false', 'visits: an expiry waits for a tick', READY),
+  m(RUNNER, 'this.#hasWorked = led > 0', 'this.#hasWorked = false', 'visits: an opening waits for a tick', READY),
+  m(RUNNER, 'this.#time.awaitsRoom', 'false', 'visits: an opening without room waits for a tick', READY),
   m(TURN, 'this.#owed += 1;', '', 'visits: ticks that were put off are lost', READY),
   m(SCHEDULER, '!isRoutine(kind)', 'true', 'visits: every heartbeat causes a visit', READY),
   m(RUNNER, 'if (!this.#hasNewLeadership())', 'if (true)', 'visits: a leadership is always new', READY),

@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../../src/base/prng.ts';
+import { TERMS_FROM } from '../../../../src/base/rules.ts';
 import { GroupQueue } from '../../../../src/replica/worker/group-queue.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { TURN_TICKS_MAX } from '../../../../src/replica/worker/tick-turn.ts';
@@ -72,6 +73,48 @@ test('a held leader takes its waiting command in the first iteration after the h
   holds = false;
   cluster.settle();
   assert.is(takeReplies(lane), 1);
+});
+
+async function startWithTerms(): Promise<ShardedWorkers> {
+  const cluster = await new ShardedWorkers().start(3, SHARDS);
+  for (const { host } of cluster.workers) host.agreeOnMachine({ isAgreed: true, rules: TERMS_FROM });
+  cluster.openLanes();
+  cluster.pass(7);
+  return cluster;
+}
+
+/** Makes the replica of `to` the leader of shard 0, without a tick. */
+function transfer(cluster: ShardedWorkers, from: number, to: number): void {
+  cluster.workers[from].host.group(0)?.driver.transfer(to, true);
+  cluster.settle();
+  assert.ok(cluster.workers[to].host.groups[0].driver.replica.isLeader);
+}
+
+test('a leader whose opening found no room proposes it as soon as there is room', async () => {
+  using cluster = await startWithTerms();
+  const { driver } = cluster.workers[1].host.groups[0];
+  const { term } = driver.applier;
+  driver.canPropose = () => false;
+  transfer(cluster, 0, 1);
+  assert.is(driver.applier.term, term);
+  Reflect.deleteProperty(driver, 'canPropose');
+  cluster.settle();
+  assert.is(driver.applier.term, term + 1);
+});
+
+test('a leader that first drops the transfer of its earlier leadership opens its term without a tick', async () => {
+  using cluster = await startWithTerms();
+  const [group] = cluster.workers[1].host.groups;
+  transfer(cluster, 0, 1);
+  cluster.pass(7);
+  group.driver.canPropose = () => false;
+  group.leaveWith(new Uint8Array(8), 2);
+  transfer(cluster, 1, 2);
+  cluster.pass(7);
+  Reflect.deleteProperty(group.driver, 'canPropose');
+  const { term } = group.driver.applier;
+  transfer(cluster, 2, 1);
+  assert.is(group.driver.applier.term, term + 1);
 });
 
 test('an expiry between two ticks is logged by the first iteration after it', async () => {
