@@ -59,7 +59,8 @@ export class RequestWindow {
   /** Notes that the shard has served a request. `amount` was in flight once that request was sent. */
   onAnswer(amount: number, sentAtMs: number, batch: Patience): void {
     // The latencies before a pause say nothing about the present.
-    if (!this.#hasMissed && sentAtMs - this.#progressAtMs > this.#latencyMs) this.#rounds.fill(0);
+    const hasPaused = sentAtMs - this.#progressAtMs > Math.max(this.#latencyMs, this.#rounds[2]);
+    if (hasPaused && !this.#hasMissed) this.#rounds.fill(0);
     this.#answeredAtMs = this.#progressAtMs = performance.now();
     const timeoutMs = this.#timeoutOf(batch, sentAtMs);
     const ms = Math.max(1, this.#answeredAtMs - sentAtMs);

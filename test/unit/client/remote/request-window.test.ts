@@ -14,4 +14,24 @@ test('a window of one grows again on a route that is longer than the allowed que
   assert.ok(window.size > 1, `the window is ${window.size}`);
 });
 
+test('requests that follow each other with a short gap show the load, and a pause ends it', () => {
+  const window = new RequestWindow(4096, 1);
+  let now = 0;
+  const isLoadedAfter = (gapMs: number, ms: number): boolean => {
+    now += gapMs + ms;
+    window.onAnswer(ms, now - ms, { timeoutMs: 1000 });
+    return window.isLoaded;
+  };
+  performance.now = () => now;
+  try {
+    assert.equal(
+      [5, 240, 240].map((ms) => isLoadedAfter(0.1, ms)),
+      [false, false, true],
+    );
+    assert.not(isLoadedAfter(1000, 240));
+  } finally {
+    Reflect.deleteProperty(performance, 'now');
+  }
+});
+
 test.run();
