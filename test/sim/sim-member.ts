@@ -395,7 +395,7 @@ export class SimMember {
       life.device.advance();
       const done = life.host.doWork();
       if (done === 0 && this.#now() % PROBE_TICKS === 0 && this.clock.ms[0] === this.#tickedAtMs)
-        visitSkipped(life.host, (group) =>
+        visitSkipped(life, (group) =>
           this.#events.onViolation(`member ${this.index} skips the work of group ${group}`),
         );
       return this.points.passSnapshot(done);

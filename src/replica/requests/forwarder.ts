@@ -81,6 +81,8 @@ export class Forwarder {
    */
   sent = 0;
   rewinds = 0;
+  /** The number of rewinds that the retry timeout has caused. */
+  timeouts = 0;
 
   constructor(options: ForwarderOptions) {
     this.#groupId = options.groupId;
@@ -147,6 +149,7 @@ export class Forwarder {
       this.#next[i] = laneServer.nextNumber;
       this.#movedMs[i] = now;
     } else if (now - this.#movedMs[i] >= this.#wait.time && !this.#mayBeWaiting(i, leader)) {
+      this.timeouts += 1;
       this.#wait.lost();
       this.#rewindLane(laneServer, i);
     }
