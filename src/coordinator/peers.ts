@@ -192,8 +192,12 @@ export class Peers implements StampedNode {
   }
 
   /** No leader waits for a standby, so its readiness does not depend on its lag. */
+  get mustCatchUp(): boolean {
+    return this.members.members.some(({ id, votes }) => id === this.config.id && votes);
+  }
+
   #catchingUp(): number[] {
-    if (!this.members.members.some(({ id, votes }) => id === this.config.id && votes)) return [];
+    if (!this.mustCatchUp) return [];
     return this.#statuses().flatMap(({ isCatchingUp }, shard) => (isCatchingUp ? [shard] : []));
   }
 

@@ -85,10 +85,17 @@ export async function awaitReady({ calls, peers }: NodeCoordinator, deadline: nu
     if (performance.now() > deadline) throw noLeader(shard);
     await calls.nextWake();
   }
-  for (let waiting = peers.withoutVote(); waiting.length > 0; waiting = peers.withoutVote()) {
+  // During an election, `withoutVote` omits a shard that has yet to catch up.
+  const isBehind = (shard: number): boolean =>
+    peers.mustCatchUp && !calls.router.statusOf(shard, HERE).hasCaughtUp && calls.failureOf(shard) === undefined;
+  for (const all = [...Array(shards).keys()]; ; await delay(5)) {
+    const [waiting, behind] = [peers.withoutVote(), all.findIndex(isBehind)];
+    if (waiting.length === 0 && behind < 0) break;
     if (calls.isClosing) throw closed();
-    if (performance.now() > deadline) throw noVote(id, waiting, peers.status().catchingUp?.length === waiting.length);
-    await delay(5);
+    if (performance.now() > deadline) {
+      if (waiting.length === 0) throw noLeader(behind);
+      throw noVote(id, waiting, peers.status().catchingUp?.length === waiting.length);
+    }
   }
   for (let shard = 0; shard < shards; shard++) {
     for (let failure = calls.failureOf(shard); failure !== undefined; failure = calls.failureOf(shard)) {

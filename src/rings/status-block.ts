@@ -356,9 +356,14 @@ export class StatusReader {
     return this.words[STATUS_LEFT_BEHIND_WORD];
   }
 
+  /** False from the start of a node's replica until it has caught up with a leader, or has given up on that. */
+  get hasCaughtUp(): boolean {
+    return Atomics.load(this.words, STATUS_CATCHING_UP_WORD) === 0;
+  }
+
   /** True if the replica knows a leader, and has not caught up with one since its start. */
   get isCatchingUp(): boolean {
-    return Atomics.load(this.words, STATUS_CATCHING_UP_WORD) === 1 && this.leaderHint >= 0 && this.error === 0;
+    return !this.hasCaughtUp && this.leaderHint >= 0 && this.error === 0;
   }
 
   get messageUs(): number {

@@ -212,6 +212,21 @@ test('an unverified node is ready only once it votes, and ready() rejects at its
     await ready;
   }));
 
+test('a node that is catching up does not become ready by losing its leader', () =>
+  run(async ({ node, statuses }) => {
+    for (const status of statuses) status.setLeaderHint(2);
+    for (const status of statuses) status.setRole(ROLE_FOLLOWER);
+    await node.ready();
+    statuses[1].setCatchingUp(true);
+    const [hasty, patient] = [codeOf(node.ready(30)), node.ready()];
+    await new Promise(setImmediate);
+    statuses[1].setLeaderHint(-1);
+    assert.is(await hasty, 'ERR_SYNOD_NO_LEADER');
+    statuses[1].setLeaderHint(0);
+    statuses[1].setCatchingUp(false);
+    await patient;
+  }));
+
 test('close ends the workers, then the transport, then the directory', async () => {
   const fake = new FakeNode();
   await fake.node.close();
