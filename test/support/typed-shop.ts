@@ -12,7 +12,7 @@ const FLAGS =
 
 /** A marked line must give an error with that text, and no other line may give one. Exports test the declarations. */
 const PROGRAM = `import { combineMachines, defineMachine, type MachineHandle, type ReturnedMessage, type Schema } from 'synod';
-import { openClient, type TypedClient } from 'synod/client';
+import { type ClientOf, openClient, type TypedClient } from 'synod/client';
 import { openTestCluster, simulate } from 'synod/testing';
 type Order = { status: 'open' | 'paid'; at: number };
 declare const command: Schema<{ type: 'place'; sku: string } | { type: 'pay' }>;
@@ -48,6 +48,9 @@ handle.index('byStatus').list(['closed']); // error: '"closed"' is not assignabl
 handle.index('byStatus').count(['open'], { from: 'paid' }); // error: to type 'number'
 handle.index('byStatus').count(['open', 1, 2]); // error: not assignable
 (await handle.index('byStatus').list().toArray())[0].value.total; // error: 'total' does not exist
+export const remote = openClient<typeof shop>({ url: '' });
+const passed: ClientOf<typeof shop> = remote;
+await passed.propose('article:1', { type: 'pay' }); // error: to type '"restock"'
 const count: number = await openClient<typeof shop>({ url: '' }).index('byStatus').count([], { to: 'paid' });
 await openClient({ url: '', machine: shop }).propose('order:1', { type: 'pay' });
 await openClient({ url: '', machine: shop }).propose('article:1', { type: 'pay' }); // error: to type '"restock"'
