@@ -32,7 +32,7 @@ export interface MemberOverview {
   isUnsettled?: boolean;
   /** True if the member votes, but has not applied what it missed before its start. */
   isCatchingUp?: boolean;
-  /** Present if the member's machine lags, and says whether its leader waits for it. */
+  /** Present if the member's machine lags. It shows whether its leader waits for it. */
   lag?: 'setsPace' | 'leftBehind';
   /** Present if a shard has stopped on the member. */
   fault?: Fault;

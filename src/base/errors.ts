@@ -147,7 +147,7 @@ export class SynodError extends Error {
   declare entry?: number;
   /**
    * True if the call was refused or ran out of time although the shard is serving, because other calls were ahead of it.
-   * It is absent during an outage. `code` says whether the call may have had an effect.
+   * It is absent during an outage. `code` shows whether the call may have had an effect.
    */
   declare overloaded?: true;
 

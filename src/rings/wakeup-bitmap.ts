@@ -1,5 +1,5 @@
 /**
- * Tells a worker which groups have news in their lanes, so that it need not poll the others. A set bit means that the
+ * Shows a worker which groups have updates in their lanes, so that it need not poll the others. A set bit means that the
  * worker listens.
  *
  *   worker                                client
@@ -46,7 +46,7 @@ export class GroupDoorbell {
 /** The worker's side of the bitmap. A worker has one instance for each of its WALs. */
 export class WakeupBitmap {
   readonly #words: Int32Array;
-  /** The bits of this instance's groups, which all lie in the words before `#end`. */
+  /** The bits of this instance's groups, which are all in the words before `#end`. */
   readonly #own = new Int32Array(WORDS);
   #end = 0;
   #wakeups: number;

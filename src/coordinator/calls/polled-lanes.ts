@@ -1,5 +1,5 @@
 /**
- * The lanes of one thread that have calls in flight. A turn polls those that have news from a worker, and the others
+ * The lanes of one thread that have calls in flight. An iteration polls those that a worker has updated, and the others
  * only once per millisecond, for their deadlines and refusals.
  */
 
@@ -45,7 +45,7 @@ export class PolledLanes {
     return count;
   }
 
-  /** Makes the next poll include the lanes without news. */
+  /** Makes the next poll include the lanes that no worker has updated. */
   requestFullPoll(): void {
     this.#fullPollAtMs = Number.NEGATIVE_INFINITY;
   }

@@ -152,7 +152,7 @@ export class Proposals {
     return this.#queue.isMetered || (this.lane.isOpen && this.lane.writer.isWindowFull);
   }
 
-  /** See `PolledLane`. Nothing announces that the worker's window has room for a waiting call. */
+  /** See `PolledLane`. Nothing announces that the worker's window has capacity for a waiting call. */
   get hasNews(): boolean {
     return this.#queue.size > 0 || this.lane.hasNews;
   }

@@ -32,7 +32,7 @@ export interface QueuedCall extends PendingCall {
 export interface WaitQueuePorts {
   /** Writes a call into the lane. Returns false if there is no space. */
   enter(call: QueuedCall): boolean;
-  /** Returns an error if the state has no room for the command. */
+  /** Returns an error if the state has no space for the command. */
   refusal(command: Uint8Array): SynodError | undefined;
   /** Returns a sentence that names an outage, if one is known. */
   timeoutCause(): string | undefined;
@@ -54,7 +54,7 @@ export class WaitQueue {
   #isMetered = false;
   #meteredAt = 0;
   #nextForecastAt = 0;
-  /** The calls that were refused because of overload and that `onRefused` has not been told of. */
+  /** The calls that were refused because of overload and have not been reported to `onRefused`. */
   #refused = 0;
 
   constructor(lane: LaneClient, sizeMax: number, ports: WaitQueuePorts) {

@@ -1,5 +1,5 @@
 /**
- * The children of a node in an index's tree, in order. The first words of their lower bounds lie side by side, so that
+ * The children of a node in an index's tree, in order. The first words of their lower bounds are adjacent, so that
  * a search seldom visits a child.
  * @hot
  */

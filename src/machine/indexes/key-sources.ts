@@ -62,7 +62,7 @@ class KeyQueue {
   }
 }
 
-/** The keys in some ranges that have changed since this object was created, whoever changed them. */
+/** The keys in some ranges that have changed since this object was created, by any writer. */
 export class ChangedKeys extends KeyQueue {
   readonly #store: KvPort;
   /** The CHANGES query, which holds the position in the history. */

@@ -87,7 +87,7 @@ export class Leaf {
     return -1;
   }
 
-  /** Copies the record at `source[from]`, for which the page must have room. */
+  /** Copies the record at `source[from]`, for which the page must have space. */
   add(source: Int32Array, from: number): void {
     const { words } = this;
     const size = recordWords(source, from);

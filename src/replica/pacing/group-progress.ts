@@ -1,5 +1,5 @@
 /**
- * How far each voter has applied one group's log, as its heartbeat responses tell the leader.
+ * How far each voter has applied one group's log, according to its heartbeat responses.
  * @hot
  */
 import { MEMBERS_MAX, TICK_MS } from '../../base/limits.ts';

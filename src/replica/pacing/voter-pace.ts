@@ -2,7 +2,7 @@
  * Decides whether a leader keeps to the pace of one voter. All amounts of work are in the time that the leader's machine
  * took, so a voter with a speed of 1 applies as fast as the leader.
  *
- *   awaited ── silent, or has used up the leader's patience ──▶ left behind
+ *   awaited ── silent, or has exceeded the leader's timeout ──▶ left behind
  *      ▲                                                            │
  *      └──────── measured to apply at least half as fast ───────────┘
  *
@@ -23,7 +23,7 @@ const LEADER_RATE = 0.42;
 /** Below this demand a backlog shrinks by itself, and a low share would refuse calls that the cluster can answer. */
 const SATURATED = 0.86;
 const UNSATURATED_SHARE = 0.92;
-/** A speed is measured for at least this long. The time doubles whenever the voter has used up the leader's patience. */
+/** A speed is measured for at least this long. The time doubles whenever the voter has exceeded the leader's timeout. */
 const MEASURE_MS_MIN = 1000;
 const MEASURE_MS_MAX = 32_000;
 /** Timers keep a held leader busy, so its idle time alone would not end the wait for a voter. */

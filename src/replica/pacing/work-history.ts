@@ -1,6 +1,6 @@
 /**
  * The time that this replica's machine has spent on each prefix of a group's log. Slots have no fixed cost, so this is how
- * a leader converts the slots that a follower has yet to apply into time. It keeps a fixed number of points, which lie
+ * a leader converts the slots that a follower has yet to apply into time. It keeps a fixed number of points, which are
  * further apart the older they are, and interpolates between them.
  * @hot
  */

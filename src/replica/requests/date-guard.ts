@@ -59,7 +59,7 @@ export class DateGuard {
     return false;
   }
 
-  /** Runs `QueryRunner.run`. Returns REPLY_OK if its answer stands, WAIT, or the status with which it is refused. */
+  /** Runs `QueryRunner.run`. Returns REPLY_OK if its reply is valid, WAIT, or the status with which it is refused. */
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): number {
     const driver = this.#driver;
     const { applier } = driver;

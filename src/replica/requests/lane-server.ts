@@ -206,7 +206,7 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * False if the lane gets no further until its client rings or a slot is applied. Nothing announces free space in a
+   * False if the lane cannot progress until its client rings or a slot is applied. Nothing announces free space in a
    * ring, in a link or in the WAL, so a lane that waits for it has work.
    */
   hasWork(sessions: SessionTable): boolean {

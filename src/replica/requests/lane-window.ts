@@ -229,7 +229,7 @@ export class LaneWindow {
     if (4 * ms > LOG_QUEUE_MS) this.#publish(LANE_BOTTLENECK_WORD, isMachine ? BOTTLENECK_MACHINE : other);
   }
 
-  /** Tells the client that the shard makes progress while work queues (coordinator/calls/lane-load.ts). */
+  /** Notifies the client that the shard makes progress while work queues (coordinator/calls/lane-load.ts). */
   #signalLoad(): void {
     this.#publish(LANE_LOAD_SIGNS_WORD, (this.#reader.words[LANE_LOAD_SIGNS_WORD] + 1) & 0xffffff);
   }

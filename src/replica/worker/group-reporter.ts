@@ -125,7 +125,7 @@ export class GroupReporter {
     const { snapshots } = this.#data;
     const store = new StoreMeter(machine, status, this.#gauge, snapshots.directory !== '' && snapshots.everyBytes > 0);
     this.#stores.set(groupId, store);
-    // Only a thread of its own has a heap that says something about the state. Simulated workers share one.
+    // Only a thread of its own has a heap that reflects the size of the state. Simulated workers share one.
     if (machine.user?.plainState !== undefined && this.#hasOwnHeap)
       this.#heap ??= new HeapMeter(threadHeap(), status, this.#gauge);
     store.measure(0);

@@ -19,9 +19,9 @@ import { IndexMeter } from './index-meter.ts';
 
 /** A build delays an idle worker's next command by this long. A busy worker gives it up to half of its time. */
 const ROUND_MS = 1;
-/** This ends a round under a simulated clock, which stands still. */
+/** This ends a round under a simulated clock, which does not advance. */
 const STEPS_PER_ROUND = 16;
-/** Readiness stops waiting for builds that have come no further for this long. */
+/** Readiness stops waiting for builds that have made no progress for this long. */
 export const STALLED_MS = 30_000;
 /** A full store is slightly above its limit, and must still get its indexes back after a restart. */
 const SLACK = 9 / 8;
@@ -61,7 +61,7 @@ export class IndexBuilder {
   readonly #busy = new Set<Shard>();
   readonly #unsettled = new Set<Shard>();
   #workedAtMs = Number.POSITIVE_INFINITY;
-  /** When a build last came further. It is undefined while there is none. */
+  /** When a build last made progress. It is undefined while there is none. */
   #advancedAtMs: number | undefined;
   /** The value of the gauge's `suspendedIndexes` that the shards have adopted. */
   #suspended = 0;

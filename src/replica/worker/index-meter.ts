@@ -40,7 +40,7 @@ export class IndexMeter {
     this.#gauge = gauge;
   }
 
-  /** Returns true if the build has come further than ever since the last call. One that keeps starting over does not. */
+  /** Returns true if the build has passed its best progress since the last call. One that keeps restarting has not. */
   takeAdvance(): boolean {
     const { progress } = this.#indexes;
     if (progress <= this.#furthest) return false;
@@ -81,7 +81,7 @@ export class IndexMeter {
     }
     gauge.setPending(words, STATUS_INDEX_PENDING_WORD, Math.floor(pending / GAUGE_UNIT_BYTES));
     gauge.setShare(words, STATUS_INDEX_SHARE_WORD, Math.floor((bytes - pending) / GAUGE_UNIT_BYTES));
-    // A build ends only now, so that whoever decides whether its index fits sees all of its memory.
+    // A build ends only now, so that the check of the memory limit counts its whole index.
     gauge.setBuilding(words, STATUS_INDEX_BUILD_WORD, isBuilding);
     gauge.setWaiting(words, STATUS_INDEX_WAITING_WORD, hasSuspended);
     storeNumber(words, STATUS_INDEX_ENTRIES_WORD, entries);

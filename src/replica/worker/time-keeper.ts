@@ -86,7 +86,7 @@ export class TimeKeeper {
   /** The leader is open once it has applied this many slots. It is -1 until the opening is proposed. */
   #openingEnd: Slot = -1;
   #isOpen = false;
-  /** True if an empty batch has found no room since the last `review`. Nothing announces when there is room again. */
+  /** True if an empty batch has met backpressure since the last `review`. No event announces its end. */
   awaitsRoom = false;
   /** True once the calendar has been proposed ahead of this leader's reads, or was not needed. */
   #hasCoveredReads = false;

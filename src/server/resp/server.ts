@@ -137,7 +137,7 @@ export class RespServer implements RespContext {
       protocol: 1,
       node: id ?? 0,
       cluster: this.#cluster,
-      // Without a routing, a client goes on to another node before it looks at the cluster.
+      // Without a routing, a client goes on to another node before it checks the cluster.
       routing: isPromise(routing) || this.#isUnconfirmed?.() ? null : routing,
       ...(machine !== undefined && { machine }),
       payloadBytesMax: this.payloadBytesMax,

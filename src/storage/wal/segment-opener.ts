@@ -36,7 +36,7 @@ export interface Incarnation {
   cut: LogPosition;
   /** True if durable records had been lost when the WAL was opened for this run (rule S12). */
   hasLostState: boolean;
-  /** Is told how far the segment files durably reach, before anything is written to a new part of them. */
+  /** Called with the durable extent of the segment files, before anything is written to a new part of them. */
   extent?: { raise(end: LogPosition): void } | undefined;
 }
 
