@@ -271,8 +271,10 @@ function checkDirectory(
   const stored = recorded ?? inferIdentity(detect(directory), machine);
   if (stored === undefined) return undefined;
   const remedy = conflict(stored, identity);
+  const kinds = machine.definition && kindsOf(machine.definition);
+  const gainsKinds = stored.version === 0 && describeKindChange(stored, kinds, identity.version) !== undefined;
   // A directory that was opened before but holds no command or snapshot may be opened with any state machine.
-  const isChange = remedy !== undefined || stored.kind !== identity.kind;
+  const isChange = remedy !== undefined || stored.kind !== identity.kind || gainsKinds;
   if (isChange && detect(directory) === 'nothing') return undefined;
   if (remedy === undefined) return stored;
   throw mismatch(

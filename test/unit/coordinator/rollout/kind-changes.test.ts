@@ -1,14 +1,16 @@
 /** A node's kinds are compared with its directory and with its peers, at the active version. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { machineConflict } from '../../../../src/api/machine-identity.ts';
+import type { Slot } from '../../../../src/base/types.ts';
 import { validateNodeOptions } from '../../../../src/config/index.ts';
 import { MachineDeployment } from '../../../../src/coordinator/rollout/machine-deployment.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { snapshotPath } from '../../../../src/storage/snapshot/file-store.ts';
 
 const test = suite('coordinator/rollout/kind-changes');
 
@@ -59,6 +61,19 @@ test('the kinds may change before the first switch, and in a node without peers'
   open(1, ['b:']).noteActive(1);
   open(1, ['c:'], {}, { members: '1@127.0.0.1:1' });
   assert.throws(() => open(1, ['b:']), /has the kinds 'c:'/);
+});
+
+test('a directory without data takes any kinds after a start with the module of one kind', () => {
+  open(0);
+  assert.is(open(1, ['a:', 'b:']).setup.beganVersioned, true);
+});
+
+test('the data of a machine without a version needs since', () => {
+  open(0);
+  const folder = join(directory, 'snapshots', 'group-0');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(snapshotPath(folder, 1 as Slot), '');
+  assert.throws(() => open(1, ['', 'a:']), /version: 1 and since: \{ 'a:': 1 \}/);
 });
 
 test('peers refuse a node without data whose kinds differ', () => {
