@@ -25,6 +25,8 @@ type Patience = Pick<Batch, 'timeoutMs' | 'signalUse'>;
 
 export class RequestWindow {
   size: number;
+  /** The other window of the same queue. A batch waits behind its requests too. */
+  neighbor: RequestWindow = this;
   readonly #sizeMin: number;
   /** The part of the latency that a smaller window does not remove. */
   #baseMs = Number.POSITIVE_INFINITY;
@@ -121,12 +123,13 @@ export class RequestWindow {
     if (batch.signalUse?.hasTimedOut !== true) return;
     this.#guess.learn(batch.signalUse, wasSent);
     this.#lateAtMs = performance.now();
-    if (this.isLoaded && this.#isServing(batch)) asOverloaded(error);
+    if ([this, this.neighbor].some((window) => window.isLoaded && window.#isServing(batch))) asOverloaded(error);
   }
 
   /** Returns the error of a batch that has waited too long. It names overload only if the shard is serving. */
   refusalOf(batch: Batch): SynodError {
     this.#lateAtMs = performance.now();
+    if (this.neighbor.#isServing(batch)) return overloadedUnsent(batch.target.shard);
     return this.#isServing(batch) ? overloadedUnsent(batch.target.shard) : timedOutUnsent();
   }
 

@@ -62,6 +62,8 @@ export class WriteQueue {
     this.#transport = transport;
     this.#target = target;
     this.#settle = settle;
+    this.#runWindow.neighbor = this.#groupWindow;
+    this.#groupWindow.neighbor = this.#runWindow;
     this.#runs = new RunWriter(transport, target, (roundTripMs) => {
       this.#runWindow.size = Math.max(RUN_BYTES_FIRST, firstWindowBytes(roundTripMs));
     });

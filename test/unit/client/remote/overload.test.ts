@@ -54,6 +54,20 @@ for (const [name, payload] of [
     );
   });
 
+for (const code of ['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_ABORTED'])
+  test(`a put that ends with ${code} behind a machine's commands reports overload`, async () => {
+    await using service = new VirtualService();
+    const [{ client }, store, signals] = [service, kv(service.client), new VirtualSignals()];
+    await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+    service.costMs = 20;
+    const outcomes = await offer(service, 4, 8000, (n) => {
+      signals.fire();
+      if (n % 4 > 0) return client.propose('k', withId(n));
+      return store.put('k', '', code === 'ERR_SYNOD_TIMEOUT' ? { timeout: 1000 } : { signal: signals.timeout(1000) });
+    });
+    assert.equal([...new Set(outcomes.slice(320, 540))].sort(), ['ok', `refused ${code}`]);
+  });
+
 test('at twice the capacity, queries are served or refused unsent', async () => {
   await using service = new VirtualService();
   const { client } = service;
