@@ -71,6 +71,7 @@ export class RequestWindow {
     this.#hasMissed = false;
     // The latencies of calls that cost much more are forgotten too.
     if (4 * ms < this.#latencyMs && (2 * ms) / amount < this.#unitMs) this.#rounds.fill(0);
+    const isProportional = this.isLoaded && Math.abs(ms - amount * this.#unitMs) < ms / 4;
     this.#unitMs = ms / amount;
     if (sentAtMs >= this.#roundEndMs) this.#endRound(ms);
     // A group can outlast the signals of its calls.
@@ -84,8 +85,8 @@ export class RequestWindow {
       this.size = Math.max(this.size, Math.ceil(fits));
       return;
     }
-    // One slow answer does not show its cause. Twice the work does, by taking longer or not.
-    this.size = Math.min(this.size, Math.max(this.#sizeMin, wasSlow ? Math.floor(fits) : 2 * amount));
+    // A latency that has not grown with the work does not show its cause. Twice the work does, by taking longer or not.
+    this.size = Math.min(this.size, Math.max(this.#sizeMin, wasSlow || isProportional ? Math.floor(fits) : 2 * amount));
   }
 
   #endRound(ms: number): void {

@@ -68,6 +68,17 @@ for (const code of ['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_ABORTED'])
     assert.equal([...new Set(outcomes.slice(320, 540))].sort(), ['ok', `refused ${code}`]);
   });
 
+test('at the onset of overload, only one group of commands is far too large', async () => {
+  await using service = new VirtualService();
+  const { client, time } = service;
+  await service.settle(client.propose('k', withId(0)));
+  service.costMs = 20;
+  const endsMs: number[] = [];
+  await offer(service, 10, 4000, (n) => client.propose('k', withId(n)).then(() => endsMs.push(time.nowMs)));
+  const longGapsMs = endsMs.map((ms, i) => ms - endsMs[i - 1]).filter((ms) => ms > 2000);
+  assert.ok(longGapsMs.length <= 1, `${longGapsMs}`);
+});
+
 test('at twice the capacity, queries are served or refused unsent', async () => {
   await using service = new VirtualService();
   const { client } = service;
