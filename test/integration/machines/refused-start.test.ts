@@ -64,7 +64,7 @@ const REFUSALS: Record<string, Refusal> = {
   'another shard count': { code: 'ERR_SYNOD_DIRECTORY_MISMATCH', options: { shards: 3 } },
   'another replica count': { code: 'ERR_SYNOD_DIRECTORY_MISMATCH', options: { replicas: 3 } },
   'an invalid setting': { code: 'ERR_SYNOD_CONFIG', options: { tickMs: -1 } },
-  'a damaged log': { code: 'ERR_SYNOD_LOG_DAMAGED', spoil: overwrite(/log-0.[^.]+\.(?!tmp)\w+$/) },
+  'a damaged log': { code: 'ERR_SYNOD_LOG_DAMAGED', spoil: overwrite(/log-0.[^.]+\.seg$/) },
 };
 
 /** The files that hold state or name the code. Every start may add a segment to a log. */
