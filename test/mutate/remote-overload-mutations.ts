@@ -40,8 +40,8 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   ),
   m('client/remote/http-client', 'uploadMs > this.pool.stallMs', 'false', 'load: an upload over HTTP is copied', HTTP),
   m('client/remote/http-client', 'signal?.onProgress?.();', '', 'load: a download over HTTP is copied', HTTP),
-  m(WINDOW, 'leftMs < neededMs', 'false', 'load: a call is sent just before its deadline', OVERLOAD),
-  m(WINDOW, 'leftMs < timeoutMs / 2', 'false', 'load: a client never recovers from an outage', OVERLOAD),
+  m(WINDOW, 'this.#answeredAtMs <= madeAt', 'true', 'load: a call is sent just before its deadline', OVERLOAD),
+  m(WINDOW, '? timeoutMs / 2', '? -Infinity', 'load: a client never recovers from an outage', OVERLOAD),
   m(WINDOW, 'Math.min(ms, slow.ms)', 'this.#baseMs', 'load: a slower disk closes the window', OVERLOAD),
   m(
     WINDOW,
@@ -52,6 +52,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   ),
   m(WINDOW, 'this.#isServing(batch) ?', 'true ?', 'load: an outage is reported as overload', OVERLOAD),
   m(WINDOW, 'return isRecent &&', 'return', 'load: one early answer makes an outage overload', OVERLOAD),
+  m(WINDOW, ', this.neighbor.#neededMs(batch)', '', 'load: one kind of write starves the other', OVERLOAD),
   m(WINDOW, 'hasPaused &&', 'false &&', 'load: a latency outlasts a pause', OVERLOAD),
   m(WINDOW, ', this.#rounds[2])', ')', 'load: any gap is a pause', ['unit/client/remote/request-window']),
   m(WINDOW, '4 * ms < this.#latencyMs', 'false', 'load: cheap calls inherit the latency of costly ones', OVERLOAD),

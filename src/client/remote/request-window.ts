@@ -61,7 +61,8 @@ export class RequestWindow {
   /** Notes that the shard has served a request. `amount` was in flight once that request was sent. */
   onAnswer(amount: number, sentAtMs: number, batch: Patience): void {
     // The latencies before a pause say nothing about the present.
-    const hasPaused = sentAtMs - this.#progressAtMs > Math.max(this.#latencyMs, this.#rounds[2]);
+    const idleMs = sentAtMs - Math.max(this.#progressAtMs, this.neighbor.#progressAtMs);
+    const hasPaused = idleMs > Math.max(this.#latencyMs, this.#rounds[2]);
     if (hasPaused && !this.#hasMissed) this.#rounds.fill(0);
     this.#answeredAtMs = this.#progressAtMs = performance.now();
     const timeoutMs = this.#timeoutOf(batch, sentAtMs);
@@ -114,7 +115,7 @@ export class RequestWindow {
     return isMissed;
   }
 
-  /** Shrinks the window after a request of this size has missed its deadline. */
+  /** Shrinks the window after a request of this size has stalled or missed its deadline. */
   shrink(amount: number): void {
     this.size = Math.max(this.#sizeMin, Math.min(this.size, amount >> 2));
   }
@@ -148,12 +149,18 @@ export class RequestWindow {
 
   /** True if a batch that has waited has too little time left. Otherwise each would be sent just before its deadline. */
   isTooLate(batch: Batch): boolean {
-    const marginMs = Math.min(Math.max(0, this.#latencyMs - this.#baseMs), MARGIN_MS_MAX);
-    const neededMs = (this.#latencyMs + marginMs) / NODE_SHARE;
     const now = performance.now();
     const timeoutMs = this.#timeoutOf(batch, now);
     const leftMs = batch.madeAt + timeoutMs - now;
-    return this.#hasMissed ? leftMs < timeoutMs / 2 : this.#answeredAtMs > batch.madeAt && leftMs < neededMs;
+    // Both kinds of write need the same time, or the quicker kind would keep the queue too long for the other.
+    return leftMs < (this.#hasMissed ? timeoutMs / 2 : Math.max(this.#neededMs(batch), this.neighbor.#neededMs(batch)));
+  }
+
+  /** The time that a request needs, if an answer has shown that while the batch waited. */
+  #neededMs({ madeAt }: Batch): number {
+    if (this.#answeredAtMs <= madeAt) return Number.NEGATIVE_INFINITY;
+    const marginMs = Math.min(Math.max(0, this.#latencyMs - this.#baseMs), MARGIN_MS_MAX);
+    return (this.#latencyMs + marginMs) / NODE_SHARE;
   }
 }
 

@@ -211,17 +211,19 @@ export class WriteQueue {
   async #sendGroup(entries: Waiting[]): Promise<void> {
     const { delivery } = entries[0].batch;
     const limits = this.#shareLimits(entries);
+    const count = entries.reduce((sum, { next, end }) => sum + end - next, 0);
     // A command that cannot be repeated stays with a silent node until its deadline. Later writes do not wait for that.
     let isOvertaken = false;
     const onStall = (): void => {
       isOvertaken = true;
+      // The shard may be busy with this very group, and further ones of its size would pile up.
+      this.#groupWindow.shrink(count);
       this.#hasOpenGroup = false;
       this.#advance();
     };
     this.#hasOpenGroup = true;
     const kind = delivery === 'once' ? 'write' : 'idempotent';
     const sentAtMs = performance.now();
-    const count = entries.reduce((sum, { next, end }) => sum + end - next, 0);
     let served = 0;
     await this.#transport
       .attempts(this.#target, kind, limits, onStall, async (send, countMax) => {

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isUrgent } from '../../../../src/api/calls.ts';
 import { asOverloaded, SynodError } from '../../../../src/base/errors.ts';
+import { Prng } from '../../../../src/base/prng.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { overloadedUnsent } from '../../../../src/client/remote/request-window.ts';
 import { kv } from '../../../../src/client/store/open.ts';
@@ -67,6 +68,35 @@ for (const code of ['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_ABORTED'])
     });
     assert.equal([...new Set(outcomes.slice(320, 540))].sort(), ['ok', `refused ${code}`]);
   });
+
+test('commands without an id do not pile up at a shard that is silent during one long slot', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.propose('k', plain(0)));
+  service.intercept = () => 'silence';
+  const outcomes = await offer(service, 8, 3000, (n) => client.propose('k', plain(n), { timeout: 4000 }));
+  const unknown = outcomes.filter((outcome) => outcome === 'ERR_SYNOD_OUTCOME_UNKNOWN').length;
+  assert.ok(unknown < outcomes.length / 10, `${unknown} of ${outcomes.length}`);
+  service.intercept = () => undefined;
+  const later = await offer(service, 100, 200, (n) => client.propose('k', plain(n), { timeout: 1000 }));
+  assert.equal([...new Set(later)], ['ok']);
+});
+
+test("neither puts nor a machine's commands starve if they overload a shard together", async () => {
+  await using service = new VirtualService();
+  const [{ client }, store, prng] = [service, kv(service.client), new Prng(1)];
+  await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+  Object.assign(service, { costMs: 20, delayMs: 60 });
+  const isPut = range(960).map(() => prng.float() < 1 / 3);
+  const outcomes = await offer(service, 3, 16_000, (n) =>
+    isPut[n] ? store.put('k', '', { timeout: 2000 }) : client.propose('k', withId(n), { timeout: 2000 }),
+  );
+  const [puts, commands] = [true, false].map((kind) => {
+    const steady = outcomes.filter((_, n) => n >= outcomes.length / 2 && isPut[n] === kind);
+    return steady.filter((outcome) => outcome === 'ok').length / steady.length;
+  });
+  assert.ok(puts > commands / 4 && commands > puts / 4, `${puts} of the puts and ${commands} of the commands`);
+});
 
 test('at the onset of overload, only one group of commands is far too large', async () => {
   await using service = new VirtualService();
