@@ -1,6 +1,7 @@
 /** Turns the flag `--command` of `synod tune` and of the benchmarks into commands for a user's state machine. */
 
 import { kindsOf, prefixesOf } from '../../api/kinds.ts';
+import { UNKNOWN_TYPE } from '../../machine/definition/typed-replies.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';
 import { FlagError } from '../args/flags.ts';
 
@@ -30,7 +31,7 @@ export function jsonCommands(command: string): CommandAt {
 
 /**
  * Makes the first call with each prefix of the machine's kinds, and returns the first that succeeds. That is '' for a
- * machine without kinds. If none succeeds, it throws the last error.
+ * machine without kinds. If none succeeds, it throws the error of a kind that has a handler, if any has.
  */
 export async function acceptedPrefix(machine: string, call: (prefix: string) => Promise<unknown>): Promise<string> {
   let failure: unknown;
@@ -39,7 +40,7 @@ export async function acceptedPrefix(machine: string, call: (prefix: string) => 
       await call(prefix);
       return prefix;
     } catch (error) {
-      failure = error;
+      if (failure === undefined || !String(error).includes(UNKNOWN_TYPE)) failure = error;
     }
   }
   throw failure;

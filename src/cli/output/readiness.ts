@@ -8,7 +8,7 @@ const NOT_LISTENING =
 const REASONS = {
   withoutLeader: 'a leader in',
   withoutSpace: 'free space in',
-  withoutVote: 'its own vote in',
+  withoutVote: 'its own vote or catch-up in',
   withoutIndexes: 'the build of its indexes in',
 } as const;
 
