@@ -21,7 +21,7 @@ import { NODE_SHARE } from './http-client.ts';
 /** The most time that is set aside for a request that queues longer than the recent ones. */
 const MARGIN_MS_MAX = 500;
 
-type Patience = Pick<Batch, 'timeoutMs' | 'signalUse'>;
+type Patience = Pick<Batch, 'madeAt' | 'timeoutMs' | 'signalUse'>;
 
 export class RequestWindow {
   size: number;
@@ -61,8 +61,7 @@ export class RequestWindow {
   /** Notes that the shard has served a request. `amount` was in flight once that request was sent. */
   onAnswer(amount: number, sentAtMs: number, batch: Patience): void {
     // The latencies before a pause say nothing about the present.
-    const idleMs = sentAtMs - Math.max(this.#progressAtMs, this.neighbor.#progressAtMs);
-    const hasPaused = idleMs > Math.max(this.#latencyMs, this.#rounds[2]);
+    const hasPaused = batch.madeAt - this.#progressAtMs > Math.max(this.#latencyMs, this.#rounds[2]);
     if (hasPaused && !this.#hasMissed) this.#rounds.fill(0);
     this.#answeredAtMs = this.#progressAtMs = performance.now();
     const timeoutMs = this.#timeoutOf(batch, sentAtMs);
@@ -152,8 +151,9 @@ export class RequestWindow {
     const now = performance.now();
     const timeoutMs = this.#timeoutOf(batch, now);
     const leftMs = batch.madeAt + timeoutMs - now;
-    // Both kinds of write need the same time, or the quicker kind would keep the queue too long for the other.
-    return leftMs < (this.#hasMissed ? timeoutMs / 2 : Math.max(this.#neededMs(batch), this.neighbor.#neededMs(batch)));
+    // While the other kind of write is refused, this one must not keep the queue too long for it.
+    const otherMs = this.neighbor.#lateAtMs > batch.madeAt ? this.neighbor.#neededMs(batch) : Number.NEGATIVE_INFINITY;
+    return leftMs < (this.#hasMissed ? timeoutMs / 2 : Math.max(this.#neededMs(batch), otherMs));
   }
 
   /** The time that a request needs, if an answer has shown that while the batch waited. */

@@ -54,6 +54,8 @@ export class WriteQueue {
   #openRuns = 0;
   #openRunBytes = 0;
   #hasOpenGroup = false;
+  /** True if the last group was overtaken. */
+  #hasStalled = false;
   readonly #runWindow = new RequestWindow(RUN_BYTES_FIRST, BATCH_BYTES_MAX);
   readonly #groupWindow = new RequestWindow(RUN_RECORDS_MAX, 1);
 
@@ -216,8 +218,9 @@ export class WriteQueue {
     let isOvertaken = false;
     const onStall = (): void => {
       isOvertaken = true;
-      // The shard may be busy with this very group, and further ones of its size would pile up.
-      this.#groupWindow.shrink(count);
+      // If a second node is silent too, the shard may be busy with these groups, and further ones would pile up.
+      if (this.#hasStalled) this.#groupWindow.shrink(count);
+      this.#hasStalled = true;
       this.#hasOpenGroup = false;
       this.#advance();
     };
@@ -248,6 +251,7 @@ export class WriteQueue {
     if (isOvertaken) for (const entry of left) this.#fail(entry, timedOutUnsent());
     else {
       this.#hasOpenGroup = false;
+      this.#hasStalled = false;
       this.#waiting.splice(this.#head, 0, ...left);
       for (const entry of left) this.#guard(entry);
       this.#advance();

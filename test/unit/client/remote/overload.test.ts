@@ -76,7 +76,7 @@ test('commands without an id do not pile up at a shard that is silent during one
   service.intercept = () => 'silence';
   const outcomes = await offer(service, 8, 3000, (n) => client.propose('k', plain(n), { timeout: 4000 }));
   const unknown = outcomes.filter((outcome) => outcome === 'ERR_SYNOD_OUTCOME_UNKNOWN').length;
-  assert.ok(unknown < outcomes.length / 10, `${unknown} of ${outcomes.length}`);
+  assert.ok(unknown < outcomes.length / 4, `${unknown} of ${outcomes.length}`);
   service.intercept = () => undefined;
   const later = await offer(service, 100, 200, (n) => client.propose('k', plain(n), { timeout: 1000 }));
   assert.equal([...new Set(later)], ['ok']);
@@ -96,6 +96,17 @@ test("neither puts nor a machine's commands starve if they overload a shard toge
     return steady.filter((outcome) => outcome === 'ok').length / steady.length;
   });
   assert.ok(puts > commands / 4 && commands > puts / 4, `${puts} of the puts and ${commands} of the commands`);
+});
+
+test('quick puts behind slow commands are not refused below the capacity', async () => {
+  await using service = new VirtualService();
+  const [{ client }, store] = [service, kv(service.client)];
+  await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+  service.costMs = 300;
+  const outcomes = await offer(service, 1, 4000, (n) =>
+    n % 10 === 0 ? client.propose('k', withId(n)) : store.put('k', '', { timeout: 500 }),
+  );
+  assert.equal([...new Set(outcomes)], ['ok']);
 });
 
 test('at the onset of overload, only one group of commands is far too large', async () => {

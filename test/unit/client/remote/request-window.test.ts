@@ -10,7 +10,7 @@ test('a window of one grows again on a route that is longer than the allowed que
   window.shrink(1);
   assert.is(window.size, 1);
   for (let round = 0; round < 3; round++)
-    window.onAnswer(window.size, performance.now() - 60_000, { timeoutMs: 200_000 });
+    window.onAnswer(window.size, performance.now() - 60_000, { madeAt: 0, timeoutMs: 200_000 });
   assert.ok(window.size > 1, `the window is ${window.size}`);
 });
 
@@ -19,7 +19,7 @@ test('requests that follow each other with a short gap show the load, and a paus
   let now = 0;
   const isLoadedAfter = (gapMs: number, ms: number): boolean => {
     now += gapMs + ms;
-    window.onAnswer(ms, now - ms, { timeoutMs: 1000 });
+    window.onAnswer(ms, now - ms, { madeAt: now - ms, timeoutMs: 1000 });
     return window.isLoaded;
   };
   performance.now = () => now;
