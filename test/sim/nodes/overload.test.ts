@@ -219,11 +219,12 @@ test('an overloaded shard leaves another shard of its worker its turns', () =>
     async (operator, hosts) => {
       const [busy, other] = [0, 1].map((shard) => KEYS.find((key) => hosts[0].node?.shardOf(key) === shard) as string);
       const [calls, others] = [new Calls(), new Calls()];
-      const to = (key: string) => (node: CostlyNode) => node.propose(key, { ms: COST_MS }, { timeout: 1000 });
+      const to = (key: string, timeout: number) => (node: CostlyNode) =>
+        node.propose(key, { ms: COST_MS }, { timeout });
       await undisturbed(operator, hosts, async () => {
         await Promise.all([
-          offer(operator, hosts.slice(0, 2), calls, CAPACITY, to(busy)),
-          offer(operator, [hosts[2]], others, 10, to(other)),
+          offer(operator, hosts.slice(0, 2), calls, CAPACITY, to(busy, 1000)),
+          offer(operator, [hosts[0], hosts[2]], others, 5, to(other, 300)),
         ]);
       });
       assert.is(others.with('ok').length, others.sent);

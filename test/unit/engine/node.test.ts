@@ -218,6 +218,7 @@ test('a node that is catching up does not become ready by losing its leader', ()
     for (const status of statuses) status.setRole(ROLE_FOLLOWER);
     await node.ready();
     statuses[1].setCatchingUp(true);
+    assert.equal(node.status().withoutVote, [1]);
     const [hasty, patient] = [codeOf(node.ready(30)), node.ready()];
     await new Promise(setImmediate);
     statuses[1].setLeaderHint(-1);
