@@ -50,7 +50,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'load: one slow answer refuses calls',
     OVERLOAD,
   ),
-  m(WINDOW, 'this.#isServing(batch) ?', 'true ?', 'load: an outage is reported as overload', OVERLOAD),
+  m(WINDOW, 'isServing ?', 'true ?', 'load: an outage is reported as overload', OVERLOAD),
   m(WINDOW, 'return isRecent &&', 'return', 'load: one early answer makes an outage overload', OVERLOAD),
   m(WINDOW, ', otherMs)', ')', 'load: one kind of write starves the other', OVERLOAD),
   m(WINDOW, 'this.neighbor.#lateAtMs > batch.madeAt', 'true', 'load: a slow command gets puts refused', OVERLOAD),

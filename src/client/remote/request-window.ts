@@ -130,8 +130,8 @@ export class RequestWindow {
   /** Returns the error of a batch that has waited too long. It names overload only if the shard is serving. */
   refusalOf(batch: Batch): SynodError {
     this.#lateAtMs = performance.now();
-    if (this.neighbor.#isServing(batch)) return overloadedUnsent(batch.target.shard);
-    return this.#isServing(batch) ? overloadedUnsent(batch.target.shard) : timedOutUnsent();
+    const isServing = this.neighbor.#isServing(batch) || this.#isServing(batch);
+    return isServing ? overloadedUnsent(batch.target.shard) : timedOutUnsent();
   }
 
   /** True if the shard has made progress recently, and while the batch waited or under a load that explains the gap. */

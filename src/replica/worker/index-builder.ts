@@ -61,7 +61,7 @@ export class IndexBuilder {
   readonly #busy = new Set<Shard>();
   readonly #unsettled = new Set<Shard>();
   #workedAtMs = Number.POSITIVE_INFINITY;
-  /** When a build last made progress. It is undefined while there is none. */
+  /** The time of the last progress of any index build, or undefined if no build is running. */
   #advancedAtMs: number | undefined;
   /** The value of the gauge's `suspendedIndexes` that the shards have adopted. */
   #suspended = 0;

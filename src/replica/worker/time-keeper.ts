@@ -163,10 +163,16 @@ export class TimeKeeper {
     if (applier.term > 0 && appliedWatermark > this.#slotsAtStart && !applier.isClosing) this.open();
   }
 
-  /** Proposes an empty batch with log time 0, which a leader may do before it is open. */
-  #proposeEarly(tag: number, setsCalendar: boolean): boolean {
+  /** Builds an empty batch and returns its length, or 0 under backpressure. */
+  #buildEmpty(): number {
     const length = this.#driver.canPropose(this.#batchBytes) ? this.#batch.buildEmpty() : 0;
     this.awaitsRoom = length === 0;
+    return length;
+  }
+
+  /** Proposes an empty batch with log time 0, which a leader may do before it is open. */
+  #proposeEarly(tag: number, setsCalendar: boolean): boolean {
+    const length = this.#buildEmpty();
     if (length === 0) return false;
     const { stagedWords } = this.#log;
     const { offset } = this.#batch;
@@ -253,8 +259,7 @@ export class TimeKeeper {
 
   /** Proposes an empty batch with the current log time and calendar. */
   #proposeTime(): boolean {
-    const length = this.#driver.canPropose(this.#batchBytes) ? this.#batch.buildEmpty() : 0;
-    this.awaitsRoom = length === 0;
+    const length = this.#buildEmpty();
     if (length === 0) return false;
     const ms = this.#ms;
     // The wall clock is read first, so that a pause between the readings cannot put the calendar ahead.
