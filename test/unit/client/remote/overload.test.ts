@@ -82,6 +82,20 @@ test('commands without an id do not pile up at a shard that is silent during one
   assert.equal([...new Set(later)], ['ok']);
 });
 
+test('a burst behind one silent node takes one round trip, also when another node is silent later', async () => {
+  await using service = new VirtualService();
+  const { client, time } = service;
+  await service.settle(client.propose('k', plain(0)));
+  service.intercept = ({ n }) => (n === 0 ? 'silence' : undefined);
+  for (const stall of ['first', 'second']) {
+    void outcomeOf(client.propose('k', plain(0)));
+    await time.pass(50);
+    const burst = range(20).map((n) => client.propose('k', plain(n + 1)).then(() => time.nowMs));
+    const endsMs = await service.settle(Promise.all(burst));
+    assert.is(new Set(endsMs).size, 1, `round trips after the ${stall} stall`);
+  }
+});
+
 test("neither puts nor a machine's commands starve if they overload a shard together", async () => {
   await using service = new VirtualService();
   const [{ client }, store, prng] = [service, kv(service.client), new Prng(1)];

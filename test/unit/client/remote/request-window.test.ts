@@ -34,4 +34,33 @@ test('requests that follow each other with a short gap show the load, and a paus
   }
 });
 
+/** Loads a window, lets only its neighbor serve for a second, and then answers a batch that has waited for `waitedMs`. */
+function isLoadedAfterNeighbor(waitedMs: number): boolean {
+  const [window, neighbor] = [new RequestWindow(4096, 1), new RequestWindow(4096, 1)];
+  window.neighbor = neighbor;
+  let now = 0;
+  const answer = (to: RequestWindow, ms: number, madeAt = now): void => {
+    now += ms;
+    to.onAnswer(ms, now - ms, { madeAt, timeoutMs: 2000 });
+  };
+  performance.now = () => now;
+  try {
+    for (const ms of [5, 240, 240]) answer(window, ms);
+    assert.ok(window.isLoaded);
+    for (let i = 0; i < 100; i++) answer(neighbor, 10);
+    answer(window, 240, now - waitedMs);
+    return window.isLoaded;
+  } finally {
+    Reflect.deleteProperty(performance, 'now');
+  }
+}
+
+test('a pause ends the load although the other kind of write has continued', () => {
+  assert.not(isLoadedAfterNeighbor(0));
+});
+
+test('a wait behind the other kind of write is not a pause', () => {
+  assert.ok(isLoadedAfterNeighbor(1000));
+});
+
 test.run();
