@@ -11,8 +11,8 @@ import { Simulator } from './simulator.ts';
 import { swarmShape } from './swarm-shape.ts';
 import { Trace } from './trace.ts';
 
-/** Seed 44 is the first one in which a group stops at a poison command. */
-const SEEDS = effort([1, 2], [...Array.from({ length: 36 }, (_, i) => i + 1), 44]);
+/** Seed 52 is the first one in which a group stops at a poison command. */
+const SEEDS = effort([1, 2], [...Array.from({ length: 36 }, (_, i) => i + 1), 52]);
 const TICKS = 2500;
 
 const test = suite('sim smoke');
