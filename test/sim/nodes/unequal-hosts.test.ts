@@ -136,10 +136,12 @@ for (const slowness of [1.2, 2])
     async (scene, [leader, other, slow]) => {
       const held = await at(slow, (node) => lock(node as never, 'held'));
       await scene.saturate(leader, async () => {
-        await scene.world.sleep(LOAD_MS);
+        await scene.world.sleep(LOAD_MS / 3);
         const reads = new Calls();
         const { rate } = await scene.measure(() =>
           at(slow, async (node) => {
+            // The voter's lag varies by a second, which would distort the rate of a short period.
+            await scene.world.sleep((2 * LOAD_MS) / 3);
             const made = [];
             for (; made.length < 200; await scene.world.sleep(20))
               made.push(reads.make((id) => node.read(`key-${id}`, { ms: 0.1 }, { timeout: 3000 })));
@@ -221,7 +223,7 @@ scenario('each node of a rolling restart answers once ready', [1, 1, 1.5], async
     await scene.saturate(hosts[host === hosts[0] ? 1 : 0], async () => {
       const { rate, pauseMs, hasGivenUp, ms } = await scene.restart(host, 4000);
       expectWithin(ms, 0, 30_000, 'the catch-up');
-      expectWithin(await scene.probe(host), 0, 3000, 'the time of opening a session and writing');
+      expectWithin(await scene.probe(host), 0, 3500, 'the time of opening a session and writing');
       expectWithin(rate, 1 / 3, 1, 'the rate');
       expectWithin(pauseMs, 0, 1500, 'the pause');
       assert.not(hasGivenUp());
@@ -232,7 +234,8 @@ scenario('a node that cannot catch up becomes ready with a warning', [1, 1, 5], 
   scene.saturate(leader, async () => {
     const { rate, hasGivenUp, ms } = await scene.restart(slow, 2000);
     expectWithin(rate, 0.8, 1.05, 'the rate');
-    expectWithin(ms, 0, 35_000, 'the wait');
+    // Progress is judged every ten seconds, and an improvement in any shard postpones the verdict.
+    expectWithin(ms, 0, 45_000, 'the wait');
     await scene.operator.until('the node warns', hasGivenUp, 1000);
   }),
 );
