@@ -5,54 +5,53 @@ import { RequestWindow } from '../../../../src/client/remote/request-window.ts';
 
 const test = suite('client/remote/request-window');
 
+let now = 0;
+test.before.each(() => {
+  now = 0;
+  performance.now = () => now;
+});
+test.after.each(() => {
+  Reflect.deleteProperty(performance, 'now');
+});
+
 test('a window of one grows again on a route that is longer than the allowed queue', () => {
   const window = new RequestWindow(4096, 1);
   window.shrink(1);
   assert.is(window.size, 1);
-  for (let round = 0; round < 3; round++)
-    window.onAnswer(window.size, performance.now() - 60_000, { madeAt: 0, timeoutMs: 200_000 });
+  for (let round = 0; round < 3; round++) {
+    now += 60_000;
+    window.onAnswer(window.size, now - 60_000, { madeAt: 0, timeoutMs: 200_000 });
+  }
   assert.ok(window.size > 1, `the window is ${window.size}`);
 });
 
 test('requests that follow each other with a short gap show the load, and a pause ends it', () => {
   const window = new RequestWindow(4096, 1);
-  let now = 0;
   const isLoadedAfter = (gapMs: number, ms: number): boolean => {
     now += gapMs + ms;
     window.onAnswer(ms, now - ms, { madeAt: now - ms, timeoutMs: 1000 });
     return window.isLoaded;
   };
-  performance.now = () => now;
-  try {
-    assert.equal(
-      [5, 240, 240].map((ms) => isLoadedAfter(0.1, ms)),
-      [false, false, true],
-    );
-    assert.not(isLoadedAfter(1000, 240));
-  } finally {
-    Reflect.deleteProperty(performance, 'now');
-  }
+  assert.equal(
+    [5, 240, 240].map((ms) => isLoadedAfter(0.1, ms)),
+    [false, false, true],
+  );
+  assert.not(isLoadedAfter(1000, 240));
 });
 
 /** Loads a window, lets only its neighbor serve for a second, and then answers a batch that has waited for `waitedMs`. */
 function isLoadedAfterNeighbor(waitedMs: number): boolean {
   const [window, neighbor] = [new RequestWindow(4096, 1), new RequestWindow(4096, 1)];
   window.neighbor = neighbor;
-  let now = 0;
   const answer = (to: RequestWindow, ms: number, madeAt = now): void => {
     now += ms;
     to.onAnswer(ms, now - ms, { madeAt, timeoutMs: 2000 });
   };
-  performance.now = () => now;
-  try {
-    for (const ms of [5, 240, 240]) answer(window, ms);
-    assert.ok(window.isLoaded);
-    for (let i = 0; i < 100; i++) answer(neighbor, 10);
-    answer(window, 240, now - waitedMs);
-    return window.isLoaded;
-  } finally {
-    Reflect.deleteProperty(performance, 'now');
-  }
+  for (const ms of [5, 240, 240]) answer(window, ms);
+  assert.ok(window.isLoaded);
+  for (let i = 0; i < 100; i++) answer(neighbor, 10);
+  answer(window, 240, now - waitedMs);
+  return window.isLoaded;
 }
 
 test('a pause ends the load although the other kind of write has continued', () => {
