@@ -25,10 +25,16 @@ export interface CatchUpSample {
 
 export type CatchUpResult = 'pending' | 'caughtUp' | 'gaveUp';
 
+function hasFallenBack(before: CatchUpSample, after: CatchUpSample): boolean {
+  return after.head - after.applied > before.head - before.applied;
+}
+
 /** The groups of a worker take turns, so the busiest one may fall back until the others have caught up. */
 export class WorkerCatchUp {
   /** When a round of any group was last an improvement. */
   improvedAtMs = Number.NEGATIVE_INFINITY;
+  /** The same, without first rounds in which a group fell back. Those are the best ones only for lack of others. */
+  closerAtMs = Number.NEGATIVE_INFINITY;
   caughtUp = 0;
 }
 
@@ -55,13 +61,13 @@ export class FirstCatchUp {
     const worker = this.#worker;
     if (this.#advance(sample)) {
       worker.caughtUp += 1;
-      worker.improvedAtMs = sample.nowMs;
+      worker.improvedAtMs = worker.closerAtMs = sample.nowMs;
       return 'caughtUp';
     }
-    const isTooSlow = this.#isTooSlow(sample);
+    if (this.#isTooSlow(sample) && sample.nowMs - worker.closerAtMs >= JUDGED_MS) return 'gaveUp';
     const sinceMs = sample.nowMs - worker.improvedAtMs;
     const isStagnant = this.#bestAmong === worker.caughtUp && sinceMs > 1.25 * this.#bestMs;
-    return sinceMs >= JUDGED_MS && (isStagnant || isTooSlow) ? 'gaveUp' : 'pending';
+    return sinceMs >= JUDGED_MS && isStagnant ? 'gaveUp' : 'pending';
   }
 
   /** Ends the round if it is complete, and returns true if the replica has caught up. */
@@ -71,12 +77,13 @@ export class FirstCatchUp {
     this.#round ??= sample;
     if (applied < Math.min(head, this.#round.head)) return false;
     const tookMs = nowMs - this.#round.nowMs;
-    this.#round = sample;
     if (tookMs <= SHORTER * this.#bestMs || this.#bestAmong !== this.#worker.caughtUp) {
+      if (Number.isFinite(this.#bestMs) || !hasFallenBack(this.#round, sample)) this.#worker.closerAtMs = nowMs;
       this.#bestMs = tookMs;
       this.#bestAmong = this.#worker.caughtUp;
       this.#worker.improvedAtMs = nowMs;
     }
+    this.#round = sample;
     return tookMs <= READY_LAG_MS || applied >= head;
   }
 
@@ -88,7 +95,6 @@ export class FirstCatchUp {
     if (elapsedMs < JUDGED_MS) return false;
     this.#period = sample;
     if (sample.applied === before.applied) return !sample.isBusy;
-    const hasFallenBack = sample.head - sample.applied > before.head - before.applied;
-    return hasFallenBack && sample.logTimeMs - before.logTimeMs < SPEED_MIN * elapsedMs;
+    return hasFallenBack(before, sample) && sample.logTimeMs - before.logTimeMs < SPEED_MIN * elapsedMs;
   }
 }

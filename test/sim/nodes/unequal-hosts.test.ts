@@ -230,14 +230,20 @@ scenario('each node of a rolling restart answers once ready', [1, 1, 1.5], async
     });
 });
 
-scenario('a node that cannot catch up becomes ready with a warning', [1, 1, 5], (scene, [leader, , slow]) =>
-  scene.saturate(leader, async () => {
-    const { rate, hasGivenUp, ms } = await scene.restart(slow, 2000);
-    expectWithin(rate, 0.8, 1.05, 'the rate');
-    // Progress is judged every ten seconds, and an improvement in any shard postpones the verdict.
-    expectWithin(ms, 0, 45_000, 'the wait');
-    await scene.operator.until('the node warns', hasGivenUp, 1000);
-  }),
-);
+for (const { slowness, downMs, waitMs } of [
+  { slowness: 5, downMs: 2000, waitMs: 35_000 },
+  { slowness: 3, downMs: 10_000, waitMs: 60_000 },
+].slice(0, effort(1, 2)))
+  scenario(
+    `a node ${slowness} times slower becomes ready with a warning`,
+    [1, 1, slowness],
+    (scene, [leader, , slow]) =>
+      scene.saturate(leader, async () => {
+        const { rate, hasGivenUp, ms } = await scene.restart(slow, downMs);
+        expectWithin(rate, 0.8, 1.05, 'the rate');
+        expectWithin(ms, 0, waitMs, 'the wait');
+        await scene.operator.until('the node warns', hasGivenUp, 1000);
+      }),
+  );
 
 test.run();

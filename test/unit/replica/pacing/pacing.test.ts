@@ -136,4 +136,34 @@ test('a started replica waits while it gets closer, and gives up otherwise', () 
   assert.equal(catchUp(0, 1, true), ['pending'], 'a snapshot is arriving');
 });
 
+/** Each shard of a worker is `[lag, speed, leaderRate]`. Returns the second at which the first one gives up. */
+function firstToGiveUp(shards: number[][]) {
+  const worker = new WorkerCatchUp();
+  const pending = new Map(shards.map((shard) => [new FirstCatchUp(worker), shard]));
+  for (let nowMs = 0; nowMs < 600_000; nowMs += 10)
+    for (const [first, [lag, speed, leaderRate]] of pending) {
+      const applied = speed * nowMs;
+      const result = first.observe({
+        nowMs,
+        applied,
+        head: lag + leaderRate * nowMs,
+        logTimeMs: applied,
+        isBusy: false,
+      });
+      if (result === 'gaveUp') return Math.round(nowMs / 1000);
+      if (result === 'caughtUp') pending.delete(first);
+    }
+  return undefined;
+}
+
+test('first rounds of shards that fall back do not prolong the wait', () => {
+  assert.is(firstToGiveUp([1000, 3000, 5000, 7000].map((lag) => [lag, 0.2, 1])), 10);
+});
+
+test('a busy shard may fall back while another one gets closer', () => {
+  const busy = [20_000, 0.2, 1];
+  const caughtUpAfter16s = [8000, 1, 0.5];
+  assert.is(firstToGiveUp([busy, caughtUpAfter16s]), 30);
+});
+
 test.run();
