@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
+import { ExtentFile, extentIn } from '../../src/storage/wal/extent.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { type DoubleBinding, loadDouble } from './double.ts';
 import { LogBench, nativeVariants, type Variant } from './log-bench.ts';
@@ -22,14 +23,16 @@ function testBadBlocks(binding: DoubleBinding, variant: Variant): void {
   });
   test.after.each(({ log }) => log.end());
 
-  test('a store that faults fails the log, and the segment ends before that submission', ({ log }) => {
+  test('a store that faults fails the log, and the segment and its extent end before that submission', ({ log }) => {
     const path = join(log.directory, segmentFileName(0));
+    new ExtentFile(log.directory).raise(LOG_SEGMENT_BYTES);
     log.submit(1);
     truncateSync(path, 3 * LOG_BLOCK_BYTES);
     log.device.submit(0, 2 * LOG_BLOCK_BYTES, 2 * LOG_BLOCK_BYTES, 0, true);
     assert.is(log.device.error(), EIO);
     assert.is(log.device.durableCount(), 1);
     assert.is(statSync(path).size, 2 * LOG_BLOCK_BYTES);
+    assert.is(extentIn(readdirSync(log.directory)), 2 * LOG_BLOCK_BYTES);
     assert.is(log.blockInFile(1), 1);
   });
 

@@ -1,8 +1,10 @@
 #include "segment_files.h"
 
 #include <cerrno>
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <dirent.h>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -13,6 +15,7 @@ namespace {
 
 // Old segments are read one at a time, so a few open files are enough for a log of any length.
 constexpr size_t kOpenFilesMax = 8;
+constexpr size_t kPositionDigits = 16;
 
 }  // namespace
 
@@ -94,6 +97,21 @@ void SegmentFiles::retire(int64_t base) {
     }
   }
   pool_.retire(base, file);
+}
+
+int SegmentFiles::lowerExtent(int64_t end) const {
+  char lowered[32];
+  snprintf(lowered, sizeof lowered, "%016llx.extent", static_cast<unsigned long long>(end));
+  DIR* directory = opendir(directory_.c_str());
+  if (directory == nullptr) return errno;
+  int error = 0;
+  while (const dirent* entry = readdir(directory)) {
+    const char* name = entry->d_name;
+    if (strspn(name, "0123456789abcdef") != kPositionDigits || strcmp(name + kPositionDigits, ".extent") != 0) continue;
+    if (renameat(dirfd(directory), name, dirfd(directory), lowered) != 0) error = errno;
+  }
+  closedir(directory);
+  return error == 0 ? syncDirectory(directory_) : error;
 }
 
 int SegmentFiles::forget(int64_t base) {

@@ -33,6 +33,9 @@ class SegmentFiles {
   // Hands a segment file to the pool, which recycles or deletes it. The segment's records must be obsolete, and no
   // write to it may be in flight.
   void retire(int64_t base);
+  // Durably lowers the log's recorded extent (src/storage/wal/extent.ts) to `end`. This must precede a truncation, which
+  // recovery would otherwise report as damage. Returns 0 or errno.
+  int lowerExtent(int64_t end) const;
   // Closes all files. Every `acquire` must have been matched by a `release` before.
   void close();
 
