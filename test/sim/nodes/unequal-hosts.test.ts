@@ -90,8 +90,10 @@ class Scene {
   }
 }
 
-function scenario(name: string, slowness: number[], script: (scene: Scene, hosts: Host[]) => Promise<void>): void {
-  for (const shape of SHAPES)
+type Script = (scene: Scene, hosts: Host[]) => Promise<void>;
+
+function scenario(name: string, slowness: number[], script: Script, shardsMin = 1): void {
+  for (const shape of SHAPES.filter(({ shards }) => shards >= shardsMin))
     test(`${name} (${shape.callers} callers, ${shape.shards} shards)`, () =>
       onCostlyNodes(
         async (operator, hosts) => {
@@ -230,20 +232,18 @@ scenario('each node of a rolling restart answers once ready', [1, 1, 1.5], async
     });
 });
 
-for (const { slowness, downMs, waitMs } of [
-  { slowness: 5, downMs: 2000, waitMs: 35_000 },
-  { slowness: 3, downMs: 10_000, waitMs: 60_000 },
-].slice(0, effort(1, 2)))
-  scenario(
-    `a node ${slowness} times slower becomes ready with a warning`,
-    [1, 1, slowness],
-    (scene, [leader, , slow]) =>
-      scene.saturate(leader, async () => {
-        const { rate, hasGivenUp, ms } = await scene.restart(slow, downMs);
-        expectWithin(rate, 0.8, 1.05, 'the rate');
-        expectWithin(ms, 0, waitMs, 'the wait');
-        await scene.operator.until('the node warns', hasGivenUp, 1000);
-      }),
-  );
+const givesUp =
+  (downMs: number, waitMs: number): Script =>
+  (scene, [leader, , slow]) =>
+    scene.saturate(leader, async () => {
+      const { rate, hasGivenUp, ms } = await scene.restart(slow, downMs);
+      expectWithin(rate, 0.8, 1.05, 'the rate');
+      expectWithin(ms, 0, waitMs, 'the wait');
+      await scene.operator.until('the node warns', hasGivenUp, 1000);
+    });
+
+scenario('a node that cannot catch up becomes ready with a warning', [1, 1, 5], givesUp(2000, 35_000));
+// With fewer shards, one of them can fall 768 slots behind, so that the node does not vote and stays unready.
+scenario('the first rounds of many shards do not delay that', [1, 1, 3], givesUp(10_000, 60_000), 8);
 
 test.run();

@@ -164,6 +164,8 @@ test('a busy shard may fall back while another one gets closer', () => {
   const busy = [20_000, 0.2, 1];
   const caughtUpAfter16s = [8000, 1, 0.5];
   assert.is(firstToGiveUp([busy, caughtUpAfter16s]), 30);
+  const caughtUpAfter38s = [8000, 1, 0.8];
+  assert.is(firstToGiveUp([busy, caughtUpAfter38s]), 50);
 });
 
 test.run();
