@@ -36,6 +36,17 @@ function testBadBlocks(binding: DoubleBinding, variant: Variant): void {
     assert.is(log.blockInFile(1), 1);
   });
 
+  test('a segment that has lost durable writes stays shorter than its extent', ({ log }) => {
+    const path = join(log.directory, segmentFileName(0));
+    new ExtentFile(log.directory).raise(LOG_SEGMENT_BYTES);
+    log.submit(1);
+    truncateSync(path, LOG_BLOCK_BYTES);
+    log.device.submit(0, 2 * LOG_BLOCK_BYTES, 2 * LOG_BLOCK_BYTES, 0, true);
+    assert.is(log.device.error(), EIO);
+    assert.is(statSync(path).size, LOG_BLOCK_BYTES);
+    assert.is(extentIn(readdirSync(log.directory)), LOG_SEGMENT_BYTES);
+  });
+
   test('a file that cannot be read is set aside, and the log continues in another one', ({ log }) => {
     const header = new Uint8Array(LOG_BLOCK_BYTES).fill(0xee);
     // Both spare files are used up by the first two segments.

@@ -6,6 +6,7 @@
 #include <cstring>
 #include <dirent.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "guarded_store.h"
@@ -97,6 +98,14 @@ void SegmentFiles::retire(int64_t base) {
     }
   }
   pool_.retire(base, file);
+}
+
+void SegmentFiles::cutAt(const SegmentFile& file, int64_t end) const {
+  const int64_t size = end % kSegmentBytes;
+  struct stat status {};
+  // A store also faults if another program has shortened the file. That loss must stay visible.
+  if (fstat(file.fd, &status) != 0 || status.st_size < size) return;
+  if (lowerExtent(end) == 0 && ftruncate(file.fd, size) == 0) fsync(file.fd);
 }
 
 int SegmentFiles::lowerExtent(int64_t end) const {

@@ -33,9 +33,9 @@ class SegmentFiles {
   // Hands a segment file to the pool, which recycles or deletes it. The segment's records must be obsolete, and no
   // write to it may be in flight.
   void retire(int64_t base);
-  // Durably lowers the log's recorded extent (src/storage/wal/extent.ts) to `end`. This must precede a truncation, which
-  // recovery would otherwise report as damage. Returns 0 or errno.
-  int lowerExtent(int64_t end) const;
+  // Lowers the log's recorded extent (src/storage/wal/extent.ts) to the log position `end`, and then truncates `file`
+  // there. If this fails, recovery reports damage.
+  void cutAt(const SegmentFile& file, int64_t end) const;
   // Closes all files. Every `acquire` must have been matched by a `release` before.
   void close();
 
@@ -47,6 +47,7 @@ class SegmentFiles {
   };
 
   int writeHeader(const SegmentFile& file, const uint8_t* header) const;
+  int lowerExtent(int64_t end) const;
   int forget(int64_t base);
   void closeIdle();
 
