@@ -223,10 +223,11 @@ class Recovery {
   #checkExtent(newest: Segment | undefined, previous: Segment | undefined, extent: LogPosition): void {
     const shortfall = findShortfall(this.#reader, newest?.base, extent);
     if (shortfall !== undefined) this.#damage(Math.max(shortfall.position, this.#prefixEnd), shortfall.reason);
-    if (previous === undefined || newest?.base !== baseBefore(extent)) return;
+    if (previous === undefined || newest === undefined || newest.base < baseBefore(extent)) return;
     // The newest segment may have been opened ahead, so that the last writes are in the one before it.
     const isLast = previous.header?.incarnation === this.#incarnation && this.#prefixEnd < newest.base;
-    if (isLast && this.#reader.sizeOf(previous.base) < LOG_SEGMENT_BYTES) this.#damage(this.#prefixEnd, SHORTENED);
+    const knownBytes = Math.min(extent - previous.base, LOG_SEGMENT_BYTES);
+    if (isLast && this.#reader.sizeOf(previous.base) < knownBytes) this.#damage(this.#prefixEnd, SHORTENED);
   }
 
   /** A group with any record notices missing slots itself, by the record's commit watermark. */

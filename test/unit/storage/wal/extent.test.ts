@@ -99,6 +99,17 @@ test('a shortened segment is noticed although the next one was opened ahead', ()
   assert.throws(() => run(0), /00\.seg .*shortened/);
 });
 
+test('a segment that was cut at a bad block must keep that size, although the next one was opened ahead', () => {
+  const { end } = run(36);
+  assert.is(inspectLog(directory).segments.length, 2);
+  renameSync(extentFile(), join(directory, `${end.toString(16).padStart(16, '0')}.extent`));
+  truncateSync(segment(0), end);
+  const { records, damage } = inspectLog(directory);
+  assert.equal([records, damage], [36, undefined]);
+  truncateSync(segment(0), FIRST_STEP_BYTES);
+  assert.throws(() => run(0), /00\.seg .*shortened/);
+});
+
 test('a missing oldest segment is noticed if it had the only records of a group', () => {
   run(1);
   run(0);
