@@ -21,6 +21,13 @@ export const MISSING_FILE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'storage/wal/recovery',
+    'if (first > 0 &&',
+    'if (false &&',
+    'a segment that was opened ahead hides a missing one',
+    EXTENT,
+  ),
+  m(
+    'storage/wal/recovery',
     'new Set(groups)',
     'new Set()',
     'a shard whose records were all in a missing segment opens empty',

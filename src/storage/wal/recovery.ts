@@ -28,7 +28,7 @@ import { LOG_FORMAT_VERSION } from './format.ts';
 import type { LogIdentity, SegmentHeader } from './headers.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import { type RecordVisitor, SegmentScan, type SubmissionView } from './segment-scan.ts';
-import { baseBefore, findShortfall, SHORTENED } from './shortfall.ts';
+import { baseBefore, findShortfall, MISSING, SHORTENED } from './shortfall.ts';
 
 /** A position at which durable bytes are missing or corrupt. */
 export interface LogDamage {
@@ -306,9 +306,22 @@ class Recovery {
         if (header === undefined && base >= limit)
           this.#checkHeaderless(base, discardingIncarnation(segments.slice(end), base));
       if (this.#report.damage !== undefined) return;
+      const bytesBefore = this.#report.bytes;
       this.#walkIncarnation(segments.slice(first, end), incarnation, limit, first === 0);
+      if (first > 0 && this.#report.bytes === bytesBefore) this.#checkPredecessor(segments, first);
       first = end;
     }
+  }
+
+  /**
+   * An incarnation without a valid submission has no serial number to prove that `segments[first]` is its first segment.
+   * The segment before it must therefore exist, unless a recorded loss explains the gap.
+   */
+  #checkPredecessor(segments: readonly Segment[], first: number): void {
+    const base = segments[first].base - LOG_SEGMENT_BYTES;
+    const previous = segments[first - 1];
+    if (previous.base === base && previous.header !== undefined) return;
+    if (!segments.slice(first).some(({ header }) => header?.hasLostState)) this.#damage(base, MISSING);
   }
 
   /**

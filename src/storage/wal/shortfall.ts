@@ -9,6 +9,7 @@ export interface Shortfall {
   reason: string;
 }
 
+export const MISSING = 'the file is missing, or has lost its contents';
 export const SHORTENED = 'the file was shortened';
 
 /** Returns the start of the segment that holds the last byte before `end`. */
@@ -24,7 +25,7 @@ export function findShortfall(
 ): Shortfall | undefined {
   const base = baseBefore(end);
   if (end === 0 || (newest !== undefined && newest > base)) return undefined;
-  if (newest !== base) return { position: base, reason: 'the file is missing, or has lost its contents' };
+  if (newest !== base) return { position: base, reason: MISSING };
   const position = base + reader.sizeOf(base);
   return position < end ? { position, reason: SHORTENED } : undefined;
 }

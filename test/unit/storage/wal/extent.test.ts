@@ -110,6 +110,28 @@ test('a segment that was cut at a bad block must keep that size, although the ne
   assert.throws(() => run(0), /00\.seg .*shortened/);
 });
 
+// A run of 36 values has opened its second segment ahead. One of 63 has written to it once.
+for (const runs of [[36], [1, 36], [1, 63], [1, 36, 0], [1, 36, 1]]) {
+  for (const [how, lose] of Object.entries({ deleted: rmSync, emptied: truncateSync })) {
+    test(`a run's first segment that was ${how} is noticed after runs of ${runs.join(', ')} values`, () => {
+      for (const values of runs) run(values);
+      const lost = runs.findIndex((values) => values > 1);
+      lose(segment(lost));
+      assert.throws(() => run(0), new RegExp(`0${lost}\\.seg .*is missing`));
+      assert.is(run(1, { mayRejoin: true }).records, lost);
+      const { records, isLost } = run(0);
+      assert.equal([records, isLost], [lost + 1, true]);
+    });
+  }
+}
+
+test('an unused segment is not missed once a later run has written', () => {
+  run(36);
+  run(1);
+  rmSync(segment(1));
+  assert.is(run(0).records, 37);
+});
+
 test('a missing oldest segment is noticed if it had the only records of a group', () => {
   run(1);
   run(0);
