@@ -230,7 +230,7 @@ class Recovery {
     if (isLast && this.#reader.sizeOf(previous.base) < knownBytes) this.#damage(this.#prefixEnd, SHORTENED);
   }
 
-  /** A group with any record notices missing slots itself, by the record's commit watermark. */
+  /** A group with any record notices missing slots itself, but only up to the record's commit watermark. */
   #checkBeginning(firstBase: LogPosition): void {
     const [group] = this.#unseen;
     if (firstBase === 0 || group === undefined) return;
@@ -368,6 +368,8 @@ class Recovery {
   #walkSegment(base: LogPosition, limit: LogPosition): void {
     this.#scan.load(base);
     const end = Math.min(this.#scan.size, limit - base);
+    // The writer never skips a segment.
+    if (end <= LOG_BLOCK_BYTES) this.#isEnded = true;
     let offset = LOG_BLOCK_BYTES;
     let mayStartHere = true;
     while (offset < end) {

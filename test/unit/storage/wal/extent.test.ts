@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
-import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { openWorkerLog, type WorkerLogOptions } from '../../../../src/replica/worker/open-wal.ts';
 import { FsDevice } from '../../../../src/storage/wal/fs-device.ts';
 import { inspectLog } from '../../../../src/storage/wal/inspect.ts';
@@ -124,6 +124,14 @@ for (const runs of [[36], [1, 36], [1, 63], [1, 36, 0], [1, 36, 1]]) {
     });
   }
 }
+
+test('an oldest segment that has kept only its header does not pass for a truncation', () => {
+  run(70);
+  truncateSync(segment(0), LOG_BLOCK_BYTES);
+  assert.throws(() => run(0), /00\.seg .*incomplete/);
+  assert.ok(run(1, { mayRejoin: true }).isLost);
+  assert.is(run(0).records, 1);
+});
 
 test('an unused segment is not missed once a later run has written', () => {
   run(36);
