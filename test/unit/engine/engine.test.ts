@@ -158,6 +158,8 @@ test('close times out, and only the commands that a worker has taken get an unkn
       await Promise.resolve();
       groups[0].take();
       const waiting = codeOf(cluster.propose('a', bytes(3)));
+      // Only a published command can be withdrawn, and the deadline may pass before `close` first yields.
+      await Promise.resolve();
       await cluster.close();
       assert.equal([await sent, await waiting], ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_CLOSED']);
     },
