@@ -1,0 +1,80 @@
+/** Lists what the package offers besides its types, one fact per line. Wording is left out, because it may change. */
+import { DESCRIPTIONS, nameOf } from '../../src/api/prometheus.ts';
+import { ERROR_CODES } from '../../src/base/errors.ts';
+import { dispatch } from '../../src/cli/args/dispatch.ts';
+import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
+import { COMMANDS } from '../../src/cli/command-list.ts';
+import { SETTINGS } from '../../src/config/settings.ts';
+import { OPENAPI } from '../../src/server/http/openapi.ts';
+import { ROUTES } from '../../src/server/http/routes.ts';
+
+interface Operation {
+  parameters?: { name: string; in: string; required?: boolean; schema?: { default?: unknown } }[];
+  responses: object;
+}
+
+export async function listSurface(): Promise<string[]> {
+  const commands: string[] = [];
+  for (const name of Object.keys(COMMANDS)) commands.push(...(await listCommand([name])));
+  return [
+    SETTINGS.map(({ name, scope, default: preset }) => `setting ${name} (${scope})${withDefault(preset)}`),
+    Object.entries(ERROR_CODES).map(([code, { retryable }]) => `error ${code} (${retryable ? 'retryable' : 'final'})`),
+    Object.keys(EXIT_CODES).map((code) => `exit code ${code}`),
+    commands,
+    listRoutes(),
+    listMetrics(),
+  ].flatMap((lines) => [...new Set(lines)].sort());
+}
+
+const withDefault = (value: unknown): string => (value === undefined ? '' : ` = ${value}`);
+
+/** Reads the subcommands and flags from the help, which is printed from the tables that the parser uses. */
+async function listCommand(words: readonly string[]): Promise<string[]> {
+  const command = `synod ${words.join(' ')}`;
+  const help = await helpOf(words);
+  const lines = [`command ${command}`];
+  for (const [, flag, rest] of help.matchAll(/^ {2}(--[a-z][a-z\d-]*)(.*)/gm))
+    lines.push(`command ${command} ${flag}${withDefault(/[(,;] ?default:? (.*)\)$/.exec(rest)?.[1])}`);
+  if (help.includes(`"${command} <command> --help"`)) {
+    for (const [, inner] of help.matchAll(new RegExp(`^ {2}${command} ([a-z-]+) {2}`, 'gm')))
+      lines.push(...(await listCommand([...words, inner])));
+  }
+  if (lines.length === 1) throw new Error(`The help of ${command} shows neither flags nor subcommands.`);
+  return lines;
+}
+
+async function helpOf(words: readonly string[]): Promise<string> {
+  const { log } = console;
+  let help = '';
+  console.log = (text: string): void => {
+    help += `${text}\n`;
+  };
+  try {
+    await dispatch('synod', COMMANDS, [...words, '--help']);
+  } finally {
+    console.log = log;
+  }
+  return help;
+}
+
+function listRoutes(): string[] {
+  const lines = [...ROUTES].map(([path, { method, role = 'operate' }]) => `route ${path} ${method} role ${role}`);
+  for (const [path, operations] of Object.entries(OPENAPI.paths)) {
+    for (const [method, { parameters = [], responses }] of Object.entries(operations as Record<string, Operation>)) {
+      const route = `route ${path} ${method.toUpperCase()}`;
+      for (const { name, in: place, required, schema } of parameters)
+        lines.push(`${route} ${place} ${name}${required ? ' (required)' : ''}${withDefault(schema?.default)}`);
+      for (const status of Object.keys(responses)) lines.push(`${route} status ${status}`);
+    }
+  }
+  return lines;
+}
+
+/** A status field without a description is a metric too. The declarations of the status types cover those. */
+function listMetrics(): string[] {
+  return Object.entries(DESCRIPTIONS).flatMap(([path, { type }]) => {
+    const at = path.lastIndexOf('.');
+    const [kind, field] = [path.slice(0, at), path.slice(at + 1)];
+    return [field, field.replace(/(?:Ms|Us)$/, 'Seconds')].map((name) => `metric ${nameOf(kind, name)} (${type})`);
+  });
+}
