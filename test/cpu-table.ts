@@ -1,7 +1,7 @@
 /** Reads and writes cpu-seconds.tsv, the measured cost of each test file, and summarizes the CPU time of a run. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Effort, effortOf, type Scope } from './scopes.ts';
+import { type Effort, effortOf, isQuick, type Scope } from './scopes.ts';
 
 const NAME = 'cpu-seconds.tsv';
 const HEADER = 'file\tshort effort\tlong effort';
@@ -26,6 +26,11 @@ export class CpuTable {
       const [source, short, long] = line.split('\t');
       this.#rows.set(source, { short, long });
     }
+  }
+
+  isQuick(file: string): boolean {
+    const seconds = Number(this.#rows.get(sourceOf(file))?.short);
+    return isQuick(file, Number.isFinite(seconds) ? seconds : undefined);
   }
 
   /** Orders the batches so that no slow one starts last, while the other CPUs have nothing left to do. */

@@ -7,7 +7,7 @@ function paths(byFolder: ByFolder): readonly string[] {
 }
 
 /**
- * Files that take more than about three CPU seconds even with short effort, and that `npm test` leaves out. Unlike the
+ * Files that take more than about three CPU seconds even with short effort, and that `--short` leaves out. Unlike the
  * `*.long.test.ts` files, they run with the runner's tuning of V8, which makes them cheaper.
  *
  * No feature may be tested only here. The file with its plainest story stays off this list, and runs its variants only

@@ -36,6 +36,8 @@ interface Options {
   suiteMs: number;
   filters: string[];
   scope: Scope;
+  /** Leaves out the quick files, which an earlier run has covered. */
+  skipsQuick: boolean;
   /** Writes the CPU time of each file that passed to the committed table. */
   record: boolean;
   /** The number of parallel processes. */
@@ -56,7 +58,8 @@ interface Totals {
 
 async function main(): Promise<void> {
   const options = parseArguments(process.argv.slice(2));
-  const files = findFiles(options);
+  const table = new CpuTable(join(options.root, '..', '..', 'test'), options.scope);
+  const files = findFiles(options, table);
   const totals: Totals = {
     passed: 0,
     failed: 0,
@@ -69,7 +72,6 @@ async function main(): Promise<void> {
     console.log(`no test file under ${options.root} matches ${JSON.stringify(options.filters)}`);
     totals.failed++;
   }
-  const table = new CpuTable(join(options.root, '..', '..', 'test'), options.scope);
   const batches = table.slowestFirst(batchesOf(files, options));
   const isAlone = options.jobs === 1 || batches.length === 1;
   const work = async (): Promise<void> => {
@@ -81,7 +83,7 @@ async function main(): Promise<void> {
   await Promise.all(Array.from({ length: options.jobs }, work));
   if (files.length > SUMMARY_FILES_MIN) console.log(summarizeCpu(totals.cpuSeconds));
   if (options.record) table.record([...totals.cpuSeconds].filter(([file]) => !totals.failing.has(file)));
-  if (options.scope === 'short') showLeftOut(options, files.length);
+  showLeftOut(options, table, files.length);
   process.stdout.write(Buffer.concat(totals.failureOutput));
   for (const file of totals.failing) console.log(`failed: ${file}`);
   const skipped = totals.skipped > 0 ? `, ${totals.skipped} skipped` : '';
@@ -89,9 +91,12 @@ async function main(): Promise<void> {
   console.log(`${totals.passed} passed, ${totals.failed} failed${skipped}`);
 }
 
-function showLeftOut(options: Options, ran: number): void {
-  const count = findFiles({ ...options, scope: 'all' }).length - ran;
-  if (count > 0) console.log(`\nlong files left out: ${count}; --all runs them, and the skipped variants`);
+function showLeftOut(options: Options, table: CpuTable, ran: number): void {
+  if (options.scope !== 'quick' && options.scope !== 'short') return;
+  const count = findFiles({ ...options, scope: 'all' }, table).length - ran;
+  if (count <= 0) return;
+  if (options.scope === 'quick') console.log(`\nslower files left out: ${count}; --short, --ci and --all run more`);
+  else console.log(`\nlong files left out: ${count}; --all runs them, and the skipped variants`);
 }
 
 function parseArguments(args: string[]): Options {
@@ -100,6 +105,7 @@ function parseArguments(args: string[]): Options {
     suiteMs: SUITE_MS_MAX,
     filters: [],
     scope: 'short',
+    skipsQuick: false,
     record: false,
     // There are more jobs than CPUs, because many tests wait for disks or other processes.
     jobs: availableParallelism() + 2,
@@ -109,13 +115,16 @@ function parseArguments(args: string[]): Options {
     else if (arg.startsWith('--suite-ms=')) options.suiteMs = Number(arg.slice('--suite-ms='.length));
     else if (/^--jobs=[1-9]\d*$/.test(arg)) options.jobs = Number(arg.slice('--jobs='.length));
     else if (arg === '--record') options.record = true;
+    else if (arg === '--skip-quick') options.skipsQuick = true;
+    else if (arg === '--quick') options.scope = 'quick';
+    else if (arg === '--short') options.scope = 'short';
     else if (arg === '--ci') options.scope = 'ci';
     else if (arg === '--long') options.scope = 'long';
     else if (arg === '--all') options.scope = 'all';
     else if (arg === '--release') options.scope = 'release';
     else if (arg.startsWith('--'))
       throw new Error(
-        `unknown flag ${arg}: use --ci, --long, --all, --release, --record, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`,
+        `unknown flag ${arg}: use --quick, --short, --ci, --long, --all, --release, --skip-quick, --record, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`,
       );
     else options.filters.push(arg);
   }
@@ -123,18 +132,20 @@ function parseArguments(args: string[]): Options {
 }
 
 /** Returns the selected files as paths below the root. */
-function findFiles({ root, filters, scope }: Options): string[] {
+function findFiles({ root, filters, scope, skipsQuick }: Options, table: CpuTable): string[] {
+  const isIncluded = (path: string): boolean => (scope === 'quick' ? table.isQuick(path) : isInScope(path, scope));
   const hasMore = (path: string): boolean => isLong(path) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
-  // A part that ends with a slash names a folder, whose long files run only if the scope has them.
+  // A part that ends with a slash names a folder, whose slower files run only if the scope has them.
   const isSelected = (path: string): boolean =>
     filters.length === 0
-      ? isInScope(path, scope)
-      : filters.some((part) => path.includes(part) && (!part.endsWith('/') || isInScope(path, scope)));
+      ? isIncluded(path)
+      : filters.some((part) => path.includes(part) && (!part.endsWith('/') || isIncluded(path)));
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.js') && !isStale(join(root, path)))
     .map((path) => path.split(sep).join('/'))
     .filter(isSelected)
     .filter((path) => scope !== 'long' || hasMore(path))
+    .filter((path) => !(skipsQuick && table.isQuick(path)))
     .sort();
 }
 

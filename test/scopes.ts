@@ -4,15 +4,18 @@ import { LONG_IN_CI, LONG_STORIES, NOT_IN_CI } from './long-stories.ts';
 /**
  * | Scope     | Files                                       | Effort                       |
  * | --------- | ------------------------------------------- | ---------------------------- |
+ * | `quick`   | the short files that cost little (isQuick)  | short                        |
  * | `short`   | the short files                             | short                        |
  * | `ci`      | the short and long files, but no NOT_IN_CI  | short, or long in LONG_IN_CI |
  * | `long`    | the long files, and those that use `effort` | long                         |
  * | `all`     | the short and long files                    | long                         |
  * | `release` | the `*.release.test.ts` files               | long                         |
  */
-export type Scope = 'short' | 'ci' | 'long' | 'all' | 'release';
+export type Scope = 'quick' | 'short' | 'ci' | 'long' | 'all' | 'release';
 export type Effort = 'short' | 'long';
 
+/** The files below this cost take less than two minutes together on two cores. */
+const QUICK_SECONDS = 2;
 const LONG_SUFFIX = '.long.test.js';
 const RELEASE_SUFFIX = '.release.test.js';
 
@@ -21,13 +24,21 @@ export const hasSlowSuffix = (path: string): boolean => path.endsWith(LONG_SUFFI
 
 export const isLong = (path: string): boolean => path.endsWith(LONG_SUFFIX) || LONG_STORIES.includes(path);
 
-/** `path` is below `dist/test`. The caller narrows the scope `long`, because that needs the file's text. */
+/**
+ * `seconds` is the file's recorded cost with short effort, if it has one. CI runs a quick file only in its first step,
+ * so one that needs long effort there is not quick.
+ */
+export const isQuick = (path: string, seconds: number | undefined): boolean =>
+  isInScope(path, 'short') && !LONG_IN_CI.includes(path) && (seconds ?? 0) < QUICK_SECONDS;
+
+/** `path` is below `dist/test`. The caller narrows `quick` by the file's cost, and `long` by its text. */
 export function isInScope(path: string, scope: Scope): boolean {
   if (path.endsWith(RELEASE_SUFFIX) !== (scope === 'release')) return false;
-  if (scope === 'short') return !isLong(path);
+  if (scope === 'quick' || scope === 'short') return !isLong(path);
   return scope !== 'ci' || !NOT_IN_CI.includes(path);
 }
 
 export function effortOf(path: string, scope: Scope): Effort {
-  return scope === 'short' || (scope === 'ci' && !LONG_IN_CI.includes(path)) ? 'short' : 'long';
+  if (scope === 'ci') return LONG_IN_CI.includes(path) ? 'long' : 'short';
+  return scope === 'quick' || scope === 'short' ? 'short' : 'long';
 }

@@ -94,6 +94,20 @@ test('the slowest file of the table starts first, and --record replaces only wha
   assert.match(readFileSync(table, 'utf8'), rows);
 });
 
+test('--quick runs the cheap and the new short files, and --ci --skip-quick runs the others', ({ root }) => {
+  const built = join(root, 'dist', 'test');
+  const quick = ['cheap.test.js', 'new.test.js'];
+  const others = ['costly.test.js', 'new.long.test.js', 'cheap.long.test.js', LONG_IN_CI.at(-1) as string];
+  const files = [...quick, ...others, 'new.release.test.js'];
+  const sources = Object.fromEntries(files.map((file) => [`../../test/${file.replace(/js$/, 'ts')}`, '']));
+  const table = 'file\ncheap.test.ts\t1.9\t50.0\ncostly.test.ts\t2.0\t-\ncheap.long.test.ts\t0.1\t-\n';
+  const fixtures = { ...sources, ...Object.fromEntries(files.map((file) => [file, PASSING])) };
+  const ran = (...args: string[]) =>
+    run(built, { ...fixtures, '../../test/cpu-seconds.tsv': table }, ...args).output.match(/(?<=dist.test.)\S+/g);
+  assert.equal(ran('--quick')?.sort(), quick);
+  assert.equal(ran('--ci', '--skip-quick')?.sort(), others.sort());
+});
+
 test('a compiled test whose source was deleted does not run', ({ root }) => {
   const fixtures = { 'dist/test/gone.test.js': PASSING, 'dist/test/here.test.js': PASSING, 'test/here.test.ts': '' };
   assert.is(run(root, fixtures).last, '1 passed, 0 failed');
