@@ -27,7 +27,7 @@ async function stage(count: number, attemptsMax = 10) {
   const runs = new Array<number>(count).fill(0);
   const errors: SynodError[] = [];
   const isDrained = () => jobs.status().then(({ waiting, taken }) => waiting + taken === 0);
-  /** Runs a worker until the queue is empty or `work` has crashed it, and then lets its claims expire. `skip` passes idle time. */
+  /** Runs a worker until the queue is empty or `work` has crashed it, and then lets its claims and delays expire. `skip` passes idle time. */
   const run = async (
     work: Work,
     { ttlMs = TTL_MS, host = cluster.process(), skip = (_ms: number): void => {} } = {},
@@ -52,7 +52,7 @@ async function stage(count: number, attemptsMax = 10) {
     }, 100 * TTL_MS);
     stop.abort();
     await working;
-    cluster.advance(ttlMs);
+    cluster.advance(2 * ttlMs);
   };
   const failed = async (): Promise<number[]> => {
     const values = [];
