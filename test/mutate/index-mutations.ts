@@ -2,20 +2,39 @@
 import { type Mutation, m } from './mutation.ts';
 
 const INDEXES = 'machine/indexes/indexes';
-const ANSWER = 'machine/indexes/answer';
+const READER = 'machine/indexes/range-reader';
+const REQUEST = 'machine/kv/protocol/index-request';
+const CLIENT = ['unit/client/index-reader'];
 const BUILDER = 'replica/worker/index-builder';
 const UNIT = ['unit/machine/indexes/'];
 const PROPERTY = ['property/indexes'];
 const WORKERS = ['unit/replica/worker/index-builder'];
 
 export const INDEX_MUTATIONS: readonly Mutation[] = [
-  m(INDEXES, "index?.state === 'complete'", 'index !== undefined', 'index: a build gives partial answers', UNIT),
+  m(
+    INDEXES,
+    "isCurrent = index.state === 'complete'",
+    'isCurrent = true',
+    'index: a build gives partial answers',
+    UNIT,
+  ),
   m(INDEXES, '?.collect() === false', '?.collect() === 0', 'index: a gap in the history is ignored', UNIT),
   m(INDEXES, 'SCANNED_PER_CHANGE = 2', 'SCANNED_PER_CHANGE = 0', 'index: writes outrun a build', UNIT),
   m(INDEXES, '? count + BULK_WRITES', '? count', 'index: a mass expiry overruns the history', UNIT),
   m(INDEXES, "index.clear('building')", "index.state = 'building'", 'index: entries outlive a snapshot', UNIT),
-  m(ANSWER, 'return total === 0 ||', 'return true ||', 'index: a count includes expired values', UNIT),
-  m(ANSWER, 'at), logTimeMs)', 'at), 0)', 'index: a page includes expired values', UNIT),
+  m(READER, 'return total > 0 &&', 'return false &&', 'index: a count includes expired values', UNIT),
+  m(READER, 'leaf.words, at, logTimeMs)', 'leaf.words, at, 0)', 'index: a page includes expired values', UNIT),
+  m(READER, 'offset > 0 &&', 'false &&', 'index: an offset counts expired values', UNIT),
+  m(REQUEST, 'hasHead && bytes', 'false && bytes', 'index: a cursor of another index is accepted', CLIENT),
+  m(REQUEST, 'present.length === 0', 'true', 'index: a bound of the wrong type is accepted', CLIENT),
+  m('client/index-reader', 'absentTypes &= ', 'absentTypes |= ', 'index: one shard decides the types', CLIENT),
+  m(
+    'client/store/listing',
+    'this.skipped += skipped',
+    'this.skipped += offset',
+    'index: 0.10 ignores an offset',
+    CLIENT,
+  ),
   m('replica/apply/applier', 'this.#user?.indexes?.collect();', '', 'index: a migration goes unnoticed', UNIT),
   m('machine/indexes/entry-tree', 'branch.count -= right.count;', '', 'index: a split counts entries twice', PROPERTY),
   m(

@@ -47,7 +47,7 @@ function entriesOf({ of, by = () => [] }: IndexDefinition, rows: Row[]): { row: 
     const isCovered = of.endsWith('*') ? name.startsWith(of.slice(0, -1)) : name === of;
     if (!isCovered || (by === INDEXES['unruly'].by && !Array.isArray(row[1]))) return [];
     const parts = by(Array.isArray(row[1]) ? [...row[1]] : row[1], { key, name });
-    return parts === undefined ? [] : [{ row, parts }];
+    return parts === undefined ? [] : [{ row, parts: parts as IndexPart[] }];
   });
   return entries.sort((one, other) => compareParts(one.parts, other.parts));
 }
@@ -167,7 +167,7 @@ test('a tree equals a sorted map while it grows and shrinks, even if keys share 
         { from: 0, count: 3000, factor: 0, width: 1 },
       ]) {
         for (let key = from; key < from + count; key++) {
-          const entry = `${String((key * factor) % 9973).padEnd((key * 37) % width, '\xe9')}\0{${key}`;
+          const entry = `\x05${String((key * factor) % 9973).padEnd((key * 37) % width, '\xe9')}\0\0{${key}`;
           tree[factor === 0 ? 'delete' : 'set'](recordOf(entry));
           if (factor === 0) model.delete(key);
           else model.set(key, entry);
@@ -182,12 +182,14 @@ test('a tree equals a sorted map while it grows and shrinks, even if keys share 
             const bytes = Buffer.allocUnsafe(entryLength(leaf.words, at));
             for (let i = 0; i < bytes.length; i++) bytes[i] = entryByte(leaf.words, at, i);
             same(bytes.toString('latin1'), sorted[rank]);
+            const selected = tree.select(rank);
+            same([selected.leaf.id, selected.slot], [leaf.id, slot]);
             same(tree.rank(recordOf(sorted[rank])), rank++);
           }
         }
         same([rank, tree.count], [model.size, model.size]);
       }
-      same([tree.bytes, tree.leafOf(recordOf('')).next?.id], [0, undefined]);
+      same([tree.bytes, tree.types.absent, tree.leafOf(recordOf('')).next?.id], [0, -1, undefined]);
     },
   );
   fc.assert(property, { numRuns: effort(5, 100), endOnFailure: true });

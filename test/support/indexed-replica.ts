@@ -1,5 +1,5 @@
 /** One replica whose machine stores what it is told, with calls that read its indexes and its store. */
-import { json } from '../../src/api/codecs.ts';
+import { type Codec, json } from '../../src/api/codecs.ts';
 import type { IndexDefinition } from '../../src/api/typed-kinds.ts';
 import { LATEST_RULES } from '../../src/base/rules.ts';
 import { encodeUtf8 } from '../../src/base/utf8.ts';
@@ -34,9 +34,10 @@ export const kvCommand = (...items: Item[]): Uint8Array => forKv(encodeAtomic([]
 export function storingMachine(
   indexes: Record<string, IndexDefinition>,
   version = 1,
+  codec: Codec<unknown> = json,
 ): ConstructorParameters<typeof AppliedMachine>[0] {
   return defineMachine({
-    ...{ name: 'storing', version, state: 'store' as const, indexes, query: () => null },
+    ...{ name: 'storing', version, state: 'store' as const, indexes, codec, query: () => null },
     apply(state: StoreState, writes: Write[]) {
       for (const { name, value, ttlMs } of writes) {
         if (name === 'refuse') throw new Error('refused');
@@ -51,9 +52,14 @@ export function storingMachine(
 
 export class IndexedReplica extends AppliedMachine {
   /** The code has the version 100, and version 1 is active. */
-  constructor(indexes: Record<string, IndexDefinition>, addon?: NativeBinding, slice?: TimeSlice) {
+  constructor(
+    indexes: Record<string, IndexDefinition>,
+    addon?: NativeBinding,
+    slice?: TimeSlice,
+    codec?: Codec<unknown>,
+  ) {
     super(
-      storingMachine(indexes, 100),
+      storingMachine(indexes, 100, codec),
       { shards: 1, openNative: nativeOpener(addon, 0, 0) },
       { name: 'storing' },
       slice,
@@ -104,7 +110,7 @@ export class IndexedReplica extends AppliedMachine {
 
   /** Returns the count, or the negated byte of a refusal. */
   count(name: string, parts: unknown[] = []): number {
-    const reply = this.ask(encodeIndexQuery({ name, limit: 0, flags: RANGE_COUNT, ...rangeOf(parts) }));
+    const reply = this.ask(encodeIndexQuery({ name, offset: 0, limit: 0, flags: RANGE_COUNT, ...rangeOf(parts) }));
     return reply.length === 1 ? -reply[0] : readRange(reply).count;
   }
 
@@ -112,7 +118,9 @@ export class IndexedReplica extends AppliedMachine {
   list(name: string, parts: unknown[] = [], limit = 0, isReverse = false): Row[] | number {
     const rows: Row[] = [];
     for (const range = rangeOf(parts); ; ) {
-      const reply = this.ask(encodeIndexQuery({ name, limit, flags: isReverse ? RANGE_REVERSE : 0, ...range }));
+      const reply = this.ask(
+        encodeIndexQuery({ name, offset: 0, limit, flags: isReverse ? RANGE_REVERSE : 0, ...range }),
+      );
       if (reply.length === 1) return -reply[0];
       const page = new RangePage(reply);
       for (; !page.isAtEnd; page.next()) {

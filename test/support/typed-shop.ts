@@ -48,6 +48,10 @@ handle.index('byStatus').list(['closed']); // error: '"closed"' is not assignabl
 handle.index('byStatus').count(['open'], { from: 'paid' }); // error: to type 'number'
 handle.index('byStatus').count(['open', 1, 2]); // error: not assignable
 (await handle.index('byStatus').list().toArray())[0].value.total; // error: 'total' does not exist
+const tasks = await openTestCluster({ machine: defineMachine({ state: 'store', apply: {}, query() {},
+  indexes: { byDue: { of: 'task', by: (task: { cents: bigint; dueAt?: number }) => [task.dueAt, task.cents] } } }) });
+tasks.index('byDue').list([null], { from: 5n, offset: 20 });
+tasks.index('byDue').list([undefined]); // error: not assignable
 export const remote = openClient<typeof shop>({ url: '' });
 const passed: ClientOf<typeof shop> = remote;
 await passed.propose('article:1', { type: 'pay' }); // error: to type '"restock"'

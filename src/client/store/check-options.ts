@@ -3,9 +3,12 @@
  * caller would not notice if a write silently ignored its condition, lock or time to live.
  */
 
-import { inspect } from 'node:util';
+import { checkInteger, invalid, show } from '../../api/invalid.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { INDEX_OPTIONS } from '../../machine/kv/protocol/index-request.ts';
+
+export { checkInteger, invalid, show };
 
 /**
  * The options that every call accepts, so that an application can pass the same object to all calls. A call that opens a
@@ -40,8 +43,8 @@ export const CALL_OPTIONS = {
   'atomic.delete': [],
   'atomic.increment': ['ttlMs'],
   'atomic.commit': ['held', 'id'],
-  'index.list': ['from', 'to', 'after', 'limit', 'reverse'],
-  'index.count': ['from', 'to'],
+  'index.list': INDEX_OPTIONS.list,
+  'index.count': INDEX_OPTIONS.count,
   lock: ['ttlMs', 'mode', 'ifAvailable'],
   barrier: ['ttlMs', 'parties'],
   election: ['ttlMs'],
@@ -127,22 +130,6 @@ function unknownOption(call: CallName, name: string): SynodError {
   const alternative = ALTERNATIVES[`${call} ${name}`];
   const message = `${name}: unknown option; ${call} takes ${known}.`;
   return new SynodError('ERR_SYNOD_CONFIG', alternative === undefined ? message : `${message} ${alternative}`);
-}
-
-/** Formats a caller's value for an error message, on one short line. */
-export function show(value: unknown): string {
-  return inspect(value, { depth: 1, maxStringLength: 80, maxArrayLength: 8, breakLength: Number.POSITIVE_INFINITY });
-}
-
-/** Creates the ERR_SYNOD_CONFIG error for an argument or option that has an invalid value. */
-export function invalid(name: string, expected: string, value: unknown): SynodError {
-  return new SynodError('ERR_SYNOD_CONFIG', `Invalid ${name}: expected ${expected}, got ${show(value)}.`);
-}
-
-/** Returns `value` if it is an integer of at least `min`, and throws ERR_SYNOD_CONFIG otherwise. */
-export function checkInteger(name: string, value: number | undefined, min: number): number {
-  if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
-  throw invalid(name, `an integer of at least ${min}`, value);
 }
 
 /** Validates the id of a recipe's call, which may also be a number. */

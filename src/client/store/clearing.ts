@@ -2,8 +2,8 @@
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import type { StoreContext } from './context.ts';
+import { routesOf } from './key-source.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
-import { routesOf } from './listing.ts';
 import { guardOf, sameShard } from './operations.ts';
 import { isRerouted } from './rerouting.ts';
 import type { GuardOptions, Keys } from './types.ts';

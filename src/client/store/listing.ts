@@ -1,55 +1,66 @@
 /**
- * Lists and counts ranges. A listing merges the pages of all shards by key, and fetches a page only when one of
- * its entries is needed.
+ * Lists and counts ranges of a store's keys or of an index's entries. A listing merges the pages of all shards by key,
+ * and fetches a page only when one of its entries is needed.
  *
  *   shard 0   a d f │ …        ─▶ a b c d …
  *   shard 1   b c g │ …
  */
 
-import { text } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import { isPromise } from '../../base/promises.ts';
 import type { RangePage } from '../../machine/kv/protocol/decode.ts';
-import { RANGE_COUNT, RANGE_KEYS, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
-import type { StoreContext } from './context.ts';
-import { type AnyKey, type KeyRange, keyAfter } from './keyspace.ts';
-import { keysOfShards, limitOptions } from './kv-calls.ts';
-import { decodeValue } from './operations.ts';
+import { RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
+import { type KeyRange, keyAfter } from './keyspace.ts';
+import { type AskedRange, type KvCalls, limitOptions } from './kv-calls.ts';
 import { isRerouted, onEveryShard } from './rerouting.ts';
-import type { Keys } from './types.ts';
+
+export interface AskedPage extends AskedRange {
+  /** The shard may skip up to this many entries before the page. The listing skips the others itself. */
+  offset?: number;
+}
+
+export interface ShardReader {
+  page(asked: AskedPage, options: ReadOptions | undefined): Promise<{ page: RangePage; skipped: number }>;
+  count(range: KeyRange, options: ReadOptions | undefined): Promise<number>;
+}
+
+/** What a listing or a count reads. */
+export interface RangeSource<Entry> {
+  readonly calls: Pick<KvCalls, 'host' | 'routing' | 'steps'>;
+  /** In ascending order. */
+  readonly ranges: readonly KeyRange[];
+  /** Returns the shards that may hold entries. Each is asked once before any is asked again. */
+  shards(routing: Routing): ShardReader[];
+  /** Decodes the current entry of a page. */
+  read(page: RangePage): Entry;
+  /** Returns the bytes by which an entry sorts. */
+  keyOf(entry: Entry): Uint8Array;
+}
 
 interface Options {
   /** The timeout, signal and consistency of the queries. */
   reading: ReadOptions | undefined;
-  after: AnyKey | undefined;
+  offset: number;
   limit: number;
-  reverse: boolean | undefined;
-  keysOnly: boolean | undefined;
+  isReverse: boolean;
 }
 /** Returns the options of the next query. */
 type Steps = () => ReadOptions | undefined;
-type Listed = { key: AnyKey; value?: unknown; revision: number };
 
 /** The largest value that fits in the `limit` field of a range query, in which 0 means no limit. */
 const LIMIT_MAX = 2 ** 31 - 1;
 const SHARE_DEVIATIONS = 2;
 
-/** Returns one routing key for each shard that may hold some of `keys`. */
-export function routesOf(store: StoreContext, keys: Keys<AnyKey>, routing: Routing): string[] {
-  const only = store.keys.onlyRoute(keys, routing);
-  return only === undefined ? keysOfShards(routing) : [only];
-}
-
 const later = (a: Uint8Array, b: Uint8Array): Uint8Array => (Buffer.compare(a, b) < 0 ? b : a);
 const earlier = (a: Uint8Array, b: Uint8Array): Uint8Array => (a.length > 0 && Buffer.compare(a, b) < 0 ? a : b);
 
 /** Returns the part of a range that follows the key `after` in the direction of the listing. */
-function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): KeyRange {
+export function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): KeyRange {
   return isReverse ? { from, to: earlier(to, after) } : { from: later(from, keyAfter(after)), to };
 }
 
-const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.compare(from, to) >= 0;
+export const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.compare(from, to) >= 0;
 
 /**
  * The number of entries that `toArray` first asks of each shard. Keys are spread by their hash, so a shard rarely holds
@@ -63,19 +74,19 @@ function firstPageLimit(limit: number, shards: number): number {
 
 /** Reads the entries of one shard for a listing, one page at a time. */
 class Pages {
-  readonly #store: StoreContext;
-  readonly #route: string;
-  readonly #options: Options;
+  readonly #shard: ShardReader;
+  readonly #isReverse: boolean;
   /** The key ranges that remain to be listed. The first is the range that the current page came from. */
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
   taken = 0;
+  /** The number of entries that the shard has skipped. */
+  skipped = 0;
 
-  constructor(store: StoreContext, route: string, ranges: readonly KeyRange[], options: Options) {
-    this.#store = store;
-    this.#route = route;
+  constructor(shard: ShardReader, ranges: readonly KeyRange[], isReverse: boolean) {
+    this.#shard = shard;
     this.#ranges = ranges;
-    this.#options = options;
+    this.#isReverse = isReverse;
   }
 
   /** True if another page must be fetched from the shard before the next entry can be read. */
@@ -83,15 +94,17 @@ class Pages {
     return this.#page === undefined && this.#ranges.length > 0;
   }
 
-  /** Fetches up to `limit` entries, unless there are none left. */
-  async fill(limit: number, next: Steps): Promise<void> {
-    const store = this.#store;
-    const { reverse, keysOnly } = this.#options;
-    const flags = (reverse ? RANGE_REVERSE : 0) | (keysOnly ? RANGE_KEYS : 0);
+  /** Advances by up to `count` entries, unless there are none left. The shard may skip the first `offset` of them. */
+  async fill(count: number, next: Steps, offset = 0): Promise<void> {
+    const flags = this.#isReverse ? RANGE_REVERSE : 0;
+    const limit = count - offset > LIMIT_MAX ? 0 : count - offset;
     while (this.isDue) {
       const { from, to } = this.#ranges[0];
-      const asked = { from, to, limit: limit > LIMIT_MAX ? 0 : limit, flags };
-      const page = await store.calls.page(this.#route, asked, store.reading(next()));
+      const { page, skipped } = await this.#shard.page(
+        { from, to, offset: Math.max(0, offset - this.skipped), limit, flags },
+        next(),
+      );
+      this.skipped += skipped;
       if (page.isAtEnd) this.#ranges = this.#ranges.slice(1);
       else this.#page = page;
     }
@@ -111,8 +124,7 @@ class Pages {
 
   #leave(page: RangePage): void {
     const ranges = this.#ranges;
-    const { reverse = false } = this.#options;
-    this.#ranges = page.hasMore ? ranges.with(0, rest(ranges[0], page.key, reverse)) : ranges.slice(1);
+    this.#ranges = page.hasMore ? ranges.with(0, rest(ranges[0], page.key, this.#isReverse)) : ranges.slice(1);
     this.#page = undefined;
   }
 }
@@ -121,52 +133,58 @@ class Pages {
  * Merges the entries of all shards in key order, through a tournament tree. Only fetching a page is asynchronous;
  * taking an entry is not.
  */
-class Merged {
+class Merged<Entry> {
   readonly routing: Routing;
-  readonly #store: StoreContext;
+  readonly #source: RangeSource<Entry>;
   readonly #shards: readonly Pages[];
   readonly #isReverse: boolean;
-  readonly #isKeysOnly: boolean;
+  /** The number of entries that precede the result. */
+  readonly #offset: number;
+  #taken = 0;
+  #isStarted = false;
   /**
    * Node `i` holds the number of the shard that wins among its children `2i` and `2i + 1`. The leaves follow the inner
    * nodes, and node 1 is the root. It is empty until the first pages have arrived.
    */
   readonly #tree: number[] = [];
 
-  private constructor(store: StoreContext, shards: readonly Pages[], options: Options, routing: Routing) {
+  constructor(source: RangeSource<Entry>, ranges: readonly KeyRange[], options: Options, routing: Routing) {
     this.routing = routing;
-    this.#store = store;
-    this.#shards = shards;
-    this.#isReverse = options.reverse === true;
-    this.#isKeysOnly = options.keysOnly === true;
+    this.#source = source;
+    this.#shards = source.shards(routing).map((shard) => new Pages(shard, ranges, options.isReverse));
+    this.#isReverse = options.isReverse;
+    this.#offset = options.offset;
   }
 
-  static open(store: StoreContext, wanted: Keys<AnyKey>, options: Options, next: Steps): Merged | Promise<Merged> {
-    const { reverse = false, after } = options;
-    const { keys } = store;
-    const all = keys.ranges(wanted);
-    const remaining = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
-    const ranges = (reverse ? remaining.reverse() : remaining).filter((range) => !isEmpty(range));
-    const merge = (routing: Routing): Merged => {
-      const shards = routesOf(store, wanted, routing).map((route) => new Pages(store, route, ranges, options));
-      return new Merged(store, shards, options, routing);
-    };
-    const routing = store.calls.routing(next());
-    return isPromise(routing) ? routing.then(merge) : merge(routing);
+  /** The number of entries that must still be skipped. */
+  get #toSkip(): number {
+    return Math.max(0, this.#offset - this.#shards[0].skipped - this.#taken);
   }
 
   /**
-   * Fetches the next page of every shard whose current page is used up. Returns undefined if no shard needs a page.
+   * Fetches the next page of every shard whose current page is used up, and skips entries up to the offset. Returns
+   * undefined once the next entry can be taken.
    *
    * @param left The number of entries that the listing may still deliver.
    * @param share The number of entries that each shard is first asked for.
    */
-  fill(left: number, next: Steps, share = left): Promise<unknown> | undefined {
+  fill(left: number, next: Steps, share = left + this.#offset): Promise<unknown> | undefined {
     const shards = this.#shards;
-    if (this.#tree.length === 0 && shards.length > 1)
+    if (!this.#isStarted) {
+      this.#isStarted = true;
+      // Only a single shard knows which of its entries precede the offset.
+      if (shards.length === 1) return shards[0].fill(share, next, this.#offset);
       return Promise.all(shards.map((pages) => pages.fill(share, next)));
-    const taken = shards[this.#tree.length === 0 ? 0 : this.#tree[1]];
-    return taken.isDue ? taken.fill(left, next) : undefined;
+    }
+    for (;;) {
+      const taken = shards[this.#tree[1] ?? 0];
+      if (taken.isDue) return taken.fill(left + this.#toSkip, next);
+      if (this.#toSkip === 0) return undefined;
+      const first = this.#winner();
+      if (first.head === undefined) return undefined;
+      this.#taken += 1;
+      first.take();
+    }
   }
 
   get shardCount(): number {
@@ -197,20 +215,12 @@ class Merged {
     tree[node] = this.#isBefore(this.#shards[right].head, this.#shards[left].head) ? right : left;
   }
 
-  take(): Listed | undefined {
+  take(): Entry | undefined {
     const first = this.#winner();
     if (first.head === undefined) return undefined;
-    const { keys } = this.#store;
-    const head = first.head;
-    const key = keys.ofText === undefined ? keys.decode(head.key) : keys.ofText(head.keyText);
-    const { revision } = head;
-    const entry = this.#isKeysOnly ? { key, revision } : { key, value: this.#valueOf(key, head), revision };
+    const entry = this.#source.read(first.head);
     first.take();
     return entry;
-  }
-
-  #valueOf(key: AnyKey, page: RangePage): unknown {
-    return this.#store.codecOf(key) === text ? page.valueText : decodeValue(this.#store, key, page.value);
   }
 
   #isBefore(head: RangePage | undefined, other: RangePage | undefined): boolean {
@@ -220,28 +230,25 @@ class Merged {
   }
 }
 
-export class MergedListing implements AsyncIterable<Listed> {
-  readonly #store: StoreContext;
-  readonly #keys: Keys<AnyKey>;
+export class MergedListing<Entry> implements AsyncIterable<Entry> {
+  readonly #source: RangeSource<Entry>;
   readonly #options: Options;
 
-  constructor(store: StoreContext, keys: Keys<AnyKey>, options: Options) {
-    this.#store = store;
-    this.#keys = keys;
+  constructor(source: RangeSource<Entry>, options: Options) {
+    this.#source = source;
     this.#options = options;
   }
 
   /** The timeout applies to each page, because the loop's own time must not count. */
-  async *[Symbol.asyncIterator](): AsyncGenerator<Listed> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<Entry> {
     const next = () => this.#options.reading;
-    const { host } = this.#store.calls;
+    const { host } = this.#source.calls;
     let merged = await this.#open(undefined, next);
-    let last: Listed | undefined;
+    let last: Entry | undefined;
     for (let left = this.#options.limit; left > 0; left--) {
       for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {
         await pages;
-        if (!isRerouted(host, merged.routing)) break;
-        merged = await this.#open(last, next);
+        if (isRerouted(host, merged.routing)) merged = await this.#open(last, next);
       }
       last = merged.take();
       if (last === undefined) return;
@@ -250,21 +257,31 @@ export class MergedListing implements AsyncIterable<Listed> {
   }
 
   /** Starts the listing. If the shard count changes, it starts again after `last`, the entry most recently delivered. */
-  #open(last: Listed | undefined, next: Steps): Merged | Promise<Merged> {
-    const options = last === undefined ? this.#options : { ...this.#options, after: last.key };
-    return Merged.open(this.#store, this.#keys, options, next);
+  #open(last: Entry | undefined, next: Steps): Merged<Entry> | Promise<Merged<Entry>> {
+    const source = this.#source;
+    const options = last === undefined ? this.#options : { ...this.#options, offset: 0 };
+    const { isReverse } = options;
+    const remaining =
+      last === undefined
+        ? source.ranges
+        : source.ranges.map((range) => rest(range, source.keyOf(last), isReverse)).filter((range) => !isEmpty(range));
+    const ranges = isReverse ? remaining.toReversed() : remaining;
+    const merge = (routing: Routing): Merged<Entry> => new Merged(source, ranges, options, routing);
+    const routing = source.calls.routing(next());
+    return isPromise(routing) ? routing.then(merge) : merge(routing);
   }
 
-  async toArray(): Promise<Listed[]> {
-    const { calls } = this.#store;
+  async toArray(): Promise<Entry[]> {
+    const { calls } = this.#source;
     const next = calls.steps(this.#options.reading);
     const opened = this.#open(undefined, next);
     let merged = isPromise(opened) ? await opened : opened;
-    const { limit } = this.#options;
-    let share = firstPageLimit(limit, merged.shardCount);
-    const entries: Listed[] = [];
+    const { offset, limit } = this.#options;
+    // Skipped entries may fill many pages, so a listing with an offset does not start again.
+    let share = offset > 0 ? offset + limit : firstPageLimit(limit, merged.shardCount);
+    const entries: Entry[] = [];
     while (entries.length < limit) {
-      if (entries.length > 0 && merged.hasUsedUp(share)) {
+      if (entries.length > 0 && offset === 0 && merged.hasUsedUp(share)) {
         entries.length = 0;
         share = limit;
         merged = await this.#open(undefined, next);
@@ -272,8 +289,7 @@ export class MergedListing implements AsyncIterable<Listed> {
       const left = limit - entries.length;
       for (let pages = merged.fill(left, next, share); pages !== undefined; pages = merged.fill(left, next)) {
         await pages;
-        if (!isRerouted(calls.host, merged.routing)) break;
-        merged = await this.#open(entries.at(-1), next);
+        if (isRerouted(calls.host, merged.routing)) merged = await this.#open(entries.at(-1), next);
       }
       const entry = merged.take();
       if (entry === undefined) break;
@@ -283,16 +299,13 @@ export class MergedListing implements AsyncIterable<Listed> {
   }
 }
 
-export function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
-  const { calls } = store;
-  const ranges = store.keys.ranges(keys);
-  const next = calls.steps(store.reading(options));
+export function countKeys(source: RangeSource<unknown>, options: ReadOptions | undefined): Promise<number> {
+  const { calls, ranges } = source;
+  const next = calls.steps(options);
   const count = async (routing: Routing): Promise<number> => {
     const step = next();
-    const pages = routesOf(store, keys, routing).flatMap((route) =>
-      ranges.map((range) => calls.range(route, { ...range, flags: RANGE_COUNT }, step)),
-    );
-    return (await Promise.all(pages)).reduce((sum, page) => sum + page.count, 0);
+    const counts = source.shards(routing).flatMap((shard) => ranges.map((range) => shard.count(range, step)));
+    return (await Promise.all(counts)).reduce((sum, one) => sum + one, 0);
   };
   return onEveryShard(calls, count, limitOptions(options));
 }

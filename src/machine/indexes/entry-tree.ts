@@ -8,6 +8,7 @@
 import { Children } from './children.ts';
 import { type Branch, Leaf, PAGE_WORDS } from './leaf.ts';
 import { LeafTable } from './leaf-table.ts';
+import { PartTypes } from './part-types.ts';
 import { compareRecords, HASH_WORD, HEAD_WORDS, recordWords } from './record.ts';
 
 const LEAVES_PER_BRANCH = 128;
@@ -26,6 +27,7 @@ export class EntryTree {
    * entries, so an index that fitted before a restart fits after it.
    */
   bytes = 0;
+  readonly types = new PartTypes();
   readonly #branches = new Children<Branch>();
   /** The leaves by id. The id 0 is not used. */
   readonly #leaves: (Leaf | undefined)[] = [undefined];
@@ -47,6 +49,7 @@ export class EntryTree {
     leaf.add(record, 0);
     this.#tableOf(record[HASH_WORD]).add(record[HASH_WORD], leaf.id);
     this.count += 1;
+    this.types.count(record, 0, 1);
     this.bytes += 8 * size + OVERHEAD_BYTES;
   }
 
@@ -70,6 +73,18 @@ export class EntryTree {
     return rank;
   }
 
+  /** Returns the sorted leaf and the slot of the entry that `rank` entries precede, which must exist. */
+  select(rank: number): { leaf: Leaf; slot: number } {
+    const branches = this.#branches.all;
+    let slot = rank;
+    let at = 0;
+    while (slot >= branches[at].count) slot -= branches[at++].count;
+    const leaves = branches[at].leaves.all;
+    for (at = 0; slot >= leaves[at].count; at++) slot -= leaves[at].count;
+    leaves[at].sort();
+    return { leaf: leaves[at], slot }; // reason: once per query
+  }
+
   /** With `keepsEqual`, an entry that equals `record` stays, and only then the result is true. */
   #removeKey(record: Int32Array, keepsEqual: boolean): boolean {
     const hash = record[HASH_WORD];
@@ -80,6 +95,7 @@ export class EntryTree {
       if (slot < 0) continue;
       if (keepsEqual && compareRecords(leaf.words, leaf.positionOf(slot), record, 0) === 0) return true;
       this.count -= 1;
+      this.types.count(leaf.words, leaf.positionOf(slot), -1);
       this.bytes -= 8 * recordWords(leaf.words, leaf.positionOf(slot)) + OVERHEAD_BYTES;
       leaf.remove(slot);
       table.remove(cell);

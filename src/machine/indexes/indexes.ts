@@ -24,6 +24,7 @@ import { KeyBuffer, KvPort } from '../kv-port.ts';
 import { answer } from './answer.ts';
 import { indexesOf } from './declarations.ts';
 import { ChangedKeys, KEYS_PER_PAGE, KeyScan } from './key-sources.ts';
+import { RangeReader } from './range-reader.ts';
 import { ShardIndex, type Warn } from './shard-index.ts';
 
 /** A long slot reads the history after this many writes, before it can lose them. */
@@ -199,13 +200,20 @@ export class Indexes implements HostedIndexes {
     return textOf(from, length);
   }
 
+  /** Returns the reader of an index that is up to date, or else why there is none: ABSENT, NO_ROOM or WAITING. */
+  reader(name: string): RangeReader | number {
+    const index = this.all.find((one) => one.name === name);
+    if (index === undefined) return ABSENT;
+    const isCurrent = index.state === 'complete' && this.#changes?.isEmpty === true;
+    return isCurrent ? new RangeReader(index.entries, this.#store) : index.lacksRoom ? NO_ROOM : WAITING;
+  }
+
   /** Answers OP_INDEX. */
   query(payload: Uint8Array, logTimeMs: number, reply: Reply): void {
     const query = readIndexQuery(payload);
-    const index = this.all.find(({ name }) => name === query.name);
-    const isCurrent = index?.state === 'complete' && this.#changes?.isEmpty === true;
-    if (isCurrent && answer(index.entries, this.#store, query, logTimeMs, reply)) return;
-    reply.bytes[reply.offset] = index === undefined ? ABSENT : index.lacksRoom && !isCurrent ? NO_ROOM : WAITING;
+    const reader = this.reader(query.name);
+    if (typeof reader !== 'number' && answer(reader, query, logTimeMs, reply)) return;
+    reply.bytes[reply.offset] = typeof reader === 'number' ? reader : WAITING;
     reply.length = 1;
   }
 }

@@ -22,6 +22,11 @@ export function entryByte(words: Int32Array, at: number, offset: number): number
 export const draft = new Uint8Array(KEY_BYTES_MAX + 4);
 export const draftView = new DataView(draft.buffer);
 
+/** Copies the first `length` bytes of an entry to `view`, and up to three more. */
+export function unpackEntry(words: Int32Array, at: number, view: DataView, length: number): void {
+  for (let i = 0; i < length; i += 4) view.setInt32(i, words[at + HEAD_WORDS + (i >> 2)]);
+}
+
 /** Writes the record of the entry `draft[0, length)`, whose stored key begins at `keyAt`. */
 export function packRecord(record: Int32Array, keyAt: number, length: number): void {
   const view = draftView;

@@ -71,7 +71,7 @@ export class ShardIndex implements HostedIndex {
   /** They cannot be refused, because a machine of an earlier release may have such an object for its own use. */
   #warnOfOptions(): void {
     const unknown = Object.keys(this.#definition).filter((option) => option !== 'of' && option !== 'by');
-    const text = `the index ${this.name} ignores ${unknown.join(' and ')}. Its only options are of and by.`;
+    const text = `the index ${quote(this.name)} ignores ${unknown.join(' and ')}. Its only options are of and by.`;
     if (unknown.length > 0) this.#warn(`options of index ${this.name}`, () => text);
   }
 
@@ -101,11 +101,17 @@ export class ShardIndex implements HostedIndex {
     this.failures += 1;
     if (this.failure !== undefined) return;
     const why = isPromise(parts) ? 'by returned a promise, but it must be synchronous.' : describe(error);
-    const value = `the value ${JSON.stringify(name)} of ${JSON.stringify(key)}`;
-    const failure = `the index ${this.name} leaves out ${value}, like any further such value: ${why}`;
+    const value = `the value ${quote(name)} of ${quote(key)}`;
+    const failure = `the index ${quote(this.name)} leaves out ${value}, like any further such value: ${quote(why)}`;
     this.failure = failure;
     this.#warn(`index ${this.name}`, () => failure);
   }
+}
+
+/** Keys and errors may hold a user's text, whose line ends and terminal escapes must not take effect in the log. */
+function quote(text: string): string {
+  const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(text).replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, escaped);
 }
 
 function describe(error: unknown): string {

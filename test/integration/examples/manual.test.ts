@@ -79,6 +79,7 @@ test('the wallets of the manual pay each other', () => {
 
 test('the index of the manual counts and pages its orders', () => {
   assert.is(run(blocksOf('src/docs/indexes.md')[0]), '1\na 30\n');
+  assert.is(run(blocksOf('src/docs/indexes.md')[1]), '1\n');
 });
 
 more('a migration is tried on a backup, and a step that throws fails only the trial', () => {

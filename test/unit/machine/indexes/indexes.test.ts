@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeUtf8 } from '../../../../src/base/utf8.ts';
 import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
+import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
 import { item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
@@ -78,6 +79,9 @@ test('a query waits while expired values that could affect it await removal', ()
   replica.apply();
   assert.equal([replica.count('all'), replica.list('all')], [-WAITING, -WAITING]);
   assert.equal(replica.list('all', ['kept']), [['{b}v0', 'kept']]);
+  const all = { from: new Uint8Array(0), to: Uint8Array.of(0xfe), offset: 1, limit: 1, isReverse: false };
+  const walk = (page: Page) => (replica.indexes.reader('all') as RangeReader).walk(page, replica.logTimeMs, () => true);
+  assert.is(walk({ ...all, offset: replica.indexes.all[0].entries.count - 1 }), EXPIRING);
   replica.apply();
   assert.is(replica.count('all'), 1);
 });
@@ -85,8 +89,9 @@ test('a query waits while expired values that could affect it await removal', ()
 test('a value whose by fails loses its entry, with one warning per index', () => {
   const unprintable = Object.defineProperty(new Error(), 'message', { get: () => assert.unreachable() });
   const mistakes: [() => unknown, RegExp][] = [
-    [() => [undefined], /Invalid part: .* undefined/],
-    [() => [new Date(Number.NaN)], /Invalid Date/],
+    [() => [{}], /Invalid part: .* {}/],
+    [() => [1n << 20_000n], /at most 1020 bytes/],
+    [() => assert.unreachable('a\n\x1b[2J\x9b\u2028'), /: "a\\n\\u001b\[2J\\u009b\\u2028"$/],
     [() => 'open', /expected an array/],
     [() => ['é'.repeat(600)], /at most 1020 bytes/],
     [() => Promise.reject(new Error('late')), /must be synchronous/],
@@ -108,7 +113,7 @@ test('a value whose by fails loses its entry, with one warning per index', () =>
       [replica.count('odd'), replica.count('all'), replica.indexes.all[0].failures, warnings.length],
       [1, 3, 2, 1],
     );
-    assert.match(warnings[0], 'the index odd leaves out the value "v0" of "a"');
+    assert.match(warnings[0], 'the index "odd" leaves out the value "v0" of "a"');
     assert.match(warnings[0], why);
   }
 });
@@ -130,7 +135,7 @@ test('unknown options and a by that is no function are named', () => {
     .build()
     .fill('a', 2);
   assert.is(warnings.length, 2);
-  assert.match(warnings[0], 'the index one ignores unique');
+  assert.match(warnings[0], 'the index "one" ignores unique');
   assert.match(warnings[1], 'by must be a function');
 });
 

@@ -1,0 +1,100 @@
+/**
+ * Counts and walks ranges of an index that is up to date. Both give up if an expired value could affect the result. One
+ * of the next slots removes that value, and the caller must then ask again.
+ */
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import type { KeyRange } from '../kv/protocol/message-format.ts';
+import { KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+import { KeyBuffer, type KvPort } from '../kv-port.ts';
+import type { EntryTree } from './entry-tree.ts';
+import type { Leaf } from './leaf.ts';
+import { draft, entryLength, keyOffset, makeRecord, packRecord, unpackEntry } from './record.ts';
+
+/** The result of a count or a walk that must wait for the removal of expired values. */
+export const EXPIRING = -1;
+
+export interface Page extends KeyRange {
+  readonly offset: number;
+  /** It may be infinite. */
+  readonly limit: number;
+  readonly isReverse: boolean;
+}
+
+/**
+ * Receives an entry and its encoded value `bytes[from, to)`, and returns false to end the walk. Both are valid only
+ * until it returns or uses the store, and it must not read an index.
+ */
+export type Visitor = (entry: Uint8Array, bytes: Uint8Array, from: number, to: number) => boolean;
+
+const bound = makeRecord();
+const entry = new Uint8Array(KEY_BYTES_MAX);
+const entryView = new DataView(entry.buffer);
+const key = new KeyBuffer(new Uint8Array(0));
+
+/** It must not be kept beyond the current query. */
+export class RangeReader {
+  readonly #entries: EntryTree;
+  readonly #store: KvPort;
+
+  constructor(entries: EntryTree, store: KvPort) {
+    this.#entries = entries;
+    this.#store = store;
+  }
+
+  /** The argument of `checkPartTypes` for this shard. */
+  get absentTypes(): number {
+    return this.#entries.types.absent;
+  }
+
+  /** Returns the number of entries in a range, or EXPIRING. */
+  count({ from, to }: KeyRange, logTimeMs: number): number {
+    const total = Math.max(0, this.#rank(to) - this.#rank(from));
+    return total > 0 && this.#mayHaveExpired(logTimeMs) ? EXPIRING : total;
+  }
+
+  /**
+   * Visits the entries of a page in order. Returns the number of entries in its whole range, which may include expired
+   * ones beyond the page. If it returns EXPIRING, the caller must discard what it has received.
+   */
+  walk({ from, to, offset, limit, isReverse }: Page, logTimeMs: number, visit: Visitor): number {
+    const first = this.#rank(from);
+    const total = Math.max(0, this.#rank(to) - first);
+    const wanted = Math.min(limit, total - offset);
+    if (wanted <= 0) return total;
+    if (offset > 0 && this.#mayHaveExpired(logTimeMs)) return EXPIRING;
+    const { bytes } = this.#store.buffers.reply;
+    let { leaf, slot } = this.#entries.select(first + (isReverse ? total - 1 - offset : offset));
+    for (let n = 0; n < wanted; n++, slot += isReverse ? -1 : 1) {
+      while (slot < 0 || slot === leaf.count) {
+        leaf = (isReverse ? leaf.previous : leaf.next) as Leaf;
+        leaf.sort();
+        slot = isReverse ? leaf.count - 1 : 0;
+      }
+      const at = leaf.positionOf(slot);
+      const size = this.#read(leaf.words, at, logTimeMs);
+      if (size < 0) return EXPIRING;
+      if (!visit(entry.subarray(0, entryLength(leaf.words, at)), bytes, KV_REPLY_BYTES, KV_REPLY_BYTES + size)) break;
+    }
+    return total;
+  }
+
+  #rank(bytes: Uint8Array): number {
+    draft.set(bytes);
+    packRecord(bound, 0, bytes.length);
+    return this.#entries.rank(bound);
+  }
+
+  #mayHaveExpired(logTimeMs: number): boolean {
+    return (this.#store.kv.dueMs?.() as number) <= logTimeMs;
+  }
+
+  /** Unpacks the record at `words[at]` to `entry`, and reads its value as `KvPort.read` does. */
+  #read(words: Int32Array, at: number, logTimeMs: number): number {
+    const keyAt = keyOffset(words, at);
+    key.length = entryLength(words, at) - keyAt;
+    unpackEntry(words, at, entryView, keyAt + key.length);
+    key.words[key.length >> 2] = 0;
+    for (let i = 0; i < key.length; i++) key.bytes[i] = entry[keyAt + i];
+    return this.#store.read(key, logTimeMs);
+  }
+}

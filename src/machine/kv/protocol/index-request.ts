@@ -1,0 +1,168 @@
+/**
+ * The user's side of an index: the arguments of `list` and `count`, cursors, entries and errors. A handle and a
+ * machine's query share it, so both accept and refuse the same calls.
+ *
+ *   cursor   CURSOR_FORMAT │ 3 bytes of the CRC of the index's name │ entry (index-format), in base64url
+ *
+ * A cursor of release 0.10 is only the entry, whose first byte is below CURSOR_FORMAT.
+ */
+import { types } from 'node:util';
+import { readUtf8 } from '../../../api/calls.ts';
+import { checkInteger, invalid, show } from '../../../api/invalid.ts';
+import type { IndexEntry } from '../../../api/typed-kinds.ts';
+import { crc32c } from '../../../base/crc32c.ts';
+import { SynodError } from '../../../base/errors.ts';
+import { encodeUtf8 } from '../../../base/utf8.ts';
+import {
+  AFTER_PARTS,
+  ENTRY_BYTES_MAX,
+  NO_ROOM,
+  PART_TYPES,
+  storedKeyAt,
+  TYPED_PARTS_MAX,
+  typeBit,
+  writeParts,
+} from './index-format.ts';
+import { WAITING } from './message-commands.ts';
+import type { KeyRange } from './message-format.ts';
+
+const CURSOR_FORMAT = 0x81;
+const CURSOR_HEAD_BYTES = 4;
+const scratch = new Uint8Array(ENTRY_BYTES_MAX);
+
+/** The options of each call, apart from those that every read of a handle has. */
+export const INDEX_OPTIONS = {
+  list: ['from', 'to', 'after', 'offset', 'limit', 'reverse'],
+  count: ['from', 'to'],
+} as const;
+
+type IndexOptions = { readonly [Name in (typeof INDEX_OPTIONS.list)[number]]?: unknown };
+
+/** A part or bound that the caller has passed. */
+interface GivenPart {
+  readonly label: string;
+  readonly position: number;
+  readonly value: unknown;
+}
+
+/** A valid call of `list` or `count`. Its range already excludes the entries up to the cursor, and may be empty. */
+export interface IndexRequest extends KeyRange {
+  readonly name: string;
+  readonly offset: number;
+  /** It is infinite if the caller has set none. */
+  readonly limit: number;
+  readonly isReverse: boolean;
+  readonly given: readonly GivenPart[];
+}
+
+/** Checks the values of the arguments. The caller must refuse unknown options. */
+export function readRequest(name: string, parts: unknown, options: IndexOptions): IndexRequest {
+  const { after, reverse } = options;
+  const offset = checkInteger('offset', (options.offset ?? 0) as number, 0);
+  const limit = (options.limit ?? Number.POSITIVE_INFINITY) as number;
+  if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0);
+  if (typeof (reverse ?? false) !== 'boolean') throw invalid('reverse', 'true or false', reverse);
+  const last = readCursor(name, after);
+  if (!Array.isArray(parts))
+    throw new SynodError('ERR_SYNOD_KEY', `Invalid parts: expected an array, got ${show(parts)}.`);
+
+  const given = Array.from(parts, (value, position): GivenPart => ({ label: 'part', position, value }));
+  const prefix = encodeParts(parts);
+  const bound = (label: 'from' | 'to'): Uint8Array | undefined => {
+    const value = options[label];
+    // No part precedes null, so as an end it can only mean none, as in the result of `searchParams.get`.
+    if (value === undefined || value === null) return undefined;
+    given.push({ label, position: parts.length, value });
+    return encodeParts([...parts, value]);
+  };
+  let from = bound('from') ?? prefix;
+  let to = bound('to') ?? Buffer.concat([prefix, AFTER_PARTS]);
+  const isReverse = reverse === true;
+  if (last !== undefined && isReverse && Buffer.compare(last, to) < 0) to = last;
+  if (last !== undefined && !isReverse && Buffer.compare(last, from) >= 0) from = Uint8Array.of(...last, 0);
+  return { name, from, to, offset, limit, isReverse, given };
+}
+
+/** An entry has null for a missing or invalid part. In a query, such a part is more likely a mistake. */
+function encodeParts(parts: readonly unknown[]): Uint8Array {
+  try {
+    for (const part of parts)
+      if (part === undefined || Number.isNaN(types.isDate(part) ? part.getTime() : part))
+        throw new TypeError(`Invalid part: ${show(part)}. To find the entries that lack a part, pass null.`);
+    return scratch.slice(0, writeParts(scratch, 0, parts, ENTRY_BYTES_MAX));
+  } catch (error) {
+    throw new SynodError('ERR_SYNOD_KEY', (error as Error).message);
+  }
+}
+
+/**
+ * Throws ERR_SYNOD_KEY if no entry has the type of a part or bound at its position, although some have another. The
+ * range would then hold all entries or none, whatever the value. `absentTypes` must cover all shards.
+ */
+export function checkPartTypes({ name, given }: IndexRequest, absentTypes: number): void {
+  for (const { label, position, value } of given) {
+    if (value === null || position >= TYPED_PARTS_MAX) continue;
+    const type = typeof value === 'string' ? 'string' : typeof value === 'boolean' ? 'boolean' : 'number';
+    const present = PART_TYPES.filter((_, i) => (absentTypes & typeBit(position, i)) === 0);
+    if (present.length === 0 || present.includes(type)) continue;
+    const isDate = types.isDate(value);
+    const remedy =
+      isDate && present.includes('string')
+        ? 'JSON stores a date as a string. Let by return new Date(text), or pass date.toISOString().'
+        : 'Convert the value, or change what by returns.';
+    throw new SynodError(
+      'ERR_SYNOD_KEY',
+      `Invalid ${label}: the index ${show(name)} has ${present.map((one) => `${one}s`).join(' and ')} as part ` +
+        `${position + 1}, but got the ${isDate ? 'date' : typeof value} ${show(value)}. ${remedy}`,
+    );
+  }
+}
+
+function cursorHead(name: string): number {
+  const text = encodeUtf8(name);
+  return (CURSOR_FORMAT << 24) | (crc32c(text, 0, text.length, 0) & 0xffffff);
+}
+
+/** Returns the entry that a cursor names. No cursor and an empty one begin a listing. */
+function readCursor(name: string, cursor: unknown): Uint8Array | undefined {
+  if ((cursor ?? '') === '') return undefined;
+  const bytes = Buffer.from(typeof cursor === 'string' ? cursor : '', 'base64url');
+  const hasHead = bytes[0] === CURSOR_FORMAT;
+  const entry = hasHead ? bytes.subarray(CURSOR_HEAD_BYTES) : bytes;
+  if (entry.length > ENTRY_BYTES_MAX || storedKeyAt(entry) < 0 || bytes.toString('base64url') !== cursor)
+    throw invalid('after', 'the cursor of an entry', cursor);
+  if (hasHead && bytes.readInt32BE(0) !== cursorHead(name))
+    throw invalid('after', `a cursor of the index ${show(name)} and not of another one`, cursor);
+  return entry;
+}
+
+/** Returns the function that makes what `list` yields from an entry of this index and its decoded value. */
+export function entryDecoder(name: string): (entry: Uint8Array, value: unknown) => IndexEntry<string, unknown> {
+  const head = cursorHead(name);
+  return (entry, value) => {
+    const cursor = Buffer.allocUnsafe(CURSOR_HEAD_BYTES + entry.length);
+    cursor.writeInt32BE(head);
+    cursor.set(entry, CURSOR_HEAD_BYTES);
+    const text = readUtf8(cursor, CURSOR_HEAD_BYTES + storedKeyAt(entry) + 1, cursor.length);
+    const brace = text.indexOf('}');
+    return { key: text.slice(0, brace), name: text.slice(brace + 1), value, cursor: cursor.toString('base64url') };
+  };
+}
+
+/** The error for an index that is ABSENT, has NO_ROOM, or is still WAITING when the caller's time is up. */
+export function indexError(name: string, status: number): SynodError {
+  if (status === WAITING)
+    return new SynodError(
+      'ERR_SYNOD_TIMEOUT',
+      `The node is still building or updating the index ${show(name)}. Try again, or pass a longer timeout.`,
+    );
+  if (status === NO_ROOM)
+    return new SynodError(
+      'ERR_SYNOD_STATE_FULL',
+      `The index ${show(name)} does not fit in the node's memory. Delete data, or raise memoryBytesMax.`,
+    );
+  return absentIndex(name, 'Check its name and its `of`, and deploy an index before its callers.');
+}
+
+export const absentIndex = (name: string, remedy: string): SynodError =>
+  new SynodError('ERR_SYNOD_CONFIG', `The node has no index ${show(name)}. ${remedy}`);

@@ -1,0 +1,120 @@
+/** A handle's index: wrong types, cursors and offsets, also with nodes and cursors of release 0.10. */
+import { rejects, throws } from 'node:assert';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { structured } from '../../../src/api/structured-codec.ts';
+import type { Index } from '../../../src/api/typed-kinds.ts';
+import { encodeIndexQuery, readIndexQuery } from '../../../src/machine/kv/protocol/index-format.ts';
+import { times } from '../../support/indexed-replica.ts';
+import { IndexedShards } from '../../support/indexed-shards.ts';
+
+const test = suite('client/index-reader');
+const INDEXES = { up: { of: 'v', by: (value: number) => [value] }, down: { of: 'v', by: (value: number) => [-value] } };
+const valuesOf = async (listing: ReturnType<Index['list']>) => (await listing.toArray()).map(({ value }) => value);
+
+function numbers(count: number, shards: number): IndexedShards {
+  const host = new IndexedShards(INDEXES, shards);
+  for (let n = 0; n < count; n++) host.put(`k${n}`, n);
+  return host;
+}
+
+/** Lets a shard answer as release 0.10 does: it ignores the offset, and reports no types. */
+function downgrade(host: IndexedShards, shard: number): void {
+  const replica = host.replicas[shard];
+  const ask = replica.ask.bind(replica);
+  replica.ask = (query) => ask(encodeIndexQuery({ ...readIndexQuery(query), offset: 0 })).fill(0, 20, 24);
+}
+
+test('a wrong type is refused with both types and the remedy', async () => {
+  const host = new IndexedShards({ text: INDEXES.up, dates: { of: 'v', by: (at) => [new Date(at)] } }, 3);
+  for (const ms of [10, 30]) host.put(`k${ms}`, new Date(ms));
+  await rejects(host.index('text').count([], { from: new Date(20) }), {
+    code: 'ERR_SYNOD_KEY',
+    message: /^Invalid from: the index 'text' has strings as part 1, but got the date 1970.*new Date\(text\)/,
+  });
+  assert.is(await host.index('dates').count([], { from: new Date(20) }), 1);
+  await rejects(host.index('dates').list(['10']).toArray(), /has numbers as part 1, but got the string '10'/);
+  // The range is empty, because strings follow numbers.
+  await rejects(host.index('dates').list([], { from: '1', to: 99 }).toArray(), /Invalid from/);
+});
+
+test('a type that only a node of 0.10 may have is not refused', async () => {
+  const host = new IndexedShards({ up: INDEXES.up }, 2);
+  host.replicas[0].fill('a', 1, { name: 'v', value: 'text' });
+  host.replicas[1].fill('b', 1, { name: 'v', value: 5 });
+  downgrade(host, 1);
+  assert.is(await host.index('up').count([5]), 1);
+});
+
+test('a bigint beside a double belongs to neither its prefix nor its type of continuation', async () => {
+  const host = new IndexedShards({ all: { of: 'v', by: (parts) => parts } }, 1, structured);
+  const big = 2n ** 60n;
+  const sorted = [
+    [big - 1n, 9],
+    [2 ** 60, 1],
+    [big, 2],
+    [big + 1n, 0],
+    [big + 16n, 0],
+  ];
+  for (const [i, parts] of sorted.entries()) host.put(`k${9 - i}`, parts);
+  assert.equal(await valuesOf(host.index('all').list()), sorted);
+  assert.equal(await valuesOf(host.index('all').list([big])), sorted.slice(1, 3));
+  await rejects(host.index('all').count([big + 1n, 'x']), /has numbers as part 2/);
+});
+
+test('a cursor continues only its own index, and one of 0.10 is accepted', async () => {
+  const host = numbers(4, 3);
+  const [, { cursor }] = await host.index('up').list().toArray();
+  assert.is(cursor, 'gYgO8wS_8AAAAAAAAAB7azF9dg');
+  throws(() => host.index('down').list([], { after: cursor }), {
+    code: 'ERR_SYNOD_CONFIG',
+    message: /^Invalid after: expected a cursor of the index 'down'/,
+  });
+  for (const after of [cursor, 'BL_wAAAAAAAAAHtrMX12']) {
+    assert.equal(await valuesOf(host.index('up').list([], { after })), [2, 3]);
+    assert.equal(await valuesOf(host.index('up').list([], { after, reverse: true })), [0]);
+  }
+  for (const after of [`g${cursor}`, `h${cursor.slice(1)}`, 'gQ'])
+    throws(() => host.index('up').list([], { after }), /Invalid after/);
+});
+
+test('one shard skips an offset itself; with several, or a node of 0.10, the caller does', async () => {
+  for (const [shards, isOld] of [
+    [1, false],
+    [1, true],
+    [3, false],
+  ] as const) {
+    const host = new IndexedShards({ up: { of: 'v', by: ([n]) => [n] } }, shards);
+    for (let n = 0; n < 400; n++) host.put(`k${n}`, [n, 'x'.repeat(2000)]);
+    if (isOld) downgrade(host, 0);
+    const read = host.read.bind(host);
+    let copied = 0;
+    host.read = async (...query) => {
+      const reply = await read(...query);
+      copied += Math.floor(reply.length / 2000);
+      return reply;
+    };
+    const list = async (options: object) =>
+      (await valuesOf(host.index('up').list([], options))).map((value) => (value as number[])[0]);
+    assert.equal(await list({ offset: 350, limit: 2 }), [350, 351]);
+    assert.is(copied === 2, shards === 1 && !isOld);
+    assert.equal(
+      await list({ offset: 200 }),
+      times(200, (n) => 200 + n),
+    );
+    assert.equal(await list({ offset: 5, limit: 2, from: 10, to: 20, reverse: true }), [14, 13]);
+    for (const offset of [400, 2 ** 28, Number.MAX_SAFE_INTEGER]) assert.equal(await list({ offset, limit: 1 }), []);
+  }
+});
+
+test('an invalid offset is refused', async () => {
+  const index = numbers(1, 1).index('up');
+  for (const offset of [-1, 1.5, '2', Infinity, Number.NaN])
+    throws(() => index.list([], { offset: offset as number }), {
+      code: 'ERR_SYNOD_CONFIG',
+      message: /^Invalid offset/,
+    });
+  await rejects(index.count([], { offset: 1 } as never), /offset: unknown option/);
+});
+
+test.run();
