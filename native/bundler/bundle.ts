@@ -74,7 +74,8 @@ if (!hasContent(hashFile, hash)) {
   await bundle([...ENTRIES.filter((entry) => entry !== COMMAND), ...MACHINES]);
   // The CLI is bundled separately, because its lazy imports would split the other entry points into many chunks.
   await bundle([COMMAND]);
-  writeFileSync(join(joined, TRACED), tracedSource());
+  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  writeFileSync(join(joined, TRACED), tracedSource(Object.keys(dependencies)));
   writeFileSync(hashFile, hash);
 }
 for (const entry of ENTRIES) outputs.set(`${entry}.js`, Buffer.from(linkOf(entry)));

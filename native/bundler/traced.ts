@@ -7,13 +7,18 @@ import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
 /** The generated module, below dist/joined. Nothing ever runs it. */
 export const TRACED = 'traced.js';
 
-export function tracedSource(): string {
+/**
+ * `packages` are the dependencies. Each gets a static import, because older tracers do not follow `createRequire`. The
+ * `require` of piscina leads the others to the file that Synod loads.
+ */
+export function tracedSource(packages: readonly string[]): string {
   const modules = [...ENTRIES.filter((entry) => entry.startsWith('workers/')), ...MACHINES];
   return `// Names the files that Synod loads at run time, for tools that trace a program's files. It is never run.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+${packages.map((name) => `import '${name}';`).join('\n')}
 ${modules.map((module) => `import './${module}.js';`).join('\n')}
 
 const require = createRequire(import.meta.url);
