@@ -76,6 +76,11 @@ test('a test for a promise that depends on the global Promise is reported', () =
   separates(rules.sourceViolations, 'src/api/calls.ts', ['if (a instanceof Promise) b();'], ['if (isPromise(a)) b();']);
 });
 
+test("a method that file handles lack under Plug'n'Play is reported", () => {
+  const lacking = ['await file.sync();', 'await this.#file?.datasync();', 'await file.readv(parts);'];
+  separates(rules.sourceViolations, 'src/engine/a.ts', lacking, ['await syncHandle(file);']);
+});
+
 test('a listener that binds its address by itself is reported', () => {
   const direct = ['server.listen({ host, port });', 'this.#server.listen(options);'];
   separates(rules.sourceViolations, 'workers/a.ts', direct, ['await bindServer(server, address);']);

@@ -28,6 +28,10 @@ const HOT_BANS: readonly Ban[] = [
 const SOURCE_BANS: readonly Ban[] = [
   [/[^']\] as number\b|[^']\]!(?!=)/, 'an index needs no cast: noUncheckedIndexedAccess is off'],
   [/\binstanceof Promise\b/, 'an application may have replaced the global Promise: use isPromise'],
+  [
+    /\bawait [\w.#?]+\.(?:sync|datasync|readv|utimes)\(/,
+    "file handles lack this method under Yarn's Plug'n'Play: use syncHandle or node:fs",
+  ],
 ];
 
 /** Invented nouns that were replaced by the field's terms. They may not return in the name of a type or function. */

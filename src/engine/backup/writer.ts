@@ -8,7 +8,7 @@ import { inspect } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
 import { dataFileMode } from '../../platform/private-files.ts';
-import { syncDirectory } from '../../platform/sync-path.ts';
+import { syncDirectory, syncHandle } from '../../platform/sync-path.ts';
 import { mintId, unwritable } from '../../storage/datadir/files.ts';
 import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
 
@@ -82,7 +82,7 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
     // A backup holds all the data, so it must not be more readable than the file that it replaces.
     file = await open(unfinished, 'w', dataFileMode(path));
     for await (const part of parts) await file.writeFile(part);
-    await file.sync();
+    await syncHandle(file);
     await file.close();
     renameOver(unfinished, path);
     syncDirectory(dirname(path));

@@ -6,6 +6,7 @@ import { open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
 import { dataFileMode } from '../../platform/private-files.ts';
+import { syncHandle } from '../../platform/sync-path.ts';
 import { formatChecked } from './checked-json.ts';
 import { writeDurably } from './files.ts';
 
@@ -51,7 +52,7 @@ async function writeBeside<T extends object>(path: string, mode: number, content
   try {
     const content = contentOf(file.fd);
     await file.writeFile(formatChecked(content));
-    await file.sync();
+    await syncHandle(file);
     return content;
   } finally {
     await file.close();
@@ -61,7 +62,7 @@ async function writeBeside<T extends object>(path: string, mode: number, content
 async function flushDirectory(path: string): Promise<void> {
   const directory = await open(path, DIRECTORY_FLUSH_FLAGS);
   try {
-    await directory.sync();
+    await syncHandle(directory);
   } finally {
     await directory.close();
   }

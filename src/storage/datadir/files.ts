@@ -124,9 +124,9 @@ export function unwritable(path: string, cause: unknown): SynodError {
     return new SynodError('ERR_SYNOD_DISK_FULL', `${path}: no space left to write it. Free some disk space.`, {
       cause,
     });
-  return new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be written. Check its permissions and the disk.`, {
-    cause,
-  });
+  // An error without a code is not from the operating system, so advice on permissions would mislead.
+  const detail = code === undefined ? String(cause) : 'Check its permissions and the disk.';
+  return new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be written. ${detail}`, { cause });
 }
 
 /**

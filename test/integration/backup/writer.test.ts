@@ -20,6 +20,7 @@ import * as assert from 'uvu/assert';
 import { writeBackup } from '../../../src/engine/backup/writer.ts';
 import { backupOf, KvShard } from '../../support/backup-kit.ts';
 import { codeOf } from '../../support/error-codes.ts';
+import { withPnpHandles } from '../../support/pnp-handles.ts';
 
 const test = suite<{ root: string }>('engine/backup/writer');
 
@@ -117,6 +118,33 @@ test('an invalid target and a name that is too long give typed errors', async ({
   for (const length of [254, 300]) {
     const failure = await writeBackup(inParts(backup), join(root, 'x'.repeat(length))).catch((error) => error);
     assert.match(`${failure.code} ${failure.message}`, /^ERR_SYNOD_DIRECTORY .*the name is too long/);
+  }
+});
+
+test("under Plug'n'Play, the whole backup is synced before it gets its name", async ({ root }) => {
+  const backup = await backupOf(new KvShard({ a: '1' }));
+  const path = join(root, 'nightly');
+  const synced: unknown[] = [];
+  await withPnpHandles(
+    ({ size }) => void synced.push([size, existsSync(path)]),
+    () => writeBackup(inParts(backup), path),
+  );
+  assert.equal([synced, Buffer.compare(readFileSync(path), backup)], [[[backup.length, false]], 0]);
+});
+
+test('a failed fsync leaves no file, and an error without a code shows its own message', async ({ root }) => {
+  const backup = await backupOf(new KvShard());
+  const path = join(root, 'nightly');
+  for (const [cause, detail] of [
+    [Object.assign(new Error('i/o error'), { code: 'EIO' }), 'Check its permissions and the disk.'],
+    [new Error('Not supported.'), 'Error: Not supported.'],
+  ] as const) {
+    const { code, message } = await withPnpHandles(
+      () => cause,
+      () => writeBackup(inParts(backup), path).catch((error) => error),
+    );
+    assert.equal([code, message], ['ERR_SYNOD_DIRECTORY', `${path} cannot be written. ${detail}`]);
+    assert.equal(readdirSync(root), []);
   }
 });
 

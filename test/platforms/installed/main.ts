@@ -1,14 +1,16 @@
 /**
  * `npm run verify -- installed [22 24]` installs the packed package into an empty folder. It checks the size, runs
- * package linters and bundlers, and runs the package on all or the named Node.js releases. Each release is installed
- * with micromamba. Run `npm run binaries` first.
+ * package linters, bundlers and Yarn 4, and runs the package on all or the named Node.js releases. Each release is
+ * installed with micromamba. Run `npm run binaries` first.
  */
 import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { useFrameworks } from './frameworks.ts';
 import { install, installNode, manual, pack, readmeExample, run, Steps, webpackSettings, withFolder } from './kit.ts';
+import { useNitro } from './nitro.ts';
 import { validateManifests } from './schemas.ts';
+import { useYarn } from './yarn.ts';
 
 const RELEASES = ['20', '22', '24', 'latest'];
 const SYSTEMS = ['darwin', 'linux', 'linuxmusl', 'win32'];
@@ -49,6 +51,8 @@ function main(releases: readonly string[]): void {
     observe(steps, app, tarball);
     bundle(steps, folder, app);
     useFrameworks(steps, folder, tarball);
+    useNitro(steps, folder, tarball);
+    useYarn(steps, folder, tarball);
     validateManifests(steps, join(folder, 'schemas'), app);
   });
   steps.finish();

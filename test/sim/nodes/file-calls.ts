@@ -162,6 +162,11 @@ export class FileCalls {
     this.#change().sync(this.#opened(descriptor).entry);
   }
 
+  fsync(descriptor: number, done: (error: unknown) => void): void {
+    const synced = this.#world.sleep(2 * this.#world.prng.float()).then(() => this.fsyncSync(descriptor));
+    synced.then(() => done(null), done);
+  }
+
   fdatasyncSync(descriptor: number): void {
     this.fsyncSync(descriptor);
   }
@@ -217,7 +222,6 @@ export class FileCalls {
         bytesRead: this.readSync(fd, buffer, offset, size, at),
       }),
       writeFile: async (data: string | Uint8Array) => this.writeSync(fd, Buffer.from(data)),
-      sync: () => this.#world.sleep(2 * this.#world.prng.float()).then(() => this.fsyncSync(fd)),
       close: async () => this.#open.delete(fd),
     };
   }

@@ -219,7 +219,7 @@ export class System {
     const isSimulated = (file: unknown): boolean =>
       typeof file === 'number' ? file >= FIRST_DESCRIPTOR : typeof file === 'string' && file.startsWith(ROOT);
     for (const name of Object.getOwnPropertyNames(FileCalls.prototype).filter((name) => name !== 'constructor')) {
-      const target = (name.endsWith('Sync') ? fs : fs.promises) as unknown as Record<string, Call>;
+      const target = (name.endsWith('Sync') || name === 'fsync' ? fs : fs.promises) as unknown as Record<string, Call>;
       const real = target[name];
       const call: Call = (...args) => (isSimulated(args[0]) ? this.#run.files[name](...args) : real(...args));
       this.#replace(target, { [name]: Object.assign(call, real) });

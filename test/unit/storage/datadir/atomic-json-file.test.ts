@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { AtomicJsonFile } from '../../../../src/storage/datadir/atomic-json-file.ts';
+import { withPnpHandles } from '../../../support/pnp-handles.ts';
 
 const test = suite('storage/datadir/atomic-json-file');
 const ours = () => true;
@@ -53,6 +54,20 @@ test('a newer write, another owner or a failure leaves the file unchanged, and n
   };
   const failure = await file.writeBehind(failing, ours, unexpected).catch((error: Error) => error.message);
   assert.equal([failure, read(), readdirSync(root)], ['no space', 2, ['own.json']]);
+});
+
+test("under Plug'n'Play, a background write syncs the file, renames it, and syncs the directory", async () => {
+  const steps: string[] = [];
+  const isStored = await withPnpHandles(
+    (synced) => void steps.push(synced.isFile() ? 'file' : 'directory'),
+    () =>
+      new AtomicJsonFile(path()).writeBehind(
+        () => ({ n: 1 }),
+        ours,
+        () => steps.push('rename'),
+      ),
+  );
+  assert.equal([isStored, read(), steps], [true, 1, ['file', 'rename', 'directory']]);
 });
 
 test.run();
