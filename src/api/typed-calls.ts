@@ -2,9 +2,11 @@
 import type { CommandOptions, ProposeOptions, ReadOptions } from './options.ts';
 
 /** Stands for the replies of a machine that has one handler per `type`. It exists only for the compiler. */
-export interface RepliesByType<Replies> {
+export interface RepliesByType<Replies, Messages = unknown> {
   /** Maps each `type` of command to the type of its reply. */
   readonly '~repliesByType': Replies;
+  /** Maps each `type` to the command that its handler takes. */
+  readonly '~messagesByType'?: Messages;
 }
 
 /** Any reply that a machine with the reply type `Reply` may give. */
@@ -14,6 +16,11 @@ export type AnyReply<Reply> = 0 extends 1 & Reply
     ? Replies[keyof Replies]
     : Reply;
 
+/** One handler without an annotation makes `Message` any. The `type` must still select the reply. */
+type WithType<Message, Type> = 0 extends 1 & Message
+  ? { type: Type } | NonNullable<unknown> | null | undefined
+  : Message & { type: Type };
+
 /** A call whose result follows the `type` of its message, if the machine has one handler per type. */
 type Call<Message, Reply, Options, Otherwise = never> = 0 extends 1 & Reply
   ? UniformCall<Message, Reply, Options, Otherwise>
@@ -22,7 +29,7 @@ type Call<Message, Reply, Options, Otherwise = never> = 0 extends 1 & Reply
     : [Reply] extends [RepliesByType<infer Replies>]
       ? <Type extends keyof Replies>(
           key: string,
-          message: Message & { type: Type },
+          message: WithType<Message, Type>,
           options?: Options,
         ) => Promise<Replies[Type]> | Otherwise
       : UniformCall<Message, Reply, Options, Otherwise>;
@@ -69,7 +76,7 @@ type Subscribe<Query, Answer> = 0 extends 1 & Answer
     : [Answer] extends [RepliesByType<infer Answers>]
       ? <Type extends keyof Answers>(
           key: string,
-          query: Query & { type: Type },
+          query: WithType<Query, Type>,
           options?: SubscribeOptions,
         ) => Subscription<Answers[Type]>
       : UniformSubscribe<Query, Answer>;

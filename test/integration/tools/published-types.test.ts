@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { checkTypedShop } from '../../support/typed-shop.ts';
+import { checkTypedPrograms } from '../../support/typed-programs/check.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 
@@ -30,7 +30,7 @@ test('they compile without skipLibCheck, and offer no internal member', () => {
 });
 
 test('the key selects the types of a call, and each mistake gets a readable error', () => {
-  checkTypedShop([process.execPath, `${ROOT}node_modules/typescript/bin/tsc`]);
+  checkTypedPrograms([process.execPath, `${ROOT}node_modules/typescript/bin/tsc`]);
 });
 
 test.run();

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { checkTypedShop } from '../../support/typed-shop.ts';
+import { checkTypedPrograms } from '../../support/typed-programs/check.ts';
 import { pack, ROOT, readmeExample, run, Steps, webpackSettings, withFolder } from '../installed/kit.ts';
 import { runsOf, writeTypeScript } from './typescript.ts';
 
@@ -69,7 +69,7 @@ function checkHosts(project: string): void {
     assert.match(node('--import', 'tsx', '--test', '--test-reporter=tap', 'shop/shop.node.ts'), /^# pass 3$/m),
   );
   steps.check('the types of an application work under TypeScript 5', () =>
-    checkTypedShop(['npm', 'exec', '--yes', '--package=typescript@5.8.3', '--', 'tsc']),
+    checkTypedPrograms(['npm', 'exec', '--yes', '--package=typescript@5.8.3', '--', 'tsc']),
   );
   for (const library of ['zone.js', 'bluebird', 'sinon', 'sinon-without-ticks'])
     for (const when of ['before', 'after'])

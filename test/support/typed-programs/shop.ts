@@ -1,17 +1,5 @@
-/** Compiles an application with kinds against the installed package, and checks the compiler's error for each mistake. */
-import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { installTarball } from './tarball.ts';
-
-const TYPES = fileURLToPath(new URL('../../../node_modules/@types', import.meta.url));
-const FLAGS =
-  '--strict --declaration --emitDeclarationOnly --skipLibCheck --target esnext --module nodenext --types node';
-
-/** A marked line must give an error with that text, and no other line may give one. Exports test the declarations. */
-const PROGRAM = `import { combineMachines, defineMachine, type MachineHandle, type ReturnedMessage, type Schema } from 'synod';
+/** An application with kinds, as its callers use it. */
+export const SHOP = `import { combineMachines, defineMachine, type MachineHandle, type ReturnedMessage, type Schema } from 'synod';
 import { type ClientOf, openClient, type TypedClient } from 'synod/client';
 import { openTestCluster, simulate } from 'synod/testing';
 type Order = { status: 'open' | 'paid'; at: number };
@@ -99,30 +87,3 @@ await tagged.readAtomic([id].map((key) => [key, 'x']));
 export const loose: MachineHandle<import('synod').Machine<any, any, any>> = await openTestCluster({ machine: named });
 await bank.propose('card:1', { type: 'add', n: 1 }); // error: parameter of type 'number'
 `;
-
-/** `compiler` is the command that runs `tsc`. */
-export function checkTypedShop([command, ...words]: readonly string[]): void {
-  const cwd = mkdtempSync(join(tmpdir(), 'synod-types-'));
-  try {
-    installTarball(cwd);
-    const compile = (text: string): string => {
-      writeFileSync(join(cwd, 'shop.mts'), text);
-      const all = [...words, ...FLAGS.split(' '), '--typeRoots', TYPES, 'shop.mts'];
-      return spawnSync(command, all, { cwd, encoding: 'utf8' }).stdout;
-    };
-    const errors = compile(PROGRAM).split(/^(?=\S)/m);
-    const wrong = PROGRAM.split('\n').flatMap((line, at) => {
-      const [, expected] = line.split('// error: ');
-      const found = errors.filter((error) => error.startsWith(`shop.mts(${at + 1},`)).join('');
-      return (expected === undefined ? found === '' : found.includes(expected))
-        ? []
-        : [`${line}\n${found || 'no error'}`];
-    });
-    if (wrong.length > 0) throw new Error(wrong.join('\n'));
-    // A compiler may check the declarations only if there is no other error.
-    const rest = compile(PROGRAM.replace(/.*\/\/ error: .*/g, ''));
-    if (rest !== '') throw new Error(rest);
-  } finally {
-    rmSync(cwd, { recursive: true, force: true });
-  }
-}
