@@ -2,7 +2,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ShardStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
-import { JEST_ADVICE } from '../storage/snapshot/file-store.ts';
 import { listOf } from './availability.ts';
 import { closed } from './calls/errors.ts';
 import type { Coordinator, NodeCoordinator } from './coordinator.ts';
@@ -65,7 +64,7 @@ export function checkRepairable(cluster: Coordinator): void {
 function noSnapshot({ config }: Coordinator, shard: number, replicas: readonly number[]): SynodError {
   return new SynodError(
     'ERR_SYNOD_SNAPSHOT_DAMAGED',
-    `The log of shard ${shard} in ${config.directory} was truncated, and no snapshot covers the missing slots at ${listOf('replica', replicas)}. Restore the snapshot files, or a backup. ${JEST_ADVICE}`,
+    `The log of shard ${shard} in ${config.directory} was truncated, and no snapshot covers the missing slots at ${listOf('replica', replicas)}. Restore the snapshot files, or a backup.`,
   );
 }
 

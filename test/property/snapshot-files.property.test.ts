@@ -164,7 +164,7 @@ class Disk {
     this.#asked = [];
     this.#medium = this.#open();
     assert.equal(
-      readdirSync(this.#directory).filter((name) => !name.endsWith('.snap')),
+      readdirSync(this.#directory).filter((name) => !name.endsWith('.snapshot')),
       [],
     );
   }

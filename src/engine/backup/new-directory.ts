@@ -2,7 +2,7 @@
  * Creates the directory of a cluster that starts with another cluster's state. The snapshots are written to a staging
  * folder first, so a failure changes nothing.
  *
- *   restore.tmp/group-<g>/<slot>.snap ─▶ snapshots/ ─▶ restored.json, which makes the directory valid
+ *   restore.tmp/group-<g>/<slot>.snapshot ─▶ snapshots/ ─▶ restored.json, which makes the directory valid
  *
  * A forced recovery first moves the old data to `replaced-<time>/`, starting with `node.json`. If that move is
  * interrupted, the next attempt undoes it.

@@ -35,7 +35,6 @@ import {
   SNAPSHOT_SENT_BYTES,
   SNAPSHOT_WATERMARK,
 } from '../../rings/layout.ts';
-import { JEST_ADVICE } from '../../storage/snapshot/file-store.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import type { SnapshotStore } from '../../storage/snapshot/store.ts';
 import type { Transport } from '../../transport/transport.ts';
@@ -214,12 +213,9 @@ export class SnapshotManager {
     }
     const text = `The log of shard ${driver.groupId} was truncated, and no snapshot covers the missing slots`;
     if (driver.replica.state.configuration.peers === 0)
-      throw new SynodError(
-        'ERR_SYNOD_SNAPSHOT_DAMAGED',
-        `${text}. Restore the snapshot files, or a backup. ${JEST_ADVICE}`,
-      );
+      throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', `${text}. Restore the snapshot files, or a backup.`);
     warn(
-      `${text}. This replica keeps voting and requests a snapshot from its peers. If none has one, restore the files or a backup. ${JEST_ADVICE}`,
+      `${text}. This replica keeps voting and requests a snapshot from its peers. If none has one, restore the files or a backup.`,
     );
     driver.lackImage();
   }

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
-import { JEST_ADVICE, listSnapshots } from '../snapshot/file-store.ts';
+import { listSnapshots } from '../snapshot/file-store.ts';
 import { FileSegmentReader } from '../wal/segment-reader.ts';
 import { baseBefore, findShortfall } from '../wal/shortfall.ts';
 import { wasRestored } from './restored-directory.ts';
@@ -25,7 +25,7 @@ export function checkFirstSnapshot(snapshots: string, shard: GroupId): void {
   if (listSnapshots(folder).length > 0) return;
   throw new SynodError(
     'ERR_SYNOD_SNAPSHOT_DAMAGED',
-    `Shard ${shard} was restored or resharded, but ${folder} has no intact snapshot. Put the file back, or restore a backup into a new directory. ${JEST_ADVICE}`,
+    `Shard ${shard} was restored or resharded, but ${folder} has no intact snapshot. Put the file back, or restore a backup into a new directory.`,
   );
 }
 

@@ -11,7 +11,7 @@ const { R_OK, W_OK, X_OK } = constants;
 const DATA_ENTRY = /^(replica-\d+|log-\d+|snapshots|[a-z-]+\.json(\.tmp|\.next)?)$/;
 const DATA_ROOT = /^replica-\d+$/;
 /** These files are replaced as a whole, so they need not be writable. */
-const NEVER_MODIFIED = /\.(json|snap|damaged)$/;
+const NEVER_MODIFIED = /\.(json|snap|snapshot|damaged)$/;
 
 /** Throws ERR_SYNOD_DIRECTORY if this process may not use some part of a data directory. */
 export function checkAccess(directory: string): void {

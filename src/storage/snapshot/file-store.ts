@@ -3,9 +3,10 @@
  * long time, so another thread performs them, and its results arrive through `settle`. A file is flushed in parts, so
  * that neither the number of dirty pages nor the duration of the final fsync grows with the snapshot's size.
  *
- *   <directory>/<watermark, 16 hex digits>.snap.<id>.tmp ──published──▶ <watermark>.snap ──damaged──▶ <watermark>.snap.damaged
+ *   <watermark, 16 hex digits>.snapshot.<id>.tmp ──published──▶ <watermark>.snapshot ──damaged──▶ <watermark>.snapshot.damaged
  *
- * A snapshot may also end in `.snapshot`, which Jest does not claim. Release 0.9 cannot read that name, so none is given it yet.
+ * Releases up to 0.10 write `.snap`, which `jest -u` deletes. A store renames those files when it opens. Every reader
+ * accepts both names, as 0.10 does, so offline tools rename nothing, and a rename needs no flush.
  */
 import {
   closeSync,
@@ -83,22 +84,30 @@ const URGENT_BYTES = 2 * BEHIND_BYTES;
 const SMALL_BYTES = 2 << 20;
 
 export const snapshotFileName = (watermark: Slot): string =>
-  `${watermark.toString(HEX_DIGITS).padStart(HEX_DIGITS, '0')}.snap`;
+  `${watermark.toString(HEX_DIGITS).padStart(HEX_DIGITS, '0')}.snapshot`;
 
-/** Ends each message about missing snapshots. */
-export const JEST_ADVICE =
-  "One cause is jest -u, which deletes *.snap files unless Jest's modulePathIgnorePatterns lists the data directory.";
-
-/** Returns both paths that a snapshot may have. A new one gets the first. */
+/** Returns the current and the legacy path of a snapshot. */
 function pathsOf(directory: string, watermark: Slot): [string, string] {
   const path = join(directory, snapshotFileName(watermark));
-  return [path, path.replace(/\.snap$/, '.snapshot')];
+  return [path, path.replace(/\.snapshot$/, '.snap')];
 }
 
 /** Returns the path that a snapshot has, or will have once it is written. */
 export function snapshotPath(directory: string, watermark: Slot): string {
-  const [usual, other] = pathsOf(directory, watermark);
-  return existsSync(other) ? other : usual;
+  const [current, legacy] = pathsOf(directory, watermark);
+  return existsSync(current) || !existsSync(legacy) ? current : legacy;
+}
+
+/** If a snapshot has both names, both files stay until it is removed, because either may be the intact one. */
+function renameLegacySnapshots(directory: string): void {
+  for (const watermark of listSnapshots(directory)) {
+    const [current, legacy] = pathsOf(directory, watermark);
+    try {
+      if (!existsSync(current)) renameSync(legacy, current);
+    } catch {
+      // reason: the snapshot is still read under its legacy name, and the next start tries again.
+    }
+  }
 }
 
 /** Returns the watermarks of the snapshots in a directory in ascending order; none if the directory is missing. */
@@ -160,6 +169,7 @@ export class FileSnapshotStore implements SnapshotStore {
     this.#nextId = nextId;
     this.#publish = publish;
     for (const name of namesIn(directory)) if (name.endsWith('.tmp')) rmSync(join(directory, name), { force: true });
+    renameLegacySnapshots(directory);
   }
 
   list(): Slot[] {

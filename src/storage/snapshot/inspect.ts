@@ -1,7 +1,7 @@
 /**
  * Lists or verifies the snapshot files below a path, without changing anything.
  *
- *   <cluster>/replica-<i>/snapshots/group-<g>/<watermark>.snap │ .snap.damaged │ .<id>.tmp     start at any level
+ *   <cluster>/replica-<i>/snapshots/group-<g>/<watermark>.snapshot │ .damaged │ .<id>.tmp     start at any level
  */
 import { readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

@@ -72,7 +72,7 @@ function describe(disk: ModelDisk): string[] {
   return disk.list().flatMap(([path, bytes]) => {
     if (path.endsWith('.json.tmp')) return [];
     if (path.endsWith('.json')) return `${path} ${String(bytes).replace(/"(incarnation|crc32c)": ?\d+/g, '')}`;
-    return `${path} ${bytes?.length} ${path.endsWith('.snap') ? bytes?.toString('base64') : ''}`;
+    return `${path} ${bytes?.length} ${path.endsWith('.snapshot') ? bytes?.toString('base64') : ''}`;
   });
 }
 
@@ -185,7 +185,7 @@ test('too little free space for the snapshots or for further logs is refused bef
 more('a real process is killed while it reshards, and the directory opens whole', async () => {
   // Each point is a call of node:fs on the main thread, the end of its path, and its number among such calls.
   const points = [
-    ...['renameSync stamp.tmp 2', 'renameSync starts.tmp 4', 'mkdirSync group-1 1', 'linkSync .snap 2'],
+    ...['renameSync stamp.tmp 2', 'renameSync starts.tmp 4', 'mkdirSync group-1 1', 'linkSync .snapshot 2'],
     ...['renameSync cluster.json.tmp 1', 'rmSync .seg 3', 'renameSync group-1 2', 'renameSync cluster.json.tmp 2'],
     ...['renameSync identity.json.tmp 5', 'renameSync cluster.json.tmp 3'],
   ];

@@ -1,4 +1,5 @@
 /** Releases 0.4 to 0.10 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -73,6 +74,8 @@ async function openNodes(name: string, commit: string, change: object, check?: (
       for (const key of CUSTOMERS) assert.is((await node.read(key, null)).sum, 700);
     }
     await check?.(nodes[0]);
+    const files = readdirSync(scratch.data, { recursive: true }) as string[];
+    assert.is(files.filter((path) => path.endsWith('.snap')).join(), '', 'jest -u would delete these');
   } finally {
     await Promise.all(nodes.map((node) => node.close()));
   }

@@ -33,7 +33,7 @@ async function fill(directory: string, options: ClusterOptions = {}): Promise<vo
   const cluster = await openCluster({ ...SMALL, directory, ...options });
   await kv(cluster).put('key', 'value');
   cluster.snapshot(0);
-  await until(() => readdirSync(directory, { recursive: true }).some((name) => String(name).endsWith('.snap')));
+  await until(() => readdirSync(directory, { recursive: true }).some((name) => String(name).endsWith('.snapshot')));
   await cluster.close();
 }
 
@@ -42,7 +42,7 @@ const modeOf = (path: string): string => (statSync(path).mode & 0o777).toString(
 /** Asserts that everything below `directory` has one of two modes, and that this includes a log and a snapshot. */
 function assertModes(directory: string, folderMode: string, fileMode: string): void {
   const paths = readdirSync(directory, { recursive: true }).map((name) => join(directory, String(name)));
-  for (const ending of ['.seg', '.snap', '.json'])
+  for (const ending of ['.seg', '.snapshot', '.json'])
     assert.ok(
       paths.some((path) => path.endsWith(ending)),
       ending,

@@ -1,4 +1,4 @@
-/** Jest deletes `*.snap` files. Their loss is explained, and the name `*.snapshot` works wherever snapshots are read. */
+/** Jest deletes `*.snap` files, so a start renames them to `*.snapshot`. Offline tools read them as they are. */
 import { rejects } from 'node:assert';
 import { readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,11 +21,15 @@ function filesEndingIn(directory: string, ending: string): string[] {
   return names.filter((name) => name.endsWith(ending)).map((name) => join(directory, name));
 }
 
-function renameAll(directory: string): void {
-  for (const path of filesEndingIn(directory, '.snap')) renameSync(path, `${path}shot`);
+function countNames(directory: string): { current: number; legacy: number } {
+  return { current: filesEndingIn(directory, '.snapshot').length, legacy: filesEndingIn(directory, '.snap').length };
 }
 
-test('snapshots named .snapshot are listed, loaded, backed up and pruned, and new ones are named .snap', async () => {
+function giveLegacyNames(directory: string): void {
+  for (const path of filesEndingIn(directory, '.snapshot')) renameSync(path, path.replace(/shot$/, ''));
+}
+
+test('snapshots named .snap are listed and backed up unchanged, and a start renames them', async () => {
   using scratch = new MachineModules();
   const [port] = await freePorts(1);
   const options = { ...SETTINGS, machine: scratch.define(COUNTER), id: 1, members: `1@127.0.0.1:${port}` };
@@ -37,24 +41,27 @@ test('snapshots named .snapshot are listed, loaded, backed up and pruned, and ne
   }
   // A restored directory has no log from which the state could be replayed.
   await restore(backup, second);
-  renameAll(second);
+  giveLegacyNames(second);
   assert.equal(
     inspectSnapshots(second, 0).map(({ state }) => state),
     ['published'],
   );
   {
     await using node = await openNode<UntypedMachine>({ ...options, directory: second });
+    assert.equal(countNames(second), { current: 1, legacy: 0 });
     assert.is(await node.propose('key', null), 2);
   }
-  assert.equal([filesEndingIn(second, '.snapshot').length, filesEndingIn(second, '.snap').length], [0, 1]);
-  renameAll(second);
+  assert.equal(countNames(second), { current: 1, legacy: 0 });
+  giveLegacyNames(second);
   await writeBackup(backupStopped(second, {}), backup);
+  assert.equal(countNames(second), { current: 0, legacy: 1 });
   await restore(backup, third);
+  assert.equal(countNames(third), { current: 1, legacy: 0 });
   await using node = await openNode<UntypedMachine>({ ...options, directory: third });
   assert.is(await node.read('key', null), 2);
 });
 
-test('if no replica has a snapshot for its truncated log, the open fails and names Jest', async () => {
+test('if no replica has a snapshot for its truncated log, the open fails and names the shard', async () => {
   using scratch = new MachineModules();
   const options = { ...SETTINGS, machine: scratch.define(COUNTER), directory: scratch.data };
   const backup = join(scratch.root, 'backup');
@@ -68,11 +75,11 @@ test('if no replica has a snapshot for its truncated log, the open fails and nam
   }
   await restore(backup, scratch.data);
   await (await openCluster(options)).close();
-  for (const path of filesEndingIn(scratch.data, '.snap')) rmSync(path);
+  for (const path of filesEndingIn(scratch.data, '.snapshot')) rmSync(path);
   const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
   await rejects(openCluster({ ...options, logger }), {
     code: 'ERR_SYNOD_SNAPSHOT_DAMAGED',
-    message: /shard 0 .*replicas 0, 1 and 2.*jest -u/,
+    message: /shard 0 .*replicas 0, 1 and 2.*Restore the snapshot files/,
   });
 });
 

@@ -116,7 +116,7 @@ test('a snapshot is taken on request', async () => {
   const folders = [0, 1].flatMap((shard) => REPLICAS.map((replica) => [replica, `snapshots/group-${shard}`] as const));
   const isThere = ([replica, folder]: readonly [number, string]): boolean =>
     existsSync(join(root, 'data', `replica-${replica}`, folder)) &&
-    filesOf(replica, folder).some((name) => name.endsWith('.snap'));
+    filesOf(replica, folder).some((name) => name.endsWith('.snapshot'));
   for (const shard of [0, 1]) cluster.snapshot(shard);
   for (let i = 0; !folders.every(isThere); i++) await cluster.read(`key-${i % KEYS}`, kv.get(`key-${i % KEYS}`));
   assert.throws(() => cluster.snapshot(9), /no replica/);

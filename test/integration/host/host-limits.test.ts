@@ -95,7 +95,7 @@ onLinux('snapshots and closing need no more address space than lanes leave', () 
      try { for (;;) cluster.lane('a'); } catch (error) { console.log(error.code); }
      globalThis.ballast = new ArrayBuffer(Math.max(0, freeAddressSpace() - 192 * 2 ** 20));
      cluster.snapshot(0);
-     while (!readdirSync('data', { recursive: true }).some((name) => name.endsWith('.snap'))) await setTimeout(10);
+     while (!readdirSync('data', { recursive: true }).some((name) => name.endsWith('.snapshot'))) await setTimeout(10);
      const [Real, sizes] = [ArrayBuffer, []];
      globalThis.ArrayBuffer = new Proxy(Real, { construct: (_, [size]) => (sizes.push(size), new Real(size)) });
      await cluster.close();

@@ -280,7 +280,7 @@ more('after a crash, changed code gives all replicas the same state although the
     await until(() => replicas().every(({ commands }) => commands === 2));
     cpSync(data(), directory, {
       recursive: true,
-      filter: (path) => !/(lock|\.next|\.tmp|spare.*|replica-0.*\.snap)$/.test(path),
+      filter: (path) => !/(lock|\.next|\.tmp|spare.*|replica-0.*\.snapshot)$/.test(path),
     });
   }
   for (const acceptChangedReplies of [true, false]) {

@@ -189,13 +189,13 @@ async function tryEachFile(
   const copies = hosts.map((host) => host.copy());
   const files = filesBelow(hosts[0].disk, DIRECTORY).filter((path) => !/replica-[12]/.test(path));
   assert.ok(await deployment.check(), 'the intact directory serves');
-  const newest = ['.seg', '.snap'].map((ending) => files.findLast((path) => path.endsWith(ending)));
+  const newest = ['.seg', '.snapshot'].map((ending) => files.findLast((path) => path.endsWith(ending)));
   const scopes = replicas === 1 ? [false] : [false, true];
   const cases = files.flatMap((path) =>
     MISHAPS.flatMap((mishap) => scopes.map((isEverywhere) => ({ path, mishap, isEverywhere }))),
   );
   for (const [index, { path, mishap, isEverywhere }] of cases.entries()) {
-    const isData = /\.(seg|snap)$/.test(path);
+    const isData = /\.(seg|snapshot)$/.test(path);
     if (index % STRIDE !== 0 && !(mishap === 'deleted' && newest.includes(path))) continue;
     for (const [at, host] of hosts.entries()) host.putBack(copies[at], true);
     const what = `${path} is ${mishap}${isEverywhere ? ' at every replica' : ''}`;

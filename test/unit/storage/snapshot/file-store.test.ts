@@ -1,7 +1,7 @@
 /** Snapshot files. An unfinished file is never listed as a snapshot. */
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { extname, join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -64,7 +64,7 @@ test('a snapshot is listed only after it has been synced, verified and renamed',
   assert.is(target.state(), SNAPSHOT_PUBLISHED);
   assert.equal(medium.list(), [2 ** 33]);
   assert.is(textOf(medium, 2 ** 33), 'image');
-  assert.equal(readdirSync(root), ['0000000200000000.snap']);
+  assert.equal(readdirSync(root), ['0000000200000000.snapshot']);
 });
 
 test('unfinished files of an earlier worker are removed, and responses to that worker are ignored', () => {
@@ -150,7 +150,7 @@ test('the snapshot worker reads a published file to its end and reports whether 
   publish(tasks[1] as PublishTask);
   medium.settle((tasks[1] as PublishTask).id, '');
   assert.is(answer(), SNAPSHOT_PUBLISHED);
-  writeFileSync(join(root, '0000000000000005.snap'), 'rot');
+  writeFileSync(join(root, '0000000000000005.snapshot'), 'rot');
   const late = medium.verify(5);
   assert.throws(() => publish(tasks[2] as PublishTask), /damaged/);
   medium.settle((tasks[2] as PublishTask).id, 'damaged');
@@ -173,13 +173,13 @@ test('one damaged file is kept for inspection, and disk usage counts all files',
     publish(tasks.at(-1) as PublishTask);
     medium.setAside(watermark);
   }
-  assert.equal(readdirSync(root), ['0000000000000006.snap.damaged']);
-  const { size } = statSync(join(root, '0000000000000006.snap.damaged'));
+  assert.equal(readdirSync(root), ['0000000000000006.snapshot.damaged']);
+  const { size } = statSync(join(root, '0000000000000006.snapshot.damaged'));
   assert.is(medium.bytes(), size);
   write(medium, 7, 'x');
   publish(tasks.at(-1) as PublishTask);
   assert.is(medium.bytes(), 2 * size);
-  assert.is(medium.publishedAt(7), statSync(join(root, '0000000000000007.snap')).mtimeMs);
+  assert.is(medium.publishedAt(7), statSync(join(root, '0000000000000007.snapshot')).mtimeMs);
   assert.is(medium.publishedAt(8), 0);
 });
 
@@ -195,7 +195,7 @@ test('snapshots are listed in order and can be removed; other files are left alo
   assert.equal(medium.list(), [20, 1000]);
   medium.setAside(20);
   assert.equal(medium.list(), [1000]);
-  assert.ok(readdirSync(root).includes('0000000000000014.snap.damaged'));
+  assert.ok(readdirSync(root).includes('0000000000000014.snapshot.damaged'));
 });
 
 test('a snapshot whose sync failed is not published, whether it fails before or after the request', () => {
@@ -215,6 +215,52 @@ test('a snapshot whose sync failed is not published, whether it fails before or 
   medium.settle((tasks[1] as PublishTask).id, 'EIO');
   other.publish();
   assert.equal([other.state(), tasks.length], [SNAPSHOT_FAILED, 2]);
+});
+
+/** Writes a snapshot outside the store. `placeLegacy` moves it in, under the name that release 0.10 uses. */
+function writeLegacy(watermark: number, text: string): void {
+  write(open(), watermark, text);
+  const task = tasks.at(-1) as PublishTask;
+  publish(task);
+  renameSync(task.final, join(root, '..', `${watermark}`));
+}
+
+function placeLegacy(watermark: number): void {
+  renameSync(join(root, '..', `${watermark}`), join(root, `000000000000000${watermark}.snap`));
+}
+
+test('a store renames the snapshots named .snap, also after an interrupted attempt', () => {
+  writeLegacy(1, 'first');
+  writeLegacy(3, 'third');
+  write(open(), 2, 'second');
+  publish(tasks.at(-1) as PublishTask);
+  for (const watermark of [1, 3]) placeLegacy(watermark);
+  const store = open();
+  assert.equal(readdirSync(root).map(extname), ['.snapshot', '.snapshot', '.snapshot']);
+  assert.equal(
+    store.list().map((watermark) => textOf(store, watermark)),
+    ['first', 'second', 'third'],
+  );
+});
+
+test('a snapshot that was not renamed is read and removed under its legacy name', () => {
+  writeLegacy(1, 'first');
+  const store = open();
+  placeLegacy(1);
+  assert.equal([store.list(), textOf(store, 1)], [[1], 'first']);
+  store.remove(1);
+  assert.equal(readdirSync(root), []);
+});
+
+test('if a snapshot has both names, neither file is overwritten, and the legacy one replaces a damaged one', () => {
+  writeLegacy(1, 'legacy');
+  write(open(), 1, 'current');
+  publish(tasks.at(-1) as PublishTask);
+  placeLegacy(1);
+  const store = open();
+  assert.equal([store.list(), textOf(store, 1)], [[1], 'current']);
+  store.setAside(1);
+  assert.is(textOf(open(), 1), 'legacy');
 });
 
 test.run();
