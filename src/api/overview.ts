@@ -32,6 +32,8 @@ export interface MemberOverview {
   isUnsettled?: boolean;
   /** True if the member votes, but has not applied what it missed before its start. */
   isCatchingUp?: boolean;
+  /** True if the member has lost log records, and has not yet recovered them from the others. */
+  hasLostRecords?: boolean;
   /** Present if the member's machine lags. It shows whether its leader waits for it. */
   lag?: 'setsPace' | 'leftBehind';
   /** Present if a shard has stopped on the member. */

@@ -344,6 +344,8 @@ export interface NodeStatus {
   withoutVote?: number[];
   /** Those of `withoutVote` in which the node already votes, and only has to apply what it missed. Absent if empty. */
   catchingUp?: number[];
+  /** The shards of which this node has lost log records, until it has recovered them and votes again. Absent if empty. */
+  withLostRecords?: number[];
   /** The ids of the slower voters whose pace this node keeps as a leader. Absent if empty. */
   pacedBy?: number[];
   /** The ids of the lagging voters for which this node, as a leader, does not wait. Absent if empty. */

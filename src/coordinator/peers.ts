@@ -175,15 +175,25 @@ export class Peers implements StampedNode {
     };
   }
 
-  #lagStatus(): Pick<NodeStatus, 'catchingUp' | 'pacedBy' | 'leftBehind'> {
+  #lagStatus(): Pick<NodeStatus, 'catchingUp' | 'withLostRecords' | 'pacedBy' | 'leftBehind'> {
     const unable = new Set(this.#unableToVote());
     const idsIn = (field: 'pacedBy' | 'leftBehind'): number[] => {
       const mask = this.#statuses().reduce((all, status) => all | status[field], 0);
       return this.#host.calls.topology.nodeIds.filter((_, member) => ((mask >> member) & 1) === 1);
     };
     const catchingUp = this.#catchingUp().filter((shard) => !unable.has(shard));
-    const lists = { catchingUp, pacedBy: idsIn('pacedBy'), leftBehind: idsIn('leftBehind') };
+    const withLostRecords = this.#withLostRecords();
+    const lists = { catchingUp, withLostRecords, pacedBy: idsIn('pacedBy'), leftBehind: idsIn('leftBehind') };
     return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0));
+  }
+
+  /** A worker reports a loss when it starts. The loss is repaired once the shard has rejoined. */
+  #withLostRecords(): number[] {
+    const { workers, calls } = this.#host;
+    return workers.slots
+      .flatMap(({ ready }) => ready?.withoutVotes ?? [])
+      .filter((shard) => ROLES[calls.router.statusOf(shard, HERE).role] === 'rejoining')
+      .sort((a, b) => a - b);
   }
 
   /** Returns the shards that keep this node from being ready although they may have a leader. */

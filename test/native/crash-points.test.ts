@@ -270,6 +270,10 @@ function testRecycling(label: string, parent: string, watch: Watch): void {
     };
     const retire = () => {
       const kept = writer.firstPosition;
+      log.append(1);
+      writer.announceStart(writer.durablePosition);
+      log.handOver(false);
+      log.settle();
       writer.retire(writer.durablePosition);
       assert.ok(writer.firstPosition > kept, 'segments were retired');
       waitUntil(() => readdirSync(log.directory).some((name) => name.startsWith('spare-0')));

@@ -108,7 +108,9 @@ function logged(context: Context, durability: string, size: number, depth: numbe
     latency,
     prepare() {
       if (isComparing) for (const path of bare) path.window(perWindow);
+      // The window's writes state the start, which the next window then applies.
       target?.log.retire(target.log.durablePosition);
+      target?.log.announceStart(target.log.durablePosition);
       const isVolatile = durability === 'memory';
       if (target !== undefined && !(isVolatile && target.log.appendedPosition - first >= LOG_BYTES_MAX)) return;
       close();

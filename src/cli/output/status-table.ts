@@ -31,7 +31,7 @@ interface ShownReplica {
 export function statusTable(status: ShownStatus): string {
   const who = status.id === undefined ? 'cluster in one process' : `node ${status.id}`;
   const parts = [
-    `${who} · ${status.shards.length} shards · durability ${status.durability ?? '?'}`,
+    `${who} · ${status.shards.length} ${status.shards.length === 1 ? 'shard' : 'shards'} · durability ${status.durability ?? '?'}`,
     '',
     table(shardRows(status)),
   ];

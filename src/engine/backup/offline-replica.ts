@@ -14,6 +14,7 @@ import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import { Prng } from '../../base/prng.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
+import { listOf } from '../../coordinator/availability.ts';
 import { hostingOptionsOf, timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { makeReplyMemory } from '../../machine/command-batch.ts';
 import { installEnvironment } from '../../machine/environment/determinism.ts';
@@ -27,7 +28,7 @@ import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts'
 import { Applier, MachineFailure } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
 import { LogChain } from '../../replica/group/log-chain.ts';
-import { type Checkpoint, recoverRecord } from '../../replica/group/recovery.ts';
+import { type Checkpoint, provesRejoin, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
 import { ReplayCheck } from '../../replica/worker/replay-check.ts';
 import { checkFirstSnapshot, nodeBeginsWithSnapshots } from '../../storage/datadir/missing-files.ts';
@@ -101,6 +102,9 @@ function bestHolder(copies: readonly ShardRecords[], slot: Slot): ShardRecords |
   return best;
 }
 
+const lossText = (path: string, shards: readonly GroupId[]): string =>
+  `${path} has lost records of ${listOf('shard', shards)}, and has not yet recovered them from the other members`;
+
 const isDamagedSnapshot = (error: unknown): boolean =>
   error instanceof SynodError && error.code === 'ERR_SYNOD_SNAPSHOT_DAMAGED';
 
@@ -108,7 +112,7 @@ export class OfflineReplica {
   readonly home: OfflineDirectory;
   /** The name of the built-in state machine, or '' for a user machine. */
   readonly machine: string;
-  /** A message for each damaged log. The records after the damage are lost. */
+  /** A message for each log that is damaged, or has recorded a loss that its peers have not yet repaired. */
   readonly damages: string[] = [];
   readonly #createMachine: HostedFactory;
   readonly #binding: NativeBinding | undefined;
@@ -145,7 +149,8 @@ export class OfflineReplica {
 
   #readLog(logNumber: number): void {
     const { directory, clusterId, nodeId, shards, logs } = this.home;
-    const log = new FileSegmentReader(join(directory, `log-${logNumber}`));
+    const path = join(directory, `log-${logNumber}`);
+    const log = new FileSegmentReader(path);
     const here: ShardRecords[] = [];
     for (let group = logNumber; group < shards; group += logs) {
       const records = this.#recordsOf(group, log);
@@ -153,10 +158,22 @@ export class OfflineReplica {
       here.push(records);
     }
     const identity = { clusterId, nodeId, logNumber };
-    const visit: RecordVisitor = (record) => recoverRecord(this.#of(record.group), record);
-    const expected = { end: readLogEnds(directory)[logNumber], groups: here.map(({ groupId }) => groupId) };
-    const { damage } = recoverWal(log, identity, this.#checksum(), visit, undefined, undefined, undefined, expected);
+    const groups = here.map(({ groupId }) => groupId);
+    // The core is not told of a loss, because it would drop the earlier votes, which a forced recovery needs.
+    let unrepaired = new Set<GroupId>();
+    const onLoss = (): void => {
+      unrepaired = new Set(groups);
+    };
+    const visit: RecordVisitor = (record) => {
+      if (provesRejoin(record)) unrepaired.delete(record.group);
+      recoverRecord(this.#of(record.group), record);
+    };
+    const expected = { end: readLogEnds(directory)[logNumber], groups };
+    const { damage } = recoverWal(log, identity, this.#checksum(), visit, onLoss, undefined, undefined, expected);
+    // After a truncation, only the marks record a loss.
+    const lost = groups.filter((group) => unrepaired.has(group) || this.#of(group).replica.state.voting === 'lost');
     if (damage !== undefined) this.damages.push(damageText(damage));
+    else if (lost.length > 0) this.damages.push(lossText(path, lost));
     for (const { groupId, replica, chain, index } of here) {
       const { truncationPoint, commitWatermark } = replica.state;
       chain.restart(index.startOf(truncationPoint, commitWatermark));

@@ -88,6 +88,11 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
   recovery.sequence(record.sequence);
 }
 
+/** True if the record shows that its replica had rejoined, because a replica that lost its state makes no promise. */
+export function provesRejoin({ kind }: RecoveredRecord): boolean {
+  return kind === KIND_PROMISE || kind === KIND_VOTE || kind === KIND_VOTE_AGAIN;
+}
+
 /**
  * Starts a new epoch when recovery meets the first surviving record of that epoch. Votes recovered so far belong to an
  * earlier epoch and are discarded. The members are determined once the whole WAL has been read (epoch-transition.ts).

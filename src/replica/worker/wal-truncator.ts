@@ -3,6 +3,8 @@
  *
  *   a truncation point moves ──▶ every group appends its hard state ──▶ durable ──▶ segments below the oldest needed record retired
  *
+ * The write that holds the last hard state also records where the WAL will begin (T18).
+ *
  * A stopped group's truncation point never moves, so its records are rewritten if they block the others
  * (stopped-groups.ts).
  */
@@ -112,6 +114,7 @@ export class WalTruncator {
       this.#activate(driver.groupId);
       marks.push(driver.mark());
     }
+    this.#log.announceStart(oldest);
     this.#marks = marks;
     this.#limit = oldest;
     return 1;

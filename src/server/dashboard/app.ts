@@ -4,7 +4,7 @@
  */
 import type { Overview } from '../../api/overview.ts';
 import { byId, element, fill, inside, setSign } from './dom.ts';
-import { ago, bytes, clock, hour, milliseconds, short, whole, ZONE } from './format.ts';
+import { ago, bytes, clock, counted, hour, milliseconds, short, whole, ZONE } from './format.ts';
 import { PAST_SECONDS } from './history.ts';
 import { buildNodes, showNodes } from './nodes.ts';
 import { drawClock, drawLine } from './plots.ts';
@@ -81,7 +81,7 @@ function showVerdict(now: Overview): void {
     `This page has had no response from ${location.host} since ${clock.format(goneAt)}. The cluster may still be ` +
     'serving.';
   fill('text', goneAt === undefined ? now.text : silence);
-  const size = `${now.nodes.length} ${now.kind}s · ${whole.format(now.leaders.length)} shards`;
+  const size = `${counted(now.nodes.length, now.kind)} · ${counted(now.leaders.length, 'shard')}`;
   fill('cluster', `${now.cluster} · ${size} · ${now.durable ? 'durable' : 'not durable'} (${now.device})`);
   fill('state', stateOf(now) + messagesOf(now) + refusalsOf(now));
   fill('live', goneAt === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'reconnecting');

@@ -8,6 +8,10 @@ export const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute:
 export const hour = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });
 export const whole = new Intl.NumberFormat('en-US');
 
+export function counted(count: number, noun: string): string {
+  return `${whole.format(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
 export function milliseconds(value: number): string {
   return `${value.toFixed(value < 1 ? 2 : value < 10 ? 1 : 0)} ms`;
 }

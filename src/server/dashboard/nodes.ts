@@ -4,7 +4,7 @@
  */
 import type { Level, MemberOverview, Order, Overview } from '../../api/overview.ts';
 import { byId, element, fill, inside, makeSign, setSign } from './dom.ts';
-import { ago, bytes, milliseconds, short, whole } from './format.ts';
+import { ago, bytes, counted, milliseconds, short, whole } from './format.ts';
 import { drawMap } from './plots.ts';
 import { columnsOf } from './scale.ts';
 import { act } from './source.ts';
@@ -57,7 +57,7 @@ export function showNodes(now: Overview): void {
     showName(row, node, now);
     showFigures(row, node, leads);
     const canvas = inside<HTMLCanvasElement>(row, 'canvas');
-    canvas.setAttribute('aria-label', `${node.name} leads ${leads} of ${leaders.length} shards`);
+    canvas.setAttribute('aria-label', `${node.name} leads ${leads} of ${counted(leaders.length, 'shard')}`);
     drawMap(canvas, { leaders, self: index, isUp: node.state === 'up', moved: state.movedAt, selected, colours });
   }
   explainMap(now, selected);

@@ -102,7 +102,7 @@ const STATUS_SCHEMAS = {
     {
       ...ENGINE_OPTIONAL,
       listen: object({ host: STRING, port: INTEGER }),
-      ...each('removed withoutVote catchingUp pacedBy leftBehind', INTEGERS),
+      ...each('removed withoutVote catchingUp withLostRecords pacedBy leftBehind', INTEGERS),
       unverified: STRING,
       reshard: object(
         {
@@ -142,7 +142,7 @@ const OVERVIEW_SCHEMAS = {
       unlinked: INTEGERS,
     },
     {
-      ...each('isNonVoting isUnsettled isCatchingUp', BOOLEAN),
+      ...each('isNonVoting isUnsettled isCatchingUp hasLostRecords', BOOLEAN),
       lag: words('setsPace', 'leftBehind'),
       fault: words('forked', 'diverged', 'stopped'),
       mismatch: words('history', 'state'),

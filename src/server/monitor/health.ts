@@ -59,15 +59,15 @@ export function assessHealth(cluster: HealthInput): Verdict {
     problems,
   });
 
-  if (cluster.isStarting && leaderless > 0 && faults.length === 0) {
-    return say(
-      'wait',
-      'Starting',
-      `${shards - leaderless} of ${shards} shards have a leader. Commands for the others wait.`,
-    );
+  const isStarting =
+    cluster.isStarting && faults.length === 0 && (voting >= needed || describeLoss(nodes) === undefined);
+  if (isStarting && leaderless > 0) {
+    const led = shards - leaderless;
+    const text = `${led} of ${shards} shards ${led === 1 ? 'has' : 'have'} a leader. Commands for the others wait.`;
+    return say('wait', 'Starting', shards === 1 ? 'The shard has no leader yet, so commands wait.' : text);
   }
   // The members' reports may be a second older than the first elections.
-  if (cluster.isStarting && voting < needed && faults.length === 0 && nodes.every(({ state }) => state !== 'down'))
+  if (isStarting && voting < needed && nodes.every(({ state }) => state !== 'down'))
     return say('wait', 'Starting', `Every shard has a leader, but too few ${kind}s have reported that they vote.`);
   const advice = nodes.flatMap((node) => (node.state === 'down' ? [] : replicaProblems(node, '')))[0]?.why;
   if (voting < needed) {
@@ -85,10 +85,12 @@ export function assessHealth(cluster: HealthInput): Verdict {
     // The message says that the members "vote" only if all of them have sent a status report. Without a report, this
     // node knows only that a member is connected.
     const verb = nodes.every((node) => node.isHeard || !isVoting(node)) ? 'vote' : 'are connected';
-    return say('bad', 'Not serving', `No shard has a leader, although ${voting} ${kind}s ${verb}.`);
+    const who = voting === 1 ? `the ${kind} votes` : `${voting} ${kind}s ${verb}`;
+    return say('bad', 'Not serving', `No shard has a leader, although ${who}.`);
   }
   if (leaderless > 0) {
-    return say('warn', title, `${leaderless} of ${shards} shards are electing a leader. The others are serving.`);
+    const verb = leaderless === 1 ? 'is' : 'are';
+    return say('warn', title, `${leaderless} of ${shards} shards ${verb} electing a leader. The others are serving.`);
   }
   const spare = nodes.length === 1 ? `It is the only ${kind}.` : describeFaultTolerance(kind, nodes);
   if (advice !== undefined) return say('warn', title, `${advice} ${spare}`);
@@ -113,7 +115,8 @@ function describeWorstProblem(
   const learning = nodes.find(({ votes }) => !votes);
   if (learning !== undefined) {
     const lag = learning.behind ? `It is ${learning.behind.toLocaleString('en-US')} slots behind, and` : 'It';
-    return [`${learning.name} is catching up`, `${lag} will vote again once it has caught up with the others.`];
+    const text = [describeLoss([learning]) ?? [], `${lag} will vote again once it has caught up with the others.`];
+    return [`${learning.name} is catching up`, text.flat().join(' ')];
   }
   const started = nodes.find(({ isCatchingUp }) => isCatchingUp);
   if (started !== undefined)
@@ -155,14 +158,27 @@ const DISK_REMEDIES: Readonly<Partial<Record<LogState, string>>> = {
   failed: 'the disk works again and the process is restarted',
 };
 
+/** Names the running members whose loss of log records is not yet repaired, if there are any. */
+function describeLoss(nodes: readonly MemberOverview[]): string | undefined {
+  const names = nodes.filter(({ state, hasLostRecords }) => state !== 'down' && hasLostRecords).map(({ name }) => name);
+  if (names.length === 0) return undefined;
+  return `The ${names.length === 1 ? `log of ${names[0]} has` : `logs of ${joined(names)} have`} lost records.`;
+}
+
 function withoutQuorum({ kind, nodes }: HealthInput, missing: number): string {
+  const loss = describeLoss(nodes.filter(({ isNonVoting }) => isNonVoting !== true));
+  if (loss !== undefined)
+    return `${loss} Writes are blocked until a majority with intact logs is available. If there is none, acknowledged writes may be lost; follow "A majority is lost" in recovery.md.`;
   const isFull = nodes.some(({ state, log }) => state !== 'down' && log === 'full');
   const advice = isFull ? ' Follow "A disk is full" in recovery.md.' : '';
   const more = missing === 1 ? `one more ${kind} is` : `${missing} more ${kind}s are`;
   const voters = nodes.filter(({ isNonVoting }) => isNonVoting !== true);
   // Another member cannot help a sole voter, which would have to log the change first.
   const remedy = voters.length === 1 && voters[0].state === 'up' ? DISK_REMEDIES[voters[0].log] : undefined;
-  return `Writes are blocked until ${remedy ?? `${more} available`}. Stale reads still work, and no acknowledged write is lost.${advice}`;
+  // A running member without a vote may be an old copy, or of a release that does not report a loss.
+  const isIntact = voters.every(({ state, votes }) => state === 'down' || votes);
+  const promise = isIntact ? ', and no acknowledged write is lost' : '';
+  return `Writes are blocked until ${remedy ?? `${more} available`}. Stale reads still work${promise}.${advice}`;
 }
 
 /** Says how many members may fail. Operators act on that promise, so it counts only voters about which there is no doubt. */

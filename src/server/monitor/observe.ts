@@ -161,6 +161,7 @@ export function describeSelf(status: NodeStatus): Member {
     ...conditionOf(faults, shards),
     ...(isUnsettled && { isUnsettled }),
     ...(catchingUp.length > 0 && { isCatchingUp: true }),
+    ...(status.withLostRecords !== undefined && { hasLostRecords: true }),
     votes: member.votes && withoutVote.length === catchingUp.length && isExcluded !== true,
   };
 }

@@ -180,7 +180,7 @@ export class PeerStatusExchange {
     const votes = self.votes && fault === undefined;
     const row = { state, log, votes, flushMs, logBytes, kept, restarts, snapshotAgeMs };
     const message = {
-      ...{ isUnsettled, fault, mismatch, epoch: known.epoch },
+      ...{ isUnsettled, fault, mismatch, hasLostRecords: self.hasLostRecords, epoch: known.epoch },
       ...{ ...row, ...slotsOf(known), free: free(), monitorPort: monitorPort() },
       ...{ isCatchingUp: self.isCatchingUp, pacedBy: known.pacedBy, leftBehind: known.leftBehind },
       ...credentials(),
@@ -216,6 +216,7 @@ function rowOf(message: StatusMessage): Partial<Member> {
     ...(endingPart && { endingPart }),
     ...(unusableFiles.length > 0 && { unusableFiles }),
     ...(message['isCatchingUp'] === true && { isCatchingUp: true }),
+    ...(message['hasLostRecords'] === true && { hasLostRecords: true }),
     ...(fault && { fault }),
     ...(mismatch && { mismatch }),
     state: STATES.find((state) => state === message['state']) ?? 'up',

@@ -30,7 +30,8 @@
  *   16  INCARNATION_LOW  20  INCARNATION_HIGH
  *   24  POSITION_LOW     28  POSITION_HIGH      position of this header, so that a misplaced block is rejected
  *   32  FLOOR_LOW        36  FLOOR_HIGH         all positions below this one were durable when the write was submitted
- *   40  RECORDS          44  reserved
+ *   40  RECORDS          44  START              1 + the number of the oldest segment that the WAL must still have
+ *                                               (rule T18); 0 if unknown, as written by releases up to 0.10
  *   48  reserved         52  reserved
  *   56  reserved         60  CRC                crc32c of bytes 0–59
  *
@@ -71,6 +72,7 @@ export const SUBMISSION_INCARNATION_WORD = 4;
 export const SUBMISSION_POSITION_WORD = 6;
 export const SUBMISSION_FLOOR_WORD = 8;
 export const SUBMISSION_RECORDS_WORD = 10;
+export const SUBMISSION_START_WORD = 11;
 export const SUBMISSION_CRC_WORD = 15;
 export const SUBMISSION_HEADER_BYTES = 64;
 

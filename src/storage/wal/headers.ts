@@ -140,7 +140,9 @@ export const PLACE_SERIAL = 0;
 export const PLACE_INCARNATION = 1;
 export const PLACE_POSITION = 2;
 export const PLACE_FLOOR = 3;
-export const PLACE_FIELDS = 4;
+/** The value of the header's START field. */
+export const PLACE_START = 4;
+export const PLACE_FIELDS = 5;
 
 /**
  * Writes the header of a submission (one device write with a batch of records) into `words` at `index`. `place`
@@ -165,8 +167,8 @@ export function writeSubmissionHeader(
   writePair(words, index + layout.SUBMISSION_POSITION_WORD, place[PLACE_POSITION]);
   writePair(words, index + layout.SUBMISSION_FLOOR_WORD, place[PLACE_FLOOR]);
   words[index + layout.SUBMISSION_RECORDS_WORD] = records;
-  for (let word = layout.SUBMISSION_RECORDS_WORD + 1; word < layout.SUBMISSION_CRC_WORD; word++)
-    words[index + word] = 0;
+  words[index + layout.SUBMISSION_START_WORD] = place[PLACE_START];
+  for (let word = layout.SUBMISSION_START_WORD + 1; word < layout.SUBMISSION_CRC_WORD; word++) words[index + word] = 0;
   words[index + layout.SUBMISSION_CRC_WORD] = crc32cWords(words, index, layout.SUBMISSION_CRC_WORD, 0);
 }
 

@@ -178,6 +178,9 @@ export class MemoryWal implements Wal {
     return this.#chunks.first;
   }
 
+  /** An in-memory WAL has no files that could be deleted. */
+  announceStart(): void {}
+
   /**
    * Releases the segments that lie entirely below `position`, except the one being filled, and returns their number.
    */

@@ -13,7 +13,10 @@
  * ends at the gap. A segment's header is durable before its first submission, so a segment with submissions but no
  * header is damaged too.
  *
- * Segments that are missing at either end leave no gap. They are noticed by the recorded extent, and by `Expected`.
+ * Segments that are missing at either end leave no gap (rule T18). The newest are noticed by the recorded extent, and by
+ * `Expected.end`. The oldest are noticed by the start that the last valid submission records, which is durable before a
+ * truncation removes anything. Releases up to 0.10 record no start, and always write before they truncate. If one of
+ * them wrote last, only `Expected.groups` can show that the beginning is missing.
  *
  * An unreadable block is damage if a submission could start there, because that submission may have been acknowledged.
  * Elsewhere in the unused part of a segment it never held data, and is ignored.
@@ -157,6 +160,8 @@ class Recovery {
   #lastSlot = -1;
   /** The expected groups that have had no record yet. A recorded loss of state excuses them all. */
   #unseen = new Set<GroupId>();
+  /** Where the WAL must begin, according to the last valid submission. A recorded loss of state voids it. */
+  #start: LogPosition | undefined;
 
   constructor(
     reader: SegmentReader,
@@ -223,18 +228,19 @@ class Recovery {
   #checkExtent(newest: Segment | undefined, previous: Segment | undefined, extent: LogPosition): void {
     const shortfall = findShortfall(this.#reader, newest?.base, extent);
     if (shortfall !== undefined) this.#damage(Math.max(shortfall.position, this.#prefixEnd), shortfall.reason);
-    if (previous === undefined || newest === undefined || newest.base < baseBefore(extent)) return;
+    if (previous === undefined || newest === undefined) return;
     // The newest segment may have been opened ahead, so that the last writes are in the one before it.
     const isLast = previous.header?.incarnation === this.#incarnation && this.#prefixEnd < newest.base;
     const knownBytes = Math.min(extent - previous.base, LOG_SEGMENT_BYTES);
     if (isLast && this.#reader.sizeOf(previous.base) < knownBytes) this.#damage(this.#prefixEnd, SHORTENED);
   }
 
-  /** A group with any record notices missing slots itself, but only up to the record's commit watermark. */
   #checkBeginning(firstBase: LogPosition): void {
     const [group] = this.#unseen;
-    if (firstBase === 0 || group === undefined) return;
     this.#lastGroup = -1;
+    if (this.#start !== undefined && firstBase > this.#start)
+      this.#damage(this.#start, 'the file is missing, although the log begins with it');
+    if (firstBase === 0 || group === undefined) return;
     this.#damage(firstBase - LOG_SEGMENT_BYTES, `the file is missing, and no later one has a record of shard ${group}`);
   }
 
@@ -333,6 +339,7 @@ class Recovery {
     if (segments[0].base >= limit) return;
     if (segments[0].header?.hasLostState === true) {
       this.#unseen.clear();
+      this.#start = undefined;
       this.#onStateLost();
     }
     this.#incarnation = incarnation;
@@ -415,6 +422,7 @@ class Recovery {
     // The serial numbers continue, so no submission was in an unreadable block before this one.
     this.#unreadable = -1;
     this.#serial = view.serial + 1;
+    this.#start = view.start;
     this.#prefixEnd = base + view.offset + align(view.size, LOG_BLOCK_BYTES);
     this.#report.bytes += view.size;
     this.#scan.visit(view, (record, bytes, words, offset) => {

@@ -40,6 +40,8 @@ export interface SubmissionView {
   incarnation: number;
   floor: number;
   records: number;
+  /** The position of the oldest segment that the WAL must still have, or undefined if the writer did not record it. */
+  start: LogPosition | undefined;
   /** False if the header of this batch is valid but one of its records is not. */
   isWhole: boolean;
 }
@@ -129,6 +131,7 @@ export class SegmentScan {
     if (!this.#ensure(offset + layout.SUBMISSION_HEADER_BYTES)) return undefined;
     const index = offset >> 2;
     if (!isSubmissionHeaderValid(this.#words, index, this.base + offset)) return undefined;
+    const start = this.#words[index + layout.SUBMISSION_START_WORD] >>> 0;
     const view: SubmissionView = {
       offset,
       size: this.#words[index + layout.SUBMISSION_SIZE_WORD],
@@ -136,6 +139,7 @@ export class SegmentScan {
       incarnation: readPair(this.#words, index + layout.SUBMISSION_INCARNATION_WORD),
       floor: readPair(this.#words, index + layout.SUBMISSION_FLOOR_WORD),
       records: this.#words[index + layout.SUBMISSION_RECORDS_WORD],
+      start: start === 0 ? undefined : (start - 1) * LOG_SEGMENT_BYTES,
       isWhole: false,
     };
     view.isWhole = this.#areRecordsWhole(view);

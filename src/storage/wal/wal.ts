@@ -158,8 +158,13 @@ export interface Wal {
   /** The WAL position at which the retained data starts. Earlier records have been truncated and cannot be read. */
   readonly firstPosition: LogPosition;
   /**
+   * Declares that the records appended so far make the segments below `position` unnecessary. The write that holds the
+   * last of those records states the new start, so that recovery can tell a truncation from a deleted file (rule T18).
+   */
+  announceStart(position: LogPosition): void;
+  /**
    * Truncates the WAL: releases all segments that lie entirely below `position`, and returns their number. Their
-   * records can no longer be read.
+   * records can no longer be read. A durable WAL releases only segments below a start whose announcement is durable.
    */
   retire(position: LogPosition): number;
 }

@@ -35,6 +35,7 @@ import {
   PLACE_INCARNATION,
   PLACE_POSITION,
   PLACE_SERIAL,
+  PLACE_START,
   writeRecordHeader,
   writeSubmissionHeader,
 } from './headers.ts';
@@ -65,7 +66,12 @@ const SERIAL = 2;
 const APPENDED = 3;
 /** The index of the entry that holds the WAL position at which the oldest retained segment starts. */
 const FIRST = 4;
-const NUMBERS = 5;
+/** The START field (format.ts) of every submission that reaches the position at ANNOUNCED_AT. */
+const ANNOUNCED = 5;
+const ANNOUNCED_AT = 6;
+/** The position of the first submission that carries the current START field. */
+const STATED_AT = 7;
+const NUMBERS = 8;
 
 /**
  * An offset near the end of a segment. A record that ends at least `reserveBytes` before this offset fits in the
@@ -144,6 +150,7 @@ export class WalWriter implements Wal {
     this.#segment = start.base / LOG_SEGMENT_BYTES;
     this.#numbers[SEGMENT_BASE] = start.base;
     this.#numbers[FIRST] = start.firstBase;
+    this.#place[PLACE_START] = start.firstBase / LOG_SEGMENT_BYTES + 1;
     this.#numbers[DURABLE] = start.base + LOG_BLOCK_BYTES;
     this.#chunk = store.enter(start.base, start.base);
   }
@@ -298,14 +305,18 @@ export class WalWriter implements Wal {
     return this.#numbers[FIRST];
   }
 
-  /**
-   * Releases the segments that lie entirely below `position`, and returns their number. The segment being filled, and
-   * segments that are not yet durable, are always kept.
-   */
+  /** The segment being filled is always kept. */
+  announceStart(position: LogPosition): void {
+    this.#numbers[ANNOUNCED] = Math.min(Math.floor(position / LOG_SEGMENT_BYTES), this.#segment) + 1;
+    this.#numbers[ANNOUNCED_AT] = this.appendedPosition;
+  }
+
   retire(position: LogPosition): number {
-    const limit = position < this.#numbers[DURABLE] ? position : this.#numbers[DURABLE];
+    // After a power cut, recovery would report a segment that was removed before its write was durable.
+    if (this.#numbers[DURABLE] <= this.#numbers[STATED_AT]) return 0;
+    const limit = Math.min(position, (this.#place[PLACE_START] - 1) * LOG_SEGMENT_BYTES);
     let retired = 0;
-    while (this.#numbers[FIRST] + LOG_SEGMENT_BYTES <= limit && this.#numbers[FIRST] < this.#numbers[SEGMENT_BASE]) {
+    while (this.#numbers[FIRST] + LOG_SEGMENT_BYTES <= limit) {
       this.device.retireSegment(this.#numbers[FIRST]);
       this.#numbers[FIRST] += LOG_SEGMENT_BYTES;
       retired += 1;
@@ -411,6 +422,10 @@ export class WalWriter implements Wal {
     place[PLACE_SERIAL] = this.#numbers[SERIAL] + 1;
     place[PLACE_POSITION] = segment * LOG_SEGMENT_BYTES + offset;
     place[PLACE_FLOOR] = this.#numbers[DURABLE];
+    if (this.#numbers[ANNOUNCED] > place[PLACE_START] && place[PLACE_POSITION] + size >= this.#numbers[ANNOUNCED_AT]) {
+      place[PLACE_START] = this.#numbers[ANNOUNCED];
+      this.#numbers[STATED_AT] = place[PLACE_POSITION];
+    }
     if (CONTRACTS) requires(place[PLACE_FLOOR] <= place[PLACE_POSITION], 'durable blocks must never be rewritten');
     writeSubmissionHeader(this.#store.words[chunk], offset >> 2, size, this.#queue.recordsAt(entry), place);
     if (!this.device.submit(chunk, offset, align(size, this.#unitBytes), segment, alone)) return false;

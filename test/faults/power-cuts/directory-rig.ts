@@ -1,7 +1,7 @@
 /**
  * Takes a replica's directory with several logs through repeated power cuts. It runs the production log writer,
  * recovery and directory code on a fake disk that drops, reorders and tears writes that are not durable. The disk may
- * also be corrupted, lost, or replaced by an old copy.
+ * also be corrupted, lose its oldest segment, be lost, or be replaced by an old copy.
  *
  *   each run: open the directory ─▶ recover all logs ─▶ check ─▶ votes, promises and markers in any order ─▶ power cut
  */
@@ -25,6 +25,7 @@ const STEPS_MAX = 40;
 const ROT_CHANCE = 0.04;
 const LOSS_CHANCE = 0.03;
 const OLD_COPY_CHANCE = 0.03;
+const DELETION_CHANCE = 0.1;
 const RETIRE_CHANCE = 0.15;
 /** Each run adds a segment, so a log is truncated when it has this many. */
 const SEGMENTS_MAX = 12;
@@ -47,6 +48,8 @@ export class RuleCounts {
   S14 = 0;
   /** Starts with a different number of workers that recovered every log. */
   S15 = 0;
+  /** Deletions of an oldest segment that were reported as damage. */
+  T18 = 0;
 }
 
 /** The write buffers of the logs. Only one run uses them at a time. */
@@ -84,6 +87,8 @@ export class DirectoryRig {
   #logs: RigLog[] = [];
   #opened: OpenedDirectory | undefined;
   #copy: Copy | undefined;
+  /** The disks that were harmed since the last start. Any other must open without damage. */
+  readonly #harmed = new Map<TestMedium, 'corruption' | 'deletion'>();
 
   constructor(prng: Prng, counts: RuleCounts) {
     this.#prng = prng;
@@ -117,10 +122,21 @@ export class DirectoryRig {
     const isRotten = prng.chance(ROT_CHANCE) && this.#rot(prng.pick(this.#logs));
     this.#cut();
     this.#opened?.release();
-    if (!isRotten && prng.chance(LOSS_CHANCE)) this.#lose();
-    else if (!isRotten && this.#copy !== undefined && prng.chance(OLD_COPY_CHANCE))
+    if (!isRotten && prng.chance(DELETION_CHANCE)) this.#deleteOldest(prng.pick(this.#logs));
+    const isHarmed = this.#harmed.size > 0;
+    if (!isHarmed && prng.chance(LOSS_CHANCE)) this.#lose();
+    else if (!isHarmed && this.#copy !== undefined && prng.chance(OLD_COPY_CHANCE))
       this.#restoreCopy(this.#copy as Copy);
     else this.#open(false);
+  }
+
+  /** Recovery must report the deletion, unless a truncation had already made the segment unnecessary. */
+  #deleteOldest({ medium, writer, groups }: RigLog): void {
+    const [oldest, next] = medium.list();
+    const hasLaterWrite = writer.durablePosition > next && writer.durablePosition % LOG_SEGMENT_BYTES > LOG_BLOCK_BYTES;
+    if (!hasLaterWrite || groups.some(({ isForgetful }) => isForgetful)) return;
+    medium.segments.delete(oldest);
+    this.#harmed.set(medium, 'deletion');
   }
 
   #step({ device, writer, groups }: RigLog): void {
@@ -158,8 +174,10 @@ export class DirectoryRig {
     if (groups.some(({ isForgetful }) => isForgetful)) return;
     const limit = writer.appendedPosition;
     for (const group of groups) group.mark(writer);
-    if (this.#prng.chance(0.3)) return;
-    this.#settle(log);
+    writer.announceStart(limit);
+    if (this.#prng.chance(0.5)) writer.submit(false);
+    if (this.#prng.chance(0.7)) this.#settle(log);
+    // The writer must refuse while the new start is not durable.
     if (writer.retire(limit) === 0) return;
     this.counts.S14 += 1;
     for (const group of groups) group.onRetired();
@@ -176,6 +194,7 @@ export class DirectoryRig {
     this.#settle(log);
     if (writer.writeFloor()) this.#settle(log);
     medium.flip(first + this.#prng.range(0, ENTRY_HEADER_BYTES));
+    this.#harmed.set(medium, 'corruption');
     return true;
   }
 
@@ -244,6 +263,12 @@ export class DirectoryRig {
       hasLostState,
       aheadOffset: this.#prng.chance(0.5) ? LOG_BLOCK_BYTES : LOG_SEGMENT_BYTES,
     });
+    const harm = this.#harmed.get(medium);
+    this.#harmed.delete(medium);
+    if (recovery.damage !== undefined && harm === undefined)
+      this.#violate(`log ${log}: a power cut was reported as damage: ${recovery.damage.reason}`);
+    if (harm === 'deletion' && recovery.damage !== undefined) this.counts.T18 += 1;
+    else if (harm === 'deletion') for (const group of groups) group.onDeleted(records);
     if (recovery.damage !== undefined || hasLostState) {
       this.counts.S12 += 1;
       for (const group of groups) group.forget();

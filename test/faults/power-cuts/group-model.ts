@@ -142,6 +142,12 @@ export class GroupModel {
     for (const slot of this.#answered.keys()) if (slot < this.#truncation) this.#answered.delete(slot);
   }
 
+  /** Notes that a segment was deleted without damage. Only the votes that a recovered marker covers may be gone. */
+  onDeleted(records: readonly Recovered[]): void {
+    const covered = records.findLast(({ kind, group }) => kind === KIND_MARK && group === this.id)?.slot ?? 0;
+    for (const slot of this.#answered.keys()) if (slot < covered) this.#answered.delete(slot);
+  }
+
   /** Notes that the log lost some or all of its records. */
   forget(): void {
     this.isForgetful = true;

@@ -32,8 +32,6 @@ const WRITERS = 8;
 /** Per node. With many more, this process can fall seconds behind on a busy host, and its own requests then time out. */
 const READERS = 4;
 const TIMEOUT_MS = 5000;
-/** A node of 0.9 is ready before it has caught up, so its first reads can wait for seconds. */
-const READ_TIMEOUT_MS = 30_000;
 const LOOK_MS = 50;
 const START_MS_MAX = 120_000;
 /** How long the load runs before the first restart and after each one. */
@@ -242,7 +240,7 @@ class Load {
 }
 
 async function missingAt(url: URL, keys: readonly string[], mark: Uint8Array): Promise<string[]> {
-  const client = new HttpClient({ urls: [url], timeoutMs: READ_TIMEOUT_MS, tls: {}, connections: READERS });
+  const client = new HttpClient({ urls: [url], timeoutMs: TIMEOUT_MS, tls: {}, connections: READERS });
   const missing: string[] = [];
   let next = 0;
   const read = async (): Promise<void> => {

@@ -1,7 +1,8 @@
 /** One process of round-trip-main.ts. It prints any warning about damage, which a repair by the peers would hide. */
-import { equal } from 'node:assert';
-import { writeSync } from 'node:fs';
+import { equal, ok } from 'node:assert';
+import { readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import type * as Synod from '../../../src/index.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { LOTS, writeAuctions } from './stored-refusals.ts';
@@ -21,6 +22,7 @@ export interface Visit {
 
 /** So many values of this size fill more than a segment. */
 const [LARGE_VALUES, LARGE_BYTES] = [40, 500_000];
+const TRUNCATION_ROUNDS_MAX = 500;
 
 const { entry, folder, kind, ports, shards, number, ending } = JSON.parse(process.argv[2]) as Visit;
 const { kv, openCluster, openNode } = (await import(entry)) as typeof Synod;
@@ -64,9 +66,39 @@ for (const handle of handles) {
 
 const [handle] = handles;
 const putLarge = (): Promise<number> => kv(handle).put('large', 'x'.repeat(LARGE_BYTES));
+const logs = ports.map((_, index) =>
+  join(folder, kind === 'cluster' ? `data/replica-${index}` : `${index + 1}`, 'log-0'),
+);
+const oldestIn = (log: string): string =>
+  readdirSync(log)
+    .filter((name) => name.endsWith('.seg'))
+    .sort()[0];
+
+/** Fills a segment, and takes snapshots until every replica has removed its oldest one. */
+async function truncateLogs(): Promise<void> {
+  const before = logs.map(oldestIn);
+  for (let count = 0; count < LARGE_VALUES; count++) await putLarge();
+  for (let round = 0; logs.some((log, index) => oldestIn(log) === before[index]); round++) {
+    ok(round < TRUNCATION_ROUNDS_MAX, 'the logs were not truncated');
+    await takeSnapshots();
+    await delay(20);
+  }
+}
+
+/** A shard takes a new snapshot only after a write. */
+async function takeSnapshots(): Promise<void> {
+  for (let shard = 0, key = 0; shard < shards; key++) {
+    if (handle.shardOf(`${key}`) !== shard) continue;
+    await kv(handle).put(`${key}`, '');
+    for (const one of handles) await one.snapshot(shard);
+    shard += 1;
+  }
+}
+
 for (const lot of LOTS) await kv(handle).put(`${lot}/${number}`, `${number}`);
-for (let shard = 0; shard < shards; shard++) await handle.snapshot(shard);
-if (ending === 'kill') for (let count = 0; count < LARGE_VALUES; count++) await putLarge();
+await takeSnapshots();
+if (ending === 'kill') await truncateLogs();
+// Only the log has these writes.
 for (const lot of LOTS) await handle.propose(lot, number + 1);
 writeSync(1, 'written\n');
 if (ending === 'kill') {

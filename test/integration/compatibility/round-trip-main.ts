@@ -1,23 +1,34 @@
 /**
  * `npm run verify -- round-trip --from PATH` takes data directories from the release that is built in PATH to this build,
- * back, and forward again. Each process checks all earlier writes, adds its own, and closes or is killed under load.
+ * back, and forward again. Each process checks all earlier writes, adds its own, and takes snapshots. It then closes, or
+ * truncates its logs and is killed under load. `--trip kills` or `--trip resharding` runs only one of the two trips.
  */
 import { deepEqual, equal } from 'node:assert';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, extname, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { freePorts } from '../../support/node-process.ts';
 import type { Visit } from './round-trip-child.ts';
 
-const { values } = parseArgs({ options: { from: { type: 'string', default: '../synod-before' } } });
+const { values } = parseArgs({
+  options: { from: { type: 'string', default: '../synod-before' }, trip: { type: 'string' } },
+});
 const CHILD = fileURLToPath(new URL('./round-trip-child.js', import.meta.url));
 const EARLIER = pathToFileURL(resolve(values.from, 'dist/src/index.js')).href;
 const PRESENT = new URL('../../../src/index.js', import.meta.url).href;
-/** The release, the shard count and the ending of each process. Each release reshards what the other has written. */
-const VISITS = [
+/** The release, the shard count and the ending of each process. The last one checks the writes of the last kill. */
+const KILLS = [
+  [EARLIER, 2, 'kill'],
+  [PRESENT, 2, 'kill'],
+  [EARLIER, 2, 'kill'],
+  [PRESENT, 2, 'kill'],
+  [PRESENT, 2, 'close'],
+] as const;
+/** Each release reshards what the other has written. */
+const RESHARDING = [
   [EARLIER, 2, 'close'],
   [EARLIER, 2, 'kill'],
   [PRESENT, 2, 'close'],
@@ -29,20 +40,39 @@ const VISITS = [
   [PRESENT, 2, 'close'],
 ] as const;
 
-for (const kind of ['cluster', 'nodes'] as const) {
-  for (const replicas of [1, 3]) {
-    const folder = mkdtempSync(join(tmpdir(), 'synod-round-trip-'));
-    const ports = await freePorts(replicas);
-    for (const [number, [entry, shards, ending]] of VISITS.entries()) {
-      const visit: Visit = { entry, folder, kind, ports, shards, number, ending };
-      const { status, signal, stdout, stderr } = spawnSync(process.execPath, [CHILD, JSON.stringify(visit)], {
-        encoding: 'utf8',
-      });
-      const where = `${JSON.stringify(visit)}\n${stdout}${stderr}`;
-      deepEqual([status, signal], ending === 'kill' ? [null, 'SIGKILL'] : [0, null], where);
-      equal(stdout, 'written\n', where);
+const TRIPS = Object.entries({ kills: KILLS, resharding: RESHARDING }).filter(
+  ([name]) => name === (values.trip ?? name),
+);
+if (TRIPS.length === 0) throw new Error(`Invalid --trip: expected kills or resharding, got '${values.trip}'.`);
+
+function runVisit(visit: Visit): void {
+  const { entry, folder, ending } = visit;
+  const { status, signal, stdout, stderr } = spawnSync(process.execPath, [CHILD, JSON.stringify(visit)], {
+    encoding: 'utf8',
+  });
+  const where = `${JSON.stringify(visit)}\n${stdout}${stderr}`;
+  deepEqual([status, signal], ending === 'kill' ? [null, 'SIGKILL'] : [0, null], where);
+  equal(stdout, 'written\n', where);
+  const files = (readdirSync(folder, { recursive: true }) as string[]).map((path) => basename(path));
+  const count = (suffix: string): number => files.filter((name) => extname(name) === suffix).length;
+  if (entry === PRESENT) equal(count('.snap'), 0, where);
+  const oldest = Math.min(...files.filter((name) => extname(name) === '.seg').map((name) => Number.parseInt(name, 16)));
+  console.log(
+    `  ${entry === PRESENT ? 'this build' : 'the earlier build'}, ${ending}: the oldest segment is ${oldest}; ` +
+      `${count('.snap')} .snap and ${count('.snapshot')} .snapshot files`,
+  );
+}
+
+for (const [name, visits] of TRIPS) {
+  for (const kind of ['cluster', 'nodes'] as const) {
+    for (const replicas of [1, 3]) {
+      const folder = mkdtempSync(join(tmpdir(), 'synod-round-trip-'));
+      const ports = await freePorts(replicas);
+      console.log(`${name}: ${kind}, replicas: ${replicas}`);
+      for (const [number, [entry, shards, ending]] of visits.entries())
+        runVisit({ entry, folder, kind, ports, shards, number, ending });
+      rmSync(folder, { recursive: true });
+      console.log(`  ${visits.length} starts had every acknowledged write, and none reported damage`);
     }
-    rmSync(folder, { recursive: true });
-    console.log(`${kind}, ${replicas} replicas: ${VISITS.length} starts had every acknowledged write`);
   }
 }

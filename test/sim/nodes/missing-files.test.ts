@@ -2,7 +2,7 @@
  * Deletes, empties, shortens and damages each file of a directory in turn, at one replica and at all of them. Every start
  * must then have all acknowledged data, or be refused with the file or shard and a remedy, also when it is repeated.
  *
- * Short effort deletes the newest segment and snapshot, and takes a sample of the other cases.
+ * Short effort deletes the oldest and newest segments and the newest snapshot, and takes a sample of the other cases.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -28,7 +28,10 @@ class ClusterHost extends Host {
   protected override async open(): Promise<Node> {
     const { transport: _transport, ...settings } = this.around.settings;
     const { shards, reshard } = this.commandLine;
-    const warn = (_fields: object, text: string): void => this.around.trace(`  ${text}`);
+    const warn = (_fields: object, text: string): void => {
+      this.around.trace(`  ${text}`);
+      this.onLog?.(text);
+    };
     const logger = { debug: () => {}, info: () => {}, warn, error: warn };
     const cluster: Cluster = await openCluster({
       ...settings,
@@ -49,6 +52,8 @@ class Deployment {
   readonly #written: string[] = [];
   /** What the hosts have logged since the last mishap. */
   #log = '';
+  /** Why starts have failed since the last mishap. */
+  #refusals = '';
 
   constructor(operator: Operator, kind: string, replicas: number) {
     const members = seedsFrom(1, replicas);
@@ -157,6 +162,7 @@ class Deployment {
     const serves = await this.#serves(6000);
     const failures = hosts.flatMap(({ failure }) => failure ?? []);
     for (const { code, message } of failures) {
+      this.#refusals += `${message}\n`;
       assert.match(code, REFUSALS, message);
       assert.match(message, /\/data\b|shard \d/i);
       assert.match(message, /restore|lost disk/i);
@@ -167,8 +173,13 @@ class Deployment {
     return serves;
   }
 
+  get hasReportedDamage(): boolean {
+    return /is damaged|are missing/.test(this.#log + this.#refusals);
+  }
+
   inflict(path: string, mishap: Mishap, isEverywhere: boolean): void {
     this.#log = '';
+    this.#refusals = '';
     const paths = new Set(
       (isEverywhere ? [0, 1, 2] : [0]).map((replica) => path.replace('replica-0', `replica-${replica}`)),
     );
@@ -189,20 +200,23 @@ async function tryEachFile(
   const copies = hosts.map((host) => host.copy());
   const files = filesBelow(hosts[0].disk, DIRECTORY).filter((path) => !/replica-[12]/.test(path));
   assert.ok(await deployment.check(), 'the intact directory serves');
-  const newest = ['.seg', '.snapshot'].map((ending) => files.findLast((path) => path.endsWith(ending)));
+  const oldest = files.find((path) => path.endsWith('.seg'));
+  const ends = [oldest, ...['.seg', '.snapshot'].map((ending) => files.findLast((path) => path.endsWith(ending)))];
   const scopes = replicas === 1 ? [false] : [false, true];
   const cases = files.flatMap((path) =>
     MISHAPS.flatMap((mishap) => scopes.map((isEverywhere) => ({ path, mishap, isEverywhere }))),
   );
   for (const [index, { path, mishap, isEverywhere }] of cases.entries()) {
     const isData = /\.(seg|snapshot)$/.test(path);
-    if (index % STRIDE !== 0 && !(mishap === 'deleted' && newest.includes(path))) continue;
+    if (index % STRIDE !== 0 && !(mishap === 'deleted' && ends.includes(path))) continue;
     for (const [at, host] of hosts.entries()) host.putBack(copies[at], true);
     const what = `${path} is ${mishap}${isEverywhere ? ' at every replica' : ''}`;
     operator.around.trace(`== ${what}`);
     deployment.inflict(path, mishap, isEverywhere);
     try {
       const serves = (await deployment.check()) || (await deployment.check());
+      if (path === oldest && mishap === 'deleted' && (ending === 'close' || ending === 'kill'))
+        assert.ok(deployment.hasReportedDamage, 'the deletion is noticed');
       if (isData && replicas > 2 && !isEverywhere && (ending === 'close' || ending === 'kill'))
         assert.ok(serves, 'the other replicas supply the data');
     } catch (error) {

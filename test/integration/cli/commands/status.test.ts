@@ -28,7 +28,7 @@ const run = (...args: string[]): Promise<CliResult> => runCli(['status', ...args
 test('status prints a table, JSON or metrics', async () => {
   const { stdout } = await run();
   assert.match(stdout, /^Serving\. Every shard has a leader/);
-  assert.match(stdout, /^node 2 · 1 shards/m);
+  assert.match(stdout, /^node 2 · 1 shard ·/m);
   assert.equal(JSON.parse((await run('--json')).stdout), JSON.parse(JSON.stringify(READY)));
   assert.match((await run('--metrics')).stdout, /^synod_fake 1$/m);
 });

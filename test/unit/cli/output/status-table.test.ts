@@ -21,7 +21,7 @@ test('a node shows its own part of each shard, its workers and its links', () =>
   assert.is(
     text,
     [
-      'node 3 · 1 shards · durability auto',
+      'node 3 · 1 shard · durability auto',
       '',
       'shard  leader  replica  role    chosen  applied  commands',
       '0      3       here     leader  12      11       100',
@@ -42,7 +42,7 @@ test('a cluster shows every replica, and why one stopped', () => {
     { replica: 1, ...STATE, role: 'stopped', error: 7 },
   ];
   const lines = statusTable({ shards: [{ shard: 0, leader: 0, error: undefined, replicas }] }).split('\n');
-  assert.is(lines[0], 'cluster in one process · 1 shards · durability ?');
+  assert.is(lines[0], 'cluster in one process · 1 shard · durability ?');
   assert.match(lines[3] as string, /^0 +0 +0 +leader/);
   assert.match(lines[4] as string, /^0 +0 +1 +stopped .* 7$/);
 });

@@ -39,23 +39,25 @@ function group(oldest: number): Group {
 
 function make(...groups: Group[]) {
   const retired: number[] = [];
+  const announced: number[][] = [];
   const active: number[] = [];
   const log = {
     appendedPosition: 10 * LOG_SEGMENT_BYTES,
     firstPosition: 0,
+    announceStart: (position: number) => announced.push([position, ...groups.map(({ marks }) => marks)]),
     retire: (position: number) => retired.push(position),
   };
   const drivers = groups.map((one, groupId) => Object.assign(one, { groupId })) as unknown as GroupDriver[];
   const truncator = new WalTruncator(log as unknown as Wal, drivers, (id) => active.push(id));
   const work = (): number => truncator.work(drivers.map((driver) => ({ driver })));
-  return { retired, active, truncator, work };
+  return { retired, announced, active, truncator, work };
 }
 
 const test = suite('replica/worker/wal-truncator');
 
 test('S14: the hard state of every group is rewritten and durable before a segment is removed', () => {
   const groups = [group(3 * LOG_SEGMENT_BYTES), group(5 * LOG_SEGMENT_BYTES)] as const;
-  const { retired, active, work } = make(...groups);
+  const { retired, announced, active, work } = make(...groups);
   assert.is(work(), 0, 'nothing moved');
   groups[0].replica.state.truncationPoint = 7;
   assert.is(work(), 1);
@@ -63,6 +65,7 @@ test('S14: the hard state of every group is rewritten and durable before a segme
     groups.map(({ marks }) => marks),
     [1, 1],
   );
+  assert.equal(announced, [[3 * LOG_SEGMENT_BYTES, 1, 1]], 'the start follows the last mark');
   assert.equal(active, [0, 1], 'somebody has to see that it becomes durable');
   groups[1].durableSequence = 1;
   assert.is(work(), 0);

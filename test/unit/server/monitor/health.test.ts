@@ -76,7 +76,7 @@ test('a cluster without a majority is not serving, and down, full, failed or rej
 
 test('shards without a leader are reported at startup, during elections, and when no shard has one', () => {
   assert.is(assessHealth(cluster({ leaderless: 4, isStarting: true })).title, 'Starting');
-  assert.match(assessHealth(cluster({ leaderless: 1 })).text, /1 of 4 shards are electing a leader/);
+  assert.match(assessHealth(cluster({ leaderless: 1 })).text, /1 of 4 shards is electing a leader/);
   assert.is(assessHealth(cluster({ leaderless: 4 })).level, 'bad');
 });
 
@@ -229,6 +229,28 @@ test('a single node with a full or failed disk is not told to wait for another n
   const textOf = (log: MemberOverview['log']) => assessHealth(cluster({ nodes: [member(1, { log })] })).text;
   assert.match(textOf('full'), /^Writes are blocked until disk space is freed\./);
   assert.match(textOf('failed'), /^Writes are blocked until the disk works again/);
+});
+
+test('without a majority, the summary promises that nothing is lost only if every running voter votes', () => {
+  const textOf = (first: Partial<MemberOverview>) => assessHealth(cluster({}, first, { state: 'down' })).text;
+  assert.match(textOf({ state: 'down' }), /Stale reads still work, and no acknowledged write is lost\.$/);
+  assert.match(textOf({ votes: false }), /Stale reads still work\.$/);
+  assert.match(textOf({ votes: false, hasLostRecords: true }), /^The log of node 1 has lost records\..*may be lost/);
+});
+
+test('a loss of records is named while the others serve, and while it blocks a start', () => {
+  const lost = { votes: false, hasLostRecords: true };
+  assert.match(assessHealth(cluster({}, lost)).text, /^The log of node 1 has lost records\. It will vote again/);
+  assert.is(assessHealth(cluster({ isStarting: true, leaderless: 4 }, lost, lost)).title, 'Not serving');
+});
+
+test('one shard and one node are not called shards and nodes', () => {
+  const alone = { nodes: [member(1)], shards: 1, leaderless: 1 };
+  assert.is(assessHealth(cluster(alone)).text, 'No shard has a leader, although the node votes.');
+  assert.is(
+    assessHealth(cluster({ ...alone, isStarting: true })).text,
+    'The shard has no leader yet, so commands wait.',
+  );
 });
 
 test.run();

@@ -115,9 +115,11 @@ test('obsolete segments may be corrupt, and are truncated with all earlier ones'
   rotten.flip(LOG_SEGMENT_BYTES + 1);
   assert.is(recover(rotten).report.damage, undefined);
   assert.is(recover(rotten).records.at(-1)?.slot, 9);
-  fixture.medium.segments.delete(0);
+  second.log.announceStart(LOG_SEGMENT_BYTES);
+  appendDurably(second, 10, 'last');
+  assert.is(second.log.retire(LOG_SEGMENT_BYTES), 1);
   assert.is(recover(fixture.medium).report.damage, undefined);
-  assert.equal(slotsOf(recover(fixture.medium).records), [9]);
+  assert.equal(slotsOf(recover(fixture.medium).records), [9, 10]);
 });
 
 test('a segment with an older generation that follows a newer one is not part of the log', () => {

@@ -343,8 +343,10 @@ test('a log whose first segments were truncated away is read from its oldest seg
   const fixture = open(new TestMedium());
   let slot = 0;
   while (fixture.log.appendedPosition < 2 * LOG_SEGMENT_BYTES + 2 ** 21) appendDurably(fixture, slot++, LARGEST);
+  fixture.log.announceStart(LOG_SEGMENT_BYTES);
+  appendDurably(fixture, slot, 'last');
   const all = recover(fixture.medium).records;
-  fixture.medium.segments.delete(0);
+  assert.is(fixture.log.retire(LOG_SEGMENT_BYTES), 1);
   const { records, report } = recover(fixture.medium);
   assert.is(report.damage, undefined);
   assert.equal(
