@@ -12,6 +12,12 @@ const SLOWEST_SHOWN = 10;
 /** The CPU seconds as they are written, or '-' if the file was not measured at that effort. */
 type Row = Record<Effort, string>;
 
+/** One of `count` parts of a run. The first has the number 1. */
+export interface Part {
+  number: number;
+  count: number;
+}
+
 export class CpuTable {
   readonly #folder: string;
   readonly #scope: Scope;
@@ -34,11 +40,21 @@ export class CpuTable {
   }
 
   /** Orders the batches so that no slow one starts last, while the other CPUs have nothing left to do. */
-  slowestFirst(batches: readonly string[][]): string[][] {
-    return batches
-      .map((files) => ({ files, seconds: files.reduce((sum, file) => sum + this.#estimate(file), 0) }))
-      .sort((a, b) => b.seconds - a.seconds)
-      .map(({ files }) => files);
+  #slowestFirst(batches: readonly string[][]): string[][] {
+    return batches.toSorted((a, b) => this.#total(b) - this.#total(a));
+  }
+
+  /**
+   * Returns the batches of one part, slowest first. Each batch goes to the part that has the least work so far. The
+   * result depends only on the batches and the table, so the hosts that run the parts agree on it.
+   */
+  select(batches: readonly string[][], { number, count }: Part): string[][] {
+    const loads = new Array<number>(Math.min(count, batches.length)).fill(0);
+    return this.#slowestFirst(batches).filter((files) => {
+      const lightest = loads.indexOf(Math.min(...loads));
+      loads[lightest] += this.#total(files);
+      return lightest === number - 1;
+    });
   }
 
   /** Writes the table with these measurements. It keeps the others, unless their files are gone. */
@@ -52,6 +68,10 @@ export class CpuTable {
       .filter(([source]) => existsSync(join(this.#folder, source)))
       .map(([source, { short, long }]) => `${source}\t${short}\t${long}\n`);
     writeFileSync(join(this.#folder, NAME), `${HEADER}\n${lines.sort().join('')}`);
+  }
+
+  #total(files: readonly string[]): number {
+    return files.reduce((sum, file) => sum + this.#estimate(file), 0);
   }
 
   #estimate(file: string): number {

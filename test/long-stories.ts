@@ -72,7 +72,7 @@ export const LONG_STORIES = paths({
   ],
 });
 
-/** Long files that do not fit into the CPU budget of `.ci/run`. Only `.ci/release` runs them. */
+/** Long files that do not fit into the CPU budget of `.ci/run` on one host. Its parts and `.ci/release` run them. */
 export const NOT_IN_CI = paths({
   'faults/resharding': ['crashes'],
   'integration/backup': ['moving'],
@@ -96,7 +96,6 @@ export const NOT_IN_CI = paths({
     'stalled-disk.long',
     'volatile-log.long',
   ],
-  'integration/examples': ['tutorial'],
   'integration/host': ['host-limits', 'memory-budget', 'package'],
   'integration/machines': [
     'blocking-machine.long',

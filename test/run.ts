@@ -14,7 +14,7 @@ import { dirname, join, resolve, sep } from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { childEnvironment, childFlags } from './child-settings.ts';
-import { CpuTable, summarizeCpu } from './cpu-table.ts';
+import { CpuTable, type Part, summarizeCpu } from './cpu-table.ts';
 import { EVENTS_FD, type RunEvent } from './run-files.ts';
 import { effortOf, hasSlowSuffix, isInScope, isLong, type Scope } from './scopes.ts';
 
@@ -38,6 +38,7 @@ interface Options {
   scope: Scope;
   /** Leaves out the quick files, which an earlier run has covered. */
   skipsQuick: boolean;
+  part: Part;
   /** Writes the CPU time of each file that passed to the committed table. */
   record: boolean;
   /** The number of parallel processes. */
@@ -72,7 +73,8 @@ async function main(): Promise<void> {
     console.log(`no test file under ${options.root} matches ${JSON.stringify(options.filters)}`);
     totals.failed++;
   }
-  const batches = table.slowestFirst(batchesOf(files, options));
+  const batches = table.select(batchesOf(files, options), options.part);
+  if (files.length > 0 && batches.length === 0) console.log('this part has no test file: use fewer parts');
   const isAlone = options.jobs === 1 || batches.length === 1;
   const work = async (): Promise<void> => {
     for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
@@ -81,7 +83,7 @@ async function main(): Promise<void> {
     }
   };
   await Promise.all(Array.from({ length: options.jobs }, work));
-  if (files.length > SUMMARY_FILES_MIN) console.log(summarizeCpu(totals.cpuSeconds));
+  if (totals.cpuSeconds.size > SUMMARY_FILES_MIN) console.log(summarizeCpu(totals.cpuSeconds));
   if (options.record) table.record([...totals.cpuSeconds].filter(([file]) => !totals.failing.has(file)));
   showLeftOut(options, table, files.length);
   process.stdout.write(Buffer.concat(totals.failureOutput));
@@ -106,6 +108,7 @@ function parseArguments(args: string[]): Options {
     filters: [],
     scope: 'short',
     skipsQuick: false,
+    part: { number: 1, count: 1 },
     record: false,
     // There are more jobs than CPUs, because many tests wait for disks or other processes.
     jobs: availableParallelism() + 2,
@@ -114,21 +117,29 @@ function parseArguments(args: string[]): Options {
     if (arg.startsWith('--root=')) options.root = resolve(arg.slice('--root='.length));
     else if (arg.startsWith('--suite-ms=')) options.suiteMs = Number(arg.slice('--suite-ms='.length));
     else if (/^--jobs=[1-9]\d*$/.test(arg)) options.jobs = Number(arg.slice('--jobs='.length));
+    else if (arg.startsWith('--part=')) options.part = parsePart(arg.slice('--part='.length));
     else if (arg === '--record') options.record = true;
     else if (arg === '--skip-quick') options.skipsQuick = true;
     else if (arg === '--quick') options.scope = 'quick';
     else if (arg === '--short') options.scope = 'short';
     else if (arg === '--ci') options.scope = 'ci';
+    else if (arg === '--ci-full') options.scope = 'ci-full';
     else if (arg === '--long') options.scope = 'long';
     else if (arg === '--all') options.scope = 'all';
     else if (arg === '--release') options.scope = 'release';
     else if (arg.startsWith('--'))
       throw new Error(
-        `unknown flag ${arg}: use --quick, --short, --ci, --long, --all, --release, --skip-quick, --record, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`,
+        `unknown flag ${arg}: use --quick, --short, --ci, --ci-full, --long, --all, --release, --skip-quick, --part=I/N, --record, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`,
       );
     else options.filters.push(arg);
   }
   return options;
+}
+
+function parsePart(text: string): Part {
+  const [, number, count] = (/^(\d+)\/(\d+)$/.exec(text) ?? []).map(Number);
+  if (number >= 1 && number <= count) return { number, count };
+  throw new Error(`invalid --part: expected I/N with I from 1 to N, such as 2/4, got '${text}'`);
 }
 
 /** Returns the selected files as paths below the root. */

@@ -7,11 +7,12 @@ import { LONG_IN_CI, LONG_STORIES, NOT_IN_CI } from './long-stories.ts';
  * | `quick`   | the short files that cost little (isQuick)  | short                        |
  * | `short`   | the short files                             | short                        |
  * | `ci`      | the short and long files, but no NOT_IN_CI  | short, or long in LONG_IN_CI |
+ * | `ci-full` | the short and long files                    | as in `ci`                   |
  * | `long`    | the long files, and those that use `effort` | long                         |
  * | `all`     | the short and long files                    | long                         |
  * | `release` | the `*.release.test.ts` files               | long                         |
  */
-export type Scope = 'quick' | 'short' | 'ci' | 'long' | 'all' | 'release';
+export type Scope = 'quick' | 'short' | 'ci' | 'ci-full' | 'long' | 'all' | 'release';
 export type Effort = 'short' | 'long';
 
 /** The files below this cost take less than two minutes together on two cores. */
@@ -39,6 +40,6 @@ export function isInScope(path: string, scope: Scope): boolean {
 }
 
 export function effortOf(path: string, scope: Scope): Effort {
-  if (scope === 'ci') return LONG_IN_CI.includes(path) ? 'long' : 'short';
+  if (scope === 'ci' || scope === 'ci-full') return LONG_IN_CI.includes(path) ? 'long' : 'short';
   return scope === 'quick' || scope === 'short' ? 'short' : 'long';
 }

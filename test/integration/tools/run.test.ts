@@ -108,6 +108,22 @@ test('--quick runs the cheap and the new short files, and --ci --skip-quick runs
   assert.equal(ran('--ci', '--skip-quick')?.sort(), others.sort());
 });
 
+test('the parts of a run have each file once, and are balanced by the table', ({ root }) => {
+  const built = join(root, 'dist', 'test');
+  const costs = Object.entries({ a: 3, b: 3, c: 9, d: 2 });
+  const fixtures = Object.fromEntries([
+    ...costs.map(([name]) => [`${name}.test.js`, PASSING]),
+    ...costs.map(([name]) => [`../../test/${name}.test.ts`, '']),
+    ['../../test/cpu-seconds.tsv', `file\n${costs.map(([name, cost]) => `${name}.test.ts\t${cost}\t-\n`).join('')}`],
+  ]);
+  const ran = (part: string) => run(built, fixtures, '--jobs=1', `--part=${part}`).output.match(/\w(?=\.test\.js)/g);
+  assert.equal([ran('1/2'), ran('2/2')], [['c'], ['a', 'b', 'd']]);
+  const empty = run(built, {}, '--part=5/5');
+  assert.match(`${empty.status} ${empty.output}`, /^1 this part has no test file/);
+  for (const part of ['0/2', '3/2', '2'])
+    assert.match(run(built, {}, `--part=${part}`).output, `such as 2/4, got '${part}'`);
+});
+
 test('a compiled test whose source was deleted does not run', ({ root }) => {
   const fixtures = { 'dist/test/gone.test.js': PASSING, 'dist/test/here.test.js': PASSING, 'test/here.test.ts': '' };
   assert.is(run(root, fixtures).last, '1 passed, 0 failed');
@@ -138,6 +154,14 @@ test('--ci leaves out the listed long files, and gives long effort only to the l
     ...Object.fromEntries(LONG_IN_CI.map((path) => [path, expects('long')])),
   };
   assert.is(run(root, fixtures, '--ci').last, `${2 + LONG_IN_CI.length} passed, 0 failed`);
+});
+
+test('--ci-full adds the files that --ci leaves out, with short effort', ({ root }) => {
+  const fixtures = {
+    [NOT_IN_CI[0]]: `if (process.env.TEST_EFFORT) throw 1;\n${PASSING}`,
+    'own.release.test.js': 'throw 1',
+  };
+  assert.is(run(root, fixtures, '--ci-full').last, '1 passed, 0 failed');
 });
 
 test('a folder selects only its files of the scope', ({ root }) => {
