@@ -74,7 +74,7 @@ if (!hasContent(hashFile, hash)) {
   await bundle([...ENTRIES.filter((entry) => entry !== COMMAND), ...MACHINES]);
   // The CLI is bundled separately, because its lazy imports would split the other entry points into many chunks.
   await bundle([COMMAND]);
-  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const { dependencies = {} } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   writeFileSync(join(joined, TRACED), tracedSource(Object.keys(dependencies)));
   writeFileSync(hashFile, hash);
 }
