@@ -93,6 +93,8 @@ export interface IndexesOverview {
   isBuilding: boolean;
   isFull: boolean;
   progress: number;
+  /** The names of the indexes that leave values out. It is omitted if there are none. */
+  incomplete?: string[];
 }
 
 export interface Problem {

@@ -78,6 +78,8 @@ export interface IndexesStatus {
   bytes: number;
   /** How often a value was left out since the worker started, because it was unreadable or `by` failed. */
   failures: number;
+  /** The names of the indexes that now leave a value out. It is omitted if there are none. */
+  incomplete?: string[];
 }
 
 /** The read grants of one shard at one node. */

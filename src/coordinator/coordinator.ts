@@ -36,6 +36,7 @@ import { type MachineDeployment, snapshotBeforeClose } from './rollout/machine-d
 import { MachineRollout } from './rollout/machine-rollout.ts';
 import { describeCluster, type StatusParts } from './status.ts';
 import { WorkerCrashes } from './worker-crashes.ts';
+import type { IndexReports } from './workers/index-reports.ts';
 import { Allocations, type Inspection, Inspections } from './workers/inspections.ts';
 import type { SharedMemory } from './workers/shared-memory.ts';
 import type { SnapshotPublisher } from './workers/snapshot-publisher.ts';
@@ -55,6 +56,7 @@ export interface CoordinatorParts {
   /** Creates the workers of this process without starting them. */
   makeWorkers(coordinator: Coordinator): Supervisor;
   publisher?: SnapshotPublisher;
+  indexes?: IndexReports;
   clusterId: number;
   machine?: MachineDeployment | undefined;
   /** Holds the integer last passed to `setVotePayload`, which restarted workers receive in their startup data. */
@@ -280,6 +282,8 @@ export class Coordinator implements DispatcherHost, PeersHost {
     else if (message.kind === 'rules') this.rollout?.onRules(message.groupId, message.level);
     else if (message.kind === 'stateHash') this.rollout?.states.onLocal(slot.replica, message);
     else if (message.kind === 'warning') this.reporter.warn(message.message);
+    else if (message.kind === 'info') this.reporter.info({}, message.message);
+    else if (message.kind === 'indexes') this.parts.indexes?.note(slot.replica, message);
     else if (message.kind === 'progress') this.#onProgress(slot, message);
     else if (message.kind === 'deviates') this.#onDivergence(message);
     else if (message.kind === 'allocation') this.#allocations.settle(slot, message);
@@ -358,6 +362,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
       slots: workers.slots,
       states: rollout?.states,
       overload: this.overload,
+      indexes: this.parts.indexes,
     };
   }
 

@@ -59,12 +59,14 @@ export function openWorkers(
     sharedThread,
     runsWorkers,
     publisher,
+    indexes: factory.indexes,
     images: (replica, group) => openSnapshotReader(factory, replica, group),
     release: async () => {
       factory.end();
       // Finish the pending snapshot files before unlocking the data directory. Otherwise a file could be renamed after
       // another process has opened the directory.
       await publisher.close();
+      await factory.indexes.close();
       closeLogsWithThread(factory, binding, false);
       release(memory.logEnds());
     },

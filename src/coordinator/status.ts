@@ -31,6 +31,7 @@ import { readLinkStatus } from '../transport/link-status.ts';
 import type { Router } from './calls/router.ts';
 import type { OverloadReport } from './overload-report.ts';
 import type { StateComparison } from './rollout/machine-state-comparison.ts';
+import type { IndexReports } from './workers/index-reports.ts';
 import type { WorkerSlot } from './workers/supervisor.ts';
 import { logsOfWorker, preferredMember, type Topology } from './workers/topology.ts';
 
@@ -44,6 +45,7 @@ export interface StatusParts {
   slots: readonly WorkerSlot[];
   states?: Pick<StateComparison, 'describe'> | undefined;
   overload?: Pick<OverloadReport, 'refusedCalls'>;
+  indexes?: Pick<IndexReports, 'incomplete'> | undefined;
 }
 
 export function describeCluster(parts: StatusParts, shards: number): ClusterStatus {
@@ -59,7 +61,7 @@ export function describeCluster(parts: StatusParts, shards: number): ClusterStat
       ...mismatchesOf(parts, shard),
       refusal: router.describeRefusal(shard),
       refusedCalls: parts.overload?.refusedCalls(shard) ?? 0,
-      replicas: topology.hosted.map((replica) => describeReplica(router.statusOf(shard, replica), replica)),
+      replicas: topology.hosted.map((replica) => describeReplica(parts, shard, replica)),
     })),
     workers: describeWorkers(parts),
   };
@@ -78,7 +80,7 @@ export function describeNode(
     listen,
     memory: describeMemory(router),
     shards: Array.from({ length: shards }, (_, shard) => {
-      const { replica: _replica, error: _error, ...status } = describeReplica(router.statusOf(shard, 0), 0);
+      const { replica: _replica, error: _error, ...status } = describeReplica(parts, shard, 0);
       return {
         shard,
         leader: nodeIds[router.leaderOf(shard)] ?? 0,
@@ -123,8 +125,10 @@ function describeWorkers({ topology, router, slots }: StatusParts): WorkerStatus
   });
 }
 
-function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
+function describeReplica(parts: StatusParts, shard: number, replica: number): ReplicaStatus {
+  const status = parts.router.statusOf(shard, replica);
   const { indexes } = status;
+  const incomplete = [...(parts.indexes?.incomplete(replica, shard) ?? [])];
   return {
     replica,
     role: ROLES[status.role] ?? 'starting',
@@ -140,7 +144,7 @@ function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
     stateBytes: status.storeBytes,
     snapshot: describeSnapshot(status),
     ...describeMessages(status),
-    ...(indexes !== undefined && { indexes }),
+    ...(indexes !== undefined && { indexes: { ...indexes, ...(incomplete.length > 0 && { incomplete }) } }),
     ...(status.marks !== undefined && { readGrants: status.marks.figures }),
   };
 }

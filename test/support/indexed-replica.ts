@@ -27,7 +27,7 @@ export type Row = [storedKey: string, value: unknown];
 
 export const times = <Item>(length: number, make: (i: number) => Item): Item[] =>
   Array.from({ length }, (_, i) => make(i));
-const forKv = (payload: Uint8Array): Uint8Array => Buffer.concat([sidecarPrefix(), payload]);
+export const forKv = (payload: Uint8Array): Uint8Array => Buffer.concat([sidecarPrefix(), payload]);
 export const kvCommand = (...items: Item[]): Uint8Array => forKv(encodeAtomic([], items));
 
 /** A command is a list of writes, and is refused at the name 'refuse'. A migration makes each `v` its version. */

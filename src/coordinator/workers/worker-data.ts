@@ -6,6 +6,7 @@ import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/proto
 import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
 import type { MachineDeployment } from '../rollout/machine-deployment.ts';
+import { IndexReports } from './index-reports.ts';
 import { LeaderPlacement, type PlacementPorts } from './leader-placement.ts';
 import { SaturationMonitor } from './saturation-monitor.ts';
 import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory.ts';
@@ -34,6 +35,7 @@ export class WorkerDataFactory {
   readonly directories: WorkerDirectories;
   readonly memory: SharedMemory;
   readonly leading: LeaderPlacement;
+  readonly indexes: IndexReports;
   readonly #saturation: SaturationMonitor;
   machine: MachineDeployment | undefined;
   spares: SpareThreads | undefined;
@@ -44,6 +46,7 @@ export class WorkerDataFactory {
     this.directories = directories;
     this.memory = new SharedMemory(config, topology);
     this.leading = new LeaderPlacement(config, topology, this.memory.status);
+    this.indexes = new IndexReports(directories, config.shards);
     const blocks = this.memory.workers.flat().map(({ block }) => block);
     this.#saturation = new SaturationMonitor(config.shards, topology, blocks);
   }
@@ -144,6 +147,7 @@ export class WorkerDataFactory {
         ...this.leading.placeOf(replica, groupId),
         status: this.memory.status[replica][groupId],
         lanes: lanesOf(replica, groupId),
+        indexSizes: this.indexes.begin(replica, groupId),
       })),
     };
   }

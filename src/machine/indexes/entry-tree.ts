@@ -9,7 +9,7 @@ import { Children } from './children.ts';
 import { type Branch, Leaf, PAGE_WORDS } from './leaf.ts';
 import { LeafTable } from './leaf-table.ts';
 import { PartTypes } from './part-types.ts';
-import { compareRecords, HASH_WORD, HEAD_WORDS, recordWords } from './record.ts';
+import { compareRecords, EXPIRES, HASH_WORD, HEAD_WORDS, recordWords } from './record.ts';
 
 const LEAVES_PER_BRANCH = 128;
 /** A leaf below the first size joins a neighbor, unless both exceed the second and would soon split again. */
@@ -22,6 +22,8 @@ const OVERHEAD_BYTES = 36;
 
 export class EntryTree {
   count = 0;
+  /** The number of entries whose values have an expiry. */
+  expiring = 0;
   /**
    * The memory in use if the leaves are half full, as entries that arrive in order leave them. It depends only on the
    * entries, so an index that fitted before a restart fits after it.
@@ -49,6 +51,7 @@ export class EntryTree {
     leaf.add(record, 0);
     this.#tableOf(record[HASH_WORD]).add(record[HASH_WORD], leaf.id);
     this.count += 1;
+    if ((record[0] & EXPIRES) !== 0) this.expiring += 1;
     this.types.count(record, 0, 1);
     this.bytes += 8 * size + OVERHEAD_BYTES;
   }
@@ -93,10 +96,13 @@ export class EntryTree {
       const leaf = this.#leaves[table.leafAt(cell)] as Leaf;
       const slot = leaf.findKey(record);
       if (slot < 0) continue;
-      if (keepsEqual && compareRecords(leaf.words, leaf.positionOf(slot), record, 0) === 0) return true;
+      const { words } = leaf;
+      const at = leaf.positionOf(slot);
+      if (keepsEqual && words[at] === record[0] && compareRecords(words, at, record, 0) === 0) return true;
       this.count -= 1;
-      this.types.count(leaf.words, leaf.positionOf(slot), -1);
-      this.bytes -= 8 * recordWords(leaf.words, leaf.positionOf(slot)) + OVERHEAD_BYTES;
+      if ((words[at] & EXPIRES) !== 0) this.expiring -= 1;
+      this.types.count(words, at, -1);
+      this.bytes -= 8 * recordWords(words, at) + OVERHEAD_BYTES;
       leaf.remove(slot);
       table.remove(cell);
       if (leaf.usedWords < SPARSE_WORDS && !this.#join(leaf.previous, leaf)) this.#join(leaf, leaf.next);

@@ -31,6 +31,8 @@ import { ShardIndex, type Warn } from './shard-index.ts';
 const WRITES_PER_COLLECTION = 256;
 /** A command that may remove a thousand keys counts as this many writes. */
 const BULK_WRITES = 32;
+/** A kv command may hold a write for each this many of its bytes. */
+const BYTES_PER_WRITE = 16;
 /** Each change advances a scan by this many keys, so the scan ends however fast keys are added ahead of it. */
 const SCANNED_PER_CHANGE = 2;
 const CLOSING_BRACE = 0x7d;
@@ -48,6 +50,7 @@ export class Indexes implements HostedIndexes {
   #changes: ChangedKeys | undefined = undefined;
   #scan: KeyScan | undefined = undefined;
   #uncollected = 0;
+  #cause: string | undefined = undefined;
   /** The names in `of`. Reusing them spares most keys a new string and its comparison. */
   readonly #names: { text: string; bytes: Uint8Array }[];
 
@@ -60,6 +63,8 @@ export class Indexes implements HostedIndexes {
   constructor(definition: AnyDefinition, kv: StateMachine, warn: Warn) {
     const { codec = json } = definition;
     this.#store = new KvPort(kv);
+    // Messages, timers and ids take room in the history too.
+    this.#store.listener.onWrites = (count) => this.noteWrites(count);
     this.#kinds = (kindsOf(definition) ?? [{ prefix: '', since: 0, definition }]).map((kind) => ({
       ...kind,
       definition: indexesOf(kind.definition).map(([name, index]) => new ShardIndex(name, index, codec, warn)),
@@ -97,10 +102,17 @@ export class Indexes implements HostedIndexes {
   /** Must be called when the store is restored. */
   reset(): void {
     this.restores += 1;
-    this.#startOver();
+    this.#startOver('it has received a snapshot');
   }
 
-  #startOver(): void {
+  takeCause(): string | undefined {
+    const cause = this.#cause;
+    this.#cause = undefined;
+    return cause;
+  }
+
+  #startOver(why: string): void {
+    if (this.#changes !== undefined) this.#cause = `its indexes again, because ${why}`;
     this.#changes = undefined;
     this.#scan = undefined;
     for (const index of this.all) if (index.state !== 'suspended') index.clear('building');
@@ -110,6 +122,7 @@ export class Indexes implements HostedIndexes {
     const index = this.all[position];
     if (isSuspended === (index.state === 'suspended')) return;
     index.clear(isSuspended ? 'suspended' : 'building');
+    if (!isSuspended) this.#cause = 'a dropped index again, because it may now fit in memory';
     if (!this.all.some(({ state }) => state === 'building')) this.#scan = undefined;
     else if (!isSuspended && this.#changes !== undefined) this.#scan = new KeyScan(this.#store, this.#ranges);
   }
@@ -121,9 +134,15 @@ export class Indexes implements HostedIndexes {
     if (this.#uncollected >= WRITES_PER_COLLECTION) this.collect();
   }
 
+  noteKvCommand(bytes: Uint8Array, from: number, to: number): void {
+    this.#changes?.addTouched(bytes, from, to);
+    this.#uncollected += Math.floor((to - from) / BYTES_PER_WRITE);
+  }
+
   collect(): void {
     this.#uncollected = 0;
-    if (this.#changes?.collect() === false) this.#startOver();
+    if (this.#changes?.collect() === false)
+      this.#startOver('a migration or a single command has changed more keys than the history of the store holds');
   }
 
   follow(timer?: WorkTimer, workMs?: Float64Array): boolean {
@@ -179,12 +198,14 @@ export class Indexes implements HostedIndexes {
     const name = this.#nameAt(brace + 1);
     const indexes = kindOf(this.#kinds, key)?.definition;
     let size: number | undefined;
+    let expires: boolean | undefined;
     for (let i = 0; indexes !== undefined && i < indexes.length; i++) {
       const index = indexes[i];
       if (index.state === 'suspended' || (isScanned && index.state === 'complete') || !index.covers(name)) continue;
+      expires ??= this.#store.kv.dueMs?.() !== Number.POSITIVE_INFINITY && this.#store.hasExpiry(stored);
       // At log time 0 no key has expired. An entry lasts until its key is removed, which the history shows.
       size ??= this.#store.read(stored, 0);
-      index.update(stored, key, name, this.#store.buffers.reply.bytes, size);
+      index.update(stored, key, name, this.#store.buffers.reply.bytes, size, expires);
     }
   }
 

@@ -4,12 +4,22 @@
  * @hot
  */
 import { fromWords, highWord } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { type CommandCursor, commandCursor } from '../kv/protocol/cursor.ts';
 import { readInfo } from '../kv/protocol/decode.ts';
 import { encodeInfo, encodeKeyChanges, encodeRange } from '../kv/protocol/encode.ts';
-import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../kv/protocol/layout.ts';
+import {
+  ENTRY_HEADER_BYTES,
+  ITEM_TOUCH,
+  KV_ATOMIC,
+  PAGE_HEADER_BYTES,
+  RANGE_AFTER,
+  RANGE_COUNT,
+  RANGE_KEYS,
+} from '../kv/protocol/layout.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
 import { KV_NOT_FOUND, KV_OK } from '../kv/protocol/single-key.ts';
-import type { KeyBuffer, KvPort } from '../kv-port.ts';
+import { KeyBuffer, type KvPort } from '../kv-port.ts';
 
 /** Words in the header of a page (machine/kv/protocol/layout). */
 export const COUNT_WORD = 1;
@@ -19,6 +29,8 @@ export const KEYS_PER_PAGE = 256;
 /** An empty queue keeps a buffer of up to this size. */
 const KEPT_WORDS_MAX = 1 << 14;
 const NO_WORDS = new Int32Array(0);
+const OPENING_BRACE = 0x7b;
+const touched = new KeyBuffer(new Uint8Array(0));
 
 class KeyQueue {
   /** For each key, its length and its padded bytes. */
@@ -97,6 +109,23 @@ export class ChangedKeys extends KeyQueue {
     } while (words[HAS_MORE_WORD] !== 0);
     return true;
   }
+
+  /** Queues the keys whose expiry the kv command in `bytes[from, to)` may have set. The history lacks such a change. */
+  addTouched(bytes: Uint8Array, from: number, to: number): void {
+    commandCursor.walk(bytes, from, to, this.#addTouched);
+  }
+
+  readonly #addTouched = (cursor: CommandCursor): void => {
+    while (cursor.nextCommand()) {
+      while (cursor.op === KV_ATOMIC && cursor.nextItem()) {
+        const { bytes, kind, keyAt, keyLength } = cursor;
+        if (kind !== ITEM_TOUCH || keyLength > KEY_BYTES_MAX || bytes[keyAt] !== OPENING_BRACE) continue;
+        touched.words[keyLength >> 2] = 0;
+        for (let i = 0; i < keyLength; i++) touched.bytes[i] = bytes[keyAt + i];
+        this.add(touched.words, 0, keyLength);
+      }
+    }
+  };
 
   #seek(after: number, skip: number): void {
     this.#queryWords[1] = skip;

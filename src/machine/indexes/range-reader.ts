@@ -85,7 +85,7 @@ export class RangeReader {
   }
 
   #mayHaveExpired(logTimeMs: number): boolean {
-    return (this.#store.kv.dueMs?.() as number) <= logTimeMs;
+    return this.#entries.expiring > 0 && (this.#store.kv.dueMs?.() as number) <= logTimeMs;
   }
 
   /** Unpacks the record at `words[at]` to `entry`, and reads its value as `KvPort.read` does. */

@@ -1,17 +1,19 @@
 /**
  * An entry of an index in memory. It is packed into big-endian words, so that entries compare a word at a time.
  *
- *   record   length in bytes + (offset of the stored key << 16) │ hash of the stored key │ the entry, padded with zeros
+ *   record   length in bytes + (offset of the stored key << 16) + EXPIRES │ hash of the stored key │ the zero-padded entry
  * @hot
  */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 
 export const HASH_WORD = 1;
 export const HEAD_WORDS = 2;
+/** Set in the first word if the value has an expiry. */
+export const EXPIRES = 1 << 30;
 
 export const makeRecord = (): Int32Array => new Int32Array(HEAD_WORDS + KEY_BYTES_MAX / 4);
 export const entryLength = (words: Int32Array, at: number): number => words[at] & 0xffff;
-export const keyOffset = (words: Int32Array, at: number): number => words[at] >> 16;
+export const keyOffset = (words: Int32Array, at: number): number => (words[at] & ~EXPIRES) >> 16;
 export const recordWords = (words: Int32Array, at: number): number => HEAD_WORDS + ((entryLength(words, at) + 3) >> 2);
 
 export function entryByte(words: Int32Array, at: number, offset: number): number {

@@ -12,12 +12,14 @@ import { ENTRY_BYTES_MAX, writeParts } from '../kv/protocol/index-format.ts';
 import { KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import type { KeyBuffer } from '../kv-port.ts';
 import { EntryTree } from './entry-tree.ts';
-import { draft, draftView, makeRecord, packRecord } from './record.ts';
+import { draft, draftView, EXPIRES, makeRecord, packRecord } from './record.ts';
 
 export type Warn = (kind: string, describe: () => string) => void;
 
 const NO_PARTS = [] as const;
 const record = makeRecord();
+/** If more values are left out, the index counts as incomplete until its next build. */
+const LEFT_OUT_MAX = 1000;
 
 export class ShardIndex implements HostedIndex {
   readonly name: string;
@@ -30,6 +32,8 @@ export class ShardIndex implements HostedIndex {
   /** Describes the first value that was left out. */
   failure: string | undefined = undefined;
   hasMatched = false;
+  /** The stored keys of the values that are left out. */
+  readonly #leftOut = new Set<string>();
   readonly #definition: IndexDefinition;
   /** The part of `of` before a final `*`. */
   readonly #prefix: string | undefined;
@@ -45,7 +49,12 @@ export class ShardIndex implements HostedIndex {
     this.#warn = warn;
   }
 
+  get isIncomplete(): boolean {
+    return this.#leftOut.size > 0;
+  }
+
   clear(state: 'building' | 'suspended'): void {
+    this.#leftOut.clear();
     if (this.entries.count > 0) this.entries = new EntryTree();
     this.state = state;
     this.lacksRoom ||= state === 'suspended';
@@ -57,13 +66,15 @@ export class ShardIndex implements HostedIndex {
   }
 
   /** `stored` is `{key}name`, and `reply` answers its read. `size` is the length of the value, or -1 without one. */
-  update(stored: KeyBuffer, key: string, name: string, reply: Uint8Array, size: number): void {
+  update(stored: KeyBuffer, key: string, name: string, reply: Uint8Array, size: number, expires: boolean): void {
     const { words, length } = stored;
     if (!this.hasMatched) this.#warnOfOptions();
     this.hasMatched = true;
+    if (this.#leftOut.size > 0 && this.#leftOut.size <= LEFT_OUT_MAX) this.#leftOut.delete(`${key}}${name}`);
     const keyAt = size < 0 ? 0 : this.#writeParts(key, name, reply, size, ENTRY_BYTES_MAX - 1 - length);
     for (let i = 0; i < length; i += 4) draftView.setInt32(keyAt + i, words[i >> 2], true);
     packRecord(record, keyAt, keyAt + length);
+    if (expires) record[0] |= EXPIRES;
     if (keyAt === 0) this.entries.delete(record);
     else this.entries.set(record);
   }
@@ -99,6 +110,7 @@ export class ShardIndex implements HostedIndex {
     // An unhandled rejection would end the worker.
     if (isPromise(parts)) parts.then(undefined, () => {});
     this.failures += 1;
+    if (this.#leftOut.size <= LEFT_OUT_MAX) this.#leftOut.add(`${key}}${name}`);
     if (this.failure !== undefined) return;
     const why = isPromise(parts) ? 'by returned a promise, but it must be synchronous.' : describe(error);
     const value = `the value ${quote(name)} of ${quote(key)}`;

@@ -82,7 +82,7 @@ export class GroupReporter {
     this.#post = post;
     this.#hasOwnHeap = hasOwnHeap;
     this.#gauge = new MemoryGauge(data.clientDoorbell);
-    this.indexes = new IndexBuilder(clock, this.#gauge, (message) => post({ kind: 'warning', message }));
+    this.indexes = new IndexBuilder(clock, this.#gauge, data.shards, post);
   }
 
   /** Starts to report a group, and returns the observer for its driver. */
@@ -98,9 +98,10 @@ export class GroupReporter {
   }
 
   /** Starts to build and report the indexes of a group that has replayed its log. */
-  addIndexes({ groupId, status }: GroupData, runner: GroupRunner): void {
+  addIndexes(group: GroupData, runner: GroupRunner): void {
+    const { groupId } = group;
     const indexes = this.#machines.get(groupId)?.user?.indexes;
-    if (indexes !== undefined) this.#measureIndexes[groupId] = this.indexes.add(runner, indexes, status);
+    if (indexes !== undefined) this.#measureIndexes[groupId] = this.indexes.add(runner, indexes, group);
   }
 
   statusOf(groupId: GroupId): StatusWriter {

@@ -7,7 +7,8 @@
  *   suspended in every shard of the process, because a query needs all of them
  *
  * An index that is not counted refuses no command, and gives way itself. One that ends within 1/32 above the limit is
- * counted, because a state that was full before a restart looks the same.
+ * counted, because a state that was full before a restart looks the same. An index that has counted before keeps that much
+ * memory during a build (index-meter), so that writes cannot take its place.
  */
 import { IDLE_MS } from '../../base/limits.ts';
 import type { HostedIndex, HostedIndexes } from '../../machine/hosted-machine.ts';
@@ -15,7 +16,8 @@ import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import type { MemoryGauge } from '../../rings/memory-gauge.ts';
 import type { Applier } from '../apply/applier.ts';
 import { SLICE_MS, type SliceClock, TimeSlice } from '../apply/time-slice.ts';
-import { IndexMeter } from './index-meter.ts';
+import { IndexMeter, type MeteredGroup } from './index-meter.ts';
+import type { WorkerMessage } from './protocol.ts';
 
 /** A build delays an idle worker's next command by this long. A busy worker gives it up to half of its time. */
 const ROUND_MS = 1;
@@ -33,6 +35,8 @@ const RELEASE_MS = 2 * IDLE_MS;
 const RETRY_MS_MIN = 5000;
 const RETRY_MS_MAX = 600_000;
 const SHRUNK_SHARE = 1 / 8;
+/** A replica's recorded sizes may be off by this share of the limit, which is well within the 1/32 above. */
+const UNREPORTED_SHARE = 1 / 512;
 
 /** What the builder reads of a group. */
 export interface IndexedGroup {
@@ -41,6 +45,7 @@ export interface IndexedGroup {
 }
 
 interface Shard {
+  readonly groupId: number;
   readonly group: IndexedGroup;
   readonly indexes: HostedIndexes;
   readonly meter: IndexMeter;
@@ -55,7 +60,8 @@ export class IndexBuilder {
   readonly #clock: SliceClock;
   readonly #round: TimeSlice;
   readonly #gauge: MemoryGauge;
-  readonly #warn: (message: string) => void;
+  readonly #shardCount: number;
+  readonly #post: (message: WorkerMessage) => void;
   readonly #shards: Shard[] = [];
   /** The shards with work, in the order of their turns, and those whose figures may change without a slot. */
   readonly #busy = new Set<Shard>();
@@ -70,17 +76,20 @@ export class IndexBuilder {
   /** The largest share of the limit that was used since the suspension, and whether anything has changed. */
   #peakShare = 0;
   #hasChanged = false;
+  #mayReport = false;
 
-  constructor(clock: SliceClock, gauge: MemoryGauge, warn: (message: string) => void) {
+  /** `shardCount` includes the shards of other workers. */
+  constructor(clock: SliceClock, gauge: MemoryGauge, shardCount: number, post: (message: WorkerMessage) => void) {
     this.#clock = clock;
     this.#round = new TimeSlice(clock, ROUND_MS);
     this.#gauge = gauge;
-    this.#warn = warn;
+    this.#shardCount = shardCount;
+    this.#post = post;
   }
 
   /** Returns a function that must be called after the group has applied slots or restored a snapshot. */
-  add(group: IndexedGroup, indexes: HostedIndexes, status: SharedArrayBuffer): () => void {
-    const shard = { group, indexes, meter: new IndexMeter(indexes, status, this.#gauge) };
+  add(group: IndexedGroup, indexes: HostedIndexes, data: MeteredGroup): () => void {
+    const shard = { groupId: data.groupId, group, indexes, meter: new IndexMeter(indexes, data, this.#gauge) };
     this.#shards.push(shard);
     this.#measure(shard);
     return () => {
@@ -112,10 +121,23 @@ export class IndexBuilder {
     this.#adoptSuspensions();
     if (this.#busy.size === 0) this.#makeRoom(this.#shards[0].indexes);
     if (this.#unsettled.size > 0) for (const shard of this.#unsettled) this.#measure(shard);
+    if (this.#mayReport) this.#report();
+  }
+
+  #report(): void {
+    const slackBytes = (UNREPORTED_SHARE * this.#gauge.limitBytes) / this.#shardCount || Number.POSITIVE_INFINITY;
+    this.#mayReport = false;
+    for (let i = 0; i < this.#shards.length; i++) {
+      const report = this.#shards[i].meter.takeReport(slackBytes);
+      if (report !== undefined) this.#post({ kind: 'indexes', ...report });
+    }
   }
 
   #measure(shard: Shard): void {
-    const { group, indexes, meter } = shard;
+    const { groupId, group, indexes, meter } = shard;
+    const cause = indexes.takeCause?.();
+    if (cause !== undefined) this.#post({ kind: 'info', message: `Shard ${groupId} builds ${cause}.` });
+    this.#mayReport = true;
     if (meter.takeAdvance()) this.#advancedAtMs = this.#clock.ms[0];
     const isAdvancing = this.#advancedAtMs === undefined || this.#clock.ms[0] - this.#advancedAtMs < STALLED_MS;
     if (meter.measure(group.isRunning, isAdvancing)) this.#unsettled.add(shard);
@@ -151,28 +173,36 @@ export class IndexBuilder {
     return limitBytes === 0 ? 0 : (dataBytes + moreBytes) / limitBytes;
   }
 
-  /** Returns true if a shard's build may go on. Otherwise it suspends the largest index that exceeds its ceiling. */
+  /**
+   * Returns true if a shard's build may go on. Otherwise it suspends an index that exceeds its ceiling:
+   * the one with the most pending memory, or else the largest.
+   */
   #makeRoom({ all }: HostedIndexes): boolean {
     const share = this.#usedShare(this.#gauge.pendingBytes);
     if (share < 1) return true;
     const [largest] = all
-      .map((index, position) => ({ index, position, bytes: this.#bytesOf(position) }))
+      .map((index, position) => ({ index, position, ...this.#sizeOf(position) }))
       .filter(({ index }) => index.state !== 'suspended' && share >= ceilingOf(index))
-      .sort((one, other) => other.bytes - one.bytes);
+      .sort((one, other) => other.pending - one.pending || other.bytes - one.bytes);
     if (largest === undefined) return true;
     if (this.#clock.ms[0] - this.#suspendedAtMs < RELEASE_MS) return false;
     const { index, position } = largest;
     if (this.#gauge.replaceSuspended(this.#suspended, this.#suspended | (1 << position)) && !index.lacksRoom)
-      this.#warn(
-        `The index ${index.name} does not fit in memory, so its entries were dropped and its queries fail. It is built ` +
+      this.#post({
+        kind: 'warning',
+        message:
+          `The index ${index.name} does not fit in memory, so its entries were dropped and its queries fail. It is built ` +
           'again once there is room. Delete data, remove the index, or give every member more memory (memoryBytesMax).',
-      );
+      });
     this.#adoptSuspensions();
     return false;
   }
 
-  #bytesOf(position: number): number {
-    return this.#shards.reduce((sum, { indexes }) => sum + indexes.all[position].entries.bytes, 0);
+  #sizeOf(position: number): { bytes: number; pending: number } {
+    return {
+      bytes: this.#shards.reduce((sum, { indexes }) => sum + indexes.all[position].entries.bytes, 0),
+      pending: this.#shards.reduce((sum, { meter }) => sum + meter.pendingBytes(position), 0),
+    };
   }
 
   #mayRetry(): boolean {

@@ -1,5 +1,8 @@
 /**
  * Reports the indexes of one group, to its status block and to the memory gauge of the process.
+ *
+ * An index that has counted as used memory keeps that much reserved while it is built again, also after a restart. Only
+ * what it needs beyond that is pending, and gives way to writes.
  * @hot
  */
 import type { HostedIndexes } from '../../machine/hosted-machine.ts';
@@ -21,6 +24,9 @@ import {
   STATUS_INDEXES_WORD,
 } from '../../rings/layout.ts';
 import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../rings/memory-gauge.ts';
+import type { GroupData, IndexReport } from './protocol.ts';
+
+export type MeteredGroup = Pick<GroupData, 'groupId' | 'status' | 'indexSizes'>;
 
 export class IndexMeter {
   readonly #indexes: HostedIndexes;
@@ -33,11 +39,48 @@ export class IndexMeter {
   #isFirstBuild = true;
   #restores = 0;
   #furthest = 0;
+  readonly #groupId: number;
+  /** The bytes of each index that count as used. */
+  readonly #reserved: Float64Array;
+  /** The same in the last report, and whether the index left values out. */
+  readonly #reported: Float64Array;
+  readonly #wasIncomplete: boolean[];
 
-  constructor(indexes: HostedIndexes, status: SharedArrayBuffer, gauge: MemoryGauge) {
+  constructor(indexes: HostedIndexes, { groupId, status, indexSizes }: MeteredGroup, gauge: MemoryGauge) {
     this.#indexes = indexes;
     this.#words = new Int32Array(status);
     this.#gauge = gauge;
+    this.#groupId = groupId;
+    const sizes = new Map(indexSizes);
+    this.#reserved = Float64Array.from(indexes.all, ({ name }) => sizes.get(name) ?? 0);
+    this.#reported = this.#reserved.slice();
+    this.#wasIncomplete = indexes.all.map(() => false);
+  }
+
+  pendingBytes(position: number): number {
+    return Math.max(0, this.#indexes.all[position].entries.bytes - this.#reserved[position]);
+  }
+
+  /** Returns a report if the sizes have together moved by more than `slackBytes`, or other indexes leave values out. */
+  takeReport(slackBytes: number): IndexReport | undefined {
+    const { all } = this.#indexes;
+    let movedBytes = 0;
+    let hasChanged = false;
+    for (let i = 0; i < all.length; i++) {
+      const isIncomplete = all[i].isIncomplete === true;
+      movedBytes += Math.abs(this.#reserved[i] - this.#reported[i]);
+      hasChanged ||= isIncomplete !== this.#wasIncomplete[i];
+      this.#wasIncomplete[i] = isIncomplete;
+    }
+    return hasChanged || movedBytes > slackBytes ? this.#report(movedBytes > slackBytes) : undefined;
+  }
+
+  #report(hasSizes: boolean): IndexReport {
+    const { all } = this.#indexes;
+    const incomplete = all.filter((one) => one.isIncomplete).map(({ name }) => name);
+    if (!hasSizes) return { groupId: this.#groupId, incomplete };
+    this.#reported.set(this.#reserved);
+    return { groupId: this.#groupId, incomplete, sizes: all.map(({ name }, i) => [name, this.#reserved[i]]) };
   }
 
   /** Returns true if the build has passed its best progress since the last call. One that keeps restarting has not. */
@@ -53,6 +96,7 @@ export class IndexMeter {
     const { all, restores, progress, isBusy } = this.#indexes;
     const words = this.#words;
     const gauge = this.#gauge;
+    const reserved = this.#reserved;
     const isBuilding = isRunning && this.#indexes.isBuilding;
     if (restores !== this.#restores) this.#furthest = 0;
     this.#isFirstBuild = isBuilding && (this.#isFirstBuild || restores !== this.#restores);
@@ -62,6 +106,7 @@ export class IndexMeter {
     let failures = 0;
     let bytes = 0;
     let pending = 0;
+    let used = 0;
     let hasSuspended = false;
     let isSettled = !isBusy;
     for (let i = 0; i < all.length; i++) {
@@ -74,13 +119,16 @@ export class IndexMeter {
       entries += index.entries.count;
       failures += index.failures;
       bytes += index.entries.bytes;
-      if (!index.isCounted) pending += index.entries.bytes;
+      const isSized = index.state !== 'building' || !isRunning;
+      if (index.isCounted || (isSized && index.entries.bytes < reserved[i])) reserved[i] = index.entries.bytes;
+      used += reserved[i];
+      pending += this.pendingBytes(i);
       if (!index.isCounted && index.state === 'complete') isSettled = false;
       if (index.lacksRoom) flags |= INDEXES_FULL;
       else if (index.state === 'building' && this.#isFirstBuild && isAdvancing) flags |= INDEXES_AWAITED;
     }
     gauge.setPending(words, STATUS_INDEX_PENDING_WORD, Math.floor(pending / GAUGE_UNIT_BYTES));
-    gauge.setShare(words, STATUS_INDEX_SHARE_WORD, Math.floor((bytes - pending) / GAUGE_UNIT_BYTES));
+    gauge.setShare(words, STATUS_INDEX_SHARE_WORD, Math.floor(used / GAUGE_UNIT_BYTES));
     // A build ends only now, so that the check of the memory limit counts its whole index.
     gauge.setBuilding(words, STATUS_INDEX_BUILD_WORD, isBuilding);
     gauge.setWaiting(words, STATUS_INDEX_WAITING_WORD, hasSuspended);

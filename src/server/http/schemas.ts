@@ -30,8 +30,9 @@ const REPLICA = {
 };
 const MESSAGES = each('pending oldestMs failed', INTEGER);
 const INDEXES = { ...each('isBuilding isFull', BOOLEAN), progress: NUMBER };
+const INDEXES_OPTIONAL = { incomplete: arrayOf(STRING) };
 const REPLICA_OPTIONAL = {
-  indexes: object({ ...INDEXES, isAwaited: BOOLEAN, ...each('entries bytes failures', INTEGER) }),
+  indexes: object({ ...INDEXES, isAwaited: BOOLEAN, ...each('entries bytes failures', INTEGER) }, INDEXES_OPTIONAL),
   messages: object({ ...MESSAGES, ...each('lost orphaned', INTEGER) }),
   readGrants: object({ isHeld: BOOLEAN, ...each('localReads holders stalls', INTEGER) }),
 };
@@ -165,7 +166,7 @@ const OVERVIEW_SCHEMAS = {
       nodes: arrayOf(ref('MemberOverview')),
       events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),
     },
-    { indexes: object(INDEXES), refusedCalls: INTEGER, messages: object(MESSAGES) },
+    { indexes: object(INDEXES, INDEXES_OPTIONAL), refusedCalls: INTEGER, messages: object(MESSAGES) },
   ),
 };
 

@@ -8,20 +8,41 @@ export function sumIndexes(replicas: readonly (IndexesStatus | undefined)[]): { 
   if (all.length === 0) return {};
   const progress = all.reduce((sum, replica) => sum + replica.progress, 0) / all.length;
   const some = (flag: 'isBuilding' | 'isFull'): boolean => all.some((replica) => replica[flag]);
-  return { indexes: { isBuilding: some('isBuilding'), isFull: some('isFull'), progress } };
+  const incomplete = [...new Set(all.flatMap((replica) => replica.incomplete ?? []))].sort();
+  const indexes = { isBuilding: some('isBuilding'), isFull: some('isFull'), progress };
+  return { indexes: incomplete.length > 0 ? { ...indexes, incomplete } : indexes };
 }
 
-export function withIndexes(verdict: Verdict, indexes: IndexesOverview | undefined, since: number): Verdict {
-  if (indexes === undefined || !(indexes.isFull || indexes.isBuilding)) return verdict;
-  if (!indexes.isFull) {
-    const text = `${verdict.text} The indexes are ${Math.floor(100 * indexes.progress)}% built, and their queries wait.`;
-    return { ...verdict, text };
+/** Returns what is wrong with the indexes and why, or undefined. */
+export function indexProblem(indexes: IndexesOverview | undefined): { what: string; why: string } | undefined {
+  if (indexes?.isFull === true) {
+    const why = 'Its queries fail, and the log names it. Delete data, remove the index, or add memory.';
+    return { what: 'an index does not fit in memory', why };
   }
-  const what = 'an index does not fit in memory';
-  const why = 'Its queries fail, and the log names it. Delete data, remove the index, or add memory.';
-  const problem = { level: 'warn', since, what, why, where: 'on this member', command: 'synod status --json' } as const;
+  if (indexes?.incomplete === undefined) return undefined;
+  const names = indexes.incomplete.join(', ');
+  return {
+    what:
+      indexes.incomplete.length === 1
+        ? `the index ${names} leaves values out`
+        : `the indexes ${names} leave values out`,
+    why: 'Listings and counts lack them. The log names the first one and the cause. Correct by, or those values.',
+  };
+}
+
+export function withIndexes(given: Verdict, indexes: IndexesOverview | undefined, since: number): Verdict {
+  const isBuilding = indexes?.isBuilding === true && !indexes.isFull;
+  const verdict = isBuilding
+    ? {
+        ...given,
+        text: `${given.text} The indexes are ${Math.floor(100 * indexes.progress)}% built, and their queries wait.`,
+      }
+    : given;
+  const found = indexProblem(indexes);
+  if (found === undefined) return verdict;
+  const problem = { level: 'warn', since, ...found, where: 'on this member', command: 'synod status --json' } as const;
   const problems = [...verdict.problems, problem];
   return verdict.level === 'ok'
-    ? { ...verdict, level: 'warn', title: `Serving, ${what}`, problems }
+    ? { ...verdict, level: 'warn', title: `Serving, ${found.what}`, problems }
     : { ...verdict, problems };
 }

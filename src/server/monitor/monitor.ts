@@ -19,7 +19,7 @@ import type {
 import { addToHistory } from '../dashboard/history.ts';
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
-import { withIndexes } from './index-health.ts';
+import { indexProblem, withIndexes } from './index-health.ts';
 import { withLoad } from './load-health.ts';
 import { withMemory } from './memory-health.ts';
 import { withMessages } from './message-health.ts';
@@ -89,7 +89,7 @@ export class Monitor {
   #memorySince: number | undefined;
   /** Since when messages are delayed or have failed. */
   #messagesSince: number | undefined;
-  /** Since when an index does not fit. */
+  /** Since when an index does not fit or leaves values out. */
   #indexesSince: number | undefined;
   /** Since when a voter lags or calls are refused. */
   #loadSince: number | undefined;
@@ -150,7 +150,7 @@ export class Monitor {
     const { memory, indexes, messages } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
-    this.#indexesSince = indexes?.isFull === true ? (this.#indexesSince ?? at) : undefined;
+    this.#indexesSince = indexProblem(indexes) !== undefined ? (this.#indexesSince ?? at) : undefined;
     const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);
     const ofState = withMemory(ofIndexes, memory, this.#memorySince ?? at);
     this.#memorySince = ofState === ofIndexes ? undefined : (this.#memorySince ?? at);

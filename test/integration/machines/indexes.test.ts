@@ -1,6 +1,6 @@
 /** Indexes through the public interface: ranges and cursors, remote clients, readiness, and the memory limit. */
 import { createHash } from 'node:crypto';
-import { rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -176,6 +176,45 @@ test('a new index needs no version, and its build holds back only its queries an
   assert.is((await runCli(['status', '--wait', '100', '--url', url])).code, 0);
   assert.not(node.status().shards.some(({ indexes }) => indexes?.isBuilding));
   assert.is(await count, 10_001);
+});
+
+test('the health summary names an index while it leaves a value out', async () => {
+  using modules = new MachineModules();
+  const { start, get } = await loneNode(modules);
+  await using node = await start("up: { of: 'n', by: (n) => [n] }, keys: { of: 'n' }");
+  const title = async (): Promise<string> => JSON.parse(await get('/overview')).title;
+  await node.propose('a', {});
+  await until(async () => (await title()).endsWith('the index up leaves values out'));
+  assert.equal(
+    node.status().shards.flatMap(({ indexes }) => indexes?.incomplete ?? []),
+    ['up'],
+  );
+  await node.propose('a', 1);
+  await until(async () => !(await title()).includes('index'));
+});
+
+test('the memory of an index counts from the start of its next build, unless its record is damaged', async () => {
+  using modules = new MachineModules();
+  const { start, fill } = await loneNode(modules, { memoryBytesMax: 256 << 20 });
+  await fill(3000);
+  const brake = join(modules.root, 'brake');
+  const prelude = `import { existsSync } from 'node:fs';
+    const slow = () => existsSync(${JSON.stringify(brake)}) && Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 15);`;
+  const open = () => start("wide: { of: 'n', by: (_, { key }) => (slow(), [key.padEnd(900)]) }", prelude);
+  const record = join(modules.data, 'log-0', 'index-sizes');
+  const usedMib = async (): Promise<number> => {
+    await using node = await open();
+    assert.ok(node.status().shards.every(({ indexes }) => indexes?.isBuilding));
+    return node.status().memory.usedBytes / 2 ** 20;
+  };
+  {
+    await using _node = await open();
+    await until(() => existsSync(record));
+  }
+  writeFileSync(brake, '');
+  const recorded = await usedMib();
+  writeFileSync(record, '{"shards":');
+  assert.is(Math.round(recorded - (await usedMib())), 5);
 });
 
 more('a node whose index does not fit stays ready and writes, and builds the index after a delete', async () => {

@@ -1,16 +1,25 @@
 /** The indexes of one replica: what they follow, when they answer, and what they leave out. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { LATEST_RULES } from '../../../../src/base/rules.ts';
 import { encodeUtf8 } from '../../../../src/base/utf8.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import type { StoreContext } from '../../../../src/machine/definition/machine-definition.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
+import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
-import { item } from '../../../../src/machine/kv/protocol/encode.ts';
+import { encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
+import { KV_VERSION_REQUIRED } from '../../../../src/machine/kv/protocol/layout.ts';
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
-import { IndexedReplica, kvCommand, times } from '../../../support/indexed-replica.ts';
+import { AppliedMachine } from '../../../support/applied-machine.ts';
+import { forKv, IndexedReplica, kvCommand, times } from '../../../support/indexed-replica.ts';
 
 const test = suite('machine/indexes');
+const { binding } = loadNative('auto');
 const ALL = { all: { of: 'v*', by: (value: number) => [value] } };
 /** A few thousand changes under such routing keys overrun the history. */
 const longKey = (n: number): string => String(n).padEnd(900, 'k');
@@ -58,12 +67,67 @@ test('a slot that deletes or expires more than the history holds causes no rebui
   }
 });
 
+test('the messages and timers of one command cause no rebuild', () => {
+  for (const way of ['send', 'setTimer'] as const) {
+    const machine = defineMachine({
+      ...{ name: 'many', version: 1, state: 'store' as const, indexes: ALL, query() {}, onTimer() {} },
+      apply(state: StoreState, _command: null, context: StoreContext) {
+        state.put('v', 1);
+        for (let i = 0; i < (way === 'send' ? 5000 : 3000); i++)
+          if (way === 'send') context.send('other', 'x'.repeat(900) as never);
+          else context.setTimer(longKey(i), 1000);
+      },
+    });
+    const replica = new AppliedMachine(machine, { shards: 1 }, { name: 'many' });
+    replica.switchTo(1);
+    replica.raiseRules(LATEST_RULES);
+    const indexes = replica.machine.indexes as Indexes;
+    replica.apply(forKv(encodeUpgrade(KV_VERSION_REQUIRED)));
+    indexes.finish();
+    replica.propose('a', null);
+    assert.equal([indexes.isBuilding, indexes.takeCause(), indexes.all[0].entries.count], [false, undefined, 1], way);
+  }
+});
+
+test('a count waits for expiry only while a value of its index has one, however it got it', () => {
+  const key = encodeUtf8('{b}v0');
+  const ways: [Uint8Array[], number][] = [
+    [[], 1],
+    [[kvCommand(item.touch(key, 60))], -WAITING],
+    [[kvCommand(item.put(key, encodeUtf8('0'), 60))], -WAITING],
+    [[kvCommand(item.touch(key, 60)), kvCommand(item.touch(key, 0))], 1],
+  ];
+  for (const [[commands, count], addon] of ways.flatMap((way) =>
+    [undefined, binding].map((one) => [way, one] as const),
+  )) {
+    const replica = new IndexedReplica(ALL, addon).build().fill('b', 1);
+    replica.propose(
+      'a',
+      times(2500, (i) => ({ name: `w${i}`, value: 0, ttlMs: 50 })),
+    );
+    for (const command of commands) replica.apply(command);
+    replica.logTimeMs += 60;
+    replica.apply();
+    assert.is(replica.count('all'), count);
+  }
+});
+
+test('an index is incomplete until the values that it leaves out are corrected', () => {
+  const replica = new IndexedReplica(ALL).build().fill('a', 2, { value: {} });
+  const seen = [[{ name: 'v0', value: 1 }], [{ name: 'v1' }]].map((writes) => {
+    replica.propose('a', writes);
+    return replica.indexes.all[0].isIncomplete;
+  });
+  assert.equal(seen, [true, false]);
+});
+
 test('a gap in the history starts a rebuild', () => {
   const replica = new IndexedReplica(ALL).build();
   for (let i = 0; i < 5000; i += 50)
     replica.apply(...times(50, (n) => replica.command(longKey(i + n), [{ name: 'v', value: 0 }])));
   replica.switchTo(2);
   assert.equal([replica.indexes.isBuilding, replica.count('all')], [true, -WAITING]);
+  assert.match(replica.indexes.takeCause() ?? '', 'its indexes again, because a migration');
   assert.equal([replica.build().count('all', [2]), replica.count('all')], [5000, 5000]);
 });
 

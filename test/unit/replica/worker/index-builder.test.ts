@@ -2,10 +2,13 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { NO_ROOM } from '../../../../src/machine/kv/protocol/index-format.ts';
+import { WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { IndexBuilder, STALLED_MS } from '../../../../src/replica/worker/index-builder.ts';
+import type { WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
 import { DOORBELL_WORDS, STATUS_WORDS } from '../../../../src/rings/layout.ts';
 import { GAUGE_UNIT_BYTES, MemoryGauge } from '../../../../src/rings/memory-gauge.ts';
 import { StatusReader } from '../../../../src/rings/status-block.ts';
+import type { IndexSizes } from '../../../../src/storage/datadir/index-sizes.ts';
 import { IndexedReplica, times } from '../../../support/indexed-replica.ts';
 
 const test = suite('replica/worker/index-builder');
@@ -13,21 +16,30 @@ const MIB = 1 << 20;
 const VALUES = 1000;
 
 /** In each worker, the index `wide` takes about 1 MiB, and `narrow` a tenth of that. The limit is 8 MiB. */
-function setUp(storeMib: number) {
+function setUp(storeMib: number, indexSizes: IndexSizes = []) {
   const ms = Float64Array.of(1);
   const gauge = new MemoryGauge(new SharedArrayBuffer(4 * DOORBELL_WORDS));
   const [warnings, share] = [[] as string[], new Int32Array(1)];
+  const posted: WorkerMessage[] = [];
+  const post = (message: WorkerMessage) =>
+    message.kind === 'warning' ? warnings.push(message.message) : posted.push(message);
   const setStore = (mib: number): void => gauge.setShare(share, 0, Math.round((mib * MIB) / GAUGE_UNIT_BYTES));
   gauge.setLimit(8 * MIB);
   setStore(storeMib);
   const narrow = { of: 'v*', by: () => [(ms[0] += 0.25)] };
   const wide = { of: 'v*', by: (value: number) => (value < 0 ? undefined : ['w'.repeat(480)]) };
-  const workers = times(2, () => {
+  const workers = times(2, (groupId) => {
     const replica = new IndexedReplica({ narrow, wide }).fill('a', VALUES);
-    const builder = new IndexBuilder({ ms, read() {} }, gauge, (text) => warnings.push(text));
+    const builder = new IndexBuilder({ ms, read() {} }, gauge, 2, post);
     const [group, block] = [{ isRunning: true, driver: replica }, new SharedArrayBuffer(4 * STATUS_WORDS)];
     const status = () => new StatusReader(block).indexes as NonNullable<StatusReader['indexes']>;
-    return { replica, builder, group, status, onApplied: builder.add(group, replica.indexes, block) };
+    return {
+      replica,
+      builder,
+      group,
+      status,
+      onApplied: builder.add(group, replica.indexes, { groupId, status: block, indexSizes }),
+    };
   });
   /** Lets each worker in turn do all it can, once a second. Returns what was seen meanwhile. */
   const run = (seconds: number) => {
@@ -42,7 +54,7 @@ function setUp(storeMib: number) {
     return seen;
   };
   const counts = (name: string): number[] => workers.map(({ replica }) => replica.count(name));
-  return { ms, gauge, warnings, workers, setStore, run, counts };
+  return { ms, gauge, warnings, posted, workers, setStore, run, counts };
 }
 
 test('a build yields after a millisecond, or after as long as a busy worker was away', () => {
@@ -77,6 +89,58 @@ test('a state that was full is full again after a restart, and has its indexes',
   const { gauge, run, counts } = setUp(6);
   run(3);
   assert.equal([counts('wide'), gauge.isFull, gauge.pendingBytes], [[VALUES, VALUES], true, 0]);
+});
+
+/** The sizes that a run without a record reports. */
+function recordedSizes(): IndexSizes {
+  const { run, posted } = setUp(0);
+  run(3);
+  return posted.findLast((message) => message.kind === 'indexes')?.sizes ?? [];
+}
+
+test('a restart reserves the recorded memory before the first step of the build', () => {
+  const { gauge, run, counts, posted } = setUp(6, recordedSizes());
+  assert.equal([gauge.isFull, counts('wide')], [true, [-WAITING, -WAITING]]);
+  run(3);
+  assert.equal([counts('wide'), gauge.isFull, gauge.pendingBytes, posted], [[VALUES, VALUES], true, 0, []]);
+});
+
+test('a recorded index outlasts a new one, even a smaller one', () => {
+  const { run, counts } = setUp(
+    6.9,
+    recordedSizes().filter(([name]) => name === 'wide'),
+  );
+  run(5);
+  assert.equal([...counts('wide'), ...counts('narrow')], [VALUES, VALUES, -NO_ROOM, -NO_ROOM]);
+});
+
+test('a record that is too large, or names a removed index, holds no memory after the build', () => {
+  const { gauge, run } = setUp(0, [
+    ['narrow', 4 * MIB],
+    ['removed', 4 * MIB],
+  ]);
+  assert.is(gauge.usedBytes, 8 * MIB);
+  run(3);
+  assert.is(Math.round(gauge.usedBytes / MIB), 2);
+});
+
+test('an index that has outgrown its record gives way like a new one', () => {
+  const { run, counts, gauge } = setUp(7.5, [['wide', MIB / 8]]);
+  assert.equal([run(5).wasFull, counts('wide'), Math.floor(gauge.usedBytes / MIB)], [false, [-NO_ROOM, -NO_ROOM], 7]);
+});
+
+test('a received snapshot keeps the memory of the indexes, and its build is logged', () => {
+  const { gauge, workers, run, posted } = setUp(6);
+  run(3);
+  const { replica, onApplied } = workers[1];
+  replica.install(replica.image());
+  onApplied();
+  assert.ok(gauge.isFull);
+  run(3);
+  assert.equal(
+    posted.filter(({ kind }) => kind === 'info'),
+    [{ kind: 'info', message: 'Shard 1 builds its indexes again, because it has received a snapshot.' }],
+  );
 });
 
 test('an index slightly above the limit answers and refuses no write, until the state grows or shrinks', () => {
