@@ -4,6 +4,7 @@
  *
  *   index-writes   a command of a lone machine, of a kind and of a kind with an index, beside `--base` and SQLite
  *   index-reads    a page and a count, also with ten times the orders, beside SQLite
+ *   index-offset   the last page of a million entries in one shard, against the first; the target is at most 2
  *   index-build    a build in one shard, also with ten times the orders, beside SQLite; the memory of an entry
  */
 import { json } from '../../../src/api/codecs.ts';
@@ -31,14 +32,16 @@ import {
   openOrders,
   openSqlite,
   orderOf,
+  PAGE,
   SQLITE_MISSING,
 } from './orders.ts';
 
 const ROUNDS = 16;
 const BUILD_ROUNDS = 4;
+const OFFSET_ENTRIES = 1_000_000;
 
 export function indexesCases(): BenchCase[] {
-  return Object.entries({ writes, reads, build }).map(([name, run]) => ({
+  return Object.entries({ writes, reads, offset, build }).map(([name, run]) => ({
     suite: 'indexes',
     name: `index-${name}`,
     times: 9,
@@ -81,7 +84,8 @@ async function compareCpu(
     const name = `${pair[0]}To${pair[1][0].toUpperCase()}${pair[1].slice(1)}`;
     if (one && other) figures[name] = median(one.map((us, round) => us / other[round]));
   }
-  return turns.some(({ name }) => name.startsWith('sqlite')) ? figures : { ...figures, sqliteMissing: SQLITE_MISSING };
+  const lacksSqlite = Object.entries(loads).some(([name, load]) => name.startsWith('sqlite') && load === undefined);
+  return lacksSqlite ? { ...figures, sqliteMissing: SQLITE_MISSING } : figures;
 }
 
 async function writes({ settings }: Context): Promise<Figures> {
@@ -126,6 +130,14 @@ async function reads({ settings }: Context): Promise<Figures> {
     ],
     settings,
   );
+}
+
+async function offset({ settings }: Context): Promise<Figures> {
+  const count = settings.smoke ? BATCH : OFFSET_ENTRIES;
+  const [own] = await versionsOf(settings);
+  await using orders = await openOrders(own, 'indexed', count, 1);
+  const loads = { lastPage: () => orders.pageAt(count - PAGE), firstPage: () => orders.pageAt(0) };
+  return await compareCpu(loads, [['lastPage', 'firstPage']], settings);
 }
 
 /** Returns the unbuilt index of a shard on this thread. */

@@ -2,7 +2,7 @@
 import type { Index, Machine } from '../../../src/index.ts';
 import type { Version } from '../calls/setup.ts';
 
-const PAGE = 20;
+export const PAGE = 20;
 const STATUSES = ['open', 'paid', 'packed', 'shipped'];
 const SHARDS = 4;
 export const BATCH = 2000;
@@ -13,6 +13,11 @@ export interface Orders extends AsyncDisposable {
   change(field: 'status' | 'units'): Promise<number>;
   page(): Promise<number>;
   count(): Promise<number>;
+}
+
+export interface SynodOrders extends Orders {
+  /** Lists the page of all orders that begins at `offset`. */
+  pageAt(offset: number): Promise<number>;
 }
 
 export type Order = { status: string; at: number; sku: string; units: number };
@@ -49,8 +54,13 @@ function machineOf(dist: URL, form: Form): string {
   return `data:text/javascript,${encodeURIComponent(source)}`;
 }
 
-export async function openOrders({ build, dist }: Version, form: Form, count: number): Promise<Orders> {
-  const options = { durability: 'memory', replicas: 1, shards: SHARDS, workers: 1, spinUs: 0, timeoutMs: 0 } as const;
+export async function openOrders(
+  { build, dist }: Version,
+  form: Form,
+  count: number,
+  shards = SHARDS,
+): Promise<SynodOrders> {
+  const options = { durability: 'memory', replicas: 1, shards, workers: 1, spinUs: 0, timeoutMs: 0 } as const;
   const cluster = await build.openCluster<Machine<unknown, unknown, unknown>>({
     ...options,
     machine: machineOf(dist, form),
@@ -78,6 +88,11 @@ export async function openOrders({ build, dist }: Version, form: Form, count: nu
         .list(['open'], { from: timeOf(++turn), limit: PAGE })
         .toArray()
         .then(() => 1),
+    async pageAt(offset) {
+      const { length } = await index().list([], { offset, limit: PAGE }).toArray();
+      if (length !== PAGE) throw new Error(`The page at ${offset} has ${length} entries.`);
+      return 1;
+    },
     count: () =>
       index()
         .count(['open'])
