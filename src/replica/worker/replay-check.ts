@@ -127,7 +127,7 @@ export class ReplayCheck {
   }
 }
 
-const REMEDY = `Start the previous code once, with its machineOptions, time zone, locale and release of Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, the machine is not deterministic, or a tracer that draws from Math.random() ran at only one of the starts. ${SEE_SAFE_CODE}`;
+const REMEDY = `Start the previous code once, with its machineOptions, time zone, locale and releases of Synod and Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, the machine is not deterministic, or a tracer that draws from Math.random() ran at only one of the starts. ${SEE_SAFE_CODE}`;
 
 /** Replays the log at startup, up to its last checkpoint. Throws ERR_SYNOD_REPLAY_DIFFERS at the first mismatch. */
 export function* verifyReplay(driver: GroupDriver, onStep: () => void): Generator<void> {
