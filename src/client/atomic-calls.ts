@@ -17,7 +17,13 @@ import { callQuery, type Sender } from '../api/calls.ts';
 import type { CommandOptions, ReadOptions } from '../api/options.ts';
 import { readRefusal } from '../api/refusals.ts';
 import { groupOfKey } from '../api/routing.ts';
-import { NO_ROUTING_KEY, type TypedProtocol, TypedReceiver } from '../api/typed-protocol.ts';
+import {
+  NO_ROUTING_KEY,
+  TYPED_INDEX_DROPPED,
+  TYPED_INDEX_PENDING,
+  type TypedProtocol,
+  TypedReceiver,
+} from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { KEY_BYTES_MAX } from '../base/limits.ts';
 import { ATOMIC_KEY } from './command-ids.ts';
@@ -125,6 +131,7 @@ const queryFailure = (message: string): SynodError =>
 function refusalOf(single: TypedProtocol, bytes: Uint8Array, offset: number, end: number): unknown {
   const [status, entry, from] = [bytes[offset], bytes[offset + 1], offset + REFUSAL_HEADER_BYTES];
   if (status === ATOMIC_FAILED) return atEntry(readRefusal(bytes, from, end, queryFailure), entry);
+  if (status === TYPED_INDEX_PENDING || status === TYPED_INDEX_DROPPED) single.decodeReply(bytes, offset, end - offset);
   if (status === ATOMIC_SHARDED)
     return new SynodError(
       'ERR_SYNOD_UPGRADING',

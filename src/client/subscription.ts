@@ -1,7 +1,8 @@
 /**
- * Follows the answer to a query of a store-backed machine, whose data is stored under `{routing key}`.
+ * Follows the answer to a query of a store-backed machine, whose data is stored under `{routing key}`. Each reply names
+ * the other routing keys that the query has read (api/subscription-protocol).
  *
- *   the shard's revision ─▶ read ─▶ yield, unless equal ─▶ wait for a change of the key's data after that revision ─┐
+ *   the shard's revision ─▶ read ─▶ yield, unless equal ─▶ wait for a change of the data read, after that revision ─┐
  *                            ▲──────────────────────────── the revision at which the change was seen ◀─────────────┘
  *
  * Each read is linearizable and begins after its revision is known, so no answer goes backward and no change is missed.
@@ -10,8 +11,9 @@
 import { BYTES_RECEIVER, callQuery, senderOf } from '../api/calls.ts';
 import { onAbort, waitWithin } from '../api/deadline.ts';
 import { type Routing, tagOf } from '../api/routing.ts';
+import { readFollowed, toFollowQuery } from '../api/subscription-protocol.ts';
 import type { SubscribeOptions, Subscription } from '../api/typed-calls.ts';
-import type { TypedProtocol } from '../api/typed-protocol.ts';
+import { NO_ROUTING_KEY, TYPED_INDEX_PENDING, type TypedProtocol } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { type ChangePage, type ChangePoll, feedOf } from './store/change-feed.ts';
@@ -20,7 +22,7 @@ import { type ByteHost, KvCalls } from './store/kv-calls.ts';
 import type { IndexedRange } from './store/range-index.ts';
 import { isRerouted } from './store/rerouting.ts';
 import { abortedIf, retry } from './store/retrying.ts';
-import { rangeOfTag } from './store/tag-changes.ts';
+import { rangeOfTag, rangeOfTagPrefix } from './store/tag-changes.ts';
 
 export interface EncodedQuery {
   protocol: TypedProtocol;
@@ -78,21 +80,24 @@ export class QuerySubscription implements Subscription<unknown> {
     const stopListening = signal && onAbort(signal, this.#end);
     try {
       if (isOver()) return;
-      const { protocol, payload } = await this.#persist(encode, false);
+      const query = await this.#persist(encode, false);
+      const { protocol } = query;
       if (!protocol.isStoreBacked) throw notStoreBacked();
-      const read = () => callQuery(senderOf(this.#calls.host), this.#key, payload, BYTES_RECEIVER);
-      const ranges = [rangeOfTag(tagOf(this.#key))];
+      const read = () => this.#read(query);
+      const own = rangeOfTag(tagOf(this.#key));
       let last: Uint8Array | undefined;
       for (let position: Position | undefined; !isOver(); ) {
         position ??= await this.#persist(() => this.#locate(), last !== undefined);
-        const reply = await this.#persist(read, last !== undefined).catch((error: unknown) => {
+        const answer = await this.#persist(read, last !== undefined).catch((error: unknown) => {
           throw protocol.decodeError(error);
         });
         if (isOver()) return;
+        const { reply, keys, prefixes } = readFollowed(answer);
         if (last === undefined || Buffer.compare(reply, last) !== 0) {
           last = reply;
           yield protocol.decodeReply(reply);
         }
+        const ranges = [own, ...keys.map(rangeOfTag), ...prefixes.map(rangeOfTagPrefix)];
         if (!isOver()) position = await this.#awaitChange(position, ranges);
       }
     } catch (error) {
@@ -100,6 +105,17 @@ export class QuerySubscription implements Subscription<unknown> {
     } finally {
       stopListening?.();
     }
+  }
+
+  async #read({ protocol, payload }: EncodedQuery): Promise<Uint8Array> {
+    const ask = (bytes: Uint8Array) => callQuery(senderOf(this.#calls.host), this.#key, bytes, BYTES_RECEIVER);
+    const answer = await ask(toFollowQuery(payload)).catch((error: unknown) =>
+      // A query of release 0.10 reads only its own key.
+      error instanceof SynodError && error.message.endsWith(NO_ROUTING_KEY) ? ask(payload) : Promise.reject(error),
+    );
+    // This throws a transient error, so the subscription outlasts the build of an index.
+    if (answer[0] === TYPED_INDEX_PENDING) protocol.decodeReply(answer);
+    return answer;
   }
 
   /** Repeats `work` through an outage, and rejects as soon as the subscription ends. */
@@ -119,7 +135,7 @@ export class QuerySubscription implements Subscription<unknown> {
     }
   }
 
-  /** Resolves when the key's data may have changed, with the new position unless the shard's history has a gap. */
+  /** Resolves when the data in `ranges` may have changed, with the new position unless the shard's history has a gap. */
   async #awaitChange({ revision, routing }: Position, ranges: IndexedRange[]): Promise<Position | undefined> {
     const { host } = this.#calls;
     if (isRerouted(host, routing)) return undefined;

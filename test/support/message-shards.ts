@@ -35,8 +35,8 @@ export function withSmallBacklog<M extends { createMachine(options: MachineOptio
 export class MessageShard extends AppliedMachine {
   readonly shard: number;
 
-  constructor(machine: ConstructorParameters<typeof AppliedMachine>[0], shard: number, shards = SHARDS) {
-    super(machine, { groupId: shard, shards });
+  constructor(machine: ConstructorParameters<typeof AppliedMachine>[0], shard: number, shards = SHARDS, more = {}) {
+    super(machine, { groupId: shard, shards, ...more });
     this.shard = shard;
   }
 
@@ -54,6 +54,10 @@ export class MessageShard extends AppliedMachine {
     const bytes = Uint8Array.of(...query, ...new Uint8Array(-query.length & 7));
     this.applier.queries.run(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
     return readRange(this.applier.queries.bytes.slice(0, this.applier.queries.length));
+  }
+
+  get revision(): number {
+    return this.#range(rangeOfKind(RESERVED_FAILED), RANGE_COUNT).revision;
   }
 
   /** Returns the first page of the failed messages. */

@@ -30,6 +30,18 @@ export function rangeOfTag(tag: string): IndexedRange {
   return indexedRange({ from: Uint8Array.of(...start, CLOSING_BRACE), to: Uint8Array.of(...start, CLOSING_BRACE + 1) });
 }
 
+/** Returns the range of the stored keys whose tags begin with `prefix`, which has no closing brace. */
+export function rangeOfTagPrefix(prefix: string): IndexedRange {
+  const start = encodeUtf8(`{${prefix}`).subarray(0, KEY_BYTES_MAX - 1);
+  return indexedRange({ from: start, to: Uint8Array.of(...start, 0xff) });
+}
+
+function startsWith(bytes: Uint8Array, from: number, to: number, prefix: Uint8Array): boolean {
+  if (to - from < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (bytes[from + i] !== prefix[i]) return false;
+  return true;
+}
+
 /** Hashes a key up to its first closing brace. The result has 30 bits, so that V8 need not allocate it. */
 function hashOfTag(bytes: Uint8Array, from: number, to: number): number {
   let hash = 0;
@@ -37,30 +49,52 @@ function hashOfTag(bytes: Uint8Array, from: number, to: number): number {
   return hash >> 2;
 }
 
-/** Counts the results of `rangeOfTag` by their hashes. */
+/** Counts the results of `rangeOfTag` by their hashes, and those of `rangeOfTagPrefix`, of which a machine has few. */
 export class TagFilter {
   readonly #counts = new Map<number, number>();
+  #prefixes: { range: IndexedRange; count: number }[] = [];
 
   /** `change` is 1 to add a range, and -1 to remove it. */
-  count({ from }: IndexedRange, change: number): void {
+  count(range: IndexedRange, change: number): void {
+    if (range.from.at(-1) === CLOSING_BRACE) this.#countTag(range, change);
+    else this.#countPrefix(range, change);
+  }
+
+  #countPrefix(range: IndexedRange, change: number): void {
+    const known = this.#prefixes.find((prefix) => prefix.range.low === range.low);
+    if (known === undefined) this.#prefixes.push({ range, count: change });
+    else known.count += change;
+    if (known?.count === 0) this.#prefixes = this.#prefixes.filter((prefix) => prefix !== known);
+  }
+
+  #countTag({ from }: IndexedRange, change: number): void {
     const hash = hashOfTag(from, 0, from.length);
     const count = (this.#counts.get(hash) ?? 0) + change;
     if (count === 0) this.#counts.delete(hash);
     else this.#counts.set(hash, count);
   }
 
-  /** Decodes a page without values. It keeps all changes of the counted tags, and few others. */
+  /**
+   * Decodes a page without values. It keeps all changes of the counted tags, and few others. Of the changes below a
+   * prefix it keeps the last, which wakes every subscription that an earlier one would.
+   */
   readonly decode: Decode<ChangesAnswer> = (bytes, offset, length) => {
     const end = offset + length;
-    const kept = [bytes.subarray(offset, Math.min(end, offset + PAGE_HEADER_BYTES))];
+    const prefixes = this.#prefixes;
+    const lastBelow = prefixes.map(() => -1);
+    const endOf = (at: number): number => at + KEY_AT + align(wordAt(bytes, at) >>> 8, 4);
+    const found: number[] = [];
     for (let at = offset + PAGE_HEADER_BYTES, next = at; at < end; at = next) {
-      const keyLength = wordAt(bytes, at) >>> 8;
-      next = at + KEY_AT + align(keyLength, 4);
+      const keyEnd = at + KEY_AT + (wordAt(bytes, at) >>> 8);
+      next = endOf(at);
       // The last change tells where the next page begins.
-      if (next >= end || this.#counts.has(hashOfTag(bytes, at + KEY_AT, at + KEY_AT + keyLength)))
-        kept.push(bytes.subarray(at, next));
+      if (next >= end || this.#counts.has(hashOfTag(bytes, at + KEY_AT, keyEnd))) found.push(at);
+      for (let i = 0; i < prefixes.length; i++)
+        if (startsWith(bytes, at + KEY_AT, keyEnd, prefixes[i].range.from)) lastBelow[i] = at;
     }
-    return readChanges(Buffer.concat(kept));
+    const kept = [...new Set([...found, ...lastBelow])].filter((at) => at >= 0).sort((one, other) => one - other);
+    const header = bytes.subarray(offset, Math.min(end, offset + PAGE_HEADER_BYTES));
+    return readChanges(Buffer.concat([header, ...kept.map((at) => bytes.subarray(at, endOf(at)))]));
   };
 }
 

@@ -27,6 +27,9 @@ export function isBug(thrown: unknown): thrown is Error {
   return code.startsWith('ERR_SYNOD_') || (code.startsWith('ERR_') && BUG_NAMES.includes(name));
 }
 
+/** Removes the numbers and quoted keys from the report of a bug, so that it is logged once and not once per key. */
+export const kindOfBug = (text: string): string => text.replace(/\d+|"[^"]*"/g, '');
+
 /** Returns the frames of an error's stack, each after a line break, or '' if it has none. */
 export function framesOf(thrown: unknown): string {
   const stack = (thrown as Partial<Error> | null | undefined)?.stack;

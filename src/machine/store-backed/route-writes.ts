@@ -1,6 +1,8 @@
 /** One routing key of a transaction, with the writes that are pending under it. The objects are reused between calls. */
 import { recycle } from '../definition/spare-bytes.ts';
 import { TTL_KEPT } from '../kv/protocol/layout.ts';
+import { SortedNames } from './sorted-names.ts';
+import type { StoredRange } from './stored-range.ts';
 
 /** Up to this many pending writes are searched linearly. With more, a `Map` is built to look them up by name. */
 const SEARCHED_WRITES_MAX = 8;
@@ -37,6 +39,9 @@ export class RouteWrites {
   length = 0;
   /** The key's route in the run (machine/kv/command-run), or 0 if it has none. */
   runRoute = 0;
+  /** The names of the pending puts, and the reader of the stored entries. `list` creates both when it needs them. */
+  #puts: SortedNames | undefined = undefined;
+  stored: StoredRange | undefined = undefined;
 
   setKey(bytes: Uint8Array, from: number, to: number): void {
     this.bytes = bytes;
@@ -74,6 +79,30 @@ export class RouteWrites {
     write.value = value;
     write.entry = entry;
     if (ttlMs !== TTL_KEPT || pending === undefined) write.ttlMs = ttlMs;
+    this.#puts?.set(name, value !== undefined);
+  }
+
+  /** Undoes a `set` that has replaced the pending write `replaced`. */
+  restore(replaced: Write): void {
+    Object.assign(this.find(replaced.name) as Write, replaced);
+    this.#puts?.set(replaced.name, replaced.value !== undefined);
+  }
+
+  /** Undoes the last `set` that has added a pending write. */
+  removeNewest(): void {
+    const { name } = this.writes[--this.count];
+    this.writes.length = this.count;
+    this.#index?.delete(name);
+    this.#puts?.set(name, false);
+    // The stored entry of this name is visible again.
+    this.stored = undefined;
+  }
+
+  get sortedPuts(): SortedNames {
+    if (this.#puts !== undefined) return this.#puts;
+    this.#puts = new SortedNames();
+    for (const { name, value } of this.writes.slice(0, this.count)) this.#puts.set(name, value !== undefined);
+    return this.#puts;
   }
 
   #add(name: string): Write {
@@ -89,6 +118,9 @@ export class RouteWrites {
 
   /** `recycles` is true if the values are spare arrays (machine/definition/spare-bytes). */
   clear(recycles: boolean): void {
+    this.#index = undefined;
+    this.#puts = undefined;
+    this.stored = undefined;
     if (this.count === 0) return;
     for (let i = 0; i < this.count; i++) {
       const { value } = this.writes[i];
@@ -98,6 +130,5 @@ export class RouteWrites {
     }
     if (this.count > SEARCHED_WRITES_MAX) this.writes.length = 0;
     this.count = 0;
-    this.#index = undefined;
   }
 }

@@ -56,6 +56,7 @@ test('the wallet of the manual confirms an order once, and returns an unconfirme
 for (const [page, file] of [
   ['kinds', 'shop.mjs'],
   ['transactions', 'bank.mjs'],
+  ['calls', 'board.mjs'],
 ])
   test(`the programs of ${page}.md print what their comments show`, () => {
     const [machine, ...programs] = blocksOf(`src/docs/${page}.md`).filter((block) => block.includes('import '));

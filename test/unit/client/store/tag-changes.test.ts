@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KEY_BYTES_MAX } from '../../../../src/base/limits.ts';
-import { rangeOfTag, TagFilter } from '../../../../src/client/store/tag-changes.ts';
+import { rangeOfTag, rangeOfTagPrefix, TagFilter } from '../../../../src/client/store/tag-changes.ts';
 import { readChanges } from '../../../../src/machine/kv/protocol/decode.ts';
 import { CHANGE_PUT, PAGE_HEADER_BYTES } from '../../../../src/machine/kv/protocol/layout.ts';
 
@@ -31,6 +31,17 @@ test('a page keeps the changes of the counted tags, and its position', () => {
   for (const tag of ['ann', 'zoë']) tags.count(rangeOfTag(tag), -1);
   assert.equal(kept(), ['{ann}', '{ann}long name', '{last}x']);
   assert.equal({ ...tags.decode(shifted, 3, page.length), changes: [] }, { ...readChanges(page), changes: [] });
+});
+
+test('a page keeps the last change below each counted prefix', () => {
+  const page = pageOf(['{task:1}a', '{user:1}a', '{task:2}a', '{tas}k:', '{user:2}a', 'task:3', '{last}x']);
+  const tags = new TagFilter();
+  const kept = () => tags.decode(page, 0, page.length).changes.map(({ key }) => Buffer.from(key).toString());
+  for (const prefix of ['user:', 'task:', 'task:']) tags.count(rangeOfTagPrefix(prefix), 1);
+  tags.count(rangeOfTag('user:1'), 1);
+  assert.equal(kept(), ['{user:1}a', '{task:2}a', '{user:2}a', '{last}x']);
+  for (const prefix of ['user:', 'task:']) tags.count(rangeOfTagPrefix(prefix), -1);
+  assert.equal(kept(), ['{user:1}a', '{task:2}a', '{last}x']);
 });
 
 test('the range of the longest routing key has valid bounds', () => {

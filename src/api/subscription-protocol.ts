@@ -1,0 +1,35 @@
+/**
+ * The query of a subscription, whose reply also names the data that the query has read besides its own key's.
+ *
+ *   payload   0xfa 's' 'y' 'n' 'f' 0 │ the query's extended payload (api/typed-protocol)
+ *   reply     the query's reply, if it has read only its own key
+ *             FOLLOWED │ the reply's length, 4 bytes │ the query's reply │ JSON of its `Dependencies`
+ *
+ * The payload has no routing key at its start, so release 0.10 fails it with NO_ROUTING_KEY.
+ */
+import { entryEnd, LENGTH_BYTES } from './atomic-protocol.ts';
+import { readUtf8 } from './calls.ts';
+
+export const FOLLOWED = 25;
+export const FOLLOWED_HEADER_BYTES = 1 + LENGTH_BYTES;
+const PREFIX = Uint8Array.of(0xfa, 0x73, 0x79, 0x6e, 0x66, 0);
+export const FOLLOW_PREFIX_BYTES = PREFIX.length;
+
+/** The routing keys that a query has read, and the prefixes of those whose values an index has shown it. */
+export type Dependencies = [keys: string[], prefixes: string[]];
+
+export function isFollowQuery(bytes: Uint8Array, offset = 0, length = bytes.length): boolean {
+  if (bytes[offset] !== PREFIX[0] || length < FOLLOW_PREFIX_BYTES) return false;
+  for (let i = 1; i < FOLLOW_PREFIX_BYTES; i++) if (bytes[offset + i] !== PREFIX[i]) return false;
+  return true;
+}
+
+export const toFollowQuery = (payload: Uint8Array): Uint8Array => new Uint8Array(Buffer.concat([PREFIX, payload]));
+
+/** Splits the reply to a subscription's query. */
+export function readFollowed(bytes: Uint8Array): { reply: Uint8Array; keys: string[]; prefixes: string[] } {
+  if (bytes[0] !== FOLLOWED) return { reply: bytes, keys: [], prefixes: [] };
+  const end = entryEnd(bytes, 1, bytes.length);
+  const [keys, prefixes] = JSON.parse(readUtf8(bytes, end, bytes.length)) as Dependencies;
+  return { reply: bytes.subarray(FOLLOWED_HEADER_BYTES, end), keys, prefixes };
+}

@@ -1,0 +1,130 @@
+/**
+ * `context.index` of a query. A query cannot wait, so one that meets an index which is not up to date is abandoned. Its
+ * reply then tells the caller to ask again (client/index-wait), even if the query has caught the error.
+ */
+import type { Codec } from '../../api/codecs.ts';
+import { invalid, show } from '../../api/invalid.ts';
+import { kindsOf } from '../../api/kinds.ts';
+import type { Reply } from '../../api/state-machine.ts';
+import type { IndexEntry } from '../../api/typed-kinds.ts';
+import { decodeAt, TYPED_INDEX_DROPPED, TYPED_INDEX_PENDING } from '../../api/typed-protocol.ts';
+import { SynodError } from '../../base/errors.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import type { AnyDefinition } from '../definition/machine-definition.ts';
+import { writeReply } from '../definition/typed-replies.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
+import {
+  checkPartTypes,
+  entryDecoder,
+  INDEX_OPTIONS,
+  type IndexRequest,
+  indexError,
+  readRequest,
+} from '../kv/protocol/index-request.ts';
+import { ABSENT, WAITING } from '../kv/protocol/message-commands.ts';
+import { indexesOf } from './declarations.ts';
+import type { Indexes } from './indexes.ts';
+import { EXPIRING, type RangeReader } from './range-reader.ts';
+
+/** The most entries that the lists of one query may have together. */
+export const LISTED_ENTRIES_MAX = 10_000;
+
+type Entry = IndexEntry<string, unknown>;
+type Method = keyof typeof INDEX_OPTIONS;
+
+/** The query that is running. */
+export interface RunningQuery {
+  /** Returns it, or throws if there is none or it may not use indexes. */
+  checkQuery(method: 'index'): HostedCommand;
+  readonly readSet: { addPrefix(prefix: string): void } | undefined;
+}
+
+export class QueryIndexes {
+  readonly #indexes: Indexes | undefined;
+  readonly #codec: Codec<unknown>;
+  readonly #running: RunningQuery;
+  /** Maps the name of each index to the prefix of its kind. */
+  readonly #prefixes = new Map<string, string>();
+  #listed = 0;
+  #obstacle: { name: string; status: number } | undefined = undefined;
+
+  constructor(definition: AnyDefinition, indexes: Indexes | undefined, codec: Codec<unknown>, running: RunningQuery) {
+    this.#indexes = indexes;
+    this.#codec = codec;
+    this.#running = running;
+    for (const kind of kindsOf(definition) ?? [{ prefix: '', definition }])
+      for (const [name] of indexesOf(kind.definition)) this.#prefixes.set(name, kind.prefix);
+  }
+
+  readonly open = (name: string): Record<Method, unknown> => {
+    this.#running.checkQuery('index');
+    if (typeof name !== 'string') throw invalid('index', 'its name', name);
+    return {
+      list: (parts: unknown = [], options?: unknown) => this.#list(requestOf('list', name, parts, options)),
+      count: (parts: unknown = [], options?: unknown) => this.#count(requestOf('count', name, parts, options)),
+    };
+  };
+
+  /** Must follow each query. If an index was not ready for it, this replaces its reply and returns true. */
+  finish(reply: Reply): boolean {
+    const obstacle = this.#obstacle;
+    this.#listed = 0;
+    if (obstacle === undefined) return false;
+    this.#obstacle = undefined;
+    const { name, status } = obstacle;
+    const text = encodeUtf8(indexError(name, status).message);
+    writeReply(reply, status === WAITING ? TYPED_INDEX_PENDING : TYPED_INDEX_DROPPED, text);
+    return true;
+  }
+
+  #count(request: IndexRequest): number {
+    const { logTimeMs } = this.#running.checkQuery('index');
+    const count = this.#readerOf(request).count(request, logTimeMs);
+    return count === EXPIRING ? this.#abandon(request.name, WAITING) : count;
+  }
+
+  #list(request: IndexRequest): Entry[] {
+    const { logTimeMs } = this.#running.checkQuery('index');
+    const decode = entryDecoder(request.name);
+    const entries: Entry[] = [];
+    const total = this.#readerOf(request).walk(request, logTimeMs, (entry, bytes, from, to) => {
+      if (++this.#listed > LISTED_ENTRIES_MAX)
+        throw new RangeError(
+          `The query lists more than ${LISTED_ENTRIES_MAX} entries with the index ${show(request.name)}. Pass a limit, or use count.`,
+        );
+      entries.push(decode(entry, decodeAt(this.#codec, bytes, from, to)));
+      return true;
+    });
+    return total === EXPIRING ? this.#abandon(request.name, WAITING) : entries;
+  }
+
+  #readerOf(request: IndexRequest): RangeReader {
+    const { name } = request;
+    const reader = this.#indexes?.reader(name) ?? ABSENT;
+    if (reader === ABSENT) throw indexError(name, ABSENT);
+    if (typeof reader === 'number') return this.#abandon(name, reader);
+    this.#running.readSet?.addPrefix(this.#prefixes.get(name) ?? '');
+    checkPartTypes(request, reader.absentTypes);
+    return reader;
+  }
+
+  #abandon(name: string, status: number): never {
+    this.#obstacle ??= { name, status };
+    // An error of Synod would be logged as a bug of the machine.
+    throw new Error(`The index ${show(name)} is not ready, so the answer of this query is discarded.`);
+  }
+}
+
+function requestOf(method: Method, name: string, parts: unknown, given: unknown): IndexRequest {
+  const known: readonly string[] = INDEX_OPTIONS[method];
+  const options = given ?? {};
+  if (typeof options !== 'object' || Array.isArray(options))
+    throw invalid(`options of index.${method}`, `an object with some of ${known.join(', ')}`, options);
+  for (const [option, value] of Object.entries(options))
+    if (value !== undefined && !known.includes(option))
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        `In a query, index.${method} has no option ${show(option)}. It takes ${known.join(', ')}.`,
+      );
+  return readRequest(name, parts, options);
+}

@@ -1,0 +1,200 @@
+/**
+ * `context.call` and `context.read`: a handler runs another one at another routing key, inside its own command or query.
+ *
+ *   copy the value ─▶ move to the key ─▶ its handler ─▶ copy the reply ─▶ move back
+ *                                           └─ throws ─▶ discard its writes, timers, messages and jobs
+ *
+ * A caller can catch and store any error of `call`, so these errors must be equal on all replicas.
+ */
+import { groupOfKey, tagOf } from '../../api/routing.ts';
+import { hasTransactions } from '../../api/transactions-option.ts';
+import {
+  type CallerDefinition,
+  decodeAt,
+  EXTENDED_BYTES,
+  KEYED_HEADER_BYTES,
+  keyEnd,
+  type TypedProtocol,
+  typedProtocol,
+} from '../../api/typed-protocol.ts';
+import { SynodError } from '../../base/errors.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { TRANSACTIONS_FROM } from '../../base/rules.ts';
+import type { CallContext } from '../definition/call-context.ts';
+import type { ApplyContext, Handler } from '../definition/machine-definition.ts';
+import { messageOf } from '../definition/typed-replies.ts';
+import { framesOf, isBug, kindOfBug } from '../environment/mistakes.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
+import { checkTargetKey, type Drafts, isBacklog } from '../messages/drafts.ts';
+import type { ReadSet } from './read-set.ts';
+import type { RouteTable } from './route-table.ts';
+import type { StoreTransaction } from './store-transaction.ts';
+
+export const CALL_DEPTH_MAX = 16;
+const KEY_AT = EXTENDED_BYTES + KEYED_HEADER_BYTES;
+const SHOWN_LENGTH_MAX = 100;
+
+/** The routing key at each depth. All machines of a thread share them, because only one call runs at a time. */
+const keyBuffers: Uint8Array[] = [];
+const disabledErrors = new WeakSet<object>();
+
+/** True for the error of a call in a cluster that does not allow calls, or not yet. */
+export const isDisabled = (thrown: unknown): boolean => disabledErrors.has(thrown as object);
+
+/** The store-backed machine, as its nested calls use it. */
+export interface CallHost {
+  definition: CallerDefinition;
+  shards: number | undefined;
+  context: CallContext;
+  transaction: StoreTransaction;
+  table: RouteTable;
+  drafts: Drafts;
+  /** Makes `bytes[from, to)` the current routing key, whose text is `key`. A query has no `command`. */
+  moveTo(bytes: Uint8Array, from: number, to: number, key: string, command: HostedCommand | undefined): void;
+  /** Returns the current key's handler for the value of a command or query. */
+  handlerOf(value: unknown, command: HostedCommand | undefined): Handler<unknown, ApplyContext> | undefined;
+  copyOfReply(value: unknown): unknown;
+}
+
+export class NestedCalls {
+  /** The query that is running, and the keys that it has read if a subscription has sent it. */
+  query: HostedCommand | undefined = undefined;
+  readSet: ReadSet | undefined = undefined;
+  readonly #host: CallHost;
+  readonly #protocol: TypedProtocol;
+  readonly #hasOption: boolean;
+  /** The first `#depth` are the routing keys whose handlers wait for the current one. */
+  readonly #callers: string[] = [];
+  #depth = 0;
+  /** The latest bug that a nested call has thrown, until it is known whether a caller has caught it. */
+  #bug: { error: Error; key: unknown } | undefined = undefined;
+
+  constructor(host: CallHost) {
+    this.#host = host;
+    this.#protocol = typedProtocol(host.definition, true);
+    this.#hasOption = hasTransactions(host.definition);
+  }
+
+  readonly call = (key: string, command: unknown): unknown => {
+    const { context, table, drafts } = this.#host;
+    const outer = context.call;
+    if (outer === undefined)
+      throw new TypeError('call can only be used inside apply, onMessage, onTimer and onReturn. A query has read.');
+    const timers = context.timerChangeCount;
+    const messages = drafts.count;
+    const writes = table.savepoint();
+    try {
+      this.#checkEnabled('call', outer);
+      checkTargetKey('call', key);
+      return this.#visit(key, this.#protocol.encodeMessage(key, command, outer.version ?? 0), outer);
+    } catch (error) {
+      table.rollBack(writes);
+      context.truncateTimerChanges(timers);
+      drafts.truncate(messages);
+      this.#noteBug(error, key);
+      throw error;
+    } finally {
+      table.release();
+    }
+  };
+
+  readonly read = (key: string, query: unknown): unknown => {
+    try {
+      this.checkQuery('read');
+      checkTargetKey('read', key);
+      return this.#visit(key, this.#protocol.encodeQuery(key, query), undefined);
+    } catch (error) {
+      this.#noteBug(error, key);
+      throw error;
+    }
+  };
+
+  /** Returns the running query, or throws if `method` of the context cannot be used now. */
+  checkQuery(method: 'read' | 'index'): HostedCommand {
+    if (this.query !== undefined) return this.#checkEnabled(method, this.query);
+    const reason = method === 'read' ? 'queries need not be deterministic' : 'indexes are not replicated';
+    throw new TypeError(
+      `${method} can only be used inside a query, because ${reason}. In a command, call a handler in onMessage that returns the data.`,
+    );
+  }
+
+  /** A logged level counts like the option, so that a log still replays after the option has been removed. */
+  #checkEnabled(method: string, outer: HostedCommand): HostedCommand {
+    if (this.#host.shards === 1 && (this.#hasOption || (outer.rules ?? 0) >= TRANSACTIONS_FROM)) return outer;
+    const error = new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `${method} needs a machine with transactions: true, and a cluster that has changed to one shard.`,
+    );
+    disabledErrors.add(error);
+    throw error;
+  }
+
+  /** Runs the handler of an encoded command or query at its key. `outer` is the running command, if any. */
+  #visit(given: string, payload: Uint8Array, outer: HostedCommand | undefined): unknown {
+    const host = this.#host;
+    const { context, transaction } = host;
+    const { bytes, keyAt, keyEnd: end, key: caller } = context;
+    const depth = this.#depth;
+    const key = tagOf(given);
+    const valueAt = keyEnd(payload, EXTENDED_BYTES, payload.length);
+    // Routing refuses a key that is too long.
+    if (3 * key.length > KEY_BYTES_MAX) groupOfKey(key, 1);
+    this.#callers[depth] = caller;
+    this.#checkChain(key, outer !== undefined);
+    // The next value that is encoded overwrites the payload.
+    const keyBytes = (keyBuffers[depth] ??= new Uint8Array(KEY_BYTES_MAX));
+    for (let at = KEY_AT; at < valueAt; at++) keyBytes[at - KEY_AT] = payload[at];
+    const value = decodeAt(this.#protocol.codec, payload, valueAt, payload.length);
+    this.readSet?.addKey(key);
+    try {
+      this.#depth = depth + 1;
+      host.moveTo(keyBytes, 0, valueAt - KEY_AT, key, outer);
+      const handler = host.handlerOf(value, outer);
+      if (handler === undefined) throw unknownType(key, value, outer !== undefined);
+      const inner = outer ? context.ofCommand(outer, caller) : context.ofQuery(this.query as HostedCommand);
+      return host.copyOfReply(handler.call(context.definition, transaction, value, inner as ApplyContext));
+    } finally {
+      this.#depth = depth;
+      transaction.leave();
+      host.moveTo(bytes, keyAt, end, caller, outer);
+    }
+  }
+
+  #checkChain(key: string, isCommand: boolean): void {
+    const depth = this.#depth;
+    const isRunning = isCommand && this.#callers.lastIndexOf(key, depth) >= 0;
+    if (!isRunning && depth < CALL_DEPTH_MAX) return;
+    const chain = [...this.#callers.slice(0, depth + 1), key].map(show).join(' > ');
+    if (isRunning)
+      throw new TypeError(
+        `The handler of ${show(key)} is still running, so it cannot be called: ${chain}. Return the value to it instead, or use send.`,
+      );
+    throw new RangeError(`The calls are nested more than ${CALL_DEPTH_MAX} deep: ${chain}. Use a loop in the caller.`);
+  }
+
+  #noteBug(error: unknown, key: unknown): void {
+    if (error === this.#bug?.error || !isBug(error) || isBacklog(error)) return;
+    this.reportCaughtBug();
+    this.#bug = { error, key };
+  }
+
+  /** Must follow each outermost handler. `thrown` is what that has thrown, which its own caller reports. */
+  reportCaughtBug(thrown?: unknown): void {
+    const bug = this.#bug;
+    if (bug === undefined) return;
+    this.#bug = undefined;
+    const { error, key } = bug;
+    if (error === thrown) return;
+    const text = `threw what looks like a bug, which its caller caught. ${error.name}: ${messageOf(error)}`;
+    this.#host.context.warnOnce(kindOfBug(text), () => `the call to ${show(key)} ${text}${framesOf(error)}`);
+  }
+}
+
+const show = (text: unknown): string =>
+  typeof text === 'string' ? JSON.stringify(text.slice(0, SHOWN_LENGTH_MAX)) : `(${typeof text})`;
+
+function unknownType(key: string, value: unknown, isCommand: boolean): TypeError {
+  const type = show((value as { type?: unknown } | null | undefined)?.type);
+  const tables = isCommand ? 'apply or onMessage' : 'query';
+  return new TypeError(`The key ${show(key)} has no handler for the type ${type} in ${tables}.`);
+}
