@@ -2,7 +2,8 @@
 import type { CommandOptions, ProposeOptions, ReadOptions } from './options.ts';
 
 /** Stands for the replies of a machine that has one handler per `type`. It exists only for the compiler. */
-export interface RepliesByType<Replies, Messages = unknown> {
+// biome-ignore lint/suspicious/noExplicitAny: reason: an annotation that leaves it out fits any table of handlers
+export interface RepliesByType<Replies, Messages = any> {
   /** Maps each `type` of command to the type of its reply. */
   readonly '~repliesByType': Replies;
   /** Maps each `type` to the command that its handler takes. */
@@ -16,9 +17,14 @@ export type AnyReply<Reply> = 0 extends 1 & Reply
     ? Replies[keyof Replies]
     : Reply;
 
-/** One handler without an annotation makes `Message` any. The `type` must still select the reply. */
+/**
+ * One handler without an annotation makes `Message` any. The `type` must still select the reply, so the compiler infers
+ * it from a branch that is never taken.
+ */
 type WithType<Message, Type> = 0 extends 1 & Message
-  ? { type: Type } | NonNullable<unknown> | null | undefined
+  ? [Type] extends [unknown]
+    ? Message
+    : { type: Type } & Record<string, Message>
   : Message & { type: Type };
 
 /** A call whose result follows the `type` of its message, if the machine has one handler per type. */

@@ -19,6 +19,8 @@ import { hasTransactions } from '../../api/transactions-option.ts';
 import { SynodError } from '../../base/errors.ts';
 import { DEFAULT_RULES, LATEST_RULES, OLDEST_PEER_RULES, RULES_06, TRANSACTIONS_FROM } from '../../base/rules.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
+import { definitionWarnings } from '../../machine/definition/ignored-options.ts';
+import type { AnyDefinition } from '../../machine/definition/machine-definition.ts';
 import { processTimeZone } from '../../machine/environment/time-zone.ts';
 import {
   describeMachine,
@@ -120,9 +122,7 @@ export class MachineDeployment {
       agreement: { isAgreed: !isNode, version: identity.version, rules: isNode ? OLDEST_PEER_RULES : this.wantedRules },
     };
     if (machine.definition === undefined) return;
-    const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
-    if (migrate !== undefined && migrations !== undefined)
-      this.warnings.push('The machine has migrate, so Synod does not run its migrations. Keep only one of the two.');
+    this.warnings.push(...definitionWarnings(machine.definition as AnyDefinition));
     // A node that has logged commands of the machine keeps the zone in which it applied them.
     const isUnused = stored === undefined || !this.#isInstalled || isJustRestored;
     const timeZone = stored?.timeZone ?? (directory === '' ? undefined : restoredTimeZone(directory));

@@ -128,6 +128,8 @@ pay(untyped, { n: 1 }, { call: (key: string, command: unknown): any => [key, com
 export const typed: StoreMachineDefinition<number, null, number> = { state: 'store', apply: (_, n, { call }: CommandContext) => call<typeof total>(id, n), query: look };
 export const single = defineMachine({ state: 'store', transactions: true, query: () => 0,
   apply: { move: (_, { to }: { to: string }, { call }): number => call<typeof single>(to, { type: 'credit' }) }, onMessage: { credit: () => 1 } });
+export const annotated = defineMachine({ state: 'store', query: () => 0, apply: { a(_, __, given: CommandContext) { given.call<typeof annotated>(id, { type: 'a' }); return id; } } });
+const loop = defineMachine({ state: 'store', query: () => 0, apply: { a: (_, __, { call }) => call<typeof loop>(id, { type: 'a' }) } }); // error: implicitly has type 'any'
 const large = defineMachine({ state: 'store', apply: { ${handlers(100)} }, query: { ${handlers(120)} } });
 ${[0, 50, 99].map((n) => `exactly<${n}>()(call<typeof large>(id, { type: 'h${n}' }));`).join('\n')}
 ${[0, 119].map((n) => `read<typeof large>(id, { type: 'h${n}' }).toFixed();`).join('\n')}

@@ -36,6 +36,15 @@ const add = (_: StoreState, { n }: { n: number }, { send }: StoreContext) => sen
 const look = (_: StoreView, __: null, { key }: QueryContext) => key;
 export const table = defineMachine({ state: 'store', apply: { add }, query: look, onTimer(_, __, ___: StoreContext) {}, onReturn(_, __, ___: ApplyContext) {} });
 
+import type { MachineHandle } from 'synod';
+const untyped = defineMachine({ init: () => 0, apply: { add: (_, command) => 1, name: () => '' }, query: () => 1 });
+declare const handle: MachineHandle<typeof untyped>;
+export const replies = [handle.propose('ann', sent as unknown), handle.propose('ann', { type: asked.key }), handle.propose('ann', { type: 'other' })];
+export const pass = <Command,>(command: Command) => handle.propose('ann', command);
+export const passType = <Type extends 'add'>(type: Type) => handle.propose('ann', { type, n: 1 });
+export const fake: Pick<typeof handle, 'propose'> = { propose: async (_, command) => command.amount };
+export const same: typeof untyped = untyped as Machine<any, unknown, RepliesByType<{ add: number; name: string }>, number, number>;
+
 // Since 0.10.
 import type { Combination, Declared, Machine, MessageHandlers, MessageTo, RepliesByType } from 'synod';
 const onMessage: MessageHandlers = { ping: (_, __, { sender }) => ({ type: 'pong', sender }) };

@@ -77,5 +77,9 @@ declare const call: CommandContext['call'], read: StoreQueryContext['read'];
 declare function open<M extends Machine<any, any, any, any, any>>(machine: M): MachineHandle<M>;
 declare function first<Answer>(answers: Subscription<Answer>): Answer;
 const witness = defineMachine({ state: 'store', apply: { add: (_, m: { mode: 'on' | 'off' }) => 1, name: () => '' }, query: { age: () => 1, name: () => '' } });
+const plain = open(defineMachine({ init: () => ({ n: 0 }), apply: (state, n: number) => (state.n += n), query: { n: (state) => state.n, key: (_, __, { key }) => key } }));
+exactly<number>()(await plain.propose('a', 1));
+exactly<number>()(await plain.read('a', { type: 'n' }));
+exactly<string>()(await plain.read('a', { type: 'key' }));
 ${combinations.map(check).join('\n')}
 `;
