@@ -35,12 +35,12 @@ export function definitionWarnings(definition: AnyDefinition): string[] {
 export function* ignoredOptions(definition: AnyDefinition, kind?: Kind<unknown>): Generator<IgnoredOption> {
   const isStore = definition.state === 'store';
   const options: Record<string, unknown> = {};
-  const known = [...OPTIONS, ...STORE_OPTIONS];
+  const known = [...new Set([...OPTIONS, ...STORE_OPTIONS])];
   const foreign = isStore ? RESHARDING_OPTIONS : STORE_OPTIONS;
   const own = known.filter((option) => !foreign.includes(option));
   for (const option of known) {
     const value: unknown = Reflect.get(definition, option);
-    if (value === undefined || value === null || value === false) continue;
+    if (value === undefined || value === null || (value === false && option === 'transactions')) continue;
     if (own.includes(option)) options[option] = value;
     else if (isStore) yield { text: `has ${option}, which a machine with state: 'store' does not use. Remove it` };
     else yield { text: `has ${option}, which needs state: 'store'. Make the machine store-backed, or remove it` };
@@ -75,7 +75,10 @@ function isInstance(value: object): boolean {
 function* unusableFunction(name: string, value: unknown): Generator<IgnoredOption> {
   if (typeof value !== 'function') yield { text: `has ${name}: ${show(value)}, which must be a function` };
   else if (types.isAsyncFunction(value))
-    yield { text: `has an async ${name}, but a machine must be synchronous`, refusesKind: name.startsWith('onMessage.') };
+    yield {
+      text: `has an async ${name}, but a machine must be synchronous`,
+      refusesKind: name.startsWith('onMessage.'),
+    };
   else if (types.isGeneratorFunction(value))
     yield { text: `has a generator as ${name}, whose body never runs. Use an ordinary function` };
 }
@@ -83,7 +86,8 @@ function* unusableFunction(name: string, value: unknown): Generator<IgnoredOptio
 function* ignoredMessages({ apply }: AnyDefinition, { onMessage }: Options): Generator<IgnoredOption> {
   if (onMessage === undefined) return;
   if (!isTable(onMessage)) yield { text: `has onMessage: ${show(onMessage)}, which must be a table of handlers` };
-  else if (!isTable(apply)) yield { text: 'has onMessage, so its apply must be a table of handlers', refusesKind: true };
+  else if (!isTable(apply))
+    yield { text: 'has onMessage, so its apply must be a table of handlers', refusesKind: true };
   else
     for (const [type, handler] of Object.entries(onMessage)) {
       yield* unusableFunction(`onMessage.${type}`, handler);
@@ -98,7 +102,9 @@ function* ignoredIndexes({ indexes }: Options): Generator<IgnoredOption> {
   else
     for (const [name, index] of Object.entries(indexes)) {
       if (typeof index?.of !== 'string')
-        yield { text: `has indexes.${name}, which is ignored. Give it the name of a stored value, as in { of: 'order' }` };
+        yield {
+          text: `has indexes.${name}, which is ignored. Give it the name of a stored value, as in { of: 'order' }`,
+        };
       else if (index.by !== undefined) yield* unusableFunction(`indexes.${name}.by`, index.by);
     }
 }
@@ -109,8 +115,12 @@ function* ignoredMigrations(definition: AnyDefinition, kind: Kind<unknown> | und
   if (migrate !== undefined && migrations !== undefined)
     yield { text: 'has migrate, so Synod does not run its migrations. Keep only one of the two' };
   else if (kind === undefined && version === 0 && (migrate !== undefined || steps.length > 0))
-    yield { text: `has ${migrate === undefined ? 'migrations' : 'migrate'} but no version, so nothing is migrated. Set version` };
+    yield {
+      text: `has ${migrate === undefined ? 'migrations' : 'migrate'} but no version, so nothing is migrated. Set version`,
+    };
   for (const step of steps.map(Number))
     if (kind !== undefined && (step < kind.since || step > (kind.until ?? step)))
-      yield { text: `has migrations.${step}, which never runs, because since or until excludes that version. Remove the step` };
+      yield {
+        text: `has migrations.${step}, which never runs, because since or until excludes that version. Remove the step`,
+      };
 }

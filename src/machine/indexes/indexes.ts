@@ -10,7 +10,7 @@
  */
 import { readUtf8 } from '../../api/calls.ts';
 import { json } from '../../api/codecs.ts';
-import { type Kind, kindOf, kindsOf } from '../../api/kinds.ts';
+import { type Kind, kindOf } from '../../api/kinds.ts';
 import { SHORT_STRING_LENGTH, shortString } from '../../api/small-json.ts';
 import type { Reply, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
@@ -22,7 +22,7 @@ import { ABSENT, WAITING } from '../kv/protocol/message-commands.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
 import { KeyBuffer, KvPort } from '../kv-port.ts';
 import { answer } from './answer.ts';
-import { indexesOf } from './declarations.ts';
+import { currentKinds, indexesOf } from './declarations.ts';
 import { ChangedKeys, KEYS_PER_PAGE, KeyScan } from './key-sources.ts';
 import { RangeReader } from './range-reader.ts';
 import { ShardIndex, type Warn } from './shard-index.ts';
@@ -56,8 +56,9 @@ export class Indexes implements HostedIndexes {
 
   /** Returns undefined if the machine declares no index. */
   static of(definition: AnyDefinition, kv: StateMachine, warn: Warn): Indexes | undefined {
-    const kinds = kindsOf(definition) ?? [{ definition }];
-    return kinds.some((kind) => indexesOf(kind.definition).length > 0) ? new Indexes(definition, kv, warn) : undefined;
+    return currentKinds(definition).some((kind) => indexesOf(kind.definition).length > 0)
+      ? new Indexes(definition, kv, warn)
+      : undefined;
   }
 
   constructor(definition: AnyDefinition, kv: StateMachine, warn: Warn) {
@@ -65,7 +66,7 @@ export class Indexes implements HostedIndexes {
     this.#store = new KvPort(kv);
     // Messages, timers and ids take room in the history too.
     this.#store.listener.onWrites = (count) => this.noteWrites(count);
-    this.#kinds = (kindsOf(definition) ?? [{ prefix: '', since: 0, definition }]).map((kind) => ({
+    this.#kinds = currentKinds(definition).map((kind) => ({
       ...kind,
       definition: indexesOf(kind.definition).map(([name, index]) => new ShardIndex(name, index, codec, warn)),
     }));

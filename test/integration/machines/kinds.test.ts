@@ -4,7 +4,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { TYPED_REJECTED } from '../../../src/api/typed-protocol.ts';
 import { openClient } from '../../../src/client/index.ts';
-import { openPort } from '../../../src/index.ts';
+import { combineMachines, defineMachine, kv, openPort } from '../../../src/index.ts';
+import { openTestCluster } from '../../../src/testing/index.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { RedeployedNodes } from '../../support/redeployed-nodes.ts';
 import { until } from '../../support/until.ts';
@@ -46,6 +47,21 @@ test('a rolling deployment adds a kind, which every entrance then selects', asyn
   const headers = { 'content-type': 'application/octet-stream' };
   const response = await fetch(`${url}/propose?key=card:1`, { method: 'POST', body: '{"type":"mint"}', headers });
   assert.is(new Uint8Array(await response.arrayBuffer())[0], TYPED_REJECTED);
+});
+
+test('an ended kind has no index, and an ignored option is logged', async () => {
+  const base = { state: 'store', apply() {}, query() {} } as const;
+  const card = defineMachine({ ...base, indexes: { cards: { of: 'card' } } });
+  const user = defineMachine({ ...base, ...{ transaction: true }, indexes: { users: { of: 'user' } } });
+  const kinds = { 'card:': card, 'user:': user };
+  const machine = combineMachines({ name: 'bank', version: 2, kinds, until: { 'card:': 2 } });
+  const said: unknown[] = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (...parts: unknown[]) => void said.push(...parts) };
+  await using bank = await openTestCluster({ machine, logger });
+  await kv(bank).put('{card:1}card', '1');
+  await rejects(bank.index('cards').count(), { code: 'ERR_SYNOD_CONFIG' });
+  assert.equal([await bank.index('users').count(), await kv(bank).count('{card:')], [0, 1]);
+  assert.match(said.join(), "The kind 'user:' has 'transaction'");
 });
 
 test.run();
