@@ -37,7 +37,7 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     cases: async (settings) => (await import('./overload/overload.bench.ts')).overloadCases(settings),
   },
   transfers: {
-    about: 'atomic transfers on three nodes, uniform and skewed, beside one routing key, messages and a Redis script',
+    about: 'atomic transfers on three nodes, uniform and skewed, beside other designs; calls between keys',
     cases: async () => (await import('./transfers/transfers.bench.ts')).transfersCases(),
   },
   calls: {

@@ -18,11 +18,10 @@ import { KvPort } from '../../../src/machine/kv-port.ts';
 import { nativeOpener } from '../../../src/machine/native-machine.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { freeDeadBuffers } from '../../../src/platform/memory/gc-pressure.ts';
+import { compareCpuTimes, type Loads, type Pair } from '../../harness/cpu-rounds.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
-import { sampleRate } from '../../harness/sampling.ts';
-import { median } from '../../harness/statistics.ts';
 import { versionsOf } from '../calls/setup.ts';
 import {
   BATCH,
@@ -36,7 +35,6 @@ import {
   SQLITE_MISSING,
 } from './orders.ts';
 
-const ROUNDS = 16;
 const BUILD_ROUNDS = 4;
 const OFFSET_ENTRIES = 1_000_000;
 
@@ -51,39 +49,8 @@ export function indexesCases(): BenchCase[] {
 
 const countOf = ({ smoke, keys }: Settings): number => (smoke ? BATCH : keys);
 
-/** A load returns the number of its operations. It is undefined if its contender is missing. */
-type Loads = Record<string, (() => number | Promise<number>) | undefined>;
-
-/** Returns the CPU time per operation of each load, and the ratio of each of `pairs`. */
-async function compareCpu(
-  loads: Loads,
-  pairs: [string, string][],
-  settings: Settings,
-  rounds = ROUNDS,
-): Promise<Figures> {
-  const turns = Object.entries(loads).flatMap(([name, load]) => (load ? [{ name, load, us: [] as number[] }] : []));
-  const order = [...turns];
-  // The rounds before 0 warm up.
-  for (let round = settings.smoke ? rounds - 1 : -rounds / 4; round < rounds; round++) {
-    for (const { load, us } of order.reverse()) {
-      let operations = 0;
-      const window = async (): Promise<number> => {
-        const count = await load();
-        operations += count;
-        return count;
-      };
-      const before = process.cpuUsage();
-      await sampleRate(window, (1000 * settings.seconds) / ROUNDS);
-      const { user, system } = process.cpuUsage(before);
-      if (round >= 0) us.push((user + system) / operations);
-    }
-  }
-  const figures: Figures = Object.fromEntries(turns.map(({ name, us }) => [`${name}CpuUs`, median([...us])]));
-  for (const pair of pairs) {
-    const [one, other] = pair.map((name) => turns.find((turn) => turn.name === name)?.us);
-    const name = `${pair[0]}To${pair[1][0].toUpperCase()}${pair[1].slice(1)}`;
-    if (one && other) figures[name] = median(one.map((us, round) => us / other[round]));
-  }
+async function compareCpu(loads: Loads, pairs: Pair[], settings: Settings, rounds?: number): Promise<Figures> {
+  const figures = await compareCpuTimes(loads, pairs, settings, rounds);
   const lacksSqlite = Object.entries(loads).some(([name, load]) => name.startsWith('sqlite') && load === undefined);
   return lacksSqlite ? { ...figures, sqliteMissing: SQLITE_MISSING } : figures;
 }

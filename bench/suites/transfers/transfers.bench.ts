@@ -15,6 +15,7 @@ import { missingRedis, startRedis } from '../../peers/redis.ts';
 import { type Closers, closing, versionsOf } from '../calls/setup.ts';
 import { calls, openNodes } from '../headline/synod-loads.ts';
 import { type Bank, FUNDS, machineFor, redisBank, synodBank } from './banks.ts';
+import { nestedCallCases } from './nested-calls.bench.ts';
 
 const ACCOUNTS = 10_000;
 const CALLERS = 768;
@@ -24,12 +25,15 @@ const WARM_UP_TIMES = 2;
 const READS_AT_ONCE = 1000;
 
 export function transfersCases(): BenchCase[] {
-  return ['uniform', 'skewed'].map((name) => ({
-    suite: 'transfers',
-    name,
-    times: 4 * (WARM_UP_TIMES + 3),
-    run: (context) => closing((stack) => measure(name === 'skewed', context, stack)),
-  }));
+  const transfers = ['uniform', 'skewed'].map(
+    (name): BenchCase => ({
+      suite: 'transfers',
+      name,
+      times: 4 * (WARM_UP_TIMES + 3),
+      run: (context) => closing((stack) => measure(name === 'skewed', context, stack)),
+    }),
+  );
+  return [...transfers, ...nestedCallCases()];
 }
 
 /** Returns the banks by the prefix of their figures. */
