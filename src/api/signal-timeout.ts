@@ -1,10 +1,23 @@
 /**
  * Guesses the deadline of `AbortSignal.timeout`, which a signal does not reveal. Under overload, each call with such a
  * signal would otherwise be sent just before it is aborted, and none would succeed.
+ *
+ * The guess may be wrong about any call, so a queue uses it only while `exceedsCapacity` holds. Neither a latency nor an
+ * abort proves that: distance, a stall or one impatient caller causes those too.
  */
+import { LOG_QUEUE_MS } from '../base/queueing.ts';
+
 const NEVER = Number.POSITIVE_INFINITY;
 
 const callsBySignal = new WeakMap<AbortSignal, { count: number }>();
+
+/**
+ * True if calls arrive faster than the shard answers them. `workMs` is the time that it needs for the calls that have
+ * arrived in the last `ageMs`. Refusals change neither figure.
+ */
+export function exceedsCapacity(workMs: number, ageMs: number): boolean {
+  return workMs > Math.max(ageMs, LOG_QUEUE_MS);
+}
 
 /** One call's use of a signal. */
 export class SignalUse {
@@ -34,6 +47,10 @@ export class SignalUse {
 /** The age at which the signals of a queue's calls time out. */
 export class TimeoutGuess {
   #ms = NEVER;
+
+  get ms(): number {
+    return this.#ms;
+  }
 
   get isKnown(): boolean {
     return this.#ms < NEVER;

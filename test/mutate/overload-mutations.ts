@@ -109,7 +109,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(SIGNALS, ' && now - use.madeAt <= this.#ms', '', 'overload: a disproved guess refuses a call', EVIDENCE),
   m(WINDOW, 'around.applyLagMs >= LOADED_MS', 'false', 'overload: the calls of others look like an outage', EVIDENCE),
   m(WINDOW, '!this.#isRateKnown', 'false', 'overload: a stall closes the first window', WINDOWS),
-  m(QUEUE, 'call.deadline < soonest', 'false', 'overload: a call is sent just before its deadline', CALLS),
+  m(QUEUE, 'call.deadline < spared', 'false', 'overload: a call is sent just before its deadline', CALLS),
   m(
     QUEUE,
     'this.#isMetered && this.#lane.writer.isWindowFull',

@@ -51,6 +51,8 @@ export class Batch implements Limits {
   readonly contexts: unknown[] = [];
   bytes = 0;
   signalUse?: SignalUse;
+  /** The amount that its window had been offered before it (request-window.ts). */
+  offeredBefore = 0;
 
   constructor(target: Target, mode: RunMode, delivery: Delivery, timeoutMs: number, signal: AbortSignal | undefined) {
     this.target = target;

@@ -26,6 +26,7 @@ export class ReadQueue {
   }
 
   add(batch: Batch): void {
+    this.#window.offer(batch, batch.payloads.length);
     if (this.#waiting.size === 0 && this.#inFlight < this.#window.size) void this.#send(batch);
     else if (batch.signal?.aborted) this.#fail(batch, abortedUnsent());
     else {
@@ -57,7 +58,7 @@ export class ReadQueue {
 
   #onFailure(batch: Batch, error: SynodError, amount: number, sentAtMs: number): void {
     // A late answer still takes its time on the link, so the window must not be filled again.
-    if (this.#window.onFailure(error, sentAtMs, batch)) this.#window.shrink(amount);
+    if (this.#window.onFailure(error, sentAtMs, batch, batch)) this.#window.shrink(amount);
     this.#window.noteAbort(batch, error, true);
   }
 
@@ -68,7 +69,7 @@ export class ReadQueue {
       const [batch, cancelGuard] = this.#oldest.next().value;
       cancelGuard();
       this.#waiting.delete(batch);
-      if (this.#window.isTooLate(batch)) this.#fail(batch, this.#window.refusalOf(batch));
+      if (this.#window.isTooLate(batch, this.#inFlight)) this.#fail(batch, this.#window.refusalOf(batch));
       else void this.#send(batch);
     }
     this.#oldest = undefined;

@@ -7,7 +7,7 @@
  */
 import { type Limits, timedOutUnsent } from '../../api/deadline.ts';
 import { refusedForOverload } from '../../api/overload.ts';
-import { TimeoutGuess } from '../../api/signal-timeout.ts';
+import { exceedsCapacity, TimeoutGuess } from '../../api/signal-timeout.ts';
 import { asOverloaded, type SynodError } from '../../base/errors.ts';
 import {
   PROGRESS_GAP_MS_MAX,
@@ -35,12 +35,18 @@ export class RequestWindow {
   #latencyMs = 0;
   /** The latency of the last answer, divided by its amount. */
   #unitMs = 0;
+  /** The same without the base latency, which is the time that the shard or the link has worked. */
+  #unitWorkMs = 0;
+  /** The amount of all batches so far, whether they were sent or not. */
+  #offered = 0;
   #roundEndMs = Number.NEGATIVE_INFINITY;
   #answeredAtMs = Number.NEGATIVE_INFINITY;
   /** The time of the last answer, or of the last error in which a node reported overload. */
   #progressAtMs = Number.NEGATIVE_INFINITY;
   readonly #guess = new TimeoutGuess();
-  /** The last time at which a call was aborted or refused under load. The guess lapses some time after it. */
+  /** The last time at which the calls exceeded the capacity, or starved. The guess lapses some time after it. */
+  #overloadedAtMs = Number.NEGATIVE_INFINITY;
+  /** The last time at which a call was refused, or its signal timed out. */
   #lateAtMs = 0;
   /** True from a missed deadline until the next answer. The latency is unknown meanwhile. */
   #hasMissed = false;
@@ -58,13 +64,20 @@ export class RequestWindow {
     return this.#latencyMs - this.#baseMs > REMOTE_QUEUE_MS_MIN / 2;
   }
 
+  /** Must be called for each new batch. */
+  offer(batch: Batch, amount: number): void {
+    batch.offeredBefore = this.#offered;
+    this.#offered += amount;
+  }
+
   /** Notes that the shard has served a request. `amount` was in flight once that request was sent. */
   onAnswer(amount: number, sentAtMs: number, batch: Patience): void {
     // The latencies before a pause say nothing about the present.
     const hasPaused = batch.madeAt - this.#progressAtMs > Math.max(this.#latencyMs, this.#rounds[2]);
     if (hasPaused && !this.#hasMissed) this.#rounds.fill(0);
     this.#answeredAtMs = this.#progressAtMs = performance.now();
-    const timeoutMs = this.#timeoutOf(batch, sentAtMs);
+    // The guess counts for every answer, or one patient call would open the window too far for the others.
+    const timeoutMs = Math.min(batch.timeoutMs, this.#guessAt(sentAtMs).ms);
     const ms = Math.max(1, this.#answeredAtMs - sentAtMs);
     const queueMs = Math.min(Math.max(REMOTE_QUEUE_SHARE * timeoutMs, REMOTE_QUEUE_MS_MIN), REMOTE_QUEUE_MS_MAX);
     this.#baseMs = Math.min(this.#baseMs, ms);
@@ -73,9 +86,10 @@ export class RequestWindow {
     if (4 * ms < this.#latencyMs && (2 * ms) / amount < this.#unitMs) this.#rounds.fill(0);
     const isProportional = this.isLoaded && Math.abs(ms - amount * this.#unitMs) < ms / 4;
     this.#unitMs = ms / amount;
+    this.#unitWorkMs = (ms - this.#baseMs) / amount;
     if (sentAtMs >= this.#roundEndMs) this.#endRound(ms);
     // A group can outlast the signals of its calls.
-    const wasSlow = this.#slow !== undefined || ms > timeoutMs;
+    const wasSlow = this.#slow !== undefined || ms > timeoutMs || batch.signalUse?.hasTimedOut === true;
     if (ms > this.#baseMs + queueMs) this.#noteSlow(amount, ms);
     const targetMs = this.#baseMs + queueMs;
     const fits = (amount * targetMs) / ms;
@@ -107,11 +121,21 @@ export class RequestWindow {
   }
 
   /** Notes a request that has failed. Returns true if it had waited for an answer for most of its time. */
-  onFailure(error: SynodError, sentAtMs: number, { deadline, signal }: Limits): boolean {
-    if (error.overloaded) this.#progressAtMs = performance.now();
-    const isMissed = performance.now() > (sentAtMs + deadline) / 2 || signal?.reason?.name === 'TimeoutError';
-    this.#hasMissed ||= isMissed;
-    return isMissed;
+  onFailure(error: SynodError, sentAtMs: number, { deadline, signal }: Limits, { madeAt, signalUse }: Batch): boolean {
+    const now = performance.now();
+    if (error.overloaded) this.#progressAtMs = now;
+    const hasTimedOut = signal?.reason?.name === 'TimeoutError';
+    if (!hasTimedOut && now <= (sentAtMs + deadline) / 2) return false;
+    // A limit that was too short for the route says nothing about the shard.
+    if (this.#answeredAtMs >= 0 && now - madeAt < 2 * this.#baseMs) return false;
+    this.#hasMissed = true;
+    // If calls are sent only just before their signals time out, no answer would ever show the capacity.
+    const hasStarved = sentAtMs - madeAt > now - sentAtMs;
+    if (hasTimedOut && hasStarved && signalUse !== undefined) {
+      this.#overloadedAtMs = now;
+      this.#guess.learn(signalUse, true);
+    }
+    return true;
   }
 
   /** Shrinks the window after a request of this size has stalled or missed its deadline. */
@@ -122,8 +146,8 @@ export class RequestWindow {
   /** Learns from a batch that fails with `error`, if its signal has timed out. */
   noteAbort(batch: Batch, error: SynodError, wasSent: boolean): void {
     if (batch.signalUse?.hasTimedOut !== true) return;
-    this.#guess.learn(batch.signalUse, wasSent);
     this.#lateAtMs = performance.now();
+    if (this.#noteOverload(batch, this.#lateAtMs)) this.#guess.learn(batch.signalUse, wasSent);
     if ([this, this.neighbor].some((window) => window.isLoaded && window.#isServing(batch))) asOverloaded(error);
   }
 
@@ -140,20 +164,37 @@ export class RequestWindow {
     return isRecent && (this.isLoaded || this.#progressAtMs > madeAt);
   }
 
-  /** The batch's timeout, or the guessed one of its signal if that is shorter. */
-  #timeoutOf({ signalUse, timeoutMs }: Patience, now: number): number {
-    if (now - this.#lateAtMs > PROGRESS_GAP_MS_MAX + 2 * this.#latencyMs) this.#guess.forget();
-    return Math.min(timeoutMs, this.#guess.timeoutOf(signalUse, now));
+  /** Returns true if the calls since `batch` exceed the capacity. One slow answer, as after a stall, does not show that. */
+  #noteOverload({ madeAt, offeredBefore }: Batch, now: number, inFlight = 0): boolean {
+    const aheadMs = inFlight * this.#unitWorkMs;
+    const workMs = aheadMs + (this.#offered - offeredBefore) * this.#unitWorkMs;
+    if (!this.isLoaded || !exceedsCapacity(workMs, aheadMs + now - madeAt)) return false;
+    this.#overloadedAtMs = now;
+    return true;
   }
 
-  /** True if a batch that has waited has too little time left. Otherwise each would be sent just before its deadline. */
-  isTooLate(batch: Batch): boolean {
+  #guessAt(now: number): TimeoutGuess {
+    if (now - this.#overloadedAtMs > PROGRESS_GAP_MS_MAX + 2 * this.#latencyMs) this.#guess.forget();
+    return this.#guess;
+  }
+
+  /**
+   * True if a batch that has waited has too little time left. Otherwise each would be sent just before its deadline.
+   * `inFlight` is the amount that is ahead of it.
+   */
+  isTooLate(batch: Batch, inFlight: number): boolean {
     const now = performance.now();
-    const timeoutMs = this.#timeoutOf(batch, now);
-    const leftMs = batch.madeAt + timeoutMs - now;
-    // While the other kind of write is refused, this one must not keep the queue too long for it.
+    if (batch.signalUse !== undefined) this.#noteOverload(batch, now, inFlight);
+    // A guess refuses only the calls for which the window has no room.
+    const isExcess = inFlight + this.#offered - batch.offeredBefore > this.size;
+    const use = isExcess || this.#hasMissed ? batch.signalUse : undefined;
+    const timeoutMs = Math.min(batch.timeoutMs, this.#guessAt(now).timeoutOf(use, now));
+    const ageMs = now - batch.madeAt;
+    // While the other kind of write is refused, this one must not keep the queue too long for it. A wait for only one
+    // of its requests is no queue.
     const otherMs = this.neighbor.#lateAtMs > batch.madeAt ? this.neighbor.#neededMs(batch) : Number.NEGATIVE_INFINITY;
-    return leftMs < (this.#hasMissed ? timeoutMs / 2 : Math.max(this.#neededMs(batch), otherMs));
+    const neededMs = Math.max(this.#neededMs(batch), ageMs > otherMs ? otherMs : Number.NEGATIVE_INFINITY);
+    return timeoutMs - ageMs < (this.#hasMissed ? timeoutMs / 2 : neededMs);
   }
 
   /** The time that a request needs, if an answer has shown that while the batch waited. */

@@ -34,6 +34,7 @@ interface Waiting {
   cancelGuard?: (() => void) | undefined;
 }
 
+const sizeOf = (commands: Uint8Array[]): number => commands.reduce((sum, { length }) => sum + length, 0);
 const isOpen = ({ next, end }: Waiting): boolean => next < end;
 const isUnknown = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
 const isMisrouted = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_CROSS_SHARD';
@@ -54,6 +55,7 @@ export class WriteQueue {
   #openRuns = 0;
   #openRunBytes = 0;
   #hasOpenGroup = false;
+  #groupSentAtMs = Number.NEGATIVE_INFINITY;
   /** True if the last group was overtaken. */
   #hasStalled = false;
   readonly #runWindow = new RequestWindow(RUN_BYTES_FIRST, BATCH_BYTES_MAX);
@@ -73,6 +75,8 @@ export class WriteQueue {
 
   add(batch: Batch): void {
     const entry: Waiting = { batch, next: 0, end: batch.payloads.length, isHeld: false, doubts: 0 };
+    // `batch.bytes` is inflated for a command that must be alone in its batch.
+    this.#windowOf(batch).offer(batch, batch.delivery === 'run' ? sizeOf(batch.payloads) : entry.end);
     this.#waiting.push(entry);
     this.#advance();
     if (this.#head === this.#waiting.length || this.#waiting.at(-1) !== entry) return;
@@ -85,7 +89,7 @@ export class WriteQueue {
   }
 
   #isTooLate({ batch, isHeld, doubts }: Waiting): boolean {
-    return isHeld && doubts === 0 && this.#windowOf(batch).isTooLate(batch);
+    return isHeld && doubts === 0 && this.#windowOf(batch).isTooLate(batch, this.#openRunBytes);
   }
 
   /** Ends the batch at its own deadline or signal, while it waits or is part of a request with other limits. */
@@ -153,8 +157,10 @@ export class WriteQueue {
       const needsOwnRun = this.#runs.isPipelined && !hasLimitsOf(batch, first);
       if (isRun ? needsOwnRun : this.#transport.protocol === 'http') break;
       // The node would execute the commands whose deadline is much earlier after their callers have given up.
+      // A batch gives way only once, or mixed timeouts would cost a round trip each and pile up below the capacity.
       const slackMs = GROUP_SLACK * Math.min(batch.timeoutMs, first.timeoutMs);
-      if (!isRun && this.#groupWindow.isLoaded && Math.abs(batch.deadline - first.deadline) > slackMs) break;
+      const mayWait = !isRun && this.#groupWindow.isLoaded && batch.madeAt >= this.#groupSentAtMs;
+      if (mayWait && Math.abs(batch.deadline - first.deadline) > slackMs) break;
       count += entry.end - entry.next;
       taken.push(entry);
     }
@@ -192,7 +198,7 @@ export class WriteQueue {
     const entries = taken.filter(isOpen);
     for (const entry of entries) entry.doubts += 1;
     const commands = entries.length === 1 ? entries[0].batch.payloads : entries.flatMap(({ batch }) => batch.payloads);
-    const bytes = commands.reduce((sum, { length }) => sum + length, 0);
+    const bytes = sizeOf(commands);
     this.#openRuns += 1;
     this.#openRunBytes += bytes;
     const [amount, sentAtMs] = [this.#openRunBytes, performance.now()];
@@ -200,7 +206,7 @@ export class WriteQueue {
     this.#openRuns -= 1;
     this.#openRunBytes -= bytes;
     if (results[0] instanceof Uint8Array) this.#runWindow.onAnswer(amount, sentAtMs, taken[0].batch);
-    else this.#runWindow.onFailure(results[0], sentAtMs, limits);
+    else this.#runWindow.onFailure(results[0], sentAtMs, limits, taken[0].batch);
     let at = 0;
     for (const entry of entries) {
       while (isOpen(entry)) this.#answer(entry, results[at + entry.next]);
@@ -226,7 +232,7 @@ export class WriteQueue {
     };
     this.#hasOpenGroup = true;
     const kind = delivery === 'once' ? 'write' : 'idempotent';
-    const sentAtMs = performance.now();
+    const sentAtMs = (this.#groupSentAtMs = performance.now());
     let served = 0;
     await this.#transport
       .attempts(this.#target, kind, limits, onStall, async (send, countMax) => {
@@ -241,7 +247,7 @@ export class WriteQueue {
         });
       })
       .catch((error: SynodError) => {
-        if (served === 0 && this.#groupWindow.onFailure(error, sentAtMs, limits) && isUnknown(error))
+        if (served === 0 && this.#groupWindow.onFailure(error, sentAtMs, limits, entries[0].batch) && isUnknown(error))
           this.#groupWindow.shrink(count);
         for (const entry of entries)
           this.#fail(entry, isMisrouted(error) && entry.doubts > 0 ? (despiteOtherCopy(error) as SynodError) : error);

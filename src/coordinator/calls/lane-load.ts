@@ -5,7 +5,7 @@
  *   loaded      the shard has recently made progress while calls queued: a timeout is then called overload
  *   shedding    and a call has recently missed its deadline, or is about to: late calls are then refused early
  */
-import { TimeoutGuess } from '../../api/signal-timeout.ts';
+import { exceedsCapacity, type SignalUse, TimeoutGuess } from '../../api/signal-timeout.ts';
 import { PROGRESS_GAP_MS_MAX } from '../../base/queueing.ts';
 import {
   LANE_LATENCY_MS_WORD,
@@ -34,6 +34,8 @@ export class LaneLoad {
   #progressAt = 0;
   #loadedAt = LONG_AGO;
   #missedAt = LONG_AGO;
+  /** The last time at which calls with signals arrived faster than the shard answered. */
+  #exceededAt = LONG_AGO;
   #signs = 0;
   /** The recent answers, the time that they took, and the time of the last. */
   #answers = 0;
@@ -72,7 +74,7 @@ export class LaneLoad {
     this.#loadedAt = LONG_AGO;
   }
 
-  /** Notes that a call has run out of time under load. */
+  /** Notes that a call has run out of time under load, or that the waiting calls will. */
   onMissed(): void {
     this.#missedAt = this.now;
   }
@@ -82,7 +84,20 @@ export class LaneLoad {
   }
 
   get isShedding(): boolean {
-    return this.#missedAt >= Math.max(this.#busySince, this.now - PROGRESS_GAP_MS_MAX - this.marginMs) && this.isLoaded;
+    return this.#isRecent(this.#missedAt) && this.isLoaded;
+  }
+
+  #isRecent(time: number): boolean {
+    return time >= Math.max(this.#busySince, this.now - PROGRESS_GAP_MS_MAX - this.marginMs);
+  }
+
+  /** Returns the guessed deadline of the oldest of these waiting calls, or Infinity if the shard keeps up with them. */
+  guessDeadline(use: SignalUse, calls: number, bytes: number): number {
+    if (!this.guess.isKnown) return Number.POSITIVE_INFINITY;
+    if (exceedsCapacity(this.#msFor(calls, bytes), this.now - use.madeAt)) this.#exceededAt = this.#missedAt = this.now;
+    return this.#isRecent(this.#exceededAt)
+      ? use.madeAt + this.guess.timeoutOf(use, this.now)
+      : Number.POSITIVE_INFINITY;
   }
 
   /** The time for which the lane's calls have seen no progress. */
@@ -96,18 +111,20 @@ export class LaneLoad {
   }
 
   /**
-   * Returns the earlier of two estimates of when the shard will have done this much work. The rate of answers lags behind a
+   * Returns the shorter of two estimates of the time that this much work takes, or 0. The rate of answers lags behind a
    * window that grows, and the latency behind one that shrinks. A shut window says nothing.
    */
-  endOf(calls: number, bytes: number): number {
+  #msFor(calls: number, bytes: number): number {
     const words = this.#words;
     if (words[LANE_WINDOW_CALLS_WORD] === 0 || this.#answers === 0) return 0;
     const windows = Math.max(calls / words[LANE_WINDOW_CALLS_WORD], bytes / words[LANE_WINDOW_BYTES_WORD]);
-    // The calls in flight have been under way since the last answer.
-    return (
-      this.#answeredAt +
-      Math.min(windows * this.#latencyMs(LANE_SURE_LATENCY_MS_WORD), (calls * this.#answersMs) / this.#answers)
-    );
+    return Math.min(windows * this.#latencyMs(LANE_SURE_LATENCY_MS_WORD), (calls * this.#answersMs) / this.#answers);
+  }
+
+  /** Returns when the shard will have done this much work, or 0. The calls in flight have run since the last answer. */
+  endOf(calls: number, bytes: number): number {
+    const ms = this.#msFor(calls, bytes);
+    return ms === 0 ? 0 : this.#answeredAt + ms;
   }
 
   /** A latency that is longer than the lane has been busy was measured on earlier calls. */

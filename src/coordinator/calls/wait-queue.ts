@@ -43,6 +43,7 @@ export interface WaitQueuePorts {
 const FORECAST_PAUSE_MS = 25;
 /** A caller that has only stopped sending looks as if it were gone, so its calls are dropped only after this long. */
 const GONE_AFTER_MS = 1000;
+const NEVER = Number.POSITIVE_INFINITY;
 
 export class WaitQueue {
   readonly load: LaneLoad;
@@ -158,11 +159,13 @@ export class WaitQueue {
     const late: QueuedCall[] = [];
     const { now, marginMs } = this.load;
     const soonest = this.#isMetered && this.#sheds() ? now + marginMs : 0;
+    // A call that has missed its deadline may only have been less patient. Those that outlast the backlog are spared.
+    const spared = soonest === 0 ? 0 : Math.min(soonest, this.#backlogEnd());
     const dropsGone = this.#isMetered && now - this.#meteredAt > GONE_AFTER_MS;
     for (const [key, call] of this.#calls) {
       const hasTurn = !(this.#isMetered && this.#lane.writer.isWindowFull);
       // Until its turn, a call may still outlive a wrong guess.
-      if (call.deadline < soonest || (hasTurn && this.#guessedDeadline(call) < soonest)) {
+      if (call.deadline < spared || (hasTurn && this.#guessedDeadline(call) < soonest)) {
         this.#calls.delete(key);
         late.push(call);
         continue;
@@ -176,13 +179,20 @@ export class WaitQueue {
       handled += 1;
     }
     for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
-    this.refuseLate(late);
+    if (late.length > 0) this.#refuse(late, this.#isOverloaded());
     return handled + late.length;
   }
 
-  #guessedDeadline({ receiver, deadline }: QueuedCall): number {
-    if (!(receiver instanceof AbortableCall)) return deadline;
-    return receiver.use.madeAt + this.load.guess.timeoutOf(receiver.use, this.load.now);
+  /** Returns when the calls that wait will be done, or Infinity if that is unknown. */
+  #backlogEnd(): number {
+    const [{ inFlight, writer }, [oldest]] = [this.#lane, this.#calls.values()];
+    return this.load.endOf(inFlight + this.size, writer.usedBytes + this.size * oldest.bytes.length) || NEVER;
+  }
+
+  /** Returns the guessed deadline of the oldest call's signal, or Infinity. */
+  #guessedDeadline({ receiver, bytes }: QueuedCall): number {
+    if (!(receiver instanceof AbortableCall)) return NEVER;
+    return this.load.guessDeadline(receiver.use, this.size, this.size * bytes.length);
   }
 
   /** True if late calls must be refused. Waiting for a missed deadline would leave a window of unknown outcomes. */
@@ -197,7 +207,7 @@ export class WaitQueue {
     for (const call of this.#calls.values()) {
       calls += 1;
       bytes += call.bytes.length;
-      if (call.deadline < load.endOf(calls, bytes)) return true;
+      if (call.deadline < load.endOf(calls, bytes)) return this.#noteMissed();
     }
     return false;
   }
@@ -215,9 +225,12 @@ export class WaitQueue {
 
   /** Fails removed calls whose time is up. */
   refuseLate(calls: readonly QueuedCall[]): void {
-    if (calls.length === 0) return;
+    if (calls.length > 0) this.#refuse(calls, this.#noteMissed());
+  }
+
+  /** An early refusal is no missed deadline, or the shedding would keep itself alive. */
+  #refuse(calls: readonly QueuedCall[], isOverloaded: boolean): void {
     const { shard, words } = this.#lane;
-    const isOverloaded = this.#noteMissed();
     if (isOverloaded) this.#refused += calls.length;
     failAll(calls, isOverloaded ? overloaded(shard, words[LANE_BOTTLENECK_WORD]) : notTaken(shard, this.#outage()));
   }
@@ -235,9 +248,13 @@ export class WaitQueue {
 
   /** Notes that calls have run out of time, and returns true if the cause is overload. */
   #noteMissed(): boolean {
-    const isOverloaded = this.load.isLoaded && this.#ports.timeoutCause() === undefined;
+    const isOverloaded = this.#isOverloaded();
     if (isOverloaded) this.load.onMissed();
     return isOverloaded;
+  }
+
+  #isOverloaded(): boolean {
+    return this.load.isLoaded && this.#ports.timeoutCause() === undefined;
   }
 
   /** Returns a sentence that describes the outage, if there seems to be one. */

@@ -112,14 +112,15 @@ test("neither puts nor a machine's commands starve if they overload a shard toge
   assert.ok(puts > commands / 4 && commands > puts / 4, `${puts} of the puts and ${commands} of the commands`);
 });
 
-test('quick puts behind slow commands are not refused below the capacity', async () => {
+test('quick puts behind slow commands are not refused below the capacity, even if a command is', async () => {
   await using service = new VirtualService();
   const [{ client }, store] = [service, kv(service.client)];
   await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
   service.costMs = 300;
-  const outcomes = await offer(service, 1, 4000, (n) =>
-    n % 10 === 0 ? client.propose('k', withId(n)) : store.put('k', '', { timeout: 500 }),
-  );
+  const outcomes = await offer(service, 1, 4000, (n) => {
+    if (n % 20 === 3) void outcomeOf(client.propose('k', withId(n), { timeout: 100 }));
+    return n % 10 === 0 ? client.propose('k', withId(n)) : store.put('k', '', { timeout: 500 });
+  });
   assert.equal([...new Set(outcomes)], ['ok']);
 });
 
@@ -155,6 +156,7 @@ for (const kind of ['propose', 'read'] as const)
     [500, 1e9, 0.6],
     [2000, 1e9, 0.8],
     [2000, 50, 0.5],
+    [500, 50, 0.5],
   ])
     test(`calls of ${kind} with signals of ${ms} ms get ${least} of the capacity, and those with a timeout are spared`, async () => {
       await using service = new VirtualService();
@@ -173,6 +175,74 @@ for (const kind of ['propose', 'read'] as const)
       assert.ok(served >= 300 * least, `${served} of 300`);
       assert.ok(outcomes.every((outcome, n) => n % patientEach !== 0 || outcome === 'ok'));
     });
+
+for (const kind of ['propose', 'read'] as const)
+  for (const [where, delayMs, stallMs] of [
+    ['at a distance', 180, 0],
+    ['in a stall', 40, 700],
+  ] as const)
+    test(`signals that time out ${where} cause no refusal of other calls of ${kind}`, async () => {
+      await using service = new VirtualService();
+      const [{ client }, signals] = [service, new VirtualSignals()];
+      service.delayMs = delayMs;
+      await service.settle(client[kind]('k', plain(0)));
+      service.intercept = ({ n }) => void Object.assign(service, { costMs: n === 41 ? stallMs : 20 });
+      const isHasty = (n: number) => n % 7 === 0;
+      const outcomes = await offer(service, 1, 8000, (n) => {
+        signals.fire();
+        return client[kind]('k', plain(n), { signal: signals.timeout(isHasty(n) ? 20 * (n % 23) : 30_000) });
+      });
+      assert.equal([...new Set(outcomes.filter((_, n) => !isHasty(n)))], ['ok']);
+      assert.ok(outcomes.some((outcome) => outcome !== 'ok'));
+    });
+
+test('a guessed deadline ends with the overload, although calls still wait for each other', async () => {
+  await using service = new VirtualService();
+  const [{ client }, signals] = [service, new VirtualSignals()];
+  service.delayMs = 180;
+  await service.settle(client.propose('k', plain(0)));
+  service.costMs = 20;
+  const outcomes = await offer(service, 5, 10_000, async (n) => {
+    signals.fire();
+    if (n < 400) return client.propose('k', plain(n), { signal: signals.timeout(700) });
+    return n % 10 < 3 && client.propose('k', plain(n), { signal: signals.timeout(30_000) });
+  });
+  assert.ok(outcomes.includes(REFUSED));
+  assert.equal([...new Set(outcomes.slice(700))], ['ok']);
+});
+
+test('after an outage, a steady stream of reads with signals is served again', async () => {
+  await using service = new VirtualService();
+  const [{ client }, signals] = [service, new VirtualSignals()];
+  service.delayMs = 60;
+  await service.settle(client.read('k', plain(0)));
+  service.intercept = () => (service.time.nowMs < 3000 ? 'silence' : undefined);
+  const outcomes = await offer(service, 5, 8000, (n) => {
+    signals.fire();
+    return client.read('k', plain(n), { signal: signals.timeout(1000) });
+  });
+  assert.equal([...new Set(outcomes.slice(-200))], ['ok']);
+});
+
+test('a read whose timeout is too short for the route delays no other read', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  service.delayMs = 200;
+  await service.settle(client.read('k', plain(0)));
+  const outcomes = await offer(service, 1, 1000, (n) => client.read('k', plain(n), { timeout: n === 0 ? 100 : 300 }));
+  assert.equal([...new Set(outcomes.slice(1))], ['ok']);
+});
+
+test('commands with different timeouts do not pile up at a shard that others keep busy', async () => {
+  await using service = new VirtualService();
+  const { client } = service;
+  await service.settle(client.propose('k', withId(0)));
+  service.delayMs = 130;
+  const outcomes = await offer(service, 1, 5000, (n) =>
+    client.propose('k', withId(n), { timeout: n % 2 === 0 ? 1500 : 10_000 }),
+  );
+  assert.equal([...new Set(outcomes)], ['ok']);
+});
 
 for (const [pauseMs, delayMs, timeout] of [
   [0, 0, 300],

@@ -63,6 +63,32 @@ test('a burst that needs nine tenths of its timeout completes whole, also after 
   assert.equal(kindsOf(await worker.settle(burst(caller, 180, 5, { timeout: 1000 }))), ['ok']);
 });
 
+test('a burst that fits its timeout completes whole, although one of its calls has a timeout that does not', async () => {
+  using worker = new CostlyWorker();
+  const caller = await warmCaller(worker, 5);
+  const calls = range(170).map((id) => caller.propose(call(id, 5), { timeout: id === 150 ? 400 : 1000 }));
+  const outcomes = await worker.settle(calls);
+  assert.equal([kindsOf(outcomes.splice(150, 1)), kindsOf(outcomes)], [['overloaded TIMEOUT'], ['ok']]);
+});
+
+test('a signal that times out behind a backlog causes no refusal while that shrinks', async () => {
+  using worker = new CostlyWorker();
+  const [caller, signals] = [await warmCaller(worker, 20), new VirtualSignals()];
+  const [beganMs, calls] = [worker.clockMs[0], burst(caller, 60, 20)];
+  const isHasty = (id: number) => id > 60 && id % 10 === 0;
+  await worker.until(() => {
+    signals.fire();
+    while (calls.length < 60 + (worker.clockMs[0] - beganMs) / 30) {
+      calls.push(caller.propose(call(0, 20), { signal: signals.timeout(isHasty(calls.length) ? 700 : 30_000) }));
+      calls.at(-1)?.catch(() => {});
+    }
+    return calls.length > 200;
+  });
+  const outcomes = await worker.settle(calls);
+  assert.equal(kindsOf(outcomes.filter((_, id) => !isHasty(id))), ['ok']);
+  assert.ok(kindsOf(outcomes).includes('overloaded ABORTED'));
+});
+
 for (const isReads of [false, true])
   for (const ms of [500, 2000])
     test(`${isReads ? 'queries' : 'commands'} whose signals time out after ${ms} ms get most of the capacity`, async () => {
