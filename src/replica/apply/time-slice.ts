@@ -21,21 +21,29 @@ export interface SliceClock {
   read(): void;
 }
 
+/** While a follower lags, queries get one part in this many of its worker's machine time. */
+const QUERY_PARTS = 20;
+
 const END = 0;
 const MARK = 1;
+/** Values of `usedMs[0]`: when the present queries began, and when all queries so far are paid for. */
+const QUERIES_BEGAN = 2;
+const QUERIES_PAID = 3;
 
 export class TimeSlice {
   /** True once the caller must pause. */
   isOver = false;
   /** True once any caller has had to pause in this iteration. Further groups then wait for the next one. */
   isSpent = false;
+  /** True while a follower of this worker lags behind its log. Commands then go first. */
+  isLagging = false;
   /** The number of calls of the machine that may share one `charge`. */
   stride = 1;
   /** The time for which this worker has run its machines since it started, and the part of that for timers. */
   readonly usedMs = new Float64Array(2);
   readonly #clock: SliceClock;
   readonly #lengthMs: number;
-  readonly #ms = new Float64Array(2);
+  readonly #ms = new Float64Array(4);
   #waryCalls = 0;
 
   constructor(clock: SliceClock, lengthMs = SLICE_MS) {
@@ -46,13 +54,33 @@ export class TimeSlice {
   /** Starts an iteration. The slice starts with its first work, so an idle iteration does not read the clock. */
   reset(): void {
     this.isSpent = false;
-    this.renew();
+    this.#renew();
   }
 
-  /** Gives the current group another slice, but no further group its turn. */
-  renew(): void {
+  #renew(): void {
     this.isOver = false;
     this.#ms[END] = 0;
+  }
+
+  /**
+   * Returns false if a group's queries must wait for the commands. Otherwise they get a slice of their own if the first is
+   * spent, or they would starve under load. `turnMs[0]` is the group's place in line, which `endQueries` sets.
+   */
+  beginQueries(turnMs: Float64Array): boolean {
+    if (this.isLagging && this.usedMs[0] < turnMs[0]) return false;
+    if (this.isSpent) this.#renew();
+    this.#ms[QUERIES_BEGAN] = this.usedMs[0];
+    return true;
+  }
+
+  /** Puts the group behind the others whose queries wait, so that all of them share one part of the time. */
+  endQueries(turnMs: Float64Array): void {
+    const ms = this.#ms;
+    const elapsedMs = this.usedMs[0] - ms[QUERIES_BEGAN];
+    if (elapsedMs === 0) return;
+    if (!this.isLagging || ms[QUERIES_PAID] < ms[QUERIES_BEGAN]) ms[QUERIES_PAID] = ms[QUERIES_BEGAN];
+    ms[QUERIES_PAID] += QUERY_PARTS * elapsedMs;
+    turnMs[0] = ms[QUERIES_PAID];
   }
 
   /** Must precede a series of calls. The first of them runs even if the slice has ended, so each series progresses. */

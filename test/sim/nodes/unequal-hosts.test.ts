@@ -201,6 +201,39 @@ scenario(
   },
 );
 
+for (const shards of [1, 4])
+  test(`readers at a follower take no writes from the leader, and are answered beside them (${shards} shards)`, () =>
+    onCostlyNodes(
+      async (operator, hosts) => {
+        const [[leader, , follower], { world }] = [hosts, operator.around];
+        const scene = new Scene(operator, hosts, { costMs: 40, callers: 16, shards });
+        for (const host of hosts) await scene.probe(host);
+        const answers = KEYS.map(() => 0);
+        let isOver = false;
+        const read = async (node: CostlyNode, index: number): Promise<void> => {
+          for (; !isOver; answers[index] += 1)
+            await node.read(KEYS[index], { ms: 20 }, { consistency: 'stale', timeout: 60_000 });
+        };
+        const readers = at(follower, (node) => Promise.all(KEYS.map((_, index) => read(node, index))));
+        await at(leader, async (node) => {
+          const made = [];
+          for (; made.length < 160; await world.sleep(50))
+            made.push(scene.calls.make((id) => node.propose(`key-${id}`, { ms: 40 }, { timeout: 1000 })));
+          await Promise.all(made);
+        });
+        assert.is(scene.calls.with('ok').length, scene.calls.sent);
+        await scene.saturate(leader, async () => {
+          await world.sleep(2000);
+          answers.fill(0);
+          expectWithin((await scene.measure(LOAD_MS)).rate, 0.8, 1, 'the rate');
+          expectWithin(Math.min(...answers), 1, Infinity, 'the fewest answers to a reader');
+        });
+        isOver = true;
+        await readers;
+      },
+      { shards, workers: 1 },
+    ));
+
 scenario('timers that outrun the followers do not stop cheap writes', [1, 2, 2], async (scene, [leader]) => {
   const timer = (id: number) => ({ ms: 0, afterMs: 500 + 25 * id, later: [{ id, ms: 20 }] });
   await at(leader, (node) => Promise.all(seedsFrom(0, 400).map((id) => node.propose(`key-${id}`, timer(id)))));
