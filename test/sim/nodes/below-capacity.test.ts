@@ -3,12 +3,18 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { rateLimiter } from '../../../src/client/recipes/index.ts';
+import { effort } from '../../support/effort.ts';
+import { expectAllServed } from './capacity-scene.ts';
 import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
 import type { Host } from './host.ts';
 import { leaderFirst } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
 const test = suite('sim nodes: below the capacity');
+
+for (const seed of seedsFrom(1, effort(8, 200)))
+  test(`no patient call is refused, and no healthy job starves, in the scene of seed ${seed}`, () =>
+    expectAllServed(seed));
 
 /** Makes `count` calls at once, and requires that all succeed. */
 async function expectServed(host: Host, count: number, call: (node: CostlyNode) => Promise<unknown>): Promise<void> {

@@ -17,37 +17,40 @@ export type CostlyNode = Omit<Node, 'propose' | 'read'> & {
   read(key: string, job: Job, options?: object): Promise<number[]>;
 };
 
-/** The ticks and the lanes of production, on which the windows depend. */
-const SETTINGS: NodeOptions = {
-  ...{ shards: 1, tickMs: TICK_MS, heartbeatTicks: HEARTBEAT_TICKS, snapshotLogBytes: 0 },
-  ...{ electionTimeoutTicks: ELECTION_TIMEOUT_TICKS, electionJitterTicks: ELECTION_JITTER_TICKS },
-  ...{ laneBytes: 1 << 20, payloadBytesMax: 1 << 14 },
-};
-
 export const costly = (kind: 'store' | 'plain', version = 1): string =>
   new URL(`./costly-machine.js?kind=${kind}&version=${version}`, import.meta.url).href;
+
+/** The ticks and the lanes of production, on which the windows depend. */
+export const COSTLY_SETTINGS: NodeOptions = {
+  ...{ shards: 1, tickMs: TICK_MS, heartbeatTicks: HEARTBEAT_TICKS, snapshotLogBytes: 0 },
+  ...{ electionTimeoutTicks: ELECTION_TIMEOUT_TICKS, electionJitterTicks: ELECTION_JITTER_TICKS },
+  ...{ laneBytes: 1 << 20, payloadBytesMax: 1 << 14, machine: costly('store') },
+};
 
 export const at = <Result>(host: Host, run: (node: CostlyNode) => Result | Promise<Result>): Promise<Result> =>
   host.execute(() => run(host.node as never));
 
-/** Runs `script` on three voters, of which the first leads shard 0. */
+/** Starts three voters, of which the first leads shard 0. */
+export async function startCostlyNodes(operator: Operator): Promise<Host[]> {
+  const { world } = operator.around;
+  operator.network.latencyMs = 1;
+  world.shortIntervalMs = 10;
+  world.costOf = (ms) => ms;
+  const hosts = await startVoters(operator, 3);
+  for (const host of hosts) host.isFaulty = false;
+  await operator.until('the preferred leaders lead', () =>
+    hosts.every(({ node }) => node?.status().shards.every(({ leader, preferred }) => leader === preferred)),
+  );
+  return leaderFirst(hosts);
+}
+
+/** Runs `script` on the voters of `startCostlyNodes`. */
 export async function onCostlyNodes(
   script: (operator: Operator, hosts: Host[]) => Promise<void>,
   settings: NodeOptions = {},
 ): Promise<void> {
-  const play = async (operator: Operator): Promise<void> => {
-    const { world } = operator.around;
-    operator.network.latencyMs = 1;
-    world.shortIntervalMs = 10;
-    world.costOf = (ms) => ms;
-    const hosts = await startVoters(operator, 3);
-    for (const host of hosts) host.isFaulty = false;
-    await operator.until('the preferred leaders lead', () =>
-      hosts.every(({ node }) => node?.status().shards.every(({ leader, preferred }) => leader === preferred)),
-    );
-    await script(operator, leaderFirst(hosts));
-  };
-  await expectToPass(seedsFrom(1, effort(1, 4)), play, { ...SETTINGS, machine: costly('store'), ...settings });
+  const play = async (operator: Operator): Promise<void> => script(operator, await startCostlyNodes(operator));
+  await expectToPass(seedsFrom(1, effort(1, 4)), play, { ...COSTLY_SETTINGS, ...settings });
 }
 
 export interface Ending {
