@@ -18,3 +18,10 @@ export function encodeUtf8(text: string): Uint8Array {
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
   return bytes;
 }
+
+/** Writes a text that fits to the start of `target`, and returns its length in bytes. */
+export function writeUtf8(target: Uint8Array, text: string): number {
+  if (!isShortAscii(text)) return encoder.encodeInto(text, target).written;
+  for (let i = 0; i < text.length; i++) target[i] = text.charCodeAt(i);
+  return text.length;
+}

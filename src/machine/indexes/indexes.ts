@@ -8,10 +8,9 @@
  * A start, a restored snapshot and a gap in the history each begin a scan. Until the first step nothing is followed, so
  * a replay does no work for indexes.
  */
-import { readUtf8 } from '../../api/calls.ts';
 import { json } from '../../api/codecs.ts';
 import { type Kind, kindOf } from '../../api/kinds.ts';
-import { SHORT_STRING_LENGTH, shortString } from '../../api/small-json.ts';
+import { readShortUtf8 } from '../../api/small-json.ts';
 import type { Reply, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
@@ -195,7 +194,7 @@ export class Indexes implements HostedIndexes {
     while (brace < length && bytes[brace] !== CLOSING_BRACE) brace++;
     if (brace === 1 || brace === length) return;
     heartbeat.beat();
-    const key = textOf(1, brace);
+    const key = readShortUtf8(storedText, 1, brace);
     const name = this.#nameAt(brace + 1);
     const indexes = kindOf(this.#kinds, key)?.definition;
     let size: number | undefined;
@@ -219,7 +218,7 @@ export class Indexes implements HostedIndexes {
       while (same < known.length && known[same] === bytes[from + same]) same++;
       if (same === known.length) return this.#names[n].text;
     }
-    return textOf(from, length);
+    return readShortUtf8(storedText, from, length);
   }
 
   /** Returns the reader of an index that is up to date, or else why there is none: ABSENT, NO_ROOM or WAITING. */
@@ -238,11 +237,4 @@ export class Indexes implements HostedIndexes {
     reply.bytes[reply.offset] = typeof reader === 'number' ? reader : WAITING;
     reply.length = 1;
   }
-}
-
-function textOf(from: number, to: number): string {
-  const { bytes } = stored;
-  let bits = to - from > SHORT_STRING_LENGTH ? 0x80 : 0;
-  for (let i = from; i < to && bits < 0x80; i++) bits |= bytes[i];
-  return bits < 0x80 ? shortString(bytes, from, to - from) : readUtf8(storedText, from, to);
 }

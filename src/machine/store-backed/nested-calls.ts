@@ -8,18 +8,11 @@
  */
 import { groupOfKey, tagOf } from '../../api/routing.ts';
 import { hasTransactions } from '../../api/transactions-option.ts';
-import {
-  type CallerDefinition,
-  decodeAt,
-  EXTENDED_BYTES,
-  KEYED_HEADER_BYTES,
-  keyEnd,
-  type TypedProtocol,
-  typedProtocol,
-} from '../../api/typed-protocol.ts';
+import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { TRANSACTIONS_FROM } from '../../base/rules.ts';
+import { writeUtf8 } from '../../base/utf8.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import type { ApplyContext, Handler } from '../definition/machine-definition.ts';
 import { messageOf } from '../definition/typed-replies.ts';
@@ -31,7 +24,6 @@ import type { RouteTable } from './route-table.ts';
 import type { StoreTransaction } from './store-transaction.ts';
 
 export const CALL_DEPTH_MAX = 16;
-const KEY_AT = EXTENDED_BYTES + KEYED_HEADER_BYTES;
 const SHOWN_LENGTH_MAX = 100;
 
 /** The routing key at each depth. All machines of a thread share them, because only one call runs at a time. */
@@ -86,7 +78,7 @@ export class NestedCalls {
     try {
       this.#checkEnabled('call', outer);
       checkTargetKey('call', key);
-      return this.#visit(key, this.#protocol.encodeMessage(key, command, outer.version ?? 0), outer);
+      return this.#visit(key, this.#protocol.copyMessage(key, command, outer.version ?? 0), outer);
     } catch (error) {
       table.rollBack(writes);
       context.truncateTimerChanges(timers);
@@ -102,7 +94,7 @@ export class NestedCalls {
     try {
       this.checkQuery('read');
       checkTargetKey('read', key);
-      return this.#visit(key, this.#protocol.encodeQuery(key, query), undefined);
+      return this.#visit(key, this.#protocol.copyQuery(key, query), undefined);
     } catch (error) {
       this.#noteBug(error, key);
       throw error;
@@ -129,26 +121,22 @@ export class NestedCalls {
     throw error;
   }
 
-  /** Runs the handler of an encoded command or query at its key. `outer` is the running command, if any. */
-  #visit(given: string, payload: Uint8Array, outer: HostedCommand | undefined): unknown {
+  /** Runs the handler of a command or query at its key. `outer` is the running command, if any. */
+  #visit(given: string, value: unknown, outer: HostedCommand | undefined): unknown {
     const host = this.#host;
     const { context, transaction } = host;
     const { bytes, keyAt, keyEnd: end, key: caller } = context;
     const depth = this.#depth;
     const key = tagOf(given);
-    const valueAt = keyEnd(payload, EXTENDED_BYTES, payload.length);
     // Routing refuses a key that is too long.
     if (3 * key.length > KEY_BYTES_MAX) groupOfKey(key, 1);
     this.#callers[depth] = caller;
     this.#checkChain(key, outer !== undefined);
-    // The next value that is encoded overwrites the payload.
     const keyBytes = (keyBuffers[depth] ??= new Uint8Array(KEY_BYTES_MAX));
-    for (let at = KEY_AT; at < valueAt; at++) keyBytes[at - KEY_AT] = payload[at];
-    const value = decodeAt(this.#protocol.codec, payload, valueAt, payload.length);
     this.readSet?.addKey(key);
     try {
       this.#depth = depth + 1;
-      host.moveTo(keyBytes, 0, valueAt - KEY_AT, key, outer);
+      host.moveTo(keyBytes, 0, writeUtf8(keyBytes, key), key, outer);
       const handler = host.handlerOf(value, outer);
       if (handler === undefined) throw unknownType(key, value, outer !== undefined);
       const inner = outer ? context.ofCommand(outer, caller) : context.ofQuery(this.query as HostedCommand);

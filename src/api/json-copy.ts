@@ -1,0 +1,41 @@
+/** Copies ordinary data with the result that encoding and decoding it as JSON would have, but without the text. */
+import { knownName } from './json-names.ts';
+import { setProperty } from './small-json.ts';
+
+/** A deeper value may be circular, which the codec reports. */
+const DEPTH_MAX = 16;
+
+/** Returns undefined if JSON would change or omit a part of the value. The caller must then use the codec. */
+export function copyPlainJson(value: unknown, depth = 0): unknown {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value;
+  // The addition turns -0 into 0.
+  if (typeof value === 'number') return Number.isFinite(value) ? value + 0 : undefined;
+  if (typeof value !== 'object' || depth === DEPTH_MAX || 'toJSON' in value) return undefined;
+  if (Array.isArray(value)) return copyArray(value, depth + 1);
+  const isPlain = Object.getPrototypeOf(value) === Object.prototype;
+  return isPlain ? copyObject(value as Record<string, unknown>, depth + 1) : undefined;
+}
+
+function copyArray(array: readonly unknown[], depth: number): unknown {
+  const copy: unknown[] = [];
+  for (let i = 0; i < array.length; i++) {
+    const member = copyPlainJson(array[i], depth);
+    if (member === undefined) return undefined;
+    copy.push(member);
+  }
+  return copy;
+}
+
+function copyObject(object: Record<string, unknown>, depth: number): unknown {
+  const copy: Record<string, unknown> = {};
+  for (const text in object) {
+    // biome-ignore lint/suspicious/noPrototypeBuiltins: reason: V8 removes this form of the check inside for-in
+    const value = Object.prototype.hasOwnProperty.call(object, text) ? copyPlainJson(object[text], depth) : undefined;
+    if (value === undefined) return undefined;
+    // Whether a name is known differs between replicas, so it must not decide between this copy and the codec.
+    const name = knownName(text);
+    if (name !== undefined) setProperty(copy, name.site, name.text, value);
+    else Object.defineProperty(copy, text, { value, writable: true, enumerable: true, configurable: true });
+  }
+  return copy;
+}
