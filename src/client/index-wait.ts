@@ -1,10 +1,20 @@
 /** Repeats a query while the node answers that an index is not up to date. A wait in the node would hold up other reads. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BYTES_RECEIVER, callQuery, forward, type Receiver, readUtf8, type Sender, senderOf } from '../api/calls.ts';
+import {
+  BYTES_RECEIVER,
+  callQuery,
+  copyBytes,
+  forward,
+  type Receiver,
+  readUtf8,
+  type Sender,
+  senderOf,
+} from '../api/calls.ts';
 import { type Limits, optionsWithin, waitWithin } from '../api/deadline.ts';
 import type { ProposeOptions, ReadOptions } from '../api/options.ts';
 import { TYPED_INDEX_PENDING } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
+import { SHORT_LENGTH } from '../base/utf8.ts';
 import { type ByteHost, KvCalls } from './store/kv-calls.ts';
 
 const POLL_MS_MAX = 50;
@@ -74,8 +84,9 @@ export class IndexAwaitingSender implements Sender {
   }
 
   sendQuery<C>(route: string, payload: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
-    const query = Buffer.from(payload);
+    // A longer `Uint8Array` would be allocated outside the heap, which costs far more than a part of the `Buffer` pool.
+    const query = payload.length > SHORT_LENGTH ? Buffer.from(payload) : copyBytes(payload, 0, payload.length);
     const sent = { host: this.#host, route, query, options, receiver, context, sentMs: performance.now() };
-    this.#sender.sendQuery(route, query, FIRST_REPLY, sent, options);
+    this.#sender.sendQuery(route, payload, FIRST_REPLY, sent, options);
   }
 }

@@ -12,3 +12,6 @@ export function currentKinds(definition: AnyDefinition): Kind<AnyDefinition>[] {
 export function indexesOf({ indexes }: AnyDefinition): [string, IndexDefinition][] {
   return Object.entries(isTable(indexes) ? indexes : {}).filter(([, index]) => typeof index?.of === 'string');
 }
+
+export const hasIndexes = (definition: AnyDefinition): boolean =>
+  currentKinds(definition).some((kind) => indexesOf(kind.definition).length > 0);

@@ -21,7 +21,7 @@ import { ABSENT, WAITING } from '../kv/protocol/message-commands.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
 import { KeyBuffer, KvPort } from '../kv-port.ts';
 import { answer } from './answer.ts';
-import { currentKinds, indexesOf } from './declarations.ts';
+import { currentKinds, hasIndexes, indexesOf } from './declarations.ts';
 import { ChangedKeys, KEYS_PER_PAGE, KeyScan } from './key-sources.ts';
 import { RangeReader } from './range-reader.ts';
 import { ShardIndex, type Warn } from './shard-index.ts';
@@ -55,9 +55,7 @@ export class Indexes implements HostedIndexes {
 
   /** Returns undefined if the machine declares no index. */
   static of(definition: AnyDefinition, kv: StateMachine, warn: Warn): Indexes | undefined {
-    return currentKinds(definition).some((kind) => indexesOf(kind.definition).length > 0)
-      ? new Indexes(definition, kv, warn)
-      : undefined;
+    return hasIndexes(definition) ? new Indexes(definition, kv, warn) : undefined;
   }
 
   constructor(definition: AnyDefinition, kv: StateMachine, warn: Warn) {

@@ -4,7 +4,6 @@
  */
 import type { Codec } from '../../api/codecs.ts';
 import { invalid, show } from '../../api/invalid.ts';
-import { kindsOf } from '../../api/kinds.ts';
 import type { Reply } from '../../api/state-machine.ts';
 import type { IndexEntry } from '../../api/typed-kinds.ts';
 import { decodeAt, TYPED_INDEX_DROPPED, TYPED_INDEX_PENDING } from '../../api/typed-protocol.ts';
@@ -22,7 +21,7 @@ import {
   readRequest,
 } from '../kv/protocol/index-request.ts';
 import { ABSENT, WAITING } from '../kv/protocol/message-commands.ts';
-import { indexesOf } from './declarations.ts';
+import { currentKinds, indexesOf } from './declarations.ts';
 import type { Indexes } from './indexes.ts';
 import { EXPIRING, type RangeReader } from './range-reader.ts';
 
@@ -52,7 +51,7 @@ export class QueryIndexes {
     this.#indexes = indexes;
     this.#codec = codec;
     this.#running = running;
-    for (const kind of kindsOf(definition) ?? [{ prefix: '', definition }])
+    for (const kind of currentKinds(definition))
       for (const [name] of indexesOf(kind.definition)) this.#prefixes.set(name, kind.prefix);
   }
 
