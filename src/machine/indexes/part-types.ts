@@ -10,18 +10,33 @@ const parts = new Uint8Array(KEY_BYTES_MAX);
 const partsView = new DataView(parts.buffer);
 
 export class PartTypes {
-  /** The number of entries for each `typeBit`. */
+  /** The types of the first entry, which most indexes have throughout, and the number of entries that have just those. */
+  #usualTypes = 0;
+  #usual = 0;
+  /** The number of the other entries, in all and for each `typeBit`. */
+  #others = 0;
   readonly #counts = new Int32Array(PART_TYPES.length * TYPED_PARTS_MAX);
+
   /** Has each `typeBit` that no entry has. */
-  absent = -1;
+  get absent(): number {
+    let present = this.#usual > 0 ? this.#usualTypes : 0;
+    for (let i = 0; i < this.#counts.length; i++) if (this.#counts[i] > 0) present |= 1 << i;
+    return ~present;
+  }
 
   /** Adds or removes the record at `words[at]`. */
   count(words: Int32Array, at: number, change: 1 | -1): void {
-    unpackEntry(words, at, partsView, keyOffset(words, at));
-    for (let bits = typesOfEntry(parts); bits !== 0; bits &= bits - 1) {
-      const bit = bits & -bits;
-      const count = (this.#counts[31 - Math.clz32(bit)] += change);
-      this.absent = count === 0 ? this.absent | bit : this.absent & ~bit;
+    const types = change < 0 && this.#others === 0 ? this.#usualTypes : typesOf(words, at);
+    if (this.#usual + this.#others === 0) this.#usualTypes = types;
+    if (types === this.#usualTypes) this.#usual += change;
+    else {
+      this.#others += change;
+      for (let bits = types; bits !== 0; bits &= bits - 1) this.#counts[31 - Math.clz32(bits & -bits)] += change;
     }
   }
+}
+
+function typesOf(words: Int32Array, at: number): number {
+  unpackEntry(words, at, partsView, keyOffset(words, at));
+  return typesOfEntry(parts);
 }
