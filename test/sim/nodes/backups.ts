@@ -53,6 +53,7 @@ async function offlineBackup(stage: Stage): Promise<void> {
   const { prng, around } = operator;
   const source = prng.pick(operator.members);
   let kept = await operator.catchUp(source);
+  await operator.until(`node ${source.id} has repaired any loss`, () => !source.node?.status().withLostRecords);
   if (operator.hasMachine && prng.chance(0.3)) {
     await workloads.paused(async () => {
       // A node that is paused or restarted meanwhile may not log the digest in time.

@@ -40,6 +40,8 @@ export const OVERLAPS: Readonly<Record<string, Overlap>> = {
     const { operator } = stage;
     const { process } = host;
     const backup = describeBackup(stage, operator.timeline.mark(), true);
+    // A standby serves before it has repaired a loss, but its directory gives no backup until then.
+    if (host.node?.status().withLostRecords !== undefined) return undefined;
     if (!(await operator.serves(host)) || host.process !== process) return undefined;
     const other = operator.newHost({ members: [] });
     other.putBack(host.copy(), true);

@@ -92,4 +92,25 @@ test('a loss is reported until the peers have repaired it', async () => {
   });
 });
 
+test('a standby that lost its disk repairs the loss too, and its directory then gives a backup', async () => {
+  await expectToPass([1], async (operator) => {
+    const voters = await prepare(operator);
+    const standby = new Host(4, { members: MEMBERS, join: true }, operator.around);
+    Object.assign(standby, { hasClient: false, isFaulty: true });
+    await start(operator, voters);
+    standby.start();
+    assert.ok(await operator.request(voters[0], { voters, standbys: [standby] }, 30_000));
+    await operator.until('the standby is open', () => standby.node !== undefined);
+    await standby.execute(() => kv(standby.node as Node).put('balance', 'newer'));
+    await close([standby]);
+    standby.commandLine = { members: [...MEMBERS, standby.id], lostReplicas: 'rejoin' };
+    standby.wipe();
+    await start(operator, [standby]);
+    await standby.execute(() => kv(standby.node as Node).get('balance'));
+    await operator.until('the loss is repaired', () => standby.node?.status().withLostRecords === undefined);
+    await close([standby]);
+    assert.is(await damageAt(standby), '');
+  });
+});
+
 test.run();
