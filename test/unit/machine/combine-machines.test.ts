@@ -169,6 +169,15 @@ for (const [option, before, after] of [
     assert.match(upgraded.read('card:1') as string, `,${before},card step,${after}`);
   });
 
+test('a kind that ends has no index', () => {
+  const [a, b] = ['a', 'b'].map((name) => kind(name, { indexes: { [name]: { of: 'notes' } } }));
+  const { machine } = start(combine({ 'a:': a, 'b:': b }, { version: 2, until: { 'b:': 2 } }));
+  assert.equal(
+    machine.indexes?.all.map(({ name }) => name),
+    ['a'],
+  );
+});
+
 test('replicas with and without the code of a removed kind drop its timers alike', () => {
   const a = kind('a', { onTimer: undefined });
   const ending = combine({ 'a:': a, 'b:': kind('b') }, { version: 2, until: { 'b:': 2 } });
