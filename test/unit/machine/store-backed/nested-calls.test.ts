@@ -195,13 +195,17 @@ test('a discarded call leaves the digest and the lists of a command as they woul
     if (fails) throw refusal('NO');
     return seen;
   };
-  const [one, other] = [1, 2].map(() => open(define({ attempt, clear, names: dataOf })).shard);
+  const keys: Handlers[string] = (state) => state.list().map(({ key }) => key);
+  const [one, other] = [1, 2].map(() => open(define({ attempt, clear, keys, names: dataOf })).shard);
   const names = ['b', { type: 'names' }];
   for (const shard of [one, other]) shard.propose('b', ADD);
   const commands = [names, ['b', { type: 'clear', fails: true }], names];
   assert.equal(one.propose('a', { type: 'attempt', commands }), [{ n: 1 }, 'NO', { n: 1 }]);
   other.propose('a', { type: 'attempt', commands: [] });
   assert.equal(one.writesDigests, other.writesDigests);
+  // A list includes pending writes only if the key has any left.
+  const afterWrite = [['b', ADD], commands[1], ['b', { type: 'keys' }]];
+  assert.equal(one.propose('a', { type: 'attempt', commands: afterWrite }), [2, 'NO', ['n']]);
 });
 
 test('an uncaught refusal has its code and data, and a full backlog refuses the command even if it is caught', async () => {
@@ -229,6 +233,8 @@ test('a bug is reported once, whether or not a caller catches it', () => {
       [key, { type: 'bug', name: 'x' }],
       [key, { type: 'missing' }],
     ]);
+    shard.propose('a', { type: 'attempt', commands: commands.slice(0, 1) });
+    assert.is(warnings.length, 1, 'a caught bug is reported with its own command');
     shard.propose('a', { type: 'attempt', commands });
     throws(() => shard.propose('a', via(['b', 'c'], { type: 'bug', name: 'y' })), { code: 'ERR_SYNOD_REJECTED' });
     shard.read('a', { type: 'hide' });
