@@ -60,6 +60,7 @@ export const LONG_STORIES = paths({
   property: ['kv-native.property', 'session-table.property', 'store-model.property'],
   'sim/nodes': [
     'atomic-bank',
+    'call-bank',
     'indexes',
     'missing-files',
     'unequal-hosts',

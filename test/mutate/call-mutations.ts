@@ -10,9 +10,10 @@ const RULES = [`unit/${NESTED}`];
 const TREES = ['property/nested-calls'];
 const QUERIES = [`unit/${INDEXES}`];
 const LIVE = ['integration/machines/calls.test'];
+const BANK = ['sim/nodes/call-bank'];
 
 export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
-  m(NESTED, 'table.rollBack(writes);', '', 'nested call: a throw keeps its writes', RULES),
+  m(NESTED, 'table.rollBack(writes);', '', 'nested call: a throw keeps its writes', RULES, BANK),
   m(NESTED, 'table.rollBack(writes);', 'table.rollBack(0);', "nested call: a throw takes its caller's writes", TREES),
   m(NESTED, 'context.truncateTimerChanges(timers);', '', 'nested call: a throw keeps its timers', RULES),
   m(NESTED, 'drafts.truncate(messages);', '', 'nested call: a throw keeps its messages and jobs', RULES),
@@ -38,8 +39,22 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   m(INDEXES, '++this.#listed > LISTED_ENTRIES_MAX', 'false', 'nested call: a query lists without limit', QUERIES),
   m(INDEXES, 'count === EXPIRING', 'false', 'nested call: a count ignores expired values', QUERIES),
   m('client/index-wait', 'reply[0] !== pending', 'true', 'nested call: a query waits for an index only once', QUERIES),
-  m(NESTED, 'this.readSet?.addKey(key);', '', 'nested call: a subscription misses the keys that it reads', QUERIES),
-  m(INDEXES, 'this.#running.readSet?.addPrefix(', 'void (', 'nested call: a subscription misses an index', QUERIES),
+  m(
+    NESTED,
+    'this.readSet?.addKey(key);',
+    '',
+    'nested call: a subscription misses the keys that it reads',
+    QUERIES,
+    BANK,
+  ),
+  m(
+    INDEXES,
+    'this.#running.readSet?.addPrefix(',
+    'void (',
+    'nested call: a subscription misses an index',
+    QUERIES,
+    BANK,
+  ),
   m(
     'client/subscription',
     'keys.map(rangeOfTag)',

@@ -6,6 +6,7 @@
  */
 import { deepEqual, equal, ok } from 'node:assert';
 
+export const ACCOUNTS = ['ann', 'bob', 'cy', 'dee', 'eve', 'flo'].map((name) => `account:${name}`);
 export const OVERDRAFT = 30;
 
 export interface Account {
