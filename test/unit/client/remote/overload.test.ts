@@ -124,6 +124,15 @@ test('quick puts behind slow commands are not refused below the capacity, even i
   assert.equal([...new Set(outcomes)], ['ok']);
 });
 
+test('puts that wait behind several slow commands are not refused while no command is', async () => {
+  await using service = new VirtualService();
+  const [{ client }, store] = [service, kv(service.client)];
+  await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+  service.costMs = 300;
+  const calls = range(4).flatMap((n) => [client.propose('k', withId(n)), store.put('k', '', { timeout: 1700 })]);
+  assert.equal([...new Set(await service.settle(Promise.all(calls.map(outcomeOf))))], ['ok']);
+});
+
 test('at the onset of overload, only one group of commands is far too large', async () => {
   await using service = new VirtualService();
   const { client, time } = service;

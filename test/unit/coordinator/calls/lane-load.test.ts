@@ -66,9 +66,16 @@ test('a burst that needs nine tenths of its timeout completes whole, also after 
 test('a burst that fits its timeout completes whole, although one of its calls has a timeout that does not', async () => {
   using worker = new CostlyWorker();
   const caller = await warmCaller(worker, 5);
-  const calls = range(170).map((id) => caller.propose(call(id, 5), { timeout: id === 150 ? 400 : 1000 }));
+  const calls = range(185).map((id) => caller.propose(call(id, 5), { timeout: id === 170 ? 700 : 1000 }));
   const outcomes = await worker.settle(calls);
-  assert.equal([kindsOf(outcomes.splice(150, 1)), kindsOf(outcomes)], [['overloaded TIMEOUT'], ['ok']]);
+  assert.equal([kindsOf(outcomes.splice(170, 1)), kindsOf(outcomes)], [['overloaded TIMEOUT'], ['ok']]);
+});
+
+test('a burst that fits its timeout completes whole, although patient calls wait behind it', async () => {
+  using worker = new CostlyWorker();
+  const caller = await warmCaller(worker, 5);
+  const calls = [...burst(caller, 185, 5, { timeout: 1000 }), ...burst(caller, 200, 5, { timeout: 60_000 })];
+  assert.equal(kindsOf(await worker.settle(calls)), ['ok']);
 });
 
 test('a signal that times out behind a backlog causes no refusal while that shrinks', async () => {
@@ -117,7 +124,7 @@ test('a guessed deadline spares a call that has its own timeout or shares its si
 test('a guessed deadline spares the calls that have outlived it, and those after the overload', async () => {
   using worker = new CostlyWorker();
   const [caller, signals] = [await warmCaller(worker, 20), new VirtualSignals()];
-  const patient = () => range(100).map((id) => caller.propose(call(id, 20), { signal: new AbortController().signal }));
+  const patient = () => range(200).map((id) => caller.propose(call(id, 20), { signal: new AbortController().signal }));
   const calls = patient();
   await pass(worker, 20);
   const hasty = caller.propose(call(-1, 20), { signal: signals.timeout(1000) }).catch(nameOf);
