@@ -15,10 +15,12 @@ import { medianLines, repeat } from './harness/repeat.ts';
 import { type Row, toJson, toText } from './harness/row.ts';
 import { durationText, type Step, secondsOf } from './harness/step.ts';
 import { listLines, planOf } from './plan.ts';
+import { countsTable } from './report/counts-table.ts';
 import { distanceTable } from './report/distance-table.ts';
 import { headlineTable } from './report/headline-table.ts';
 import { pageOf } from './report/page.ts';
 import { plotOf } from './report/plots.ts';
+import { replicatedTable } from './report/replicated-table.ts';
 import { comparisonTable, onePerCase, readRun, saveRun } from './report/saved-run.ts';
 import { serviceTable } from './report/service-table.ts';
 import { workloadsTable } from './report/workloads-table.ts';
@@ -26,6 +28,18 @@ import { peersTable } from './suites/peers/peers-table.ts';
 import { sweepTable } from './suites/shards/sweep-table.ts';
 
 const EXIT_USAGE = 2;
+/** These suites end with a table, in place of a line per case. */
+const TABULATED = ['service', 'replicated', 'workloads', 'distance', 'counts'];
+const TABLES = [
+  sweepTable,
+  peersTable,
+  countsTable,
+  serviceTable,
+  replicatedTable,
+  workloadsTable,
+  distanceTable,
+  headlineTable,
+];
 
 async function main(args: readonly string[]): Promise<number> {
   const flags = parseFlags(args);
@@ -53,8 +67,7 @@ async function main(args: readonly string[]): Promise<number> {
   const onRow = (row: Row): void => {
     rows.push(row);
     if (settings.json) console.log(toJson(row));
-    else if (row.suite !== HEADLINE && !(['service', 'workloads', 'distance'].includes(row.suite) && row.ok))
-      console.log(toText(row));
+    else if (row.suite !== HEADLINE && !(TABULATED.includes(row.suite) && row.ok)) console.log(toText(row));
     // Saving after each case keeps the results of a long run that is interrupted.
     if (settings.save !== undefined) saveRun(settings.save, rows);
   };
@@ -72,11 +85,7 @@ async function main(args: readonly string[]): Promise<number> {
 
   const results = onePerCase(rows);
   if (settings.repeat > 1) print(medianLines(rows));
-  print(
-    [sweepTable, peersTable, serviceTable, workloadsTable, distanceTable, headlineTable].flatMap((format) =>
-      format(results),
-    ),
-  );
+  print(TABLES.flatMap((format) => format(results)));
   if (saved !== undefined) print(comparisonTable(saved, rows, String(settings.compare)));
   if (settings.save !== undefined) progress(`Saved the results in ${resolve(settings.save)}.`);
   if (settings.html !== undefined) {

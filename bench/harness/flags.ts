@@ -22,12 +22,14 @@ export const HEADLINE = 'headline';
 export const SUITES = [
   HEADLINE,
   'service',
+  'replicated',
   'workloads',
   'distance',
   'overload',
   'transfers',
-  ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'nodes'] as const),
+  ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'counts'] as const),
   ...([
+    'nodes',
     'shards',
     'reshard',
     'snapshots',
@@ -170,15 +172,10 @@ export const FLAGS: readonly Flag[] = [
     parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
   }),
   flag('directory', '.synod-bench', 'directory for the logs', anyText('a path')),
-  flag(
-    'base',
-    '',
-    'a built checkout that the default run, service, workloads, distance, calls, machines and overload compare with',
-    {
-      allowed: 'a path',
-      parse: (text) => text,
-    },
-  ),
+  flag('base', '', 'a built checkout to compare with, in the default run and the suites that bench/README.md names', {
+    allowed: 'a path',
+    parse: (text) => text,
+  }),
   flag('svg', undefined, 'calls suite: the file for the latency curves', anyText('a path')),
   flag('seed', 1, 'seed of keys and commands', integerIn(0, Number.MAX_SAFE_INTEGER)),
   flag('repeat', 1, 'number of runs, each in its own process; the medians are reported', integerIn(1, 99)),
@@ -194,6 +191,8 @@ const SMOKE: Readonly<Record<string, number | string>> = {
 };
 
 const HEADLINE_SECONDS = 2;
+/** These suites leave the number of workers to Synod, as an application does. */
+const AUTO_WORKERS = [HEADLINE, 'service', 'replicated', 'counts'];
 /** These flags concern cases outside the default run, so without a suite they select all suites. */
 const BEYOND_DEFAULT = ['list', 'smoke', 'only', 'stages', 'flushBytes', 'stateMb', 'logMb', 'streamMb', 'svg'];
 /** These flags apply only to the default run. */
@@ -209,7 +208,7 @@ export function parseFlags(args: readonly string[]): Settings {
   );
   const given = Object.keys(values).filter((name) => values[name] !== undefined);
   const suites = suitesOf(words, given);
-  if (suites.every((suite) => suite === HEADLINE || suite === 'service')) values['workers'] ??= 'auto';
+  if (suites.every((suite) => AUTO_WORKERS.includes(suite))) values['workers'] ??= 'auto';
   if (suites.join() === HEADLINE && !given.includes('smoke')) values['seconds'] ??= HEADLINE_SECONDS;
   for (const { name, default: preset } of FLAGS)
     values[name] ??= (given.includes('smoke') ? SMOKE[name] : undefined) ?? preset;

@@ -8,6 +8,9 @@ export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 /** The scratch directories of the case that is running. */
 export const scratchInUse = new Set<string>();
 
+/** The signals for servers that SIGKILL would keep from ending their own processes and freeing their shared memory. */
+export const killSignals = new WeakMap<ChildProcess, NodeJS.Signals>();
+
 /** On a signal, kills the processes that this one started, removes the logs, and then dies of the same signal. */
 export function cleanUpOnSignal(directory: string): void {
   const children = new Set<ChildProcess>();
@@ -17,7 +20,7 @@ export function cleanUpOnSignal(directory: string): void {
     child.once('exit', () => children.delete(child));
   });
   const cleanUp = (): void => {
-    for (const child of children) child.kill('SIGKILL');
+    for (const child of children) child.kill(killSignals.get(child) ?? 'SIGKILL');
     for (const path of scratchInUse) removeInUse(path);
     removeIfEmpty(directory);
   };

@@ -32,3 +32,25 @@ export async function startInstance<Request extends Serializable, Result>(
     return reply();
   };
 }
+
+/** Runs one of the tasks that a process has passed to `serveTasks`. */
+export type Ask<Tasks> = <Name extends keyof Tasks & string>(
+  name: Name,
+  ...args: Tasks[Name] extends (...args: infer Args) => unknown ? Args : never
+) => Promise<Tasks[Name] extends (...args: never[]) => infer Result ? Awaited<Result> : never>;
+
+/** Like `startInstance`, for a process that calls `serveTasks`. */
+export async function startTasks<Tasks>(
+  module: URL,
+  plan: { index: number },
+  stack: (() => unknown)[],
+): Promise<Ask<Tasks>> {
+  const request = await startInstance<unknown[], [never]>(module, plan, stack);
+  return async (name, ...args) => (await request([name, ...args]))[0];
+}
+
+/** Reports that this process is ready. A failed task is an unhandled rejection, which ends it and so fails the case. */
+export function serveTasks(tasks: Readonly<Record<string, (...args: never[]) => unknown>>): void {
+  process.on('message', async ([name, ...args]: [string, ...never[]]) => process.send?.([await tasks[name](...args)]));
+  process.send?.('ready');
+}

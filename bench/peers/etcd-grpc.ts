@@ -1,4 +1,4 @@
-/** The few calls of etcd's gRPC API that the suite `distance` makes, so that it needs nothing but the etcd server. */
+/** The few calls of etcd's gRPC API that the suites `distance` and `replicated` make, so that they need nothing but the etcd server. */
 import { type ClientHttp2Session, connect } from 'node:http2';
 
 /** The fields of a protocol buffer, each with its number. */
@@ -29,7 +29,13 @@ export class EtcdSession {
   /** A linearizable read. The revision of a missing key is 0. */
   async get(key: string): Promise<{ value: string; revision: number }> {
     const entry = (await this.#call('KV/Range', [[1, key]])).child(2);
-    return { value: entry.bytes.get(5)?.toString() ?? '', revision: Number(entry.numbers.get(3) ?? 0) };
+    return { value: entry.text(5), revision: Number(entry.numbers.get(3) ?? 0) };
+  }
+
+  /** Reads the keys from `start` up to, but not including, `end`. */
+  async range(start: string, end: string): Promise<Map<string, string>> {
+    const entries = (await this.#call('KV/Range', pair(start, end))).children(2);
+    return new Map(entries.map((entry) => [entry.text(1), entry.text(5)]));
   }
 
   /** Writes the entries if every key of `revisions` is unchanged, and returns whether it did. */
@@ -90,10 +96,10 @@ function varints(...values: number[]): Buffer {
   return Buffer.from(bytes);
 }
 
-/** A decoded protocol buffer. Of a repeated field, it keeps the last value. */
+/** A decoded protocol buffer. Of a repeated number, it keeps the last value. */
 class Message {
   readonly numbers = new Map<number, bigint>();
-  readonly bytes = new Map<number, Buffer>();
+  readonly #bytes: Buffer[][] = [];
 
   constructor(buffer: Buffer) {
     let at = 0;
@@ -105,13 +111,21 @@ class Message {
       const [tag, value] = [Number(varint()), varint()];
       if (tag % 8 === VARINT) this.numbers.set(tag >> 3, value);
       else {
-        this.bytes.set(tag >> 3, buffer.subarray(at, at + Number(value)));
+        (this.#bytes[tag >> 3] ??= []).push(buffer.subarray(at, at + Number(value)));
         at += Number(value);
       }
     }
   }
 
   child(field: number): Message {
-    return new Message(this.bytes.get(field) ?? Buffer.alloc(0));
+    return new Message(this.#bytes[field]?.at(-1) ?? Buffer.alloc(0));
+  }
+
+  children(field: number): Message[] {
+    return (this.#bytes[field] ?? []).map((bytes) => new Message(bytes));
+  }
+
+  text(field: number): string {
+    return this.#bytes[field]?.at(-1)?.toString() ?? '';
   }
 }

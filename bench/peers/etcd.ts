@@ -42,7 +42,7 @@ export async function startEtcdMembers(
   directory: string,
   listening: readonly number[],
   advertised = listening,
-): Promise<{ clientPorts: number[]; stop(): Promise<void> }> {
+): Promise<{ clientPorts: number[]; pids: number[]; stop(): Promise<void> }> {
   const clientPorts = await freePorts(listening.length);
   const cluster = advertised.map((port, i) => `m${i}=${urlOf(port)}`).join();
   const servers = clientPorts.map((port, i) => {
@@ -64,7 +64,7 @@ export async function startEtcdMembers(
           () => false,
         ),
       );
-    return { clientPorts, stop };
+    return { clientPorts, pids: servers.map(({ pid }) => Number(pid)), stop };
   } catch (error) {
     await stop();
     throw error;

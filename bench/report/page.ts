@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import type { Row } from '../harness/row.ts';
 import { headlineTable } from './headline-table.ts';
 import { plotsOf } from './plots.ts';
+import { replicatedTable } from './replicated-table.ts';
 
 const STYLE = `
   body { font: 15px/1.5 system-ui, sans-serif; color: #1d232a; background: #fff; max-width: 66rem; margin: 2rem auto; padding: 0 1rem }
@@ -33,7 +34,8 @@ const DRAW = `
 const escaped = (text: string): string => text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
 
 export function pageOf(rows: readonly Row[], conditions: readonly string[]): string {
-  const plots = plotsOf(rows);
+  // The plots that were measured come first.
+  const plots = plotsOf(rows).sort((a, b) => Number(a.config === undefined) - Number(b.config === undefined));
   const sections = plots.map(({ title, about, command, height, config }, index) => {
     const canvas = `<canvas id="plot-${index}" role="img" aria-label="${title}"></canvas>`;
     const content =
@@ -42,7 +44,7 @@ export function pageOf(rows: readonly Row[], conditions: readonly string[]): str
         : `<p>${about}</p>\n<div style="height: ${height}px">${canvas}</div>`;
     return `<h2>${title}</h2>\n${content}`;
   });
-  const figures = headlineTable(rows).slice(1).join('\n');
+  const figures = [...headlineTable(rows), ...replicatedTable(rows)].slice(1).join('\n');
   const isDisturbed = rows.some((row) => row['disturbed'] === true);
   const configs = JSON.stringify(plots.map(({ config }) => config)).replaceAll('<', '\\u003c');
   return `<!doctype html>

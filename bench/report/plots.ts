@@ -3,6 +3,7 @@
 import { HEADLINE } from '../harness/flags.ts';
 import type { Row } from '../harness/row.ts';
 import { PEERS } from '../suites/headline/cases.ts';
+import { SYSTEMS } from '../suites/replicated/cases.ts';
 
 export interface Plot {
   title: string;
@@ -22,11 +23,11 @@ const HEIGHT = 340;
 export function plotOf(suite: string, name: string): number {
   const isCurve = suite === 'calls' && name === 'latency';
   const isSweep = suite === 'shards' && name.startsWith('shards-');
-  return [suite === HEADLINE, isCurve, isSweep, suite === 'overload'].indexOf(true);
+  return [suite === HEADLINE, isCurve, isSweep, suite === 'overload', suite === 'replicated'].indexOf(true);
 }
 
 export function plotsOf(rows: readonly Row[]): Plot[] {
-  return [headline, latency, shards, overload].map((plot, index) =>
+  return [headline, latency, shards, overload, replicated].map((plot, index) =>
     plot(rows.filter((row) => row.ok && plotOf(row.suite, row.case) === index)),
   );
 }
@@ -43,30 +44,57 @@ function chart(type: string, data: object, options: object): object {
   };
 }
 
-function headline(rows: readonly Row[]): Plot {
-  const series = [
-    { label: 'Synod', field: 'opsPerSecond', color: BLUE, pointStyle: 'circle' },
-    { label: 'base build', field: 'basePerSecond', color: GREY, pointStyle: 'circle' },
-    { label: PEERS[0].title, field: 'cRaftPerSecond', color: ORANGE, pointStyle: 'triangle' },
-    { label: `${PEERS[1].title}, no replicas`, field: 'redisPerSecond', color: GREEN, pointStyle: 'rectRot' },
-    { label: 'floor, without Synod', field: 'floorPerSecond', color: GREY, pointStyle: 'crossRot' },
-  ].filter(({ field }) => rows.some((row) => row[field] !== undefined));
-  const datasets = series.map(({ label, field, color, pointStyle }) => ({
-    ...{ label, pointStyle, showLine: false, pointRadius: 7, pointHoverRadius: 9, borderWidth: 2, ...colored(color) },
-    data: rows.map((row) => (row[field] === undefined ? null : Math.round(Number(row[field])))),
-  }));
-  const labels = rows.map(({ title, setup }) => [title, setup]);
+interface Series {
+  label: string;
+  field: string;
+  color: string;
+  pointStyle: string;
+}
+
+const BUILDS: readonly Series[] = [
+  { label: 'Synod', field: 'opsPerSecond', color: BLUE, pointStyle: 'circle' },
+  { label: 'base build', field: 'basePerSecond', color: GREY, pointStyle: 'circle' },
+];
+
+/** Plots a line for each row, with a point for the rate of each series. */
+function rates(rows: readonly Row[], series: readonly Series[], labels: unknown[]): Omit<Plot, 'title' | 'command'> {
+  const datasets = series
+    .filter(({ field }) => rows.some((row) => row[field] !== undefined))
+    .map(({ label, field, color, pointStyle }) => ({
+      ...{ label, pointStyle, showLine: false, pointRadius: 7, pointHoverRadius: 9, borderWidth: 2, ...colored(color) },
+      data: rows.map((row) => (row[field] === undefined ? null : Math.round(Number(row[field])))),
+    }));
   const scales = {
     x: axis('operations per second', { type: 'logarithmic' }),
     y: { offset: true, ticks: { autoSkip: false } },
   };
   return {
-    title: 'The calls beside their peers',
     about: 'Further to the right is faster. The scale is logarithmic, so equal distances are equal ratios.',
-    command: HEADLINE,
     height: 110 + 46 * rows.length,
     config: rows.length === 0 ? undefined : chart('line', { labels, datasets }, { indexAxis: 'y', scales }),
   };
+}
+
+function headline(rows: readonly Row[]): Plot {
+  const series = [
+    ...BUILDS,
+    { label: PEERS[0].title, field: 'cRaftPerSecond', color: ORANGE, pointStyle: 'triangle' },
+    { label: `${PEERS[1].title}, no replicas`, field: 'redisPerSecond', color: GREEN, pointStyle: 'rectRot' },
+    { label: 'floor, without Synod', field: 'floorPerSecond', color: GREY, pointStyle: 'crossRot' },
+  ];
+  const labels = rows.map(({ title, setup }) => [title, setup]);
+  return { title: 'The calls beside their peers', command: HEADLINE, ...rates(rows, series, labels) };
+}
+
+function replicated(rows: readonly Row[]): Plot {
+  const series = [
+    ...BUILDS,
+    { label: SYSTEMS.valkey, field: 'valkeyPerSecond', color: GREEN, pointStyle: 'rectRot' },
+    { label: SYSTEMS.postgres, field: 'postgresPerSecond', color: ORANGE, pointStyle: 'triangle' },
+    { label: SYSTEMS.etcd, field: 'etcdPerSecond', color: PURPLE, pointStyle: 'rect' },
+  ];
+  const labels = rows.map(({ title }) => title);
+  return { title: 'Systems with three durable copies', command: 'replicated', ...rates(rows, series, labels) };
 }
 
 function latency([row]: readonly Row[]): Plot {

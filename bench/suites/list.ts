@@ -24,6 +24,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'three processes with default settings and callers at each, beside Redis and a bare exchange',
     steps: async (...args) => (await import('./service/service.bench.ts')).serviceSteps('service', ...args),
   },
+  replicated: {
+    about: "puts and pgbench's transaction beside PostgreSQL, Valkey and etcd, each with three durable copies",
+    steps: async (...args) => (await import('./replicated/replicated.bench.ts')).replicatedSteps(...args),
+  },
   workloads: {
     about: "an application's loads on three nodes and in one process, beside Redis and BullMQ doing the same work",
     steps: async (...args) => (await import('./workloads/workloads.bench.ts')).workloadsSteps(...args),
@@ -75,6 +79,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
   engine: {
     about: 'whole commands through lanes and promises, and reads',
     cases: async (settings) => (await import('./engine/engine.bench.ts')).engineCases(settings),
+  },
+  counts: {
+    about: 'iterations, visits of groups, wake-ups and allocated bytes per command, at a leader and its followers',
+    steps: async (...args) => (await import('./counts/counts.bench.ts')).countsSteps(...args),
   },
   nodes: {
     about: 'three processes over loopback: throughput, fail-over, member changes, backup and idle shards',

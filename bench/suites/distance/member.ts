@@ -4,6 +4,7 @@ import { Bench } from 'tinybench';
 import { Histogram } from '../../../src/base/histogram.ts';
 import type { Reading } from '../../harness/rounds.ts';
 import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
+import { serveTasks } from '../../loads/instance-process.ts';
 import { type CallName, type MemberPlan, openBackend } from './calls.ts';
 
 /** etcd takes no more writes in one transaction. */
@@ -64,8 +65,4 @@ export type Request = [task: keyof Tasks, ...args: unknown[]];
 
 process.on('disconnect', () => process.exit());
 const backend = await openBackend(JSON.parse(process.argv[2]) as MemberPlan);
-// A failed call is an unhandled rejection, which ends the process and so fails the case.
-process.on('message', async ([task, ...args]: Request) =>
-  process.send?.([await Reflect.apply(tasks[task], undefined, args)]),
-);
-process.send?.('ready');
+serveTasks(tasks);

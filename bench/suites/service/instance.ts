@@ -1,8 +1,7 @@
 /** The process of one instance of the service. It opens its backend, fills its share of the keys, and runs rounds on request. */
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
-import { HISTOGRAM_BYTES, Histogram } from '../../../src/base/histogram.ts';
+import type { Histogram } from '../../../src/base/histogram.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
+import { atRate, type CallersResult, inTurn, runCallers } from '../../loads/callers.ts';
 import { zipfian } from '../../loads/zipfian.ts';
 import { type InstancePlan, openBackend } from './backends.ts';
 import { INSTANCES, type Load } from './cases.ts';
@@ -12,12 +11,8 @@ export interface RoundRequest {
   ms: number;
 }
 
-export interface RoundResult {
-  calls: number;
-  perSecond: number;
+export interface RoundResult extends CallersResult {
   cpuUs: number;
-  /** The memory of a histogram in microseconds. */
-  latency: ArrayBuffer;
 }
 
 const FILL_CALLS = 500;
@@ -39,54 +34,17 @@ async function call({ writeEvery, isSkewed }: Load, latency: Histogram): Promise
   latency.record(1000 * (performance.now() - start));
 }
 
-/** Like a request handler, a caller starts each call from a new turn of the event loop. */
-async function callInTurn(next: () => Promise<void>, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
-    await next();
-    await nextTurn();
-  }
-}
-
-/** Starts calls at random times, as independent users do. */
-async function callAtRate(next: () => Promise<void>, perSecond: number, signal: AbortSignal): Promise<void> {
-  const gapMs = (): number => (-1000 * Math.log(1 - prng.float())) / perSecond;
-  const calls: Promise<void>[] = [];
-  for (let dueMs = performance.now(); !signal.aborted; await pause(Math.max(1, dueMs - performance.now())))
-    for (const now = performance.now(); dueMs <= now; dueMs += gapMs()) calls.push(next());
-  await Promise.all(calls);
-}
-
 async function cpuUs(): Promise<number> {
   const { user, system } = process.cpuUsage();
   return user + system + ((await backend.serverCpuUs?.()) ?? 0);
 }
 
 async function runRound({ load, ms }: RoundRequest): Promise<RoundResult> {
-  const memory = new ArrayBuffer(HISTOGRAM_BYTES);
-  const [latency, stop, cpuBefore] = [new Histogram(memory), new AbortController(), await cpuUs()];
-  const next = (): Promise<void> => call(load, latency);
   const { pace } = load;
-  let running: Promise<unknown> | undefined;
-  let counted = 0;
-  const takeCount = (): number => {
-    const fresh = latency.count - counted;
-    counted += fresh;
-    return fresh;
-  };
-  const window = (): Promise<number> => {
-    running ??=
-      'callers' in pace
-        ? Promise.all(Array.from({ length: pace.callers / INSTANCES }, () => callInTurn(next, stop.signal)))
-        : callAtRate(next, pace.perSecond / INSTANCES, stop.signal);
-    return pause(Math.min(ms, WINDOW_MS)).then(takeCount);
-  };
-  const drain = async (): Promise<number> => {
-    stop.abort();
-    await running;
-    return takeCount();
-  };
-  const perSecond = await sampleRate(window, ms, drain).finally(drain);
-  return { calls: latency.count, perSecond, cpuUs: (await cpuUs()) - cpuBefore, latency: memory };
+  const cpuBefore = await cpuUs();
+  const drive = 'callers' in pace ? inTurn(pace.callers / INSTANCES) : atRate(pace.perSecond / INSTANCES, prng);
+  const result = await runCallers((latency) => call(load, latency), drive, ms);
+  return { ...result, cpuUs: (await cpuUs()) - cpuBefore };
 }
 
 for (let at = plan.index * FILL_CALLS; at < keys.length; at += INSTANCES * FILL_CALLS)

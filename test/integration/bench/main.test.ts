@@ -96,6 +96,14 @@ test("the default cases run a user's machine with the settings of a file, and ne
   rmSync(folder, { recursive: true });
 });
 
+effort(test.skip, test)("the functions that the suite `counts` names are called on each node's workers", () => {
+  const [row] = rowsOf(bench('counts', '--smoke', '--json', '--only', 'tpcb-3', '--keys', '255').stdout);
+  assert.is(row['error'], undefined);
+  for (const role of ['leader', 'follower'])
+    for (const count of ['Iterations', 'Visits', 'Wakeups', 'WorkerBytes', 'CallerBytes'])
+      assert.ok(Number(row[role + count]) > 0, role + count);
+});
+
 (process.platform === 'win32' ? test.skip : test)('a signal ends the run and removes its logs', async () => {
   const scratch = join(directory, 'interrupted');
   const args = ['headline', '--only', 'put-many', '--seconds', '100', '--directory', scratch];

@@ -88,6 +88,7 @@ test('each plot takes its figures from its own cases', () => {
   const offered = { at50Offered: 0.5, at200Offered: 1.4, baseAt200Offered: 2 };
   const served = { at50Goodput: 0.5, at200Goodput: 0.9, baseAt200Goodput: 0 };
   rows.push(row({ suite: 'overload', case: 'small-puts', ...offered, ...served }));
+  rows.push(row({ suite: 'replicated', case: 'put-3', postgresPerSecond: 40 }));
   const points = plotsOf(rows).map(({ config }) =>
     JSON.parse(JSON.stringify(config)).data.datasets.map(({ data }: { data: unknown }) => data),
   );
@@ -98,7 +99,13 @@ test('each plot takes its figures from its own cases', () => {
     ],
     [{ x: 2, y: 0 }],
   ];
-  assert.equal(points, [[[1000], [300], [2000]], [[{ x: 70, y: 1 }], [{ x: 70, y: 3 }]], [[9]], goodput]);
+  assert.equal(points, [
+    [[1000], [300], [2000]],
+    [[{ x: 70, y: 1 }], [{ x: 70, y: 3 }]],
+    [[9]],
+    goodput,
+    [[1000], [40]],
+  ]);
 });
 
 test("the page loads nothing else, and a user's text stays text", () => {
@@ -106,7 +113,7 @@ test("the page loads nothing else, and a user's text stays text", () => {
   const page = pageOf([row({ setup: name })], [name]);
   assert.not.match(page, /<\/script><b>|<script src|sourceMappingURL/);
   assert.is(page.match(/<canvas id/g)?.length, 1);
-  assert.is(page.match(/did not measure/g)?.length, 3);
+  assert.is(page.match(/did not measure/g)?.length, 4);
 });
 
 test.run();

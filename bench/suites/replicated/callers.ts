@@ -1,0 +1,108 @@
+/** The callers of one process. They remember what was acknowledged, so that the stored sums can be checked. */
+import type { Histogram } from '../../../src/base/histogram.ts';
+import { Prng } from '../../../src/base/prng.ts';
+import { type CallersResult, inTurn, runCallers } from '../../loads/callers.ts';
+import { INSTANCES } from '../service/cases.ts';
+import { type Backend, type CallersPlan, FILL_ROWS, inParts, type Table } from './backend.ts';
+
+/** These are pgbench's numbers at scale 10, except that there are fewer accounts. */
+const [BRANCHES, TELLERS, DELTA_MAX] = [10, 100, 5000];
+
+/** One process's part of the sums. Over all processes, each table must add up to `acknowledged`. */
+export interface Sums {
+  acknowledged: number;
+  /** The sum is NaN if a row is missing. */
+  stored: Partial<Record<Table, number>>;
+}
+
+type Plan = Pick<CallersPlan, 'load' | 'index' | 'keys' | 'valueBytes' | 'seed'>;
+
+export class Callers {
+  readonly #plan: Plan;
+  readonly #backend: Backend;
+  readonly #prng: Prng;
+  /** The number in each entry of this process, or -1 while a put to it is in flight. */
+  readonly #entries: Int32Array;
+  #calls = 0;
+  #acknowledged = 0;
+
+  constructor(plan: Plan, backend: Backend) {
+    this.#plan = plan;
+    this.#backend = backend;
+    this.#prng = new Prng(plan.seed).fork(`instance ${plan.index}`);
+    this.#entries = new Int32Array(this.#shareOf(plan.keys).length);
+  }
+
+  async fill(): Promise<void> {
+    for (const [table, ids] of this.#tables())
+      await inParts(ids, FILL_ROWS, async (part) => [await this.#backend.fill(table, part)]);
+  }
+
+  /** `callers` is the number in all processes together. */
+  round(callers: number, ms: number): Promise<CallersResult> {
+    const timed = async (latency: Histogram): Promise<void> => {
+      const start = performance.now();
+      await this.call();
+      latency.record(1000 * (performance.now() - start));
+    };
+    return runCallers(timed, inTurn(callers / INSTANCES), ms);
+  }
+
+  call(): Promise<void> {
+    return this.#plan.load === 'put' ? this.#put() : this.#pay();
+  }
+
+  async sums(): Promise<Sums> {
+    const stored: Sums['stored'] = {};
+    for (const [table, ids] of this.#tables()) {
+      const numbers = await this.#backend.read(table, ids);
+      stored[table] = numbers.length === ids.length ? numbers.reduce((sum, one) => sum + one, 0) : Number.NaN;
+    }
+    return { acknowledged: this.#acknowledged, stored };
+  }
+
+  /** No two puts to one entry overlap, so its final value is known. */
+  async #put(): Promise<void> {
+    const entries = this.#entries;
+    let at = this.#prng.range(0, entries.length);
+    while (entries[at] < 0) at = (at + 1) % entries.length;
+    const [before, number] = [entries[at], ++this.#calls];
+    entries[at] = -1;
+    await this.#backend.put(this.#idAt(at), `${number}`.padStart(this.#plan.valueBytes, '0'));
+    entries[at] = number;
+    this.#acknowledged += number - before;
+  }
+
+  async #pay(): Promise<void> {
+    const prng = this.#prng;
+    const delta = prng.range(0, 2 * DELTA_MAX + 1) - DELTA_MAX;
+    await this.#backend.pay({
+      id: this.#idAt(this.#calls++),
+      account: prng.range(0, this.#plan.keys),
+      teller: prng.range(0, TELLERS),
+      branch: prng.range(0, BRANCHES),
+      delta,
+    });
+    this.#acknowledged += delta;
+  }
+
+  /** Returns the rows that this process creates and checks. */
+  #tables(): [Table, number[]][] {
+    const { load, keys } = this.#plan;
+    if (load === 'put') return [['entries', this.#shareOf(keys)]];
+    return [
+      ['accounts', this.#shareOf(keys)],
+      ['tellers', this.#shareOf(TELLERS)],
+      ['branches', this.#shareOf(BRANCHES)],
+      ['history', this.#shareOf(INSTANCES * this.#calls)],
+    ];
+  }
+
+  #shareOf(rows: number): number[] {
+    return Array.from({ length: Math.ceil((rows - this.#plan.index) / INSTANCES) }, (_, at) => this.#idAt(at));
+  }
+
+  #idAt(at: number): number {
+    return INSTANCES * at + this.#plan.index;
+  }
+}

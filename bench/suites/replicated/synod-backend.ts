@@ -1,0 +1,82 @@
+/** The loads on a node that the caller process embeds. */
+import type { Node } from '../../../src/index.ts';
+import { HOST } from '../../peers/servers.ts';
+import type { Build } from '../calls/setup.ts';
+import { type Backend, type CallersPlan, inParts, keyOf, type Side } from './backend.ts';
+
+const READY_MS_MAX = 120_000;
+const READS_AT_ONCE = 2048;
+
+interface Bank {
+  propose(key: string, delta: number): Promise<number>;
+  proposeAtomic(entries: [string, unknown][]): Promise<unknown>;
+  read(key: string, query: null): Promise<number | null>;
+}
+
+/** Returns the `machine` option for the build in `dist`. */
+function bankFor(dist: string): string {
+  const source = `import { combineMachines, defineMachine } from ${JSON.stringify(new URL('src/index.js', dist))};
+    const balances = () => defineMachine({
+      state: 'store',
+      apply(state, delta) {
+        const balance = (state.get('n') ?? 0) + delta;
+        state.put('n', balance);
+        return balance;
+      },
+      query: (state) => state.get('n') ?? null,
+    });
+    const history = defineMachine({
+      state: 'store',
+      apply: (state, row) => void state.put('n', [...row, Date.now()]),
+      query: (state) => state.get('n')?.[0] ?? null,
+    });
+    export default combineMachines({
+      name: 'tpcb',
+      version: 1,
+      transactions: true,
+      kinds: { 'a:': balances(), 't:': balances(), 'b:': balances(), 'h:': history },
+    });`;
+  return `data:text/javascript,${encodeURIComponent(source)}`;
+}
+
+export async function openSynod(
+  { load, index, ports, directory }: CallersPlan,
+  { dist, options }: Extract<Side, { system: 'synod' }>,
+): Promise<Backend & { node: Node }> {
+  const { kv, openNode }: Build = await import(new URL('src/index.js', dist).href);
+  const node = await openNode({
+    id: index + 1,
+    members: ports.map((port, at) => `${at + 1}@${HOST}:${port}`),
+    bootstrap: true,
+    // Separate hosts use TCP, whereas 'auto' would find shared memory here.
+    transport: 'tcp',
+    directory,
+    ...options,
+    machine: load === 'tpcb' ? bankFor(dist) : 'kv',
+  });
+  await node.ready(READY_MS_MAX);
+  const [store, bank] = [kv(node), node as unknown as Bank];
+  const create = (key: string): Promise<unknown> => (load === 'put' ? store.put(key, '0') : bank.propose(key, 0));
+  const read = async (key: string): Promise<number> =>
+    Number(
+      (await (load === 'put' ? store.get(key).then((entry) => entry?.value) : bank.read(key, null))) ?? Number.NaN,
+    );
+  return {
+    node,
+    put: (id, value) => store.put(keyOf('entries', id), value),
+    pay: ({ id, account, teller, branch, delta }) =>
+      bank.proposeAtomic([
+        [keyOf('accounts', account), delta],
+        [keyOf('tellers', teller), delta],
+        [keyOf('branches', branch), delta],
+        [keyOf('history', id), [delta, account, teller, branch]],
+      ]),
+    fill: (table, ids) => Promise.all(ids.map((id) => create(keyOf(table, id)))),
+    read: (table, ids) => inParts(ids, READS_AT_ONCE, (part) => Promise.all(part.map((id) => read(keyOf(table, id))))),
+  };
+}
+
+export function leadsAllShards(node: Node): boolean {
+  const { id, shards } = node.status();
+  return shards.every(({ leader }) => leader === id);
+}
