@@ -76,7 +76,8 @@ export class NestedCalls {
     const messages = drafts.count;
     const writes = table.savepoint();
     try {
-      this.#checkEnabled('call', outer);
+      // The option is not replicated, so only the level that it causes to be logged may decide this.
+      this.#checkEnabled('call', (outer.rules ?? 0) >= TRANSACTIONS_FROM);
       checkTargetKey('call', key);
       return this.#visit(key, this.#protocol.copyMessage(key, command, outer.version ?? 0), outer);
     } catch (error) {
@@ -103,19 +104,21 @@ export class NestedCalls {
 
   /** Returns the running query, or throws if `method` of the context cannot be used now. */
   checkQuery(method: 'read' | 'index'): HostedCommand {
-    if (this.query !== undefined) return this.#checkEnabled(method, this.query);
+    if (this.query !== undefined) {
+      this.#checkEnabled(method, this.#hasOption);
+      return this.query;
+    }
     const reason = method === 'read' ? 'queries need not be deterministic' : 'indexes are not replicated';
     throw new TypeError(
       `${method} can only be used inside a query, because ${reason}. In a command, call a handler in onMessage that returns the data.`,
     );
   }
 
-  /** A logged level counts like the option, so that a log still replays after the option has been removed. */
-  #checkEnabled(method: string, outer: HostedCommand): HostedCommand {
-    if (this.#host.shards === 1 && (this.#hasOption || (outer.rules ?? 0) >= TRANSACTIONS_FROM)) return outer;
+  #checkEnabled(method: string, isAllowed: boolean): void {
+    if (this.#host.shards === 1 && isAllowed) return;
     const error = new SynodError(
-      'ERR_SYNOD_CONFIG',
-      `${method} needs a machine with transactions: true, and a cluster that has changed to one shard.`,
+      'ERR_SYNOD_UPGRADING',
+      `${method} works once every member has connected with transactions: true, and the cluster has one shard.`,
     );
     disabledErrors.add(error);
     throw error;

@@ -3,7 +3,7 @@ import { rejects } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isFollowQuery } from '../../../src/api/subscription-protocol.ts';
-import { NO_ROUTING_KEY } from '../../../src/api/typed-protocol.ts';
+import { NO_ROUTING_KEY, TYPED_INDEX_PENDING } from '../../../src/api/typed-protocol.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { kv, openPort } from '../../../src/index.ts';
@@ -79,6 +79,23 @@ test('a subscription that reads very many keys misses no change', async () => {
   assert.equal(await next(names), ['Ann', 'Bob']);
   await all.cluster.propose(`user:${FOLLOWED_KEYS_MAX + 1}`, { type: 'name', name: 'Zoe' });
   assert.equal(await next(names), ['Ann', 'Bob', 'Zoe']);
+});
+
+test('a subscription and a read wait while the node answers that an index is being built', async () => {
+  await using all = await open('resp');
+  const handle = all.cluster.inBytes;
+  const sendQuery = handle.sendQuery.bind(handle);
+  let pending = 0;
+  handle.sendQuery = (key, query, receiver, context, options) => {
+    if (pending === 0 || !Buffer.from(query).includes('page')) return sendQuery(key, query, receiver, context, options);
+    pending -= 1;
+    receiver.reply(context, Uint8Array.of(TYPED_INDEX_PENDING), 0, 1);
+  };
+  await using page = all.caller.subscribe('site', { type: 'page' });
+  for (const answer of [() => next(page), () => all.caller.read('site', { type: 'page' })]) {
+    pending = 2;
+    assert.equal([await answer(), pending], [{ total: 1, rows: ['task:1 Ann'] }, 0]);
+  }
 });
 
 test('a subscription sends a plain query to a node of release 0.10, which refuses its own', async () => {

@@ -351,16 +351,46 @@ test('a query reads other keys, also as an entry, and continues at its own', asy
 test('without the option or with several shards, nothing reaches another key, and the id stays unused', async () => {
   const lacking = open(define({}, { transactions: false }), { rules: DEFAULT_RULES });
   for (const { shard, data, withId } of [lacking, open(define(), { shards: 2 })]) {
-    await rejects(withId('a', via(['b'], ADD)), /transactions: true.*one shard/);
+    await rejects(withId('a', via(['b'], ADD)), {
+      code: 'ERR_SYNOD_UPGRADING',
+      message: /transactions: true.*one shard/,
+    });
     failsWith(shard, { type: 'relay', keys: ['b'], query: DATA }, /transactions: true.*one shard/);
     assert.equal(data('a', 'b'), [{}, {}]);
     assert.is(await withId('a', ADD), 1);
   }
 });
 
-test('calls work before every member has connected, and a log replays after the option is removed', () => {
-  assert.is(open(define(), { rules: DEFAULT_RULES }).shard.propose('a', via(['b'], ADD)), 1);
-  assert.is(open(define({}, { transactions: false })).shard.propose('a', via(['b'], ADD)), 1);
+test('the logged level allows a call, so replicas with and without the option agree', async () => {
+  const replicas = [true, false].map((transactions) => open(define({}, { transactions }), { rules: DEFAULT_RULES }));
+  for (const { shard, atomic } of replicas) {
+    throws(() => shard.propose('a', via(['b'], ADD)), { code: 'ERR_SYNOD_UPGRADING' });
+    shard.raiseRules(TRANSACTIONS_FROM);
+    assert.equal(await atomic.propose([['a', via(['b'], ADD)]], {}), [1]);
+  }
+  assert.is(replicas[0].shard.applier.digest, replicas[1].shard.applier.digest);
+});
+
+test('a timer that calls too early stays pending with its value, and another one that throws is dropped', () => {
+  const begin: Handlers[string] = (_state, _command, { setTimer }) => {
+    for (const n of [5, 0]) setTimer(`bell ${n}`, 10, n);
+  };
+  const onTimer: Handlers[string] = (state, { value: n }, { call }) => {
+    state.put(`rang ${n}`, true);
+    if (n === 0 && state.get('rang 5') === undefined) throw refusal('NO');
+    call('b', { ...ADD, n });
+  };
+  const { shard, data } = open(define({ begin }, { onTimer }), { rules: DEFAULT_RULES });
+  const wait = (): void => {
+    shard.logTimeMs += 1000;
+    shard.apply();
+  };
+  shard.propose('a', { type: 'begin' });
+  for (const _ of [1, 2]) wait();
+  assert.equal(data('a', 'b'), [{}, {}]);
+  shard.raiseRules(TRANSACTIONS_FROM);
+  for (const _ of [1, 2]) wait();
+  assert.equal(data('a', 'b'), [{ 'rang 5': true }, { n: 5 }]);
 });
 
 test('simulate checks the invariant at each key that a call has changed, and needs the option', async () => {
