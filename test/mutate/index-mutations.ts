@@ -27,6 +27,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(READER, 'offset > 0 &&', 'false &&', 'index: an offset counts expired values', UNIT),
   m(REQUEST, 'hasHead && bytes', 'false && bytes', 'index: a cursor of another index is accepted', CLIENT),
   m(REQUEST, 'present.length === 0', 'true', 'index: a bound of the wrong type is accepted', CLIENT),
+  m(READER, 'if (total <= 0)', 'if (false)', 'index: a part of the wrong type is accepted', CLIENT),
   m('client/index-reader', 'absentTypes &= ', 'absentTypes |= ', 'index: one shard decides the types', CLIENT),
   m(
     'client/store/listing',

@@ -89,12 +89,15 @@ test('every type of part, missing fields and bounds of other types, under both c
     const written = (position: number): Part[] => sorted.map(([, parts]) => parts[position]);
     const isTextOfDates = (position: number): boolean =>
       isJson && written(position).some((part) => part instanceof Date);
-    const isWrong = (part: Part, position: number): boolean => {
-      const types = isTextOfDates(position) ? ['string'] : written(position).map(typeOf);
-      return part !== null && types.some((type) => type !== 'null') && !types.includes(typeOf(part));
-    };
 
     for (const { parts, from, to, pick, ...paging } of queries) {
+      // Only the values that have the query's preceding parts decide.
+      const isWrong = (part: Part, position: number): boolean => {
+        const types = sorted
+          .filter(([, own]) => parts.slice(0, position).every((earlier, i) => compare(own[i], earlier) === 0))
+          .map(([, own]) => (isJson && own[position] instanceof Date ? 'string' : typeOf(own[position])));
+        return part !== null && types.some((type) => type !== 'null') && !types.includes(typeOf(part));
+      };
       const given = [...parts, from, to].map((part, i) => [part, Math.min(i, parts.length)] as const);
       if (given.some(([part, position]) => isWrong(part, position))) {
         const refusal = { code: 'ERR_SYNOD_KEY', message: /has (\w+s and )?\w+s as part \d, but got the / };

@@ -189,7 +189,7 @@ test('a tree equals a sorted map while it grows and shrinks, even if keys share 
         }
         same([rank, tree.count], [model.size, model.size]);
       }
-      same([tree.bytes, tree.types.absent, tree.leafOf(recordOf('')).next?.id], [0, -1, undefined]);
+      same([tree.bytes, tree.leafOf(recordOf('')).next?.id], [0, undefined]);
     },
   );
   fc.assert(property, { numRuns: effort(5, 100), endOnFailure: true });

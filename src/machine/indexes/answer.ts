@@ -39,7 +39,7 @@ export function answer(reader: RangeReader, query: IndexQuery, logTimeMs: number
   words[head + COUNT_WORD] = isCount ? total : count;
   words[head + SKIPPED_WORD] = Math.min(offset, total);
   words[head + HAS_MORE_WORD] = Number(!isCount && offset + count < total);
-  words[head + ABSENT_TYPES_WORD] = reader.absentTypes;
+  words[head + ABSENT_TYPES_WORD] = reader.absentTypes(query, total);
   return total !== EXPIRING;
 }
 

@@ -8,7 +8,6 @@
 import { Children } from './children.ts';
 import { type Branch, Leaf, PAGE_WORDS } from './leaf.ts';
 import { LeafTable } from './leaf-table.ts';
-import { PartTypes } from './part-types.ts';
 import { compareRecords, EXPIRES, HASH_WORD, HEAD_WORDS, recordWords } from './record.ts';
 
 const LEAVES_PER_BRANCH = 128;
@@ -29,7 +28,6 @@ export class EntryTree {
    * entries, so an index that fitted before a restart fits after it.
    */
   bytes = 0;
-  readonly types = new PartTypes();
   readonly #branches = new Children<Branch>();
   /** The leaves by id. The id 0 is not used. */
   readonly #leaves: (Leaf | undefined)[] = [undefined];
@@ -52,7 +50,6 @@ export class EntryTree {
     this.#tableOf(record[HASH_WORD]).add(record[HASH_WORD], leaf.id);
     this.count += 1;
     if ((record[0] & EXPIRES) !== 0) this.expiring += 1;
-    this.types.count(record, 0, 1);
     this.bytes += 8 * size + OVERHEAD_BYTES;
   }
 
@@ -101,7 +98,6 @@ export class EntryTree {
       if (keepsEqual && words[at] === record[0] && compareRecords(words, at, record, 0) === 0) return true;
       this.count -= 1;
       if ((words[at] & EXPIRES) !== 0) this.expiring -= 1;
-      this.types.count(words, at, -1);
       this.bytes -= 8 * recordWords(words, at) + OVERHEAD_BYTES;
       leaf.remove(slot);
       table.remove(cell);

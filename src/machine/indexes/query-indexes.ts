@@ -103,7 +103,7 @@ export class QueryIndexes {
     if (reader === ABSENT) throw indexError(name, ABSENT);
     if (typeof reader === 'number') return this.#abandon(name, reader);
     this.#running.readSet?.addPrefix(this.#prefixes.get(name) ?? '');
-    checkPartTypes(request, reader.absentTypes);
+    checkPartTypes(request, reader.absentTypes(request));
     return reader;
   }
 

@@ -3,6 +3,15 @@
  * of the next slots removes that value, and the caller must then ask again.
  */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import {
+  AFTER_PARTS,
+  ENTRY_BYTES_MAX,
+  PART_TYPES,
+  partEnd,
+  TYPE_BOUNDS,
+  TYPED_PARTS_MAX,
+  typeBit,
+} from '../kv/protocol/index-format.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
 import { KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
@@ -41,9 +50,23 @@ export class RangeReader {
     this.#store = store;
   }
 
-  /** The argument of `checkPartTypes` for this shard. */
-  get absentTypes(): number {
-    return this.#entries.types.absent;
+  /**
+   * Returns the argument of `checkPartTypes` for this shard. The query's parts are those with which both ends of its range
+   * begin, and its bounds follow them. `total` is the number of entries in the range.
+   */
+  absentTypes({ from, to }: KeyRange, total = this.#rank(to) - this.#rank(from)): number {
+    let absent = 0;
+    for (let position = 0, at = 0; position < TYPED_PARTS_MAX && at <= ENTRY_BYTES_MAX; position++) {
+      const end = sharedPartEnd(from, to, at);
+      if (end < 0) {
+        const hasBound = from.length > at || to.length !== at + AFTER_PARTS.length || to[at + 1] !== AFTER_PARTS[1];
+        return hasBound ? absent | this.#absentAfter(from, at, position) : absent;
+      }
+      // An entry in the range has all of the query's parts.
+      if (total <= 0) absent |= this.#absentAfter(from, at, position);
+      at = end;
+    }
+    return absent;
   }
 
   /** Returns the number of entries in a range, or EXPIRING. */
@@ -78,9 +101,23 @@ export class RangeReader {
     return total;
   }
 
-  #rank(bytes: Uint8Array): number {
+  /** Returns the `typeBit` of each type that follows the parts `bytes[0, length)` in no entry. */
+  #absentAfter(bytes: Uint8Array, length: number, position: number): number {
+    let absent = 0;
     draft.set(bytes);
-    packRecord(bound, 0, bytes.length);
+    let first = this.#rank(TYPE_BOUNDS[0], length);
+    for (let type = 0; type < PART_TYPES.length; type++) {
+      const end = this.#rank(TYPE_BOUNDS[type + 1], length);
+      if (end === first) absent |= typeBit(position, type);
+      first = end;
+    }
+    return absent;
+  }
+
+  /** Ranks the first `kept` bytes of `draft`, followed by `bytes`. */
+  #rank(bytes: Uint8Array, kept = 0): number {
+    draft.set(bytes, kept);
+    packRecord(bound, 0, kept + bytes.length);
     return this.#entries.rank(bound);
   }
 
@@ -97,4 +134,11 @@ export class RangeReader {
     for (let i = 0; i < key.length; i++) key.bytes[i] = entry[keyAt + i];
     return this.#store.read(key, logTimeMs);
   }
+}
+
+/** Returns the offset after the part that both bounds have at `at`, or -1 if they differ there. */
+function sharedPartEnd(from: Uint8Array, to: Uint8Array, at: number): number {
+  const end = partEnd(from, at);
+  for (let i = at; i < end; i++) if (from[i] !== to[i]) return -1;
+  return end === partEnd(to, at) ? end : -1;
 }

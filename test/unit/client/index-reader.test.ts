@@ -38,6 +38,20 @@ test('a wrong type is refused with both types and the remedy', async () => {
   await rejects(host.index('dates').list([], { from: '1', to: 99 }).toArray(), /Invalid from/);
 });
 
+test('only the entries with the preceding parts decide the type of a part', async () => {
+  for (const shards of [1, 3]) {
+    const host = new IndexedShards({ all: { of: 'v', by: (parts) => parts } }, shards);
+    const index = host.index('all');
+    host.put('a', ['planned', 5]);
+    host.put('b', ['inbox', 'title']);
+    assert.is(await index.count(['planned'], { to: 100 }), 1);
+    await rejects(index.count(['planned'], { to: '1' }), /has numbers as part 2.*null for a missing value/);
+    await rejects(index.list(['inbox', 5]).toArray(), /has strings as part 2/);
+    host.put('a', ['inbox', 'other']);
+    assert.is(await index.count(['planned'], { to: 100 }), 0);
+  }
+});
+
 test('a type that only a node of 0.10 may have is not refused', async () => {
   const host = new IndexedShards({ up: INDEXES.up }, 2);
   host.replicas[0].fill('a', 1, { name: 'v', value: 'text' });

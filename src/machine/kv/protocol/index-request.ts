@@ -96,8 +96,8 @@ function encodeParts(parts: readonly unknown[]): Uint8Array {
 }
 
 /**
- * Throws ERR_SYNOD_KEY if no entry has the type of a part or bound at its position, although some have another. The
- * range would then hold all entries or none, whatever the value. `absentTypes` must cover all shards.
+ * Throws ERR_SYNOD_KEY if no entry with the preceding parts has the type of a part or bound, although some have another.
+ * The range would then hold all of them or none, whatever the value. `absentTypes` must cover all shards.
  */
 export function checkPartTypes({ name, given }: IndexRequest, absentTypes: number): void {
   for (const { label, position, value } of given) {
@@ -109,7 +109,7 @@ export function checkPartTypes({ name, given }: IndexRequest, absentTypes: numbe
     const remedy =
       isDate && present.includes('string')
         ? 'JSON stores a date as a string. Let by return new Date(text), or pass date.toISOString().'
-        : 'Convert the value, or change what by returns.';
+        : 'Convert the value, or let by return one type there, with null for a missing value.';
     throw new SynodError(
       'ERR_SYNOD_KEY',
       `Invalid ${label}: the index ${show(name)} has ${present.map((one) => `${one}s`).join(' and ')} as part ` +
