@@ -59,6 +59,13 @@ export const LOG_START_MUTATIONS: readonly Mutation[] = [
     'offline tools report a repaired loss',
     LOSS,
   ),
+  m(
+    'storage/datadir/missing-files',
+    ': findMissingSegment(reader)',
+    ': undefined',
+    'a cluster records the loss of an oldest segment that could be put back',
+    ['sim/nodes/missing-files'],
+  ),
   m('coordinator/peers', 'ready?.withoutVotes ?? []', '[]', 'the status omits a recorded loss', LOSS),
   m(
     'storage/snapshot/file-store',

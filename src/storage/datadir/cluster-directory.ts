@@ -29,7 +29,7 @@ import {
 } from './files.ts';
 import { installStage, removeStages } from './generation-switch.ts';
 import { type HeldDirectory, lockDirectory } from './lock.ts';
-import { checkFirstSnapshot, checkLogEnds } from './missing-files.ts';
+import { checkFirstSnapshot, checkLogFiles } from './missing-files.ts';
 import type { ReplicaDirectories } from './replica-directories.ts';
 import { forgetRestored, readRestored, shareState, wasRestored } from './restored-directory.ts';
 import { type Origin, REPLICA_STAMP, StampStore, timeOf } from './stamp-file.ts';
@@ -129,7 +129,7 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
     const cluster = readOrMakeCluster(config);
     const boots = cluster.settledBoots + 1;
     const losses = findLosses(config, cluster);
-    checkLogEnds(
+    checkLogFiles(
       Array.from({ length: cluster.replicas }, (_, replica) => replicaDirectoryOf(config.directory, replica)),
       cluster.logs,
     );

@@ -1,12 +1,13 @@
 /**
  * Notices missing files that no single WAL or snapshot can reveal: the first snapshots after a restore or a resharding,
- * which no log mentions yet, and the newest segments of too many replicas.
+ * which no log mentions yet, and segments of too many replicas.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
 import { listSnapshots } from '../snapshot/file-store.ts';
+import { findMissingSegment } from '../wal/missing-segment.ts';
 import { FileSegmentReader } from '../wal/segment-reader.ts';
 import { baseBefore, findShortfall } from '../wal/shortfall.ts';
 import { wasRestored } from './restored-directory.ts';
@@ -30,10 +31,10 @@ export function checkFirstSnapshot(snapshots: string, shard: GroupId): void {
 }
 
 /**
- * Throws ERR_SYNOD_LOG_DAMAGED if so many replicas lack the end of one WAL that the others cannot supply it. It runs
+ * Throws ERR_SYNOD_LOG_DAMAGED if so many replicas lack a part of one WAL that the others cannot supply it. It runs
  * before any replica records its loss, so putting the files back still helps.
  */
-export function checkLogEnds(dataDirs: readonly string[], logs: number): void {
+export function checkLogFiles(dataDirs: readonly string[], logs: number): void {
   // Each of two replicas has every acknowledged command.
   const tolerated = dataDirs.length === 2 ? 1 : Math.floor((dataDirs.length - 1) / 2);
   const ends = dataDirs.map(readLogEnds);
@@ -54,7 +55,8 @@ function findShortSegment(directory: string, closedAt: number): string | undefin
   const reader = new FileSegmentReader(directory);
   try {
     const end = Math.max(reader.extent(), closedAt);
-    return findShortfall(reader, reader.list().at(-1), end) && reader.nameOf(baseBefore(end));
+    const isShort = findShortfall(reader, reader.list().at(-1), end) !== undefined;
+    return isShort ? reader.nameOf(baseBefore(end)) : findMissingSegment(reader);
   } finally {
     reader.close();
   }

@@ -4,6 +4,7 @@
  *
  * Short effort deletes the oldest and newest segments and the newest snapshot, and takes a sample of the other cases.
  */
+import { renameSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
@@ -173,6 +174,10 @@ class Deployment {
     return serves;
   }
 
+  get refusals(): string {
+    return this.#refusals;
+  }
+
   get hasReportedDamage(): boolean {
     return /is damaged|are missing/.test(this.#log + this.#refusals);
   }
@@ -236,6 +241,33 @@ for (const kind of ['cluster', 'nodes'])
       test(`T18: no file gives a wrong state after a ${ending} (${kind}, ${replicas} replicas)`, async () => {
         await expectToPass([1], (operator) => tryEachFile(operator, kind, replicas, ending), { snapshotLogBytes: 0 });
       });
+
+for (const ending of ['close', 'kill'] as const)
+  test(`T18: after a ${ending}, a cluster refuses to open without a segment until it is put back`, async () => {
+    const story = async (operator: Operator): Promise<void> => {
+      const deployment = new Deployment(operator, 'cluster', 3);
+      await deployment.prepare(ending);
+      const [host] = deployment.hosts;
+      const segments = () => filesBelow(host.disk, DIRECTORY).filter((path) => path.endsWith('.seg'));
+      for (const index of [0, 1, -1]) {
+        const paths = [0, 1, 2].map(
+          (replica) =>
+            segments()
+              .filter((path) => path.includes(`replica-${replica}/log-0`))
+              .sort()
+              .at(index) as string,
+        );
+        await host.tool(async () => paths.forEach((path) => void renameSync(path, `${path}.away`)));
+        const before = segments();
+        assert.not(await deployment.check());
+        assert.equal(segments(), before);
+        assert.match(deployment.refusals, `${paths.join(', ')}. Nothing was changed.`);
+        await host.tool(async () => paths.forEach((path) => void renameSync(`${path}.away`, path)));
+        assert.ok(await deployment.check(), `segment ${index} is back`);
+      }
+    };
+    await expectToPass([1], story, { snapshotLogBytes: 0 });
+  });
 
 test('T18: no file gives a wrong state at two voters', async () => {
   await expectToPass([1], (operator) => tryEachFile(operator, 'nodes', 2, 'close'), { snapshotLogBytes: 0 });

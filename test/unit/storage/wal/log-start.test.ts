@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import { crc32cWords } from '../../../../src/base/crc32c.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSION_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { SUBMISSION_CRC_WORD, SUBMISSION_START_WORD } from '../../../../src/storage/wal/format.ts';
+import { findMissingSegment } from '../../../../src/storage/wal/missing-segment.ts';
 import {
   appendDurably,
   appendPromise,
@@ -36,7 +37,9 @@ function settle({ log, device }: Fixture): void {
 function missedAfterDeletion(medium: TestMedium): string | undefined {
   const copy = medium.clone();
   copy.segments.delete(copy.list()[0]);
-  return recover(copy).report.damage?.segment;
+  const segment = recover(copy).report.damage?.segment;
+  assert.is(findMissingSegment(copy), segment, 'the check before a start agrees with recovery');
+  return segment;
 }
 
 test('T18: a deleted oldest segment is refused, and putting it back repairs the log', () => {
@@ -51,7 +54,9 @@ test('T18: a deleted oldest segment is refused, and putting it back repairs the 
 test('a replica with peers keeps the later records and records the loss once', () => {
   const { medium } = threeSegments();
   medium.segments.delete(0);
+  assert.is(findMissingSegment(medium), 'segment-0');
   assert.equal(open(medium, true).losses, [2]);
+  assert.is(findMissingSegment(medium), undefined, 'the loss is recorded');
   const next = open(medium);
   assert.equal([slotsOf(next.records), next.losses], [[1, 2], [2]]);
   appendDurably(next, 3, 'value');
@@ -74,6 +79,22 @@ test('a truncation moves the start without a write of its own, and later runs ke
     appendDurably(next, slot, 'value');
     assert.is(missedAfterDeletion(medium), 'segment-1');
   }
+});
+
+test('the check before a start accepts a truncated log without reading its older segments', () => {
+  const fixture = threeSegments();
+  const { log, medium } = fixture;
+  appendPromise(log, 0);
+  log.announceStart(LOG_SEGMENT_BYTES);
+  settle(fixture);
+  assert.is(log.retire(log.durablePosition), 1);
+  open(medium);
+  const read = medium.read.bind(medium);
+  medium.read = (base, ...rest) => {
+    assert.ok(base > LOG_SEGMENT_BYTES);
+    read(base, ...rest);
+  };
+  assert.is(findMissingSegment(medium), undefined);
 });
 
 test('no segment is removed before the new start is durable', () => {
