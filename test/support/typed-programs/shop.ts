@@ -40,6 +40,17 @@ const tasks = await openTestCluster({ machine: defineMachine({ state: 'store', a
   indexes: { byDue: { of: 'task', by: (task: { cents: bigint; dueAt?: number }) => [task.dueAt, task.cents] } } }) });
 tasks.index('byDue').list([null], { from: 5n, offset: 20 });
 tasks.index('byDue').list([undefined]); // error: not assignable
+const optional = await openTestCluster({ machine: defineMachine({ state: 'store', apply: {}, query() {},
+  indexes: { all: { of: 'v', by: (v: { at?: Date; cents?: bigint; size?: 'S' | 'M' }) => [v.at, v.cents, v.size] } } }) });
+optional.index('all').count([], { from: -Infinity, to: new Date() });
+optional.index('all').count([new Date()], { from: -Infinity, to: 5n });
+optional.index('all').count([null, null], { from: '' });
+optional.index('all').count([], { from: '' }); // error: not assignable
+optional.index('all').count([null, null], { from: 0 }); // error: not assignable
+const sortedBy = <P extends import('synod').IndexPart>(by: (value: unknown) => [P]) =>
+  defineMachine({ state: 'store', apply: () => 1, query: () => 1, indexes: { all: { of: 'v', by } } });
+const countOf = <P extends import('synod').IndexPart>(sorted: import('synod').MachineHandle<ReturnType<typeof sortedBy<P>>>, part: P) =>
+  [sorted.index('all').count([part]), sorted.index('all').count([], { from: part })];
 export const remote = openClient<typeof shop>({ url: '' });
 const passed: ClientOf<typeof shop> = remote;
 await passed.propose('article:1', { type: 'pay' }); // error: to type '"restock"'
