@@ -101,6 +101,10 @@ export class GroupReporter {
   addIndexes(group: GroupData, runner: GroupRunner): void {
     const { groupId } = group;
     const indexes = this.#machines.get(groupId)?.user?.indexes;
+    // A later index may take the name of a removed one, and must not inherit its size.
+    const { indexSizes = [] } = group;
+    const sizes = indexSizes.filter(([name]) => indexes?.all.some((index) => index.name === name));
+    if (sizes.length < indexSizes.length) this.#post({ kind: 'indexes', groupId, incomplete: [], sizes });
     if (indexes !== undefined) this.#measureIndexes[groupId] = this.indexes.add(runner, indexes, group);
   }
 

@@ -1,6 +1,6 @@
 /** Indexes through the public interface: ranges and cursors, remote clients, readiness, and the memory limit. */
 import { createHash } from 'node:crypto';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -215,6 +215,24 @@ test('the memory of an index counts from the start of its next build, unless its
   const recorded = await usedMib();
   writeFileSync(record, '{"shards":');
   assert.is(Math.round(recorded - (await usedMib())), 5);
+});
+
+test('a start forgets the sizes of removed indexes, also if none is left', async () => {
+  using modules = new MachineModules();
+  const { start } = await loneNode(modules);
+  await (await start('')).close();
+  const record = join(modules.data, 'log-0', 'index-sizes');
+  const { clusterId } = JSON.parse(readFileSync(join(modules.data, 'node.json'), 'utf8'));
+  const sizes = ['kept', 'removed'].map((name) => [name, 100]);
+  writeFileSync(record, JSON.stringify({ clusterId, shards: [sizes, sizes] }));
+  const recordedWith = async (indexes: string): Promise<string[]> => {
+    await (await start(indexes)).close();
+    return JSON.parse(readFileSync(record, 'utf8'))
+      .shards.flat()
+      .map(([name]: string[]) => name);
+  };
+  assert.equal(await recordedWith("kept: { of: 'n' }"), ['kept', 'kept']);
+  assert.equal(await recordedWith(''), []);
 });
 
 more('a node whose index does not fit stays ready and writes, and builds the index after a delete', async () => {
