@@ -17,6 +17,7 @@ type Options = Readonly<Record<string, unknown>>;
 
 const STORE_OPTIONS = ['onMessage', 'onReturn', 'indexes', 'transactions'];
 const RESHARDING_OPTIONS = ['exportByKey', 'importByKey'];
+const COMBINING_OPTIONS = ['since', 'until'];
 const FUNCTION_OPTIONS = ['onTimer', 'onReturn', 'mayGrow', 'requiredVersion'];
 const TABLE_OPTIONS = ['apply', 'query', 'onMessage', 'indexes', 'migrations'];
 
@@ -49,6 +50,11 @@ export function* ignoredOptions(definition: AnyDefinition, kind?: Kind<unknown>)
     const meant = known.includes(option) ? undefined : meantOption(definition, option, value, own);
     if (meant !== undefined) yield { text: `has ${show(option)}, which is not an option. Use ${meant}` };
   }
+  for (const option of COMBINING_OPTIONS)
+    if (typeof Reflect.get(definition, option) === 'number')
+      yield {
+        text: `has ${option}, which is ignored there. Pass it to combineMachines, as in ${option}: { [prefix]: version }`,
+      };
   yield* wrongShapes(options);
   yield* ignoredMessages(definition, options);
   yield* ignoredIndexes(options);
@@ -98,15 +104,24 @@ function* ignoredMessages({ apply }: AnyDefinition, { onMessage }: Options): Gen
 
 function* ignoredIndexes({ indexes }: Options): Generator<IgnoredOption> {
   if (indexes === undefined) return;
-  if (!isTable(indexes)) yield { text: `has indexes: ${show(indexes)}, which must map names to { of, by }` };
-  else
-    for (const [name, index] of Object.entries(indexes)) {
-      if (typeof index?.of !== 'string')
-        yield {
-          text: `has indexes.${name}, which is ignored. Give it the name of a stored value, as in { of: 'order' }`,
-        };
-      else if (index.by !== undefined) yield* unusableFunction(`indexes.${name}.by`, index.by);
-    }
+  if (!isTable(indexes) || Array.isArray(indexes))
+    yield { text: `has indexes: ${show(indexes)}, which must map names to { of, by }` };
+  else for (const [name, index] of Object.entries(indexes)) yield* ignoredOfIndex(`indexes.${name}`, index);
+}
+
+function* ignoredOfIndex(path: string, index: Options | null | undefined): Generator<IgnoredOption> {
+  const { of, by, ...others } = index ?? {};
+  if (typeof of !== 'string') {
+    yield { text: `has ${path}, which is ignored. Give it the name of a stored value, as in { of: 'order' }` };
+    return;
+  }
+  if (of.slice(0, -1).includes('*'))
+    yield {
+      text: `has ${path}.of: ${show(of)}, but only a final * is a wildcard. Use a prefix and a final *, and let by return undefined for other names`,
+    };
+  if (by !== undefined) yield* unusableFunction(`${path}.by`, by);
+  for (const option of Object.keys(others))
+    yield { text: `has ${path}.${option}, which is ignored. The only options of an index are of and by` };
 }
 
 function* ignoredMigrations(definition: AnyDefinition, kind: Kind<unknown> | undefined): Generator<IgnoredOption> {

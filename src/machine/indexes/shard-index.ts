@@ -68,7 +68,6 @@ export class ShardIndex implements HostedIndex {
   /** `stored` is `{key}name`, and `reply` answers its read. `size` is the length of the value, or -1 without one. */
   update(stored: KeyBuffer, key: string, name: string, reply: Uint8Array, size: number, expires: boolean): void {
     const { words, length } = stored;
-    if (!this.hasMatched) this.#warnOfOptions();
     this.hasMatched = true;
     if (this.#leftOut.size > 0 && this.#leftOut.size <= LEFT_OUT_MAX) this.#leftOut.delete(`${key}}${name}`);
     const keyAt = size < 0 ? 0 : this.#writeParts(key, name, reply, size, ENTRY_BYTES_MAX - 1 - length);
@@ -77,13 +76,6 @@ export class ShardIndex implements HostedIndex {
     if (expires) record[0] |= EXPIRES;
     if (keyAt === 0) this.entries.delete(record);
     else this.entries.set(record);
-  }
-
-  /** They cannot be refused, because a machine of an earlier release may have such an object for its own use. */
-  #warnOfOptions(): void {
-    const unknown = Object.keys(this.#definition).filter((option) => option !== 'of' && option !== 'by');
-    const text = `the index ${quote(this.name)} ignores ${unknown.join(' and ')}. Its only options are of and by.`;
-    if (unknown.length > 0) this.#warn(`options of index ${this.name}`, () => text);
   }
 
   /** Returns the offset of the stored key in `draft`, or 0 if the value has no entry. */

@@ -44,6 +44,12 @@ test('a single machine and a kind get the same warning', () => {
     [{ indexes: { all: { by: run } } }, 'has indexes.all, which is ignored'],
     [{ indexes: { all: null } }, 'has indexes.all, which is ignored'],
     [{ indexes: { all: { of: 'v', by: 'due' } } }, "has indexes.all.by: 'due', which must be a function"],
+    [{ indexes: [{ of: 'v' }] }, 'has indexes: [ [Object] ], which must map names'],
+    [{ indexes: { all: { of: '*/x' } } }, "has indexes.all.of: '*/x', but only a final * is a wildcard"],
+    [{ indexes: { all: { of: 'a*b*' } } }, "has indexes.all.of: 'a*b*', but only a final * is a wildcard"],
+    [{ indexes: { all: { of: 'v', unique: true } } }, 'has indexes.all.unique, which is ignored'],
+    [{ since: 2 }, 'has since, which is ignored there. Pass it to combineMachines'],
+    [{ until: 2 }, 'has until, which is ignored there. Pass it to combineMachines'],
     [{ exportByKey: run }, "has exportByKey, which a machine with state: 'store' does not use"],
     [{ index: {} }, "has 'index', which is not an option. Use indexes"],
     [{ onMessages: {} }, "has 'onMessages', which is not an option. Use onMessage"],
@@ -84,7 +90,7 @@ test('a migration that can never run is named', () => {
 
 test('options that take effect, absent ones and helpers get no warning', () => {
   const all = store({
-    ...{ name: 'all', version: 4, transactions: true, migrations: { *2() {} }, helper: run },
+    ...{ name: 'all', version: 4, transactions: true, migrations: { *2() {} }, helper: run, until: run },
     ...{ onMessage: Object.create(null), onTimer: run, onReturn: run, mayGrow: run, requiredVersion: run },
     indexes: { all: { of: 'v' }, sorted: { of: 'v*', by: run } },
   });

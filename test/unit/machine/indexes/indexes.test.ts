@@ -191,16 +191,15 @@ test('an entry may have 1,020 bytes; unreadable values and keys without a routin
   assert.equal([replica.count('keys'), replica.indexes.unmatched], [2, ['misspelled']]);
 });
 
-test('unknown options and a by that is no function are named', () => {
+test('a by that is no function is named', () => {
   const warnings: string[] = [];
-  const indexes = { one: { of: 'v*', unique: true }, other: { of: 'v*', by: 'status' as never } };
+  const indexes = { other: { of: 'v*', by: 'status' as never } };
   new BorrowedSources(undefined, (text) => warnings.push(text))
     .lendTo(() => new IndexedReplica(indexes))
     .build()
     .fill('a', 2);
-  assert.is(warnings.length, 2);
-  assert.match(warnings[0], 'the index "one" ignores unique');
-  assert.match(warnings[1], 'by must be a function');
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], 'by must be a function');
 });
 
 test('a malformed query is refused', () => {
