@@ -8,6 +8,7 @@ const READERS = ['sim/nodes/unequal-hosts'];
 
 export const CAPACITY_MUTATIONS: readonly Mutation[] = [
   m(WINDOW, 'now - this.#overloadedAtMs >', 'now - this.#lateAtMs >', 'capacity: refusals renew a guess', REMOTE),
+  m(WINDOW, 'this.#guess.forget()', 'void 0', 'capacity: a guess outlasts the overload', REMOTE),
   m(WINDOW, 'now - madeAt < 2 * this.#baseMs', 'false', 'capacity: a hopeless timeout closes the window', REMOTE),
   m(WINDOW, 'hasTimedOut && hasStarved', 'false', 'capacity: calls with signals starve after an outage', REMOTE),
   m(

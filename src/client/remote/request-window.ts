@@ -44,8 +44,9 @@ export class RequestWindow {
   /** The time of the last answer, or of the last error in which a node reported overload. */
   #progressAtMs = Number.NEGATIVE_INFINITY;
   readonly #guess = new TimeoutGuess();
-  /** The last time at which the calls exceeded the capacity, or starved. The guess lapses some time after it. */
+  /** The last time at which the calls exceeded the capacity, or starved, and the amount offered until then. */
   #overloadedAtMs = Number.NEGATIVE_INFINITY;
+  #overloadedAmount = 0;
   /** The last time at which a call was refused, or its signal timed out. */
   #lateAtMs = 0;
   /** True from a missed deadline until the next answer. The latency is unknown meanwhile. */
@@ -132,7 +133,7 @@ export class RequestWindow {
     // If calls are sent only just before their signals time out, no answer would ever show the capacity.
     const hasStarved = sentAtMs - madeAt > now - sentAtMs;
     if (hasTimedOut && hasStarved && signalUse !== undefined) {
-      this.#overloadedAtMs = now;
+      this.#noteOverload(now);
       this.#guess.learn(signalUse, true);
     }
     return true;
@@ -147,7 +148,11 @@ export class RequestWindow {
   noteAbort(batch: Batch, error: SynodError, wasSent: boolean): void {
     if (batch.signalUse?.hasTimedOut !== true) return;
     this.#lateAtMs = performance.now();
-    if (this.#noteOverload(batch, this.#lateAtMs)) this.#guess.learn(batch.signalUse, wasSent);
+    // One slow answer, as after a stall, does not show the capacity.
+    if (this.isLoaded && this.#isExceededSince(batch.madeAt, batch.offeredBefore, this.#lateAtMs)) {
+      this.#noteOverload(this.#lateAtMs);
+      this.#guess.learn(batch.signalUse, wasSent);
+    }
     if ([this, this.neighbor].some((window) => window.isLoaded && window.#isServing(batch))) asOverloaded(error);
   }
 
@@ -164,17 +169,22 @@ export class RequestWindow {
     return isRecent && (this.isLoaded || this.#progressAtMs > madeAt);
   }
 
-  /** Returns true if the calls since `batch` exceed the capacity. One slow answer, as after a stall, does not show that. */
-  #noteOverload({ madeAt, offeredBefore }: Batch, now: number, inFlight = 0): boolean {
-    const aheadMs = inFlight * this.#unitWorkMs;
-    const workMs = aheadMs + (this.#offered - offeredBefore) * this.#unitWorkMs;
-    if (!this.isLoaded || !exceedsCapacity(workMs, aheadMs + now - madeAt)) return false;
-    this.#overloadedAtMs = now;
-    return true;
+  /** True if the calls since then exceed the capacity. */
+  #isExceededSince(sinceMs: number, offeredBefore: number, now: number): boolean {
+    return exceedsCapacity((this.#offered - offeredBefore) * this.#unitWorkMs, now - sinceMs);
   }
 
+  #noteOverload(now: number): void {
+    this.#overloadedAtMs = now;
+    this.#overloadedAmount = this.#offered;
+  }
+
+  /** Only the calls of a whole period renew the guess, because each burst exceeds the capacity for a moment. */
   #guessAt(now: number): TimeoutGuess {
-    if (now - this.#overloadedAtMs > PROGRESS_GAP_MS_MAX + 2 * this.#latencyMs) this.#guess.forget();
+    if (now - this.#overloadedAtMs > PROGRESS_GAP_MS_MAX + 2 * this.#latencyMs) {
+      if (this.#isExceededSince(this.#overloadedAtMs, this.#overloadedAmount, now)) this.#noteOverload(now);
+      else this.#guess.forget();
+    }
     return this.#guess;
   }
 
@@ -184,7 +194,6 @@ export class RequestWindow {
    */
   isTooLate(batch: Batch, inFlight: number): boolean {
     const now = performance.now();
-    if (batch.signalUse !== undefined) this.#noteOverload(batch, now, inFlight);
     // A guess refuses only the calls for which the window has no room.
     const isExcess = inFlight + this.#offered - batch.offeredBefore > this.size;
     const use = isExcess || this.#hasMissed ? batch.signalUse : undefined;

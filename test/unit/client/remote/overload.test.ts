@@ -220,6 +220,23 @@ test('a guessed deadline ends with the overload, although calls still wait for e
   assert.equal([...new Set(outcomes.slice(700))], ['ok']);
 });
 
+test('a guessed deadline ends with the overload, although calls still arrive in bursts', async () => {
+  await using service = new VirtualService();
+  const [{ client }, signals] = [service, new VirtualSignals()];
+  service.delayMs = 20;
+  await service.settle(client.propose('k', plain(0)));
+  service.costMs = 20;
+  // Each burst of 18 calls needs 360 of its 500 ms. In the first 3 s, the bursts are three times as large.
+  const outcomes = await offer(service, 54, 10_000, async (n) => {
+    signals.fire();
+    const isOverload = n < 6 * 540;
+    if (n % 540 >= (isOverload ? 54 : 18)) return;
+    return client.propose('k', plain(n), { signal: signals.timeout(isOverload ? 300 : 30_000) });
+  });
+  assert.ok(outcomes.includes(REFUSED));
+  assert.equal([...new Set(outcomes.slice(12 * 540))], ['ok']);
+});
+
 test('after an outage, a steady stream of reads with signals is served again', async () => {
   await using service = new VirtualService();
   const [{ client }, signals] = [service, new VirtualSignals()];
