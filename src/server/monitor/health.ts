@@ -59,8 +59,7 @@ export function assessHealth(cluster: HealthInput): Verdict {
     problems,
   });
 
-  const isStarting =
-    cluster.isStarting && faults.length === 0 && (voting >= needed || describeLoss(nodes) === undefined);
+  const isStarting = cluster.isStarting && faults.length === 0 && !hasLostMajority(nodes);
   if (isStarting && leaderless > 0) {
     const led = shards - leaderless;
     const text = `${led} of ${shards} shards ${led === 1 ? 'has' : 'have'} a leader. Commands for the others wait.`;
@@ -165,20 +164,27 @@ function describeLoss(nodes: readonly MemberOverview[]): string | undefined {
   return `The ${names.length === 1 ? `log of ${names[0]} has` : `logs of ${joined(names)} have`} lost records.`;
 }
 
+/** True if so many voters have lost log records that the others are no majority, even if all of them are up. */
+function hasLostMajority(nodes: readonly MemberOverview[]): boolean {
+  const intact = nodes.filter(({ isNonVoting, hasLostRecords }) => isNonVoting !== true && hasLostRecords !== true);
+  return intact.length < majorityOf(nodes);
+}
+
 function withoutQuorum({ kind, nodes }: HealthInput, missing: number): string {
-  const loss = describeLoss(nodes.filter(({ isNonVoting }) => isNonVoting !== true));
-  if (loss !== undefined)
+  const voters = nodes.filter(({ isNonVoting }) => isNonVoting !== true);
+  const loss = describeLoss(voters);
+  if (loss !== undefined && hasLostMajority(nodes))
     return `${loss} Writes are blocked until a majority with intact logs is available. If there is none, acknowledged writes may be lost; follow "A majority is lost" in recovery.md.`;
   const isFull = nodes.some(({ state, log }) => state !== 'down' && log === 'full');
   const advice = isFull ? ' Follow "A disk is full" in recovery.md.' : '';
   const more = missing === 1 ? `one more ${kind} is` : `${missing} more ${kind}s are`;
-  const voters = nodes.filter(({ isNonVoting }) => isNonVoting !== true);
   // Another member cannot help a sole voter, which would have to log the change first.
   const remedy = voters.length === 1 && voters[0].state === 'up' ? DISK_REMEDIES[voters[0].log] : undefined;
   // A running member without a vote may be an old copy, or of a release that does not report a loss.
   const isIntact = voters.every(({ state, votes }) => state === 'down' || votes);
   const promise = isIntact ? ', and no acknowledged write is lost' : '';
-  return `Writes are blocked until ${remedy ?? `${more} available`}. Stale reads still work${promise}.${advice}`;
+  const text = `Writes are blocked until ${remedy ?? `${more} available`}. Stale reads still work${promise}.${advice}`;
+  return loss === undefined ? text : `${loss} ${text}`;
 }
 
 /** Says how many members may fail. Operators act on that promise, so it counts only voters about which there is no doubt. */

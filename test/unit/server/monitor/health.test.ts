@@ -235,7 +235,18 @@ test('without a majority, the summary promises that nothing is lost only if ever
   const textOf = (first: Partial<MemberOverview>) => assessHealth(cluster({}, first, { state: 'down' })).text;
   assert.match(textOf({ state: 'down' }), /Stale reads still work, and no acknowledged write is lost\.$/);
   assert.match(textOf({ votes: false }), /Stale reads still work\.$/);
-  assert.match(textOf({ votes: false, hasLostRecords: true }), /^The log of node 1 has lost records\..*may be lost/);
+  assert.match(textOf({ votes: false, hasLostRecords: true }), /^The log of node 1 has lost records\..*still work\.$/);
+});
+
+test('a majority is called lost only if too few voters have intact logs', () => {
+  const lost = { votes: false, hasLostRecords: true };
+  const down = { state: 'down' } as const;
+  assert.is(assessHealth(cluster({ isStarting: true, leaderless: 4 }, lost, down, down)).title, 'Starting');
+  assert.match(assessHealth(cluster({}, lost, down)).text, 'until one more node is available');
+  assert.match(assessHealth(cluster({}, lost, { log: 'full' })).text, 'A disk is full');
+  assert.match(assessHealth(cluster({}, lost, lost)).text, 'may be lost; follow "A majority is lost"');
+  const withStandby = [member(1, lost), member(2, lost), member(3), member(4, { isNonVoting: true })];
+  assert.match(assessHealth(cluster({ nodes: withStandby })).text, 'A majority is lost');
 });
 
 test('a loss of records is named while the others serve, and while it blocks a start', () => {
