@@ -83,8 +83,8 @@ export function* openHostedLog(
     const message =
       `${damageText(log.damage)}. Replica ${data.memberIndex} keeps the records before the damage, and does not ` +
       'vote until it has recovered the rest from the other replicas. If most of them are damaged too, ' +
-      'restore a backup, or put any missing files back and run synod recover on a node, which may lose the ' +
-      'commands after the damage.';
+      'restore a backup, or run synod recover on a node, which may lose the commands after the damage. ' +
+      'Put missing files back before a node starts, because a start records the loss, as this one has.';
     post({ kind: 'warning', message });
   }
   const groups = yield* builder.makeHosts(hosted, drivers, log.log);

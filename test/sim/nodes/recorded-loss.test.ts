@@ -64,7 +64,10 @@ for (const [which, index] of Object.entries({ oldest: 0, newest: -1 })) {
       const hosts = await prepare(operator);
       for (const host of hosts) deleteSegment(host, index);
       assert.match(await damageAt(hosts[0]), /\.seg is damaged/);
+      const logged: string[] = [];
+      hosts[0].onLog = (text) => void logged.push(text);
       await start(operator, hosts);
+      assert.match(logged.join(), 'Put missing files back before a node starts');
       const summary = await summaryAt(operator, hosts[0]);
       assert.match(summary, /^The logs of node 1, node 2 and node 3 have lost records\./);
       assert.not.match(summary, 'no acknowledged write is lost');
