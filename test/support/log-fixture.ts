@@ -12,7 +12,7 @@ import {
   M_VALUE_CRC,
   M_VALUE_LENGTH,
 } from '../../src/paxos/message.ts';
-import { ENTRY_HEADER_BYTES, KIND_FLOOR, KIND_PROMISE, KIND_VOTE } from '../../src/storage/wal/format.ts';
+import { ENTRY_HEADER_BYTES, KIND_FLOOR, KIND_MARK, KIND_PROMISE, KIND_VOTE } from '../../src/storage/wal/format.ts';
 import type { LogIdentity } from '../../src/storage/wal/headers.ts';
 import { kindHasValue } from '../../src/storage/wal/headers.ts';
 import { openWal } from '../../src/storage/wal/open.ts';
@@ -99,6 +99,13 @@ export function appendPromise(log: Wal, slot: number): number {
   fill(KIND_PROMISE, slot);
   header[M_VALUE_LENGTH] = 0;
   header[M_VALUE_CRC] = 0;
+  return log.append(header);
+}
+
+export function appendMark(log: Wal, slot: number, flags: number): number {
+  fill(KIND_MARK, slot);
+  header[M_VALUE_LENGTH] = 0;
+  header[M_VALUE_CRC] = flags;
   return log.append(header);
 }
 

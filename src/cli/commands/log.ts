@@ -46,6 +46,21 @@ const REPAIR =
   'With three or more replicas, start this one: it fetches the missing data from the others. Otherwise restore ' +
   'the file, or replace the replica.';
 
+/** The advice for a loss that a start has recorded. Putting a file back no longer repairs it. */
+const REJOIN =
+  'Run this replica together with the others until it has caught up. If most of them have lost records too, ' +
+  'follow "A majority is lost" in recovery.md.';
+
+/** Describes the damage or the unrepaired loss of a WAL, if it has either. */
+function findFault({ directory, damage, hasLostRecords }: LogInspection): { text: string; advice: string } | undefined {
+  if (damage !== undefined) return { text: damageText(damage), advice: REPAIR };
+  if (!hasLostRecords) return undefined;
+  return {
+    text: `${directory} has lost records, and has not yet recovered them from the other replicas`,
+    advice: REJOIN,
+  };
+}
+
 export async function runLog(args: readonly string[]): Promise<number> {
   return await dispatch('synod log', COMMANDS, args);
 }
@@ -58,11 +73,12 @@ async function runInspect(args: readonly string[]): Promise<number> {
 
 async function runVerify(args: readonly string[]): Promise<number> {
   return inspectAll('verify', args, (log) => {
-    const { directory, records, segments, damage } = log;
+    const { directory, records, segments } = log;
+    const fault = findFault(log);
     if (segments.length === 0) console.log(`${directory}: no segments: the log is new, or its files were deleted`);
-    else if (damage === undefined)
+    else if (fault === undefined)
       console.log(`${directory}: healthy, ${records} records in ${segments.length} segments`);
-    else console.log(`${damageText(damage)}\n${REPAIR}`);
+    else console.log(`${fault.text}\n${fault.advice}`);
   });
 }
 
@@ -74,7 +90,7 @@ function inspectAll(command: string, args: readonly string[], show: (log: LogIns
     inspectLog(directory, ({ position }) => progress.update(() => `${directory}, up to byte ${position}`)),
   );
   progress.end();
-  const ok = logs.every(({ damage }) => damage === undefined);
+  const ok = logs.every((log) => findFault(log) === undefined);
   if (values['json'] === true)
     console.log(JSON.stringify({ ok, logs: logs.map((log) => ({ ...log, damage: log.damage ?? null })) }));
   else for (const log of logs) show(log);
@@ -86,10 +102,10 @@ async function runDump(args: readonly string[]): Promise<number> {
   if (values['help'] === true) return help('dump', DUMP_FLAGS);
   let isHealthy = true;
   for (const directory of findLogs(words[0] as string)) {
-    const { damage } = inspectLog(directory, filtered(values));
-    if (damage === undefined) continue;
+    const fault = findFault(inspectLog(directory, filtered(values)));
+    if (fault === undefined) continue;
     isHealthy = false;
-    console.error(`synod: ${damageText(damage)}`);
+    console.error(`synod: ${fault.text}`);
   }
   return isHealthy ? EXIT_OK : EXIT_NO;
 }
@@ -111,6 +127,7 @@ function lineOf({ position, kind, group, ballot, slot, sequence, commitWatermark
 
 function overviewOf(log: LogInspection): string[] {
   const { identity, segments, kinds } = log;
+  const fault = findFault(log);
   const owner =
     identity === undefined
       ? 'no segment has a header'
@@ -129,7 +146,7 @@ function overviewOf(log: LogInspection): string[] {
       const slots = firstSlot < 0 ? 'no values' : `values of slots ${firstSlot} to ${lastSlot}`;
       return `  shard ${group.group}: promised ${promisedBallot}, commit ${commitWatermark}, truncated below ${truncationPoint}, ${slots}${isRejoining ? ', rejoining' : ''}`;
     }),
-    ...(log.damage === undefined ? [] : [`  DAMAGE: ${damageText(log.damage)}`, `  ${REPAIR}`]),
+    ...(fault === undefined ? [] : [`  DAMAGE: ${fault.text}`, `  ${fault.advice}`]),
     '',
   ];
 }

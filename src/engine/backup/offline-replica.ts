@@ -28,7 +28,7 @@ import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts'
 import { Applier, MachineFailure } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
 import { LogChain } from '../../replica/group/log-chain.ts';
-import { type Checkpoint, provesRejoin, recoverRecord } from '../../replica/group/recovery.ts';
+import { type Checkpoint, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
 import { ReplayCheck } from '../../replica/worker/replay-check.ts';
 import { checkFirstSnapshot, nodeBeginsWithSnapshots } from '../../storage/datadir/missing-files.ts';
@@ -36,6 +36,7 @@ import type { OfflineDirectory } from '../../storage/datadir/offline-directory.t
 import { readLogEnds } from '../../storage/datadir/stamp-file.ts';
 import { listSnapshots, openSnapshotFile, snapshotPath } from '../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, readSnapshotChain, snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { provesRejoin } from '../../storage/wal/lost-state.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
 import type { RecordVisitor } from '../../storage/wal/segment-scan.ts';

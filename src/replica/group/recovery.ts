@@ -14,14 +14,8 @@ import {
   KIND_VOTE,
   KIND_VOTE_AGAIN,
 } from '../../storage/wal/format.ts';
+import { MARK_LOST_STATE } from '../../storage/wal/lost-state.ts';
 import type { RecoveredRecord } from '../../storage/wal/wal.ts';
-
-/**
- * A flag in the checksum field of a mark, which is a WAL record that restates a group's promise and truncation point.
- * The flag says that the replica has lost its state and has not rejoined yet. Because each mark repeats this fact, the
- * WAL segment that first recorded the loss can be deleted (rules S12, S14).
- */
-const MARK_LOST_STATE = 1;
 
 export function markFlags({ voting }: ReplicaView): number {
   return voting === 'lost' ? MARK_LOST_STATE : 0;
@@ -86,11 +80,6 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
       assert(false, 'the kind of a recovered record must be known');
   }
   recovery.sequence(record.sequence);
-}
-
-/** True if the record shows that its replica had rejoined, because a replica that lost its state makes no promise. */
-export function provesRejoin({ kind }: RecoveredRecord): boolean {
-  return kind === KIND_PROMISE || kind === KIND_VOTE || kind === KIND_VOTE_AGAIN;
 }
 
 /**

@@ -25,6 +25,7 @@ import {
   KIND_VOTE_AGAIN,
 } from './format.ts';
 import type { LogIdentity } from './headers.ts';
+import { MARK_LOST_STATE, provesRejoin } from './lost-state.ts';
 import { type LogDamage, recoverWal } from './recovery.ts';
 import { FileSegmentReader, type SegmentReader } from './segment-reader.ts';
 import { SegmentScan } from './segment-scan.ts';
@@ -90,6 +91,8 @@ export interface LogInspection {
   tornTail: boolean;
   groups: GroupInspection[];
   damage: LogDamage | undefined;
+  /** True if a start has recorded a loss of records that the other replicas have not yet repaired. */
+  hasLostRecords: boolean;
 }
 
 /** One record as a line of a dump. */
@@ -162,6 +165,7 @@ export function inspectLog(directory: string, onRecord: (record: DumpedRecord) =
     tornTail: report.isTorn,
     groups: groups.all(),
     damage: report.damage,
+    hasLostRecords: groups.hasLostRecords(),
   };
 }
 
@@ -199,10 +203,10 @@ class GroupTracker {
     const isMark = record.kind === KIND_MARK || record.kind === KIND_EPOCH_MARK;
     group.records += 1;
     group.commitWatermark = Math.max(group.commitWatermark, record.commitWatermark);
-    if (record.kind !== KIND_LEARNED && ballotOf(record) > 0) {
-      group.ballot = Math.max(group.ballot, record.ballot);
-      if (!isMark) group.isRejoining = false;
-    }
+    if (record.kind !== KIND_LEARNED) group.ballot = Math.max(group.ballot, ballotOf(record));
+    if (provesRejoin(record)) group.isRejoining = false;
+    // After a truncation, only the marks record a loss.
+    if (isMark && record.valueCrc === MARK_LOST_STATE) group.isRejoining = true;
     if (isMark) group.truncationPoint = Math.max(group.truncationPoint, record.slot);
     if (record.kind !== KIND_VOTE && record.kind !== KIND_LEARNED) return;
     group.firstSlot = group.firstSlot < 0 ? record.slot : Math.min(group.firstSlot, record.slot);
@@ -215,6 +219,11 @@ class GroupTracker {
   forget(): void {
     this.#hasLostState = true;
     for (const group of this.#groups.values()) group.isRejoining = true;
+  }
+
+  hasLostRecords(): boolean {
+    const groups = [...this.#groups.values()];
+    return groups.length === 0 ? this.#hasLostState : groups.some(({ isRejoining }) => isRejoining);
   }
 
   all(): GroupInspection[] {

@@ -1,11 +1,26 @@
 /** Tests `synod log` on the directory of a closed cluster, and on a damaged copy. */
-import { closeSync, cpSync, mkdtempSync, openSync, readdirSync, readSync, rmSync, statSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openCluster } from '../../../../src/index.ts';
+import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
+import { appendDurably, open } from '../../../support/log-fixture.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
+import { TestMedium } from '../../../support/test-device.ts';
 
 const test = suite('cli/commands/log');
 
@@ -83,6 +98,21 @@ test('damage is reported with the file, the offset, a remedy and its own exit co
   assert.is(dump.code, 5);
   assert.match(dump.stderr, 'is damaged');
   assert.not(JSON.parse((await run('verify', log, '--json')).stdout).ok);
+});
+
+test('a loss that a start has recorded is reported like damage', async () => {
+  const log = join(home, 'lost');
+  const { medium } = open(new TestMedium());
+  appendDurably(open(medium), 1, 'value');
+  medium.segments.delete(0);
+  open(medium, true);
+  mkdirSync(log);
+  for (const [base, bytes] of medium.segments) writeFileSync(join(log, segmentFileName(base)), bytes);
+  for (const command of ['inspect', 'verify', 'dump']) {
+    const { code, stdout, stderr } = await run(command, log);
+    assert.is(code, 5, command);
+    assert.match(stdout + stderr, `${log} has lost records`);
+  }
 });
 
 test('a directory without a log, and an unknown subcommand, are rejected', async () => {

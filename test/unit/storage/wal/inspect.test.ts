@@ -6,8 +6,16 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { type DumpedRecord, findLogs, inspectLog } from '../../../../src/storage/wal/inspect.ts';
+import { MARK_LOST_STATE } from '../../../../src/storage/wal/lost-state.ts';
 import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
-import { appendCheckpoint, appendDurably, appendPromise, IDENTITY, open } from '../../../support/log-fixture.ts';
+import {
+  appendCheckpoint,
+  appendDurably,
+  appendMark,
+  appendPromise,
+  IDENTITY,
+  open,
+} from '../../../support/log-fixture.ts';
 import { TestMedium } from '../../../support/test-device.ts';
 
 const test = suite<{ directory: string }>('storage/wal/inspect');
@@ -108,7 +116,29 @@ test('damage is reported with its file, offset and preceding slot, and groups th
   const after = inspectLog(directory);
   assert.is(after.damage, undefined);
   assert.ok(after.segments.at(-1)?.isForgotten);
-  assert.ok(after.groups[0]?.isRejoining);
+  assert.equal([after.groups[0]?.isRejoining, after.hasLostRecords], [true, true]);
+  appendDurably(open(medium), 2, 'value');
+  save(medium, directory);
+  assert.not(inspectLog(directory).hasLostRecords, 'a vote proves the rejoin');
+});
+
+test('a loss is reported if no record is left, and if only a mark states it', ({ directory }) => {
+  const { medium } = open(new TestMedium());
+  appendDurably(open(medium), 1, 'value');
+  open(medium);
+  medium.segments.delete(LOG_SEGMENT_BYTES);
+  open(medium, true);
+  save(medium, join(directory, 'empty'));
+  const { records, hasLostRecords } = inspectLog(join(directory, 'empty'));
+  assert.equal([records, hasLostRecords], [0, true]);
+  for (const flags of [0, MARK_LOST_STATE]) {
+    const fixture = open(new TestMedium());
+    appendMark(fixture.log, 3, flags);
+    fixture.log.submit(true);
+    fixture.device.completeAll();
+    save(fixture.medium, directory);
+    assert.is(inspectLog(directory).hasLostRecords, flags !== 0);
+  }
 });
 
 test('a dump shows every record in order', ({ directory }) => {
