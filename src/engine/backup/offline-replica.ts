@@ -58,6 +58,8 @@ const UNUSED_TUNING = {
 const SLOTS_PER_STEP = 256;
 const OTHER_CODE =
   'Name the code that wrote the log with --machine, or first start the node once with acceptChangedReplies.';
+const WITHOUT_SURVIVOR =
+  'Put its missing files back, or recover from the other survivors without this directory, which loses the writes that only it holds.';
 
 /**
  * Gives this thread the environment of the member's workers, and returns a function that undoes this. Only commands of
@@ -300,7 +302,7 @@ export class OfflineReplica {
     const advice = first === undefined ? 'its snapshots are missing' : `the oldest snapshot is at slot ${first}`;
     throw new SynodError(
       'ERR_SYNOD_LOG_DAMAGED',
-      `Shard ${group} cannot be replayed to slot ${end} from ${this.home.directory}: ${advice}.`,
+      `Shard ${group} cannot be replayed to slot ${end} from ${this.home.directory}: ${advice}.${others.length > 0 ? ` ${WITHOUT_SURVIVOR}` : ''}`,
     );
   }
 

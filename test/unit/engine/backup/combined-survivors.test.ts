@@ -148,6 +148,16 @@ test('a survivor that has chosen another value is refused, even if its last slot
   await expectRefusal([survivor(root, 1, [OPEN, A, B, { commit: 3 }]), forked], /histories differ.* shard 0/);
 });
 
+test('if the furthest survivor lacks its first slots, the error names the remedy and its cost', async ({ root }) => {
+  const [own, furthest] = [survivor(root, 1, [OPEN, A]), survivor(root, 2, [B, { commit: 3 }])];
+  const options = { machine: 'kv', addresses: GONE };
+  const error = await forceNewCluster(own, { ...options, others: [furthest] }).catch((cause) => cause);
+  assert.is(error.code, 'ERR_SYNOD_LOG_DAMAGED');
+  assert.match(error.message, furthest);
+  assert.match(error.message, 'without this directory, which loses the writes that only it holds');
+  assert.is((await forceNewCluster(own, options)).shards[0].held, 2);
+});
+
 const EXCLUSION = { id: 2, incarnation: 1, decision: 7, isLifted: false, isFinal: true };
 const absent = (exclusion: object): object => ({ needed: 0, awaited: [], givenUp: [], shared: [exclusion] });
 const UNLISTED = { ...EXCLUSION, id: 3, known: [1, 3].map((id) => ({ id, incarnation: 0 })) };
