@@ -101,7 +101,7 @@ test('an index that matches nothing is reported, and one that leaves a value out
   const warned = once(process, 'warning');
   assert.equal((await run({ right: { of: 'n' }, typo: { of: 'm' } })).unmatchedIndexes, ['typo']);
   assert.match((await warned)[0].message, /'typo' never matched/);
-  assert.match(await failureOf(run({ broken: { of: 'n', by: (n) => [n.missing] } })), /broken/);
+  assert.match(await failureOf(run({ broken: { of: 'n', by: (n) => [n.missing.field] } })), /broken/);
 });
 
 test('a wrong generator is refused with the remedy', async () => {

@@ -7,10 +7,11 @@ import { copyPlainJson } from '../../../src/api/json-copy.ts';
 const test = suite('api/json-copy');
 
 test('a copy equals what JSON gives, with the same order of names, or is left to the codec', () => {
-  const key = fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('__proto__', 'toString', '1', 'type'));
+  // Random names would fill the table of api/json-names, which the other tests of this process share.
+  const key = fc.constantFrom('__proto__', 'toString', '1', '0', '', 'type', 'a', 'é"', 'n'.repeat(99));
   const values = fc.anything({ key, withDate: true, withMap: true, withBoxedValues: true, withSparseArray: true });
   let copied = 0;
-  const property = fc.property(fc.oneof(values, fc.jsonValue()), (value) => {
+  const property = fc.property(fc.oneof(values, fc.anything({ key })), (value) => {
     const copy = copyPlainJson(value);
     if (copy === undefined) return;
     copied += 1;
