@@ -37,6 +37,8 @@ export class TimeSlice {
   isSpent = false;
   /** True while a follower of this worker lags behind its log. Commands then go first. */
   isLagging = false;
+  /** The number of the worker's groups. */
+  groups = 1;
   /** The number of calls of the machine that may share one `charge`. */
   stride = 1;
   /** The time for which this worker has run its machines since it started, and the part of that for timers. */
@@ -73,14 +75,17 @@ export class TimeSlice {
     return true;
   }
 
-  /** Puts the group behind the others whose queries wait, so that all of them share one part of the time. */
+  /**
+   * Puts the group behind the others whose queries wait, so that all of them share one part of the time. A group within
+   * its equal share of that part does not wait for the others, or one costly query would hold up the reads of all.
+   */
   endQueries(turnMs: Float64Array): void {
     const ms = this.#ms;
     const elapsedMs = this.usedMs[0] - ms[QUERIES_BEGAN];
     if (elapsedMs === 0) return;
     if (!this.isLagging || ms[QUERIES_PAID] < ms[QUERIES_BEGAN]) ms[QUERIES_PAID] = ms[QUERIES_BEGAN];
     ms[QUERIES_PAID] += QUERY_PARTS * elapsedMs;
-    turnMs[0] = ms[QUERIES_PAID];
+    turnMs[0] = Math.min(ms[QUERIES_PAID], ms[QUERIES_BEGAN] + QUERY_PARTS * this.groups * elapsedMs);
   }
 
   /** Must precede a series of calls. The first of them runs even if the slice has ended, so each series progresses. */

@@ -1,7 +1,7 @@
 /** A worker gives way to its other work within a slot, and nothing sees a slot that is half applied. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { SLICE_MS } from '../../../../src/replica/apply/time-slice.ts';
+import { SLICE_MS, TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
 import type { BuiltWorker } from '../../../../src/replica/worker/build.ts';
 import { ControlHandler } from '../../../../src/replica/worker/control-handler.ts';
 import type { ControlMessage, WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
@@ -103,6 +103,22 @@ test('a leader whose machine lags takes no further commands, which can therefore
   assert.match((refusal as Error).message, /not sent, because shard 0 is overloaded.*machine/);
   await worker.settle([...burst, late.propose(call(-2, 0))]);
   assert.equal(worker.machines[0].applied, [...range(200), -2]);
+});
+
+test("at a lagging follower, a costly query delays its own group's reads, but not the cheap ones of another", () => {
+  const slice = Object.assign(new TimeSlice({ ms: new Float64Array(1), read() {} }), { isLagging: true, groups: 4 });
+  const [costly, cheap] = [new Float64Array(1), new Float64Array(1)];
+  const query = (turnMs: Float64Array, ms: number): boolean => {
+    if (!slice.beginQueries(turnMs)) return false;
+    slice.usedMs[0] += ms;
+    slice.endQueries(turnMs);
+    return true;
+  };
+  assert.equal([query(costly, 500), query(cheap, 0.125), query(cheap, 0.125)], [true, true, false]);
+  slice.usedMs[0] += 10;
+  assert.equal([query(costly, 1), query(cheap, 0.125)], [false, true]);
+  slice.usedMs[0] = 20 * 500;
+  assert.ok(query(costly, 1));
 });
 
 test.run();
