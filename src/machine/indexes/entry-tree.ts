@@ -132,7 +132,7 @@ export class EntryTree {
   }
 
   #splitBranch(branch: Branch): void {
-    const leaves = branch.leaves.removeFrom(LEAVES_PER_BRANCH / 2);
+    const leaves = branch.leaves.all.splice(LEAVES_PER_BRANCH / 2);
     const right: Branch = { low: leaves[0].low, count: 0, leaves: new Children() };
     for (let i = 0; i < leaves.length; i++) {
       leaves[i].branch = right;

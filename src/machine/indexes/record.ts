@@ -54,17 +54,6 @@ export function compareRecords(words: Int32Array, at: number, other: Int32Array,
   return length - otherLength;
 }
 
-/** Returns a word of `record`, or 0 beyond its end. */
-export const paddedWord = (record: Int32Array, at: number): number => (at < recordWords(record, 0) ? record[at] : 0);
-
-/** Returns the position of the first word in which two padded entries differ, or else the end of the longer record. */
-export function firstDifference(record: Int32Array, other: Int32Array): number {
-  const end = Math.max(recordWords(record, 0), recordWords(other, 0));
-  let at = HEAD_WORDS;
-  while (at < end && paddedWord(record, at) === paddedWord(other, at)) at++;
-  return at;
-}
-
 /** Returns four bytes of an entry, which must have them. */
 function entryWord(words: Int32Array, at: number, offset: number): number {
   const word = at + HEAD_WORDS + (offset >> 2);
