@@ -21,7 +21,7 @@ export function encodeUtf8(text: string): Uint8Array {
 
 /** Writes a text that fits to the start of `target`, and returns its length in bytes. */
 export function writeUtf8(target: Uint8Array, text: string): number {
-  if (!isShortAscii(text)) return encoder.encodeInto(text, target).written;
-  for (let i = 0; i < text.length; i++) target[i] = text.charCodeAt(i);
-  return text.length;
+  let bits = text.length > SHORT_LENGTH ? 0x80 : 0;
+  for (let i = 0; i < text.length && bits < 0x80; i++) bits |= target[i] = text.charCodeAt(i);
+  return bits < 0x80 ? text.length : encoder.encodeInto(text, target).written;
 }

@@ -39,7 +39,8 @@ const BUILD_ROUNDS = 4;
 const OFFSET_ENTRIES = 1_000_000;
 
 export function indexesCases(): BenchCase[] {
-  return Object.entries({ writes, reads, offset, build }).map(([name, run]) => ({
+  // The memory of `offset` is freed late, which would distort what `build` measures.
+  return Object.entries({ writes, reads, build, offset }).map(([name, run]) => ({
     suite: 'indexes',
     name: `index-${name}`,
     times: 9,

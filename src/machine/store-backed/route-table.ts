@@ -10,12 +10,6 @@ const SEARCHED_ROUTES_MAX = 16;
 /** The objects of this many routing keys are kept for the next transaction. */
 const KEPT_ROUTES_MAX = 128;
 
-interface Undo {
-  route: RouteWrites;
-  /** A copy of the pending write that was replaced, or undefined if the name had none. */
-  replaced: Write | undefined;
-}
-
 /** A key need not be valid UTF-8, so its text would not identify it. */
 function idOf(bytes: Uint8Array, from: number, to: number): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1', from, to);
@@ -26,7 +20,10 @@ export class RouteTable {
   readonly routes = [new RouteWrites()];
   count = 1;
   #index: Map<string, RouteWrites> | undefined = undefined;
-  readonly #undo: Undo[] = [];
+  /** The route of each logged write, and a copy of the pending write that it has replaced, if any. */
+  readonly #written: RouteWrites[] = [];
+  readonly #replaced: (Write | undefined)[] = [];
+  #logged = 0;
   /** The number of savepoints that are open. */
   #depth = 0;
 
@@ -74,7 +71,8 @@ export class RouteTable {
   write(route: RouteWrites, name: string, value: Content | undefined, ttlMs: number, entry: number): void {
     if (this.#depth > 0) {
       const pending = route.find(name);
-      this.#undo.push({ route, replaced: pending && { ...pending } });
+      this.#written[this.#logged] = route;
+      this.#replaced[this.#logged++] = pending && { ...pending };
     }
     route.set(name, value, ttlMs, entry);
   }
@@ -82,13 +80,14 @@ export class RouteTable {
   /** Opens a savepoint, which `release` must close. */
   savepoint(): number {
     this.#depth += 1;
-    return this.#undo.length;
+    return this.#logged;
   }
 
   /** Discards the writes since a savepoint. */
   rollBack(savepoint: number): void {
-    while (this.#undo.length > savepoint) {
-      const { route, replaced } = this.#undo.pop() as Undo;
+    while (this.#logged > savepoint) {
+      const route = this.#written[--this.#logged];
+      const replaced = this.#replaced[this.#logged];
       if (replaced === undefined) route.removeNewest();
       else route.restore(replaced);
     }
@@ -97,7 +96,8 @@ export class RouteTable {
   /** Closes the newest savepoint. An outer one can still discard its writes. */
   release(): void {
     this.#depth -= 1;
-    if (this.#depth === 0) while (this.#undo.length > 0) this.#undo.pop();
+    if (this.#depth === 0) this.#logged = 0;
+    if (this.#logged === 0 && this.#written.length > KEPT_ROUTES_MAX) this.#written.length = this.#replaced.length = 0;
   }
 
   /** Drops all pending writes. `recycles` is true if the values are spare arrays. */
