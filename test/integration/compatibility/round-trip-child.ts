@@ -1,10 +1,10 @@
 /** One process of round-trip-main.ts. It prints any warning about damage, which a repair by the peers would hide. */
 import { equal, ok } from 'node:assert';
-import { readdirSync, writeSync } from 'node:fs';
+import { existsSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import type * as Synod from '../../../src/index.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
+import { until } from '../../support/until.ts';
 import { LOTS, writeAuctions } from './stored-refusals.ts';
 
 export interface Visit {
@@ -81,16 +81,28 @@ async function truncateLogs(): Promise<void> {
   for (let round = 0; logs.some((log, index) => oldestIn(log) === before[index]); round++) {
     ok(round < TRUNCATION_ROUNDS_MAX, 'the logs were not truncated');
     await takeSnapshots();
-    await delay(20);
   }
 }
 
-/** A shard takes a new snapshot only after a write. */
+function newestSnapshotBeside(log: string, shard: number): string | undefined {
+  const snapshots = join(log, '..', 'snapshots', `group-${shard}`);
+  const names = existsSync(snapshots) ? readdirSync(snapshots) : [];
+  return names
+    .filter((name) => /\.snap(shot)?$/.test(name))
+    .sort()
+    .at(-1);
+}
+
+/** A shard takes a new snapshot only after a write. Replicas take turns, so a flood of requests could starve one. */
 async function takeSnapshots(): Promise<void> {
   for (let shard = 0, key = 0; shard < shards; key++) {
     if (handle.shardOf(`${key}`) !== shard) continue;
+    const before = logs.map((log) => newestSnapshotBeside(log, shard));
     await kv(handle).put(`${key}`, '');
-    for (const one of handles) await one.snapshot(shard);
+    await until(async () => {
+      for (const one of handles) await one.snapshot(shard);
+      return logs.every((log, index) => newestSnapshotBeside(log, shard) !== before[index]);
+    });
     shard += 1;
   }
 }
