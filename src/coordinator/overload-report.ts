@@ -23,7 +23,7 @@ export class OverloadReport {
     if (performance.now() - this.#warnedAtMs < WARNING_MS) return;
     this.#warnedAtMs = performance.now();
     this.#warn(
-      `Shard ${shard} is overloaded, and refuses the calls that it cannot answer in time. ${describeBottleneck(bottleneck)} Lower the load, or see "Overload" in operating.md.`,
+      `Shard ${shard} is overloaded, and refuses the calls that it cannot answer in time. ${describeBottleneck(bottleneck)} Lower the load, or see overload.md.`,
     );
   }
 }

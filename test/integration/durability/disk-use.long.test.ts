@@ -1,4 +1,4 @@
-/** Disk use stays within what "Disk space" in src/docs/operating.md promises: across restarts, and under sustained writes. */
+/** Disk use stays within what "Disk space" in src/docs/sizing.md promises: across restarts, and under sustained writes. */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

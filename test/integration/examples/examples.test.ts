@@ -113,7 +113,7 @@ test('a machine with a plain state', async () => {
 
 test("the tutorial's wallet, its test, and its clients", async () => {
   const machine = await manual.save('wallet', manual.text('Wallet'));
-  await manual.run('Testing a machine');
+  await manual.run('Simulating faults');
   await using wallets = await openTestCluster({ machine });
   const target = (wallets as unknown as { inBytes: Cluster }).inBytes;
   const listen = { host: '127.0.0.1', port: 0 };

@@ -1,6 +1,5 @@
 /**
- * Runs the manual's JavaScript examples exactly as written. A block whose first comment names a file is saved under
- * that name.
+ * The manual's programs that need preparation, or whose text promises more than one run shows.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -46,18 +45,7 @@ function machineExample(file: string): [string, string] {
   return blocks.slice(blocks.findIndex((block) => block.startsWith(`// ${file}`))) as [string, string];
 }
 
-test('the wallet of the manual confirms an order once, and returns an unconfirmed hold', () => {
-  const [machine, program] = blocksOf('src/docs/machines.md') as [string, string];
-  writeFileSync(join(home, 'wallet-holds.mjs'), machine);
-  const printed = [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`);
-  assert.equal([run(program), printed.length], [printed.join(''), 3]);
-});
-
-for (const [page, file] of [
-  ['kinds', 'shop.mjs'],
-  ['transactions', 'bank.mjs'],
-  ['calls', 'board.mjs'],
-])
+for (const [page, file] of [['calls', 'board.mjs']])
   test(`the programs of ${page}.md print what their comments show`, () => {
     const [machine, ...programs] = blocksOf(`src/docs/${page}.md`).filter((block) => block.includes('import '));
     writeFileSync(join(home, file), machine);
@@ -99,12 +87,6 @@ more('a migration is tried on a backup, and a step that throws fails only the tr
   assert.match(run(trial), /^30$/m);
 });
 
-more('the plain state of the manual passes its simulation and moves to another shard count', () => {
-  const [machine, program] = blocksOf('src/docs/plain-state.md');
-  writeFileSync(join(home, 'visits.mjs'), machine);
-  assert.is(run(program), '2\n');
-});
-
 more('the raw machine of the manual keeps its counts across runs', () => {
   const [machine, program] = machineExample('tally.mjs');
   writeFileSync(join(home, 'tally.mjs'), machine);
@@ -123,14 +105,6 @@ more('a raw machine gets batches only if it declares the contract', () => {
     return run(program);
   };
   assert.equal([runWith(`contract: 2, ${applyBatch}`), runWith(applyBatch)], ['77\n', '1\n']);
-});
-
-more('the first program of each page prints what its comments say', () => {
-  for (const page of ['src/docs/store.md', 'src/docs/recipes.md']) {
-    const [program] = blocksOf(page) as [string];
-    const printed = /console\.log\(.*\/\/ (.*)/.exec(program)?.[1];
-    assert.is(run(program), `${printed}\n`, page);
-  }
 });
 
 test.run();

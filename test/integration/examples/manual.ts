@@ -13,7 +13,17 @@ import * as assert from 'uvu/assert';
 import { walletSources } from '../../support/tutorial-wallets.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
-const PAGES = ['store', 'recipes', 'machines', 'plain-state', '../../bench/fast-wallets', 'using', 'client'];
+/** The `ts` blocks of these pages are excerpts of an application, which examples.test.ts supplies. */
+export const EXCERPT_PAGES = [
+  'store',
+  'recipes',
+  'machines',
+  'testing',
+  'plain-state',
+  '../../bench/fast-wallets',
+  'using',
+  'client',
+];
 const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
 /** The names that the examples expect the surrounding application to define. */
 const AROUND = `
@@ -40,7 +50,7 @@ function blocksOf(page: string): [string, string][] {
 }
 
 export class Manual {
-  readonly #blocks = new Map([...PAGES.flatMap(blocksOf), ['Wallet', walletSources()[0]]]);
+  readonly #blocks = new Map([...EXCERPT_PAGES.flatMap(blocksOf), ['Wallet', walletSources()[0]]]);
   readonly unused = new Set(this.#blocks.keys());
   readonly #home = mkdtempSync(join(tmpdir(), 'synod-examples-'));
   #runs = 0;

@@ -81,7 +81,9 @@ export function readmeExample(): string {
 }
 
 export function manual(): string {
-  return ['deployment', 'monitoring'].map((name) => readFileSync(join(ROOT, `src/docs/${name}.md`), 'utf8')).join('');
+  return ['deployment', 'bundlers', 'monitoring']
+    .map((name) => readFileSync(join(ROOT, `src/docs/${name}.md`), 'utf8'))
+    .join('');
 }
 
 /** The manual's settings for webpack, as properties of an object literal. */

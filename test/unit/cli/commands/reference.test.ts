@@ -10,7 +10,9 @@ import { type Scope, SETTINGS, type Setting } from '../../../../src/config/setti
 import { WITH_UNIT } from '../../../../src/config/sizes.ts';
 import { ROUTES } from '../../../../src/server/http/routes.ts';
 
-const PAGE = readFileSync(new URL('../../../../../src/docs/reference.md', import.meta.url), 'utf8');
+const PAGE = ['settings', 'command-line', 'routes', 'errors']
+  .map((name) => `\n#${readFileSync(new URL(`../../../../../src/docs/${name}.md`, import.meta.url), 'utf8')}`)
+  .join('');
 
 /** First cells of the rows of a section's first table, without the back quotes. */
 function firstCells(heading: string): string[] {

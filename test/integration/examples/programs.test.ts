@@ -1,0 +1,111 @@
+/**
+ * Runs every program of the manual, page by page, in a project that has Synod installed. A program is a `js` or `ts` block
+ * with an `import`. It must print what the comments after its `console.log` calls show.
+ *
+ * - A block whose first comment names a file is saved under that name, and is not run if it exports something.
+ * - A block that needs more than Synod follows the line `<!-- run by PATH -->`, which names its test below `test/`.
+ * - The tutorial and the `ts` blocks of `EXCERPT_PAGES` have tests of their own.
+ */
+import { spawnSync } from 'node:child_process';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { transformSync } from 'esbuild';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { EXCERPT_PAGES } from './manual.ts';
+
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
+const DOCS = join(ROOT, 'src/docs');
+const RUN_MS = 60_000;
+const BLOCK = /(?:<!-- run by (\S+) -->\n+)?```(js|ts)\n(.*?)```/gs;
+const PENDING = [
+  'adapters',
+
+  'calls',
+
+  'changing-a-machine',
+
+  'client',
+
+  'deployment',
+
+  'indexes',
+
+  'lanes',
+
+  'messages',
+
+  'monitoring',
+
+  'service',
+
+  'using',
+];
+
+function programsOf(page: string) {
+  return [...readFileSync(join(DOCS, `${page}.md`), 'utf8').matchAll(BLOCK)]
+    .map(([, testedBy, language, text]) => ({
+      testedBy,
+      language,
+      text,
+      file: /^\/\/ ([\w-]+\.(?:mjs|ts))\b/.exec(text)?.[1],
+    }))
+    .filter(({ text, file }) => file !== undefined || /^import /m.test(text))
+    .filter(({ language }) => language === 'js' || !EXCERPT_PAGES.includes(page));
+}
+
+/** Node.js 20 cannot load TypeScript, so those files are compiled and renamed. */
+const compiled = (text: string): string => text.replaceAll(/\.ts\b/g, '.mjs');
+
+const test = suite('integration/examples/programs');
+
+let home = '';
+test.before.each(() => {
+  home = mkdtempSync(join(tmpdir(), 'synod-programs-'));
+  mkdirSync(join(home, 'node_modules'));
+  symlinkSync(ROOT, join(home, 'node_modules', 'synod'));
+});
+test.after.each(() => rmSync(home, { recursive: true, force: true }));
+
+const pages = readdirSync(DOCS).flatMap((name) => /^(.*)\.md$/.exec(name)?.[1] ?? []);
+for (const page of pages.filter((name) => name !== 'tutorial' && !PENDING.includes(name))) {
+  const programs = programsOf(page);
+  if (programs.length === 0) continue;
+  test(`the programs of ${page}.md print what their comments show`, () => {
+    for (const { testedBy, language, text, file } of programs) {
+      if (testedBy !== undefined) {
+        assert.ok(
+          existsSync(join(ROOT, 'test', testedBy)),
+          `${page}.md names the test ${testedBy}, which does not exist`,
+        );
+        continue;
+      }
+      const name = compiled(file ?? 'program.mjs');
+      writeFileSync(
+        join(home, name),
+        language === 'ts' ? transformSync(compiled(text), { loader: 'ts', target: 'node20' }).code : text,
+      );
+      if (file !== undefined && /^export /m.test(text)) continue;
+      const { status, stdout, stderr } = spawnSync(process.execPath, [name], {
+        cwd: home,
+        encoding: 'utf8',
+        timeout: RUN_MS,
+      });
+      assert.is(status, 0, `${text}${stdout}${stderr}`);
+      assert.is(stdout, [...text.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`).join(''), text);
+    }
+  });
+}
+
+test.run();
