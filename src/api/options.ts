@@ -13,7 +13,7 @@
 export type Consistency = 'linearizable' | 'lease' | 'session' | 'stale';
 
 /** The options of a read. */
-export interface ReadOptions extends ProposeOptions {
+export interface ReadOptions extends CallOptions {
   /** How current the result must be. The default is `'linearizable'`. */
   consistency?: Consistency;
 }
@@ -38,10 +38,12 @@ export interface LaneOptions {
 }
 
 /** The deadline and the cancellation of a call. Most calls take these options. */
-export interface ProposeOptions {
+export interface CallOptions {
   /**
    * The time limit in milliseconds. The default is the `timeoutMs` setting. When it passes, the call rejects with
    * `ERR_SYNOD_TIMEOUT` if no replica has taken the command, and otherwise with `ERR_SYNOD_OUTCOME_UNKNOWN`.
+   *
+   * Pass `Infinity` for no limit. Avoid 0, which expires at once on a cluster or node, but means no limit on a client.
    */
   timeout?: number;
   /**
@@ -51,8 +53,15 @@ export interface ProposeOptions {
   signal?: AbortSignal;
 }
 
+/**
+ * The earlier name of `CallOptions`.
+ *
+ * @deprecated Use `CallOptions`, or `CommandOptions` for the options of `propose`.
+ */
+export interface ProposeOptions extends CallOptions {}
+
 /** The options of `propose`. */
-export interface CommandOptions extends ProposeOptions {
+export interface CommandOptions extends CallOptions {
   /**
    * Makes the command safe to repeat: it is applied once, and later calls with the same `id` and routing key get the
    * first reply. Another command with a used id is rejected with `ERR_SYNOD_REJECTED`.
@@ -68,7 +77,7 @@ export interface SessionHandle {
   readonly shard: number;
   readonly lastApplied: number;
   readonly lastNumber: number;
-  propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  propose(command: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   close(): void;
   detach(): void;
 }

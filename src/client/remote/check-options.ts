@@ -1,5 +1,5 @@
 /** Validates the options of `openClient` and the arguments of a client's calls. */
-import { types } from 'node:util';
+import { inspect, types } from 'node:util';
 import { refuseTooLarge } from '../../api/command-size.ts';
 import { timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -25,13 +25,16 @@ function checkNames(options: object, known: readonly string[]): void {
   }
 }
 
-export function checkClientOptions(options: { tls?: object; timeout?: number }): void {
+export function checkClientOptions(options: { tls?: object; timeout?: number; timeoutMs?: number }): void {
   if (typeof options !== 'object' || options === null)
     throw invalid("Invalid options: expected an object such as { url: 'http://127.0.0.1:7200' }.");
-  checkNames(options, CLIENT_OPTIONS);
+  // `timeoutMs` is never suggested, because that would refuse unrelated names such as `timeoutMinutes`.
+  const { timeoutMs, ...others } = options;
+  checkNames(others, CLIENT_OPTIONS);
   checkNames(options.tls ?? {}, TLS_OPTIONS);
-  if ((options.timeout ?? 0) < 0)
-    throw invalid(`Invalid timeout: expected 0 or more milliseconds, got ${options.timeout}.`);
+  const [name, limit] = options.timeout === undefined ? ['timeoutMs', timeoutMs] : ['timeout', options.timeout];
+  if (limit !== undefined && !(typeof limit === 'number' && limit >= 0))
+    throw invalid(`Invalid ${name}: expected a number of milliseconds, 0 or more, got ${inspect(limit)}.`);
 }
 
 export function checkCallOptions(options: object | undefined): void {

@@ -8,6 +8,7 @@ import type { SynodError } from '../../../src/base/errors.ts';
 import { RULES_07, RULES_08 } from '../../../src/base/rules.ts';
 import { replyError } from '../../../src/coordinator/calls/errors.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
+import { refusal as exported } from '../../../src/machine/definition/refusal.ts';
 import { encodeError } from '../../../src/server/resp/run-replies.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 
@@ -70,6 +71,27 @@ test('data that the codec cannot hold, or that exceeds 4 KiB, is left out', () =
   expectRefusals(throwing(unreadable), { machineCode: 'LOW' });
   const numbers: Codec<unknown> = { encode: json.encode, decode: (bytes) => json.decode(bytes).toFixed() };
   expectRefusals(throwing(refusal('text'), numbers), { machineCode: 'LOW' });
+});
+
+test('the exported helper gives the reply of a hand-made error, so a machine can change to it under a stored log', () => {
+  const made = (message: string, code: unknown, data?: unknown) => Object.assign(new Error(message), { code, data });
+  for (const [helped, plain] of [
+    [exported('LOW'), made('LOW', 'LOW')],
+    [exported(402), made('402', 402)],
+    [exported('LOW', ''), made('', 'LOW')],
+    [exported('LOW', 'too low'), made('too low', 'LOW')],
+    [exported('LOW', 'too low', null), made('too low', 'LOW', null)],
+    [exported('LOW', undefined, 0), made('LOW', 'LOW', 0)],
+    [exported('LOW', { minimum: 105 }), made('LOW', 'LOW', { minimum: 105 })],
+  ])
+    assert.equal(replyOf(throwing(helped)), replyOf(throwing(plain)));
+  expectRefusals(throwing(exported('LOW', 'too low', [105])), { machineCode: 'LOW', machineData: [105] });
+});
+
+test('the exported helper refuses a code that no caller could receive, and data in place of the message', () => {
+  for (const code of [undefined, null, Number.NaN, {}, 1n])
+    assert.is(caught(() => exported(code as never)).code, 'ERR_SYNOD_CONFIG');
+  assert.match(caught(() => exported('LOW', {} as never, 'too low')).message, 'Invalid message of a refusal');
 });
 
 test('an error without a code has no data', () => {

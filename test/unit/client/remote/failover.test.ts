@@ -295,7 +295,7 @@ test('after a move to a node that has gained a machine, writes are still repeate
 
 test('misspelled options and values of the wrong type are rejected with a typed error', async () => {
   const url = new URL(await proxy(() => {}));
-  assert.throws(() => openClient({ url, timeoutMs: 5 } as never), /Did you mean timeout\?/);
+  assert.throws(() => openClient({ url, timeoutMS: 5 } as never), /Did you mean timeout\?/);
   assert.throws(() => openClient(undefined as never), /Invalid options/);
   await using client = openClient({ url, poolName: 'unrelated' } as { url: URL });
   const bytes = new Uint8Array(1);

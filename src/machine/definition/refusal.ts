@@ -1,0 +1,47 @@
+/** The error with which a machine refuses a command or query. */
+import { SynodError } from '../../base/errors.ts';
+
+/** The result of `refusal`: an ordinary `Error` with a `code`. */
+export interface Refusal extends Error {
+  /** Callers receive it as `machineCode`. */
+  code: string | number;
+  /** Callers receive it as `machineData`, if the machine's codec can hold it in 4 KiB. */
+  data?: unknown;
+}
+
+/**
+ * Creates the error that a handler throws in order to refuse a command or query. In a machine with `state: 'store'`, a
+ * refused command is rolled back, and its call rejects with `ERR_SYNOD_REJECTED`. Any error with a `code` has the same
+ * effect. With plain state, an exception in `apply` stops the shard, so return the refusal as a reply instead.
+ *
+ * @param code Identifies the reason. The caller's error has it as `machineCode`.
+ * @param message Describes the reason. The default is the code.
+ * @param data Details, which the caller's error has as `machineData`.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if `code` is neither a string nor a finite number.
+ * @example
+ * if (balance < amount) throw refusal('FUNDS', 'The balance is too low.', { balance });
+ */
+export function refusal(code: string | number, message?: string, data?: unknown): Refusal;
+/**
+ * Creates a refusal with details, whose message is its code.
+ *
+ * @example
+ * if (balance < amount) throw refusal('FUNDS', { balance });
+ */
+export function refusal(code: string | number, data: object | undefined): Refusal;
+export function refusal(code: string | number, second?: string | object, third?: unknown): Refusal {
+  // These messages can become replies, which replicas compare, so they must never change.
+  if (typeof code !== 'string' && !Number.isFinite(code))
+    throw invalid(
+      `Invalid code of a refusal: expected a string or a finite number, got a value of type ${typeof code}.`,
+    );
+  const hasMessage = typeof second === 'string';
+  if (!hasMessage && second !== undefined && third !== undefined)
+    throw invalid(`Invalid message of a refusal: expected a string, got a value of type ${typeof second}.`);
+  const error: Refusal = Object.assign(new Error(hasMessage ? second : String(code)), { code });
+  const data = hasMessage || second === undefined ? third : second;
+  if (data !== undefined) error.data = data;
+  return error;
+}
+
+const invalid = (message: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', message);
