@@ -50,7 +50,6 @@ const PENDING = [
 
   'service',
 
-  'using',
 ];
 
 function programsOf(page: string) {

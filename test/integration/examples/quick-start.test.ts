@@ -1,8 +1,12 @@
 /** Runs the manual's three-node and TLS examples exactly as written. */
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
 import { blocksOf, paste } from '../../support/pasted-shell.ts';
+
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 
 const test = suite('integration/examples/quick-start');
 const more = effort(test.skip, test);
@@ -22,6 +26,21 @@ more('three processes connect with TLS certificates', async () => {
   assert.match(out, /^certs\/node-3-key\.pem$/m);
   assert.match(out, /^[23] +up +tls /m, out);
   assert.match(out, /^revision 1$/m);
+});
+
+more("the manual's program opens a node that joins two others", async () => {
+  const page = readFileSync(`${ROOT}src/docs/using.md`, 'utf8');
+  const program = /```js\n(import \{ kv, openNode \}.*?)```/s.exec(page)?.[1].replaceAll('@10.0.0.', '@127.0.0.');
+  const out = await paste(`set -e
+    trap 'kill $(jobs -p); wait' EXIT
+    ln -s '${ROOT}' node_modules/synod
+    synod cert tls --nodes 1,2,3
+    for id in 2 3; do
+      synod node --id $id --members 1@127.0.0.1:7101,2@127.0.0.2:7101,3@127.0.0.3:7101 --directory node-$id --bootstrap \\
+        --tls-ca tls/ca.pem --tls-cert tls/node-$id.pem --tls-key tls/node-$id-key.pem &
+    done
+    '${process.execPath}' --input-type=module <<'END'\n${program}END`);
+  assert.match(out, /^hello$/m);
 });
 
 test.run();

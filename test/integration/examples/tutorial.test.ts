@@ -1,8 +1,8 @@
 /**
- * Follows the tutorial from top to bottom: it saves each file and pastes each command. A comment after a command is the
+ * Follows the tutorial and the wallet's second version: it saves each file and pastes each command. A comment after a command is the
  * line that the command must print. Only the long run starts the three nodes.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +12,7 @@ import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
 import { paste } from '../../support/pasted-shell.ts';
 import { installTarball } from '../../support/tarball.ts';
+import { tutorialText } from '../../support/tutorial-wallets.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
@@ -24,9 +25,8 @@ echo '{ "type": "module" }' > package.json
 set -e`;
 const CHECK_TYPES = `'${ROOT}node_modules/.bin/tsc' --noEmit`;
 
-const page = readFileSync(`${ROOT}src/docs/tutorial.md`, 'utf8');
+const page = tutorialText();
 const [, ...blocks] = [...page.matchAll(/```(\w+)\n(.*?)```/gs)].map(([, language, text]) => ({ language, text }));
-const firstOfNodes = blocks.findIndex(({ text }) => text.includes('SYNOD_BOOTSTRAP=true'));
 
 const save = (name: string, text: string): string => `cat > ${name} <<'END'\n${text}END`;
 const compiled = (text: string): string => text.replaceAll(/\.ts\b/g, '.js');
@@ -57,7 +57,10 @@ test.before(() => {
 test.after(() => rmSync(unpacked, { recursive: true, force: true }));
 
 test('with the tarball, the tutorial prints what its comments show, and its files pass strict type checking', async () => {
-  const followed = blocks.slice(0, effort(firstOfNodes, blocks.length));
+  const followed = effort(
+    blocks.filter(({ text }) => !text.includes('$node1') && !text.includes('node1=')),
+    blocks,
+  );
   const steps = followed.map((block) => {
     const isLastWithVersion1 = block.text.startsWith('cp ');
     return (isLastWithVersion1 ? `${CHECK_TYPES}\n` : '') + commandsFor(block);
@@ -69,7 +72,7 @@ test('with the tarball, the tutorial prints what its comments show, and its file
     .flatMap(({ text }) => [...text.matchAll(/ # (.*)/g)].map(([, line]) => line));
   assert.ok(expected.length >= 8);
   assert.equal(
-    output.split('\n').filter((line) => /^(?:[-\d ]+|\{"error".*|\d+ Receipt.*)$/.test(line)),
+    output.split('\n').filter((line) => /^(?:[-\d ]+|\{"error".*)$/.test(line)),
     expected,
     output,
   );

@@ -5,6 +5,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../installed/kit.ts';
+import { tutorialText } from '../../support/tutorial-wallets.ts';
 
 const SHOP = `import assert from 'node:assert';
 import { defineMachine } from 'synod';
@@ -123,7 +124,7 @@ const FILES = {
 
 /** Returns the tutorial's machines and tests, with the one change that it names for Vitest. */
 function tutorialFiles(): Record<string, string> {
-  const page = readFileSync(join(ROOT, 'src/docs/tutorial.md'), 'utf8');
+  const page = tutorialText();
   const files: Record<string, string> = {};
   for (const [, text, name] of page.matchAll(/```ts\n(\/\/ (wallet\.ts|\w+\.test\.ts)\n.*?)```/gs)) {
     if (name === 'wallet.ts' && name in files) files['wallet-1.ts'] = files[name];

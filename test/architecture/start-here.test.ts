@@ -1,0 +1,29 @@
+/** The limits of what a newcomer must read. */
+import { readFileSync } from 'node:fs';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+
+const WORDS_MAX = 7500;
+const README_BYTES_MAX = 11 * 1024;
+
+const read = (page: string): string => readFileSync(new URL(`../../../src/docs/${page}`, import.meta.url), 'utf8');
+const table = /^## Start here\n(.*?)^## /ms.exec(read('README.md'))?.[1] ?? '';
+const pages = [...table.matchAll(/\]\((.*?)\)/g)].map(([, page]) => read(page));
+
+const test = suite('architecture/start-here');
+
+test('"Start here" has at most 7,500 words, including its programs', () => {
+  assert.is(pages.length, 6);
+  const words = pages.join('\n').match(/\S+/g)?.length ?? 0;
+  assert.ok(words <= WORDS_MAX, `it has ${words}`);
+});
+
+test('"Start here" names no earlier release and has no section of rare cases', () => {
+  for (const page of pages) assert.not.match(page, /(?:[Rr]elease|Synod) 0\.\d|Rare cases/);
+});
+
+test('the README stays under 11 KB', () => {
+  assert.ok(Buffer.byteLength(read('../../README.md')) < README_BYTES_MAX);
+});
+
+test.run();
