@@ -49,7 +49,6 @@ const PENDING = [
   'monitoring',
 
   'service',
-
 ];
 
 function programsOf(page: string) {

@@ -4,7 +4,6 @@
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROOT } from '../installed/kit.ts';
 import { tutorialText } from '../../support/tutorial-wallets.ts';
 
 const SHOP = `import assert from 'node:assert';
