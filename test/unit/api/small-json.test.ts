@@ -85,6 +85,12 @@ test('a text that begins with digits is read as JSON.parse reads it', () => {
   for (const text of ['1e3', '1/', '1:', '007', '1 ']) assert.is(read(text), undefined);
 });
 
+test('a text that begins with a minus is read as JSON.parse reads it', () => {
+  for (const text of ['-0', '-7', '-999999999', '-4294967296', '-1.5', '-10'])
+    deepStrictEqual(read(text), JSON.parse(text));
+  for (const text of ['-', '--1', '-1e3', '-1-', '-07', '- 1']) assert.is(read(text), undefined);
+});
+
 test('a name that differs from the expected one in any one character is recognized', () => {
   for (let length = 1; length < 20; length++)
     for (let at = 0; at < length; at++)
