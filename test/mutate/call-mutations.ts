@@ -47,7 +47,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
     'nested call: the first node with the option diverges',
     RULES,
   ),
-  m(MACHINE, 'this.#wasDisabled = isDisabled(error);', '', 'nested call: an early timer is lost', RULES),
+  m(MACHINE, '!isDisabled(failure.error)', 'true', 'nested call: an early timer is lost', RULES),
   m(
     'client/subscription',
     'answer[0] === TYPED_INDEX_PENDING',

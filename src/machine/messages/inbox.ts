@@ -198,7 +198,7 @@ export class Inbox {
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
-    if (drafts.isEmpty || (this.#call.rules ?? 0) < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
+    if (drafts.count === 0 || (this.#call.rules ?? 0) < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
     const { next } = this.#deferred;
     const admission = next !== undefined && next.rank <= rankOf(depth, atMs) ? 'wait' : backlog.admit(depth, atMs);
     if (admission === 'wait') return this.#defer(message, source, position);
@@ -219,7 +219,7 @@ export class Inbox {
   #finish(message: RecordReader, source: number, position: Position, depth: number, admission: SendPermit): number {
     const { recipient, drafts, backlog } = this.#parts;
     const hasNoRoom =
-      admission === 'fail' ? !drafts.isEmpty : !backlog.mayGrowAt(depth) && drafts.growthOver(message) > 0;
+      admission === 'fail' ? drafts.count > 0 : !backlog.mayGrowAt(depth) && drafts.growthOver(message) > 0;
     if (hasNoRoom) return this.#refuse(message, source, position, depth, 'ERR_SYNOD_FULL', MESSAGE_FAILURE);
     drafts.deepen(message, depth);
     return recipient.commit(this.#call);

@@ -93,7 +93,7 @@ export class PlainMachine extends ValueMachine implements StateMachine {
 
   /** Handles a timer, and returns a digest of the outcome. A throw cannot undo changes, so it keeps the timers too. */
   fire(timer: StoredTimer, batch: HostedCommand): number {
-    return Number(this.runTimer(this.state, timer, batch)) ^ this.context.commitTimers(batch);
+    return Number(this.runTimer(this.state, timer, batch) === undefined) ^ this.context.commitTimers(batch);
   }
 
   query(query: HostedCommand, reply: HostedReply): void {
