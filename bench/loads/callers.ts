@@ -25,6 +25,14 @@ export function inTurn(callers: number): Drive {
   return (next, signal) => Promise.all(Array.from({ length: callers }, () => callInTurn(next, signal)));
 }
 
+/** Each caller starts its next call as soon as the last one has ended. */
+export function backToBack(callers: number): Drive {
+  const callOn: Drive = async (next, signal) => {
+    while (!signal.aborted) await next();
+  };
+  return (next, signal) => Promise.all(Array.from({ length: callers }, () => callOn(next, signal)));
+}
+
 /** Starts calls at random times, as independent users do. */
 export function atRate(perSecond: number, prng: Prng): Drive {
   const gapMs = (): number => (-1000 * Math.log(1 - prng.float())) / perSecond;

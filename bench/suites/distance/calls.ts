@@ -2,9 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import type * as recipes from '../../../src/client/recipes/index.ts';
 import type { NodeOptions } from '../../../src/index.ts';
+import { openEmbeddedNode } from '../../loads/embedded-node.ts';
 import { DEPOSIT, walletFor } from '../../loads/wallet.ts';
 import { EtcdSession } from '../../peers/etcd-grpc.ts';
-import type { Build } from '../calls/setup.ts';
 import { HOST } from './delay-proxy.ts';
 
 export const CALLS = [
@@ -49,8 +49,6 @@ interface Wallets {
   propose(key: string, command: typeof DEPOSIT, options: { id: string }): Promise<number>;
 }
 
-const READY_MS_MAX = 120_000;
-
 export function openBackend(plan: MemberPlan): Promise<Backend> {
   const value = 'v'.repeat(plan.valueBytes);
   return plan.side.kind === 'synod' ? openSynod(plan, plan.side, value) : openEtcd(plan, value);
@@ -60,24 +58,20 @@ export function openBackend(plan: MemberPlan): Promise<Backend> {
 const accountsOf = (index: number): string[] => ['a', 'b', 'c'].map((name) => `{accounts-${index}}${name}`);
 
 async function openSynod(
-  { index, ports, ownPort, directory }: MemberPlan,
+  plan: MemberPlan,
   { dist, options, hasWallets }: Extract<Side, { kind: 'synod' }>,
   value: string,
 ): Promise<Backend> {
-  const { json, kv, openNode }: Build = await import(new URL('src/index.js', dist).href);
+  const { index, ownPort } = plan;
   const { lock, queue, rateLimiter }: typeof recipes = await import(new URL('src/client/recipes/index.js', dist).href);
-  const node = await openNode({
-    id: index + 1,
-    members: ports.map((port, at) => `${at + 1}@${HOST}:${port}`),
+  const { build, node } = await openEmbeddedNode(dist, plan, {
     listen: `${HOST}:${ownPort}`,
-    bootstrap: true,
-    ...(options.durability !== 'memory' && { directory }),
     ...options,
     // Shared memory would bypass the proxies.
     transport: 'tcp',
     machine: hasWallets ? walletFor(new URL(dist)) : 'kv',
   });
-  await node.ready(READY_MS_MAX);
+  const { json, kv } = build;
   const [store, counts, jobs] = [kv(node), kv<number>(node, { codec: json }), queue(node, `jobs-${index}`)];
   const limiter = rateLimiter(node, 'api', { limit: 1e6, perMs: 60_000 });
   let held: Awaited<ReturnType<typeof lock>> | undefined;

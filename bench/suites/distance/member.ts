@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Bench } from 'tinybench';
 import { Histogram } from '../../../src/base/histogram.ts';
 import type { Reading } from '../../harness/rounds.ts';
-import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
+import { backToBack, runCallers } from '../../loads/callers.ts';
 import { serveTasks } from '../../loads/instance-process.ts';
 import { type CallName, type MemberPlan, openBackend } from './calls.ts';
 
@@ -30,33 +30,19 @@ const tasks = {
 
   /** Keeps `inFlight` puts in flight, in batches. The latency is that of a batch. */
   async fill(inFlight: number, ms: number): Promise<Reading> {
-    const [latency, stop] = [new Histogram(), new AbortController()];
-    const write = async (caller: number): Promise<void> => {
-      const keys = Array.from({ length: BATCH }, (_, n) => `user-${caller * BATCH + n}`);
-      while (!stop.signal.aborted) {
-        const start = performance.now();
-        await backend.putMany(keys);
-        latency.record(1000 * (performance.now() - start));
-      }
+    const callers = Math.ceil(inFlight / BATCH);
+    const idle = Array.from({ length: callers }, (_, batch) =>
+      Array.from({ length: BATCH }, (_, n) => `user-${batch * BATCH + n}`),
+    );
+    const write = async (latency: Histogram): Promise<void> => {
+      const [keys, start] = [idle.pop() as string[], performance.now()];
+      await backend.putMany(keys);
+      latency.record(1000 * (performance.now() - start));
+      idle.push(keys);
     };
-    let running: Promise<unknown> | undefined;
-    let counted = 0;
-    const takeCount = (): number => {
-      const fresh = latency.count - counted;
-      counted += fresh;
-      return BATCH * fresh;
-    };
-    const window = (): Promise<number> => {
-      running ??= Promise.all(Array.from({ length: Math.ceil(inFlight / BATCH) }, (_, caller) => write(caller)));
-      return pause(Math.min(ms, WINDOW_MS)).then(takeCount);
-    };
-    const drain = async (): Promise<number> => {
-      stop.abort();
-      await running;
-      return takeCount();
-    };
-    const perSecond = await sampleRate(window, ms, drain).finally(drain);
-    return { perSecond, p50Us: latency.quantile(0.5), p99Us: latency.quantile(0.99) };
+    const result = await runCallers(write, backToBack(callers), ms);
+    const latency = new Histogram(result.latency);
+    return { perSecond: BATCH * result.perSecond, p50Us: latency.quantile(0.5), p99Us: latency.quantile(0.99) };
   },
 };
 

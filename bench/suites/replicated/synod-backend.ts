@@ -1,10 +1,8 @@
 /** The loads on a node that the caller process embeds. */
 import type { Node } from '../../../src/index.ts';
-import { HOST } from '../../peers/servers.ts';
-import type { Build } from '../calls/setup.ts';
+import { openEmbeddedNode } from '../../loads/embedded-node.ts';
 import { type Backend, type CallersPlan, inParts, keyOf, type Side } from './backend.ts';
 
-const READY_MS_MAX = 120_000;
 const READS_AT_ONCE = 2048;
 
 interface Bank {
@@ -40,22 +38,13 @@ function bankFor(dist: string): string {
 }
 
 export async function openSynod(
-  { load, index, ports, directory }: CallersPlan,
+  plan: CallersPlan,
   { dist, options }: Extract<Side, { system: 'synod' }>,
 ): Promise<Backend & { node: Node }> {
-  const { kv, openNode }: Build = await import(new URL('src/index.js', dist).href);
-  const node = await openNode({
-    id: index + 1,
-    members: ports.map((port, at) => `${at + 1}@${HOST}:${port}`),
-    bootstrap: true,
-    // Separate hosts use TCP, whereas 'auto' would find shared memory here.
-    transport: 'tcp',
-    directory,
-    ...options,
-    machine: load === 'tpcb' ? bankFor(dist) : 'kv',
-  });
-  await node.ready(READY_MS_MAX);
-  const [store, bank] = [kv(node), node as unknown as Bank];
+  const { load } = plan;
+  const machine = load === 'tpcb' ? bankFor(dist) : 'kv';
+  const { build, node } = await openEmbeddedNode(dist, plan, { ...options, machine });
+  const [store, bank] = [build.kv(node), node as unknown as Bank];
   const create = (key: string): Promise<unknown> => (load === 'put' ? store.put(key, '0') : bank.propose(key, 0));
   const read = async (key: string): Promise<number> =>
     Number(

@@ -2,12 +2,10 @@
 import { randomUUID } from 'node:crypto';
 import type { NodeOptions } from '../../../src/index.ts';
 import { BareExchange } from '../../floors/bare-exchange.ts';
+import { openEmbeddedNode } from '../../loads/embedded-node.ts';
 import { DEPOSIT, walletFor } from '../../loads/wallet.ts';
-import type { Build } from '../calls/setup.ts';
+import { HOST } from '../../peers/servers.ts';
 import type { Deployment } from './cases.ts';
-
-const HOST = '127.0.0.1';
-const READY_MS_MAX = 120_000;
 
 /** `dist` is the URL of a build's folder. */
 export type Side = { kind: 'synod'; dist: string; options: NodeOptions } | { kind: 'redis' } | { kind: 'floor' };
@@ -43,22 +41,13 @@ export function openBackend(plan: InstancePlan): Promise<Backend> {
 }
 
 async function openSynod(
-  { deployment, index, ports, directory }: InstancePlan,
+  plan: InstancePlan,
   { dist, options }: Extract<Side, { kind: 'synod' }>,
   value: string,
 ): Promise<Backend> {
-  const { kv, openNode }: Build = await import(new URL('src/index.js', dist).href);
-  const node = await openNode({
-    id: index + 1,
-    members: ports.map((port, at) => `${at + 1}@${HOST}:${port}`),
-    bootstrap: true,
-    // Separate hosts use TCP, whereas 'auto' would find shared memory here.
-    transport: 'tcp',
-    ...(options.durability !== 'memory' && { directory }),
-    ...options,
-    machine: deployment === 'wallet' ? walletFor(new URL(dist)) : 'kv',
-  });
-  await node.ready(READY_MS_MAX);
+  const { deployment } = plan;
+  const machine = deployment === 'wallet' ? walletFor(new URL(dist)) : 'kv';
+  const { build, node } = await openEmbeddedNode(dist, plan, { ...options, machine });
   if (deployment === 'wallet') {
     const wallets = node as unknown as Wallets;
     return {
@@ -66,7 +55,7 @@ async function openSynod(
       write: (key) => wallets.propose(key, DEPOSIT, { id: randomUUID() }),
     };
   }
-  const store = kv(node);
+  const store = build.kv(node);
   const level = deployment === 'grants' ? ({ consistency: 'lease' } as const) : undefined;
   return { read: (key) => store.get(key, level), write: (key) => store.put(key, value) };
 }
