@@ -1,16 +1,11 @@
 /** The error of a call that a handle or a client refuses unsent because of overload. */
 import { asOverloaded, SynodError } from '../base/errors.ts';
 
-/** Release 0.9 lacks the field `overloaded`. Its nodes send these words, and its clients look for "overload". */
+/** The clients of release 0.9 do not know the field `overloaded`, and look for "overload" in the message. */
 const WORDS = 'is overloaded and would not have answered in time.';
 const ADVICE = 'Retry it later, send fewer calls, or raise the timeout.';
 
 export function refusedForOverload(what: string, ...details: string[]): SynodError {
   const message = ['The call was not sent, because', what, WORDS, ...details, ADVICE].join(' ');
   return asOverloaded(new SynodError('ERR_SYNOD_TIMEOUT', message));
-}
-
-/** Recognizes that error if it comes from a node of release 0.9. */
-export function saysOverloaded({ code, message }: SynodError): boolean {
-  return code === 'ERR_SYNOD_TIMEOUT' && message.includes(WORDS);
 }

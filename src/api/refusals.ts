@@ -12,7 +12,6 @@ import type { SchemaIssue, SynodError } from '../base/errors.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 import { readUtf8 } from './calls.ts';
 import type { Codec } from './codecs.ts';
-import { saysOverloaded } from './overload.ts';
 
 export const REFUSAL_DATA_BYTES_MAX = 4096;
 /** The byte never occurs in UTF-8. */
@@ -116,7 +115,7 @@ export function withWireDetails(error: SynodError, details: WireDetails | null):
   if (typeof machineCode === 'string' || typeof machineCode === 'number') error.machineCode = machineCode;
   if (Array.isArray(issues)) error.issues = issues;
   if (typeof entry === 'number') error.entry = entry;
-  if (overloaded === true || saysOverloaded(error)) error.overloaded = true;
+  if (overloaded === true) error.overloaded = true;
   if (typeof encodedData !== 'string') return error;
   return withEncodedData(error, new Uint8Array(Buffer.from(encodedData, 'base64')));
 }

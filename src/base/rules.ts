@@ -33,10 +33,13 @@ export const TERMS_FROM = RULES_08;
 /** Resharding takes the calendar only from the shards that have keys with a date. */
 export const DATED_CALENDAR_FROM = RULES_08;
 
-/** A command may hold the commands of several routing keys. */
+/** A command may hold the commands of several routing keys, and a handler may call other keys. */
 export const TRANSACTIONS_FROM = RULES_10;
 
-/** The level that a cluster logs unless its machine has transactions. It keeps the way back to release 0.9 open. */
+/**
+ * The level that a cluster logs unless its machine has transactions. TRANSACTIONS_FROM is thus the replicated sign of
+ * `transactions: true`. Replicas go by that sign, because the option can differ between them during a deployment.
+ */
 export const DEFAULT_RULES = RULES_08;
 /** The highest level that this release can apply. */
 export const LATEST_RULES = RULES_10;

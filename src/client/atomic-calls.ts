@@ -17,13 +17,7 @@ import { callQuery, type Sender } from '../api/calls.ts';
 import type { CommandOptions, ReadOptions } from '../api/options.ts';
 import { readRefusal } from '../api/refusals.ts';
 import { groupOfKey } from '../api/routing.ts';
-import {
-  NO_ROUTING_KEY,
-  TYPED_INDEX_DROPPED,
-  TYPED_INDEX_PENDING,
-  type TypedProtocol,
-  TypedReceiver,
-} from '../api/typed-protocol.ts';
+import { TYPED_INDEX_DROPPED, TYPED_INDEX_PENDING, type TypedProtocol, TypedReceiver } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { KEY_BYTES_MAX } from '../base/limits.ts';
 import { ATOMIC_KEY } from './command-ids.ts';
@@ -111,11 +105,6 @@ export function atomicProtocol(single: TypedProtocol): TypedProtocol {
         replies.push(single.decodeReply(bytes, at + LENGTH_BYTES, end - at - LENGTH_BYTES));
       }
       return replies;
-    },
-    decodeError(error) {
-      // Release 0.9 takes the query for one whose key is missing.
-      const isOld = error instanceof SynodError && error.entry === undefined && error.message.endsWith(NO_ROUTING_KEY);
-      return isOld ? notActive() : single.decodeError(error);
     },
   };
 }

@@ -20,8 +20,8 @@ const UNREPEATABLE_MS = 5000;
 /** After this much silence a connection is closed even if no new one gets an answer either. */
 const SILENCE_MS_MAX = 30_000;
 /**
- * A ping waits behind earlier requests. A node reports their arrival, but not if it is older than 0.9 or behind a proxy
- * that buffers. Their upload is therefore also given time for this rate, which is 256 kbit/s.
+ * A ping waits behind earlier requests. A node reports their arrival, but not from behind a proxy that buffers. Their
+ * upload is therefore also given time for this rate, which is 256 kbit/s.
  */
 export const SLOW_BYTES_PER_MS = 32;
 /** A gateway may have forgotten a connection that was idle for this long. */

@@ -61,7 +61,7 @@ export class MachineDeployment {
   readonly machine: MachineDescription;
   /** The state machine's settings for the workers. They are read again whenever a worker starts. */
   readonly setup: MachineSetup & { agreement: Agreement };
-  /** The level of rules that this machine needs. It is logged once every member asks for it. */
+  /** TRANSACTIONS_FROM if the machine has transactions. It is logged once every member asks for it, which enables them. */
   readonly wantedRules: number;
   /** True for a node without data that enters a running cluster. */
   readonly isNewcomer: boolean;

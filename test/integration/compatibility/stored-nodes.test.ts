@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openNode } from '../../../src/index.ts';
+import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
 import { until } from '../../support/until.ts';
@@ -15,6 +16,7 @@ import { until } from '../../support/until.ts';
 const KEYS = Array.from({ length: 40 }, (_, n) => n);
 
 const test = suite('stored nodes');
+const more = effort(test.skip, test);
 
 test('nodes of release 0.3 keep their data and agree on their history, also after new snapshots', async () => {
   const root = mkdtempSync(join(tmpdir(), 'synod-stored-nodes-'));
@@ -45,5 +47,28 @@ test('nodes of release 0.3 keep their data and agree on their history, also afte
     rmSync(root, { recursive: true, force: true });
   }
 });
+
+more(
+  'they can change their shard count at their first start, while their logs still have the oldest rules',
+  async () => {
+    const root = mkdtempSync(join(tmpdir(), 'synod-stored-nodes-'));
+    unpackFixture('three-nodes-b7a1e9ed.br', root);
+    const members = (await freePorts(3)).map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
+    const options = { members, shards: 2, reshard: true, timeoutMs: 60_000 };
+    const nodes = await Promise.all(
+      members.map(({ id }) => openNode({ ...options, id, directory: join(root, `${id}`) })),
+    );
+    try {
+      for (const node of nodes) {
+        assert.is(node.status().shards.length, 2);
+        await kv(node).put('later', `${node.id}`);
+        await Promise.all(KEYS.map(async (n) => assert.is((await kv(node).get(`key-${n}`))?.value, `value ${n}`)));
+      }
+    } finally {
+      await Promise.all(nodes.map((node) => node.close()));
+      rmSync(root, { recursive: true, force: true });
+    }
+  },
+);
 
 test.run();

@@ -30,7 +30,7 @@ import { changeFrom, type DurableConfig, wishFor } from './node-layout.ts';
 import { Preparation, UNPREPARED } from './preparation.ts';
 import { NodeResharding } from './reshard-node.ts';
 import { type Failure, Retries } from './retries.ts';
-import { obstacleIn, releaseObstacle } from './source-node.ts';
+import { obstacleIn } from './source-node.ts';
 import { judgeWishes, type WishVerdict } from './wishes.ts';
 
 /** Members whose settings agree poll quickly after each change, so that they all pause at about the same time. */
@@ -265,7 +265,7 @@ export class RollingResharding {
     const unready = status.shards.find(({ shard, leader }) => leader === 0 || coordinator.calls.failureOf(shard));
     if (coordinator.backups > 0) return 'a backup to end';
     const lag = this.#preparation?.isBehind === true ? 'its replicas to catch up' : undefined;
-    return obstacleIn(status) ?? (unready && `shard ${unready.shard} to serve`) ?? releaseObstacle(coordinator) ?? lag;
+    return obstacleIn(status) ?? (unready && `shard ${unready.shard} to serve`) ?? lag;
   }
 
   /** Throws the refusals that can be foreseen. They cost no pause, so the checks are repeated until they pass. */

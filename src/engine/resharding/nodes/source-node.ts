@@ -7,7 +7,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { keysOfShards } from '../../../api/routing.ts';
 import type { NodeStatus } from '../../../api/status.ts';
 import { SynodError } from '../../../base/errors.ts';
-import { RULES_07 } from '../../../base/rules.ts';
 import type { Slot } from '../../../base/types.ts';
 import { listOf } from '../../../coordinator/availability.ts';
 import type { NodeCoordinator } from '../../../coordinator/coordinator.ts';
@@ -29,11 +28,6 @@ export function obstacleIn({ links, isChanging, withoutVote = [], machine }: Nod
   if (machine !== undefined && (machine.isInstalled === false || machine.activeVersion < machine.version))
     return `the switch to version ${machine.version} of the machine`;
   return undefined;
-}
-
-/** A member of release 0.8 waits for these rules, and a shard that is captured would no longer log them. */
-export function releaseObstacle({ rollout }: NodeCoordinator): string | undefined {
-  return (rollout?.rules.applied ?? RULES_07) < RULES_07 ? 'every shard to switch to the rules of 0.7' : undefined;
 }
 
 export class SourceNode {
@@ -75,7 +69,7 @@ export class SourceNode {
       const failure = this.#coordinator.calls.failureOf(shard);
       if (failure !== undefined) throw failure;
     }
-    return obstacleIn(status) ?? releaseObstacle(this.#coordinator);
+    return obstacleIn(status);
   }
 
   /** Resolves with true once this node has applied every command that was acknowledged before the call. */

@@ -161,8 +161,8 @@ export function indexError(name: string, status: number): SynodError {
       'ERR_SYNOD_STATE_FULL',
       `The index ${show(name)} does not fit in the node's memory. Delete data, or raise memoryBytesMax.`,
     );
-  return absentIndex(name, 'Check its name and its `of`, and deploy an index before its callers.');
+  return new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `The node has no index ${show(name)}. Check its name and its \`of\`, and deploy an index before its callers.`,
+  );
 }
-
-export const absentIndex = (name: string, remedy: string): SynodError =>
-  new SynodError('ERR_SYNOD_CONFIG', `The node has no index ${show(name)}. ${remedy}`);

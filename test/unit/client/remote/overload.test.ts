@@ -5,7 +5,6 @@ import { isUrgent } from '../../../../src/api/calls.ts';
 import { asOverloaded, SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
-import { overloadedUnsent } from '../../../../src/client/remote/request-window.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { type Call, plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 import { VirtualSignals } from '../../../support/virtual-signals.ts';
@@ -397,8 +396,6 @@ test('a call that waits during an outage is not said to be refused because of ov
 test("a node's refusal for overload ends the call, whereas its other timeouts lead to the next node", async () => {
   for (const [error, expected] of [
     [asOverloaded(new SynodError('ERR_SYNOD_TIMEOUT', 'Any words.')), REFUSED],
-    // Release 0.9 sends only the words.
-    [new SynodError('ERR_SYNOD_TIMEOUT', overloadedUnsent(0).message), REFUSED],
     [new SynodError('ERR_SYNOD_TIMEOUT', 'No replica took it.'), 'ok'],
   ] as const) {
     await using service = new VirtualService();

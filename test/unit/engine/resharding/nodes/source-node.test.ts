@@ -1,9 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../../src/api/status.ts';
-import { RULES_06, RULES_07 } from '../../../../../src/base/rules.ts';
-import type { NodeCoordinator } from '../../../../../src/coordinator/coordinator.ts';
-import { obstacleIn, SourceNode } from '../../../../../src/engine/resharding/nodes/source-node.ts';
+import { obstacleIn } from '../../../../../src/engine/resharding/nodes/source-node.ts';
 
 const test = suite('engine/resharding/nodes/source-node');
 const machine = { isInstalled: true, version: 2, activeVersion: 2 };
@@ -17,15 +15,6 @@ test('R2: a node captures nothing while a link is down, it cannot vote, or membe
   assert.is(obstacle({ isChanging: true }), 'the change of members to end');
   for (const change of [{ activeVersion: 1 }, { isInstalled: false }])
     assert.is(obstacle({ machine: { ...machine, ...change } }), 'the switch to version 2 of the machine');
-});
-
-test('a node captures nothing until its shards have reached the rules of 0.7', () => {
-  const obstacleAt = (applied: number): string | undefined => {
-    const coordinator = { peers: { status: () => ({ ...READY, shards: [] }) }, rollout: { rules: { applied } } };
-    return new SourceNode(coordinator as unknown as NodeCoordinator).obstacle();
-  };
-  assert.is(obstacleAt(RULES_06), 'every shard to switch to the rules of 0.7');
-  assert.is(obstacleAt(RULES_07), undefined);
 });
 
 test.run();
