@@ -3,15 +3,13 @@
  * what its leader had applied when the round began. It has caught up once a round takes at most READY_LAG_MS, and gives up
  * if the rounds stop getting shorter. Both results are final, so that later overload does not take readiness away.
  */
-import { READY_LAG_MS } from '../../base/queueing.ts';
+import { CATCH_UP_SPEED_MIN, READY_LAG_MS } from '../../base/queueing.ts';
 import type { Slot } from '../../base/types.ts';
 
 /** Progress is judged over at least this time. */
 const JUDGED_MS = 10_000;
 /** A round is an improvement if it takes at most this share of the best one. */
 const SHORTER = 0.95;
-/** No leader waits for a replica that applies less log time than this per time. */
-const SPEED_MIN = 0.35;
 
 export interface CatchUpSample {
   nowMs: number;
@@ -95,6 +93,6 @@ export class FirstCatchUp {
     if (elapsedMs < JUDGED_MS) return false;
     this.#period = sample;
     if (sample.applied === before.applied) return !sample.isBusy;
-    return hasFallenBack(before, sample) && sample.logTimeMs - before.logTimeMs < SPEED_MIN * elapsedMs;
+    return hasFallenBack(before, sample) && sample.logTimeMs - before.logTimeMs < CATCH_UP_SPEED_MIN * elapsedMs;
   }
 }

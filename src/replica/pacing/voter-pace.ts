@@ -10,12 +10,8 @@
  * stays small, and a large one shrinks without stopping the leader.
  * @hot
  */
-import { APPLY_LAG_MS_MAX, VOTER_PATIENCE_MS } from '../../base/queueing.ts';
+import { APPLY_LAG_MS_MAX, AWAITED_SPEED_MIN, PATIENCE_PER_WORK, VOTER_PATIENCE_MS } from '../../base/queueing.ts';
 
-/** A voter that was left behind is awaited again at this speed. It is below a half to allow for errors of measurement. */
-const SPEED_MIN = 0.47;
-/** The waiting time that a voter earns per completed work. It breaks even at a speed of 0.43. */
-const PATIENCE_PER_WORK = 1.3;
 /** A saturated leader's share is the least within these bounds that leaves it LEADER_RATE of its capacity. */
 const SHARE_MIN = 0.6;
 const SHARE_MAX = 0.85;
@@ -117,7 +113,7 @@ export class VoterPace {
     if (this.completedMs === 0 || this.#measuredMs < this.#measureMs) return;
     this.#speed = this.#measuredWorkMs / this.#measuredMs;
     this.#measuredMs = this.#measuredWorkMs = 0;
-    this.isAwaited ||= this.#speed >= SPEED_MIN;
+    this.isAwaited ||= this.#speed >= AWAITED_SPEED_MIN;
     this.#isSlow = !this.isAwaited;
   }
 
