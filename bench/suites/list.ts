@@ -37,7 +37,8 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     steps: async (...args) => (await import('./distance/distance.bench.ts')).distanceSteps(...args),
   },
   overload: {
-    about: 'goodput against offered load on three nodes, from half to ten times their capacity',
+    about:
+      'goodput against offered load on three nodes, from half to ten times their capacity; pacing for a slower host',
     cases: async (settings) => (await import('./overload/overload.bench.ts')).overloadCases(settings),
   },
   transfers: {

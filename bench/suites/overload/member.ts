@@ -2,6 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeOptions } from '../../../src/index.ts';
 import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
+import { serveTasks } from '../../loads/instance-process.ts';
 import type { Build } from '../calls/setup.ts';
 
 export type Call = 'command' | 'query' | 'put';
@@ -52,7 +53,7 @@ function costlyMachine({ dist, costMs }: MemberPlan): string {
 interface Handle {
   propose(key: string, command: object, options: object): Promise<unknown>;
   read(key: string, query: object, options: object): Promise<unknown>;
-  status?(): { shards: readonly { ballot: number }[]; workers: readonly unknown[] };
+  status?(): { shards: readonly { ballot: number }[]; workers: readonly unknown[]; pacedBy?: number[] };
 }
 
 async function open(plan: MemberPlan): Promise<{ handle: Handle; call(timeout: number): Promise<unknown> }> {
@@ -100,6 +101,15 @@ function rateOf(count: () => number, ms: number, finish?: () => Promise<unknown>
 const tasks = {
   workers: (): number => handle.status?.().workers.length ?? 1,
   ballots: (): string => String(handle.status?.().shards.map(({ ballot }) => ballot)),
+
+  pacedBy: (): number[] => handle.status?.().pacedBy ?? [],
+
+  /** Returns the milliseconds that a linearizable query takes. It waits until this node has applied its backlog. */
+  async timeQuery(): Promise<number> {
+    const start = performance.now();
+    await handle.read('user-0', {}, { timeout: READY_MS_MAX });
+    return performance.now() - start;
+  },
 
   /** Returns once a call has succeeded, and so the backlog of an earlier load has gone. */
   async recover(): Promise<void> {
@@ -158,11 +168,7 @@ const tasks = {
 };
 
 export type Tasks = typeof tasks;
-export type Request = [task: keyof Tasks, ...args: unknown[]];
 
 process.on('disconnect', () => process.exit());
 const { handle, call } = await open(JSON.parse(process.argv[2]) as MemberPlan);
-process.on('message', async ([task, ...args]: Request) =>
-  process.send?.([await Reflect.apply(tasks[task], undefined, args)]),
-);
-process.send?.('ready');
+serveTasks(tasks);

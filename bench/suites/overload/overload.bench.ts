@@ -5,13 +5,19 @@
  *   at<percent>Goodput    the calls that succeed, as a share of the capacity
  *   at<percent>Unknown    the share of the calls whose outcome is unknown
  *   at<percent>Offered    the multiple that was reached, which is lower if the callers ran out of CPU time
+ *
+ * The cases with a slower host measure pacing (src/replica/pacing/), with callers that wait for their answers.
+ *
+ *   capacityShare         their rate, as a share of the capacity of the faster hosts
+ *   slowQueryMs           the time of a query at the slower host when the load ends, which shows its backlog
+ *   setsPace              whether the leader then reports that it waits for that host
  */
 import { freePorts } from '../../../test/support/node-process.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
-import { startInstance } from '../../loads/instance-process.ts';
+import { startTasks } from '../../loads/instance-process.ts';
 import { type Closers, closing, distsOf } from '../calls/setup.ts';
-import type { Call, MemberPlan, Request, Tasks } from './member.ts';
+import type { Call, MemberPlan, Tasks } from './member.ts';
 
 const MEMBER = new URL('./member.js', import.meta.url);
 const NODES = 3;
@@ -39,51 +45,86 @@ const LOADS: Readonly<Record<string, Load>> = {
   'small-puts': { call: 'put', callers: [0, 1], inFlight: 2048 },
 };
 
+/** The cost of a command at node 3, as a multiple of that at the others. The leader waits for it up to about 2. */
+const SLOWNESS: Readonly<Record<string, number>> = { 'slower-host': 1.5, 'very-slow-host': 4 };
+
+type Measure = (dist: URL, context: Context, stack: Closers) => Promise<Figures>;
+
 export function overloadCases(planned: Context['settings']): BenchCase[] {
-  return Object.entries(LOADS).map(([name, load]) => ({
+  const caseOf = (name: string, times: number, measureBuild: Measure): BenchCase => ({
     suite: 'overload',
     name,
-    times: (2 + LOAD_TIMES * PERCENTS.length) * (planned.base === '' ? 1 : 2),
+    times: times * (planned.base === '' ? 1 : 2),
     async run(context) {
       const { settings } = context;
       const [own, base] = distsOf(settings);
-      const figures = await closing((stack) => measure(load, own, context, stack));
+      const figures = await closing((stack) => measureBuild(own, context, stack));
       if (settings.base === '') return figures;
-      const others = Object.entries(await closing((stack) => measure(load, base, context, stack)));
+      const others = Object.entries(await closing((stack) => measureBuild(base, context, stack)));
       for (const [field, value] of others)
-        if (/^(at\d|opsPerSecond|loadsWith)/.test(field))
+        if (!['operation', 'replicas', 'inFlight'].includes(field))
           figures[`base${field[0].toUpperCase()}${field.slice(1)}`.replace('Ops', '')] = value;
       return figures;
     },
-  }));
+  });
+  return [
+    ...Object.entries(LOADS).map(([name, load]) =>
+      caseOf(name, 2 + LOAD_TIMES * PERCENTS.length, (...args) => measure(load, ...args)),
+    ),
+    ...Object.entries(SLOWNESS).map(([name, slowness]) =>
+      caseOf(name, (1 + LOAD_TIMES) * slowness, (...args) => measureSlowerHost(slowness, ...args)),
+    ),
+  ];
 }
 
-async function measure(load: Load, dist: URL, { settings, scratch }: Context, stack: Closers): Promise<Figures> {
-  const { call, callers, inFlight } = load;
+/** Starts the nodes, and the remote client if there are more `costsMs` than nodes. */
+async function deploy(call: Call, costsMs: number[], dist: URL, { settings, scratch }: Context, stack: Closers) {
   const free = await freePorts(2 * NODES);
   const given = (['shards', 'workers', 'durability'] as const).filter((name) => settings.given.includes(name));
   const shared = {
-    ...{ dist: dist.href, call, ports: free.slice(0, NODES), clientPorts: free.slice(NODES), costMs: COST_MS },
+    ...{ dist: dist.href, call, ports: free.slice(0, NODES), clientPorts: free.slice(NODES) },
     options: { ...Object.fromEntries(given.map((name) => [name, settings[name]])), ...settings.options },
     valueBytes: settings.payload,
   };
-  const members = await Promise.all(
-    Array.from({ length: Math.max(NODES, ...callers.map((index) => index + 1)) }, (_, index) => {
-      const plan: MemberPlan = { ...shared, index, directory: scratch() };
-      return startInstance<Request, [unknown]>(MEMBER, plan, stack);
+  return Promise.all(
+    costsMs.map((costMs, index) => {
+      const plan: MemberPlan = { ...shared, index, costMs, directory: scratch() };
+      return startTasks<Tasks>(MEMBER, plan, stack);
     }),
   );
+}
+
+/** Saturates the leader, while each command costs node 3 `slowness` times as much. */
+async function measureSlowerHost(slowness: number, dist: URL, context: Context, stack: Closers): Promise<Figures> {
+  const { inFlight } = LOADS['costly-commands'];
+  const [leader, , slow] = await deploy('command', [COST_MS, COST_MS, slowness * COST_MS], dist, context, stack);
+  const ms = 1000 * context.settings.seconds;
+  await leader('recover');
+  await leader('saturate', inFlight, ms);
+  const opsPerSecond = await leader('saturate', inFlight, LOAD_TIMES * ms);
+  const [pacedBy, slowQueryMs] = await Promise.all([leader('pacedBy'), slow('timeQuery')]);
+  const capacity = ((await leader('workers')) * 1000) / COST_MS;
+  return {
+    ...{ operation: 'calls', opsPerSecond, replicas: NODES, inFlight, slowQueryMs },
+    capacityShare: opsPerSecond / capacity,
+    setsPace: pacedBy.includes(NODES),
+  };
+}
+
+async function measure(load: Load, dist: URL, context: Context, stack: Closers): Promise<Figures> {
+  const { call, callers, inFlight } = load;
+  const { settings } = context;
+  const processes = Math.max(NODES, ...callers.map((index) => index + 1));
+  const members = await deploy(call, Array(processes).fill(COST_MS), dist, context, stack);
   const ask = <Task extends keyof Tasks>(task: Task, ...args: Parameters<Tasks[Task]>) =>
-    Promise.all(
-      callers.map(async (index) => (await members[index]([task, ...args]))[0] as Awaited<ReturnType<Tasks[Task]>>),
-    );
-  const ballots = async (): Promise<unknown> => (await members[NODES - 1](['ballots']))[0];
+    Promise.all(callers.map((index) => members[index](task, ...(args as never))));
+  const ballots = (): Promise<string> => members[NODES - 1]('ballots');
   const sum = (values: number[]): number => values.reduce((total, value) => total + value, 0);
 
   const ms = 1000 * settings.seconds;
   await ask('recover');
   if (!settings.smoke) await ask('saturate', inFlight, ms);
-  const workers = (await members[0](['workers']))[0] as number;
+  const workers = await members[0]('workers');
   const capacity = load.ceiling === undefined ? sum(await ask('saturate', inFlight, ms)) : workers * load.ceiling;
   const figures: Figures = { operation: 'calls', opsPerSecond: capacity, replicas: NODES };
   let elections = 0;
