@@ -7,29 +7,37 @@ import { fileURLToPath } from 'node:url';
 import type { NodeStatus } from '../../src/index.ts';
 import { freePorts } from '../../test/support/node-process.ts';
 
-const COMMAND = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url));
+const OWN_DIST = new URL('../../', import.meta.url);
 const NODES = [0, 1, 2];
 const READY_MS_MAX = 120_000;
 const POLL_MS = 20;
 
 export class CommandNodes implements AsyncDisposable {
   readonly urls: string[];
+  /** The arguments of each node's process. */
   readonly #flags: string[][];
   readonly #environment: NodeJS.ProcessEnv;
   readonly #processes: (ChildProcess | undefined)[] = [];
 
-  private constructor(directory: string, ports: number[], flags: string[], environment: NodeJS.ProcessEnv) {
+  private constructor(directory: string, ports: number[], flags: string[], environment: NodeJS.ProcessEnv, dist: URL) {
     const members = NODES.map((index) => `${index + 1}@127.0.0.1:${ports[index]}`).join();
     this.urls = NODES.map((index) => `http://127.0.0.1:${ports[3 + index]}`);
     this.#environment = { ...process.env, ...environment };
     this.#flags = NODES.map((index) => [
+      ...[fileURLToPath(new URL('src/cli/main.js', dist)), 'node'],
       ...['--id', `${index + 1}`, '--members', members, '--directory', join(directory, `node-${index + 1}`)],
       ...['--client-listen', `${ports[3 + index]}`, '--transport', 'tcp', '--workers', '1', '--bootstrap', ...flags],
     ]);
   }
 
-  static async start(directory: string, shards: number, environment: NodeJS.ProcessEnv = {}): Promise<CommandNodes> {
-    const nodes = new CommandNodes(directory, await freePorts(6), ['--shards', `${shards}`], environment);
+  /** `dist` is the folder of the build that the nodes run. */
+  static async start(
+    directory: string,
+    shards: number,
+    environment: NodeJS.ProcessEnv = {},
+    dist = OWN_DIST,
+  ): Promise<CommandNodes> {
+    const nodes = new CommandNodes(directory, await freePorts(6), ['--shards', `${shards}`], environment, dist);
     try {
       await Promise.all(NODES.map((index) => nodes.start(index)));
     } catch (error) {
@@ -42,7 +50,7 @@ export class CommandNodes implements AsyncDisposable {
   /** Starts a node, and resolves once `/readyz` answers 200. */
   async start(index: number): Promise<void> {
     const options = { env: this.#environment, stdio: 'ignore' } as const;
-    const child = spawn(process.execPath, [COMMAND, 'node', ...this.#flags[index]], options);
+    const child = spawn(process.execPath, this.#flags[index], options);
     this.#processes[index] = child;
     for (const end = performance.now() + READY_MS_MAX; child.exitCode === null && performance.now() < end; ) {
       const answer = await fetch(`${this.urls[index]}/readyz`).catch(() => undefined);

@@ -1,7 +1,8 @@
 /**
  * Compares `synod/client` on three durable node processes with ioredis on one Redis server (`appendfsync always`), and
  * with etcd3 on three etcd members. All get the same number of concurrent callers, in alternating rounds. The results
- * are median rates and their ratios. Further cases measure 1,000 clients, a paused node, and plain HTTP.
+ * are median rates and their ratios. The nodes of `--base` take a turn too. Further cases measure 1,000 clients, a paused
+ * node, and plain HTTP.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,6 +16,7 @@ import type { Figures } from '../../harness/row.ts';
 import { CommandNodes } from '../../loads/command-nodes.ts';
 import { missingEtcd, startEtcd } from '../../peers/etcd.ts';
 import { missingRedis } from '../../peers/redis.ts';
+import { distsOf } from '../calls/setup.ts';
 import { measureHttpPuts } from './client-http.ts';
 
 const ROUNDS = 7;
@@ -97,39 +99,52 @@ async function startNodes(directory: string) {
   return { ...served, [Symbol.asyncDispose]: () => served.nodes.close() };
 }
 
+/** Starts the nodes of the build in `dist`. Every build is called by this build's client. */
+async function startSynod(directory: string, dist: URL): Promise<Peer> {
+  const cluster = await CommandNodes.start(directory, 1, {}, dist);
+  const client = openClient({ url: cluster.urls });
+  const store = kv(client);
+  return {
+    put: (key, value) => store.put(key, value),
+    get: (key) => store.get(key),
+    [Symbol.asyncDispose]: () => client.close().finally(() => cluster[Symbol.asyncDispose]()),
+  };
+}
+
 async function compare({ settings, scratch }: Context, callers: number, name: keyof typeof PEERS): Promise<Figures> {
   const missing = PEERS[name].missing();
   if (missing !== undefined && name === 'etcd') return { skipped: missing };
-  await using cluster = await CommandNodes.start(scratch(), 1);
+  const [ownDist, baseDist] = distsOf(settings);
+  await using own = await startSynod(scratch(), ownDist);
+  await using base = settings.base === '' ? undefined : await startSynod(scratch(), baseDist);
   await using peer = missing === undefined ? await PEERS[name].start(scratch()) : undefined;
-  await using client = openClient({ url: cluster.urls });
-  const store = kv(client);
-  const value = 'v'.repeat(settings.payload);
-  // Returns both median rates, and the median of their ratios within a round.
-  const measure = async (own: Call, other: Call | undefined): Promise<number[]> => {
+  const sides = Object.entries({ own, base, [name]: peer }).flatMap(([prefix, side]) => (side ? { prefix, side } : []));
+  // Returns each side's median rate, and the median of Synod's ratios to it within a round.
+  const measure = async (callOf: (side: Peer) => Call): Promise<{ rate: number; times: number }[]> => {
     const ms = 1000 * settings.seconds;
     const rounds = settings.smoke ? 1 : ROUNDS;
-    const rateOf = (call: Call | undefined, time: number) => (call ? callsPerSecond(call, callers, time) : 0);
-    await rateOf(own, WARM_UP_TIMES * ms);
-    await rateOf(other, ms);
-    const rates: number[][] = [];
-    for (let round = 0; round < rounds; round++) {
-      const pair = [await rateOf(own, ms / rounds), await rateOf(other, ms / rounds)];
-      rates.push([...pair, pair[0] / pair[1]]);
-    }
-    return rates[0].map((_, column) => middle(rates.map((rate) => rate[column])));
+    for (const { side } of sides) await callsPerSecond(callOf(side), callers, side === peer ? ms : WARM_UP_TIMES * ms);
+    const rates = sides.map((): number[] => []);
+    for (let round = 0; round < rounds; round++)
+      for (const [at, { side }] of sides.entries())
+        rates[at].push(await callsPerSecond(callOf(side), callers, ms / rounds));
+    return rates.map((each) => ({ rate: middle(each), times: middle(each.map((rate, at) => rates[0][at] / rate)) }));
   };
-  const puts = await measure((key) => store.put(key, value), peer && ((key) => peer.put(key, value)));
-  const gets = await measure((key) => store.get(key), peer?.get);
-  const figures = { shards: 1, inFlight: callers, transport: 'tcp', opsPerSecond: puts[0], getsPerSecond: gets[0] };
-  if (peer === undefined) return { ...figures, [`${name}Missing`]: missing };
-  return {
-    ...figures,
-    [`${name}PerSecond`]: puts[1],
-    [`${name}Times`]: puts[2],
-    [`${name}GetsPerSecond`]: gets[1],
-    [`${name}GetTimes`]: gets[2],
+  const value = 'v'.repeat(settings.payload);
+  const puts = await measure((side) => (key) => side.put(key, value));
+  const gets = await measure((side) => side.get);
+  const figures: Figures = {
+    ...{ shards: 1, inFlight: callers, transport: 'tcp', opsPerSecond: puts[0].rate, getsPerSecond: gets[0].rate },
+    ...(peer === undefined && { [`${name}Missing`]: missing }),
   };
+  for (const [at, { prefix, side }] of sides.entries()) {
+    if (side === own) continue;
+    figures[`${prefix}PerSecond`] = puts[at].rate;
+    figures[`${prefix}Times`] = puts[at].times;
+    figures[`${prefix}GetsPerSecond`] = gets[at].rate;
+    figures[`${prefix}GetTimes`] = gets[at].times;
+  }
+  return figures;
 }
 
 /** Measures put throughput with many clients. Each has its own connection to the leader and one call in flight. */
