@@ -2,15 +2,17 @@
 import { fork, type Serializable } from 'node:child_process';
 import { once } from 'node:events';
 
-/** `stack` receives the function that ends the process. */
+/** `stack` receives the function that ends the process. With a `core`, `taskset` pins all of its threads to that one. */
 export async function startInstance<Request extends Serializable, Result>(
   module: URL,
   plan: { index: number },
   stack: (() => unknown)[],
+  core?: number,
 ): Promise<(request: Request) => Promise<Result>> {
   const child = fork(module, [JSON.stringify(plan)], {
     serialization: 'advanced',
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    ...(core !== undefined && { execPath: 'taskset', execArgv: ['-c', `${core}`, process.execPath] }),
   });
   let output = '';
   child.stderr?.on('data', (chunk) => {
@@ -44,8 +46,9 @@ export async function startTasks<Tasks>(
   module: URL,
   plan: { index: number },
   stack: (() => unknown)[],
+  core?: number,
 ): Promise<Ask<Tasks>> {
-  const request = await startInstance<unknown[], [never]>(module, plan, stack);
+  const request = await startInstance<unknown[], [never]>(module, plan, stack, core);
   return async (name, ...args) => (await request([name, ...args]))[0];
 }
 

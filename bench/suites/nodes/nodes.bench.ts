@@ -13,6 +13,7 @@
  *   replace     a new node replaces one that has `--state-mb` of state
  *   backup      `--state-mb` of state are backed up and restored
  *   catch-up-*, rolling-restart   what a returning member costs the others (nodes-return.ts)
+ *   return-*, limited-links       the same with pinned nodes, and the gain of spread leaders (nodes-hosts.ts)
  *   idle        the CPU time of unused shards, and the latency of the first command to an idle shard
  */
 import { Histogram } from '../../../src/base/histogram.ts';
@@ -36,6 +37,7 @@ import { lanes } from '../headline/synod-loads.ts';
 import { LoopbackEcho } from './loopback-echo.ts';
 import { changeCases } from './nodes-change.ts';
 import { failoverCase, restartCase } from './nodes-failover.ts';
+import { hostsCases } from './nodes-hosts.ts';
 import { idleCase } from './nodes-idle.ts';
 import { returnCases } from './nodes-return.ts';
 
@@ -82,6 +84,7 @@ export function nodesCases(): BenchCase[] {
     ...changeCases(),
     restartCase(),
     ...returnCases(),
+    ...hostsCases(),
     idleCase(),
   ];
 }
