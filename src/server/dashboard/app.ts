@@ -92,24 +92,25 @@ function showVerdict(now: Overview): void {
 function stateOf({ memory }: Overview): string {
   if (memory === undefined) return '';
   const limit = memory.limitBytes === 0 ? '' : ` of ${bytes(memory.limitBytes)}`;
-  return `${whole.format(memory.keys)} keys · ${bytes(memory.usedBytes)}${limit} of memory in use`;
+  return `${counted(memory.keys, 'key')} · ${bytes(memory.usedBytes)}${limit} of memory in use`;
 }
 
 /** Most machines send nothing, so the figures appear only while there are messages. */
 function messagesOf({ messages }: Overview): string {
   if (messages === undefined || messages.pending + messages.failed === 0) return '';
   const age = messages.pending === 0 ? '' : ` (oldest ${ago(messages.oldestMs)})`;
-  return ` · ${whole.format(messages.pending)} messages pending${age}, ${whole.format(messages.failed)} failed`;
+  return ` · ${counted(messages.pending, 'message')} pending${age}, ${whole.format(messages.failed)} failed`;
 }
 
 function refusalsOf({ refusedCalls }: Overview): string {
-  return refusedCalls === undefined ? '' : ` · ${whole.format(refusedCalls)} calls refused because of overload`;
+  return refusedCalls === undefined ? '' : ` · ${counted(refusedCalls, 'call')} refused because of overload`;
 }
 
 function proofOf(now: Overview): [string, string, string] {
   if (state.goneAt !== undefined) return [ago(Date.now() - now.at), 'without updates', 'the figures below are stale'];
   if (now.lost === null) {
-    return [`${now.voting} of ${now.nodes.length}`, `${now.kind}s vote`, `${now.needed} needed to serve`];
+    const vote = now.nodes.length === 1 ? `${now.kind} votes` : `${now.kind}s vote`;
+    return [`${now.voting} of ${now.nodes.length}`, vote, `${now.needed} needed to serve`];
   }
   return [whole.format(now.lost), 'commands lost', `of ${whole.format(now.acknowledged)} acknowledged`];
 }

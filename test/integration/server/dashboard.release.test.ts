@@ -118,6 +118,13 @@ if (path === undefined) {
     });
   }
 
+  test('a single node and a single shard are named in the singular', () =>
+    look(browser, { nodes: 1, shards: 1 }, SIZES[0], async (page) => {
+      const text = await page.innerText('body');
+      assert.match(text, '1 node · 1 shard ·');
+      assert.not.match(text, /\b1\s+(nodes|shards)\b/);
+    }));
+
   test('the page follows the light or dark theme of the system', () =>
     look(browser, {}, SIZES[0], async (page) => {
       for (const colorScheme of ['light', 'dark'] as const) {
