@@ -1,86 +1,280 @@
 /**
- * `npm run verify -- shop`: copies the example project out of the tarball, installs it, and runs its three commands. It
- * orders through a real browser, kills the leader, and checks the stock.
+ * `npm run verify -- shop [FOLDER]`: copies the example project out of the installed package as its README says, and runs
+ * its three commands. It uses the page in a real browser, also through a failover and an outage. FOLDER gets screenshots.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { chromium, type Page } from 'playwright-core';
+import { chromium, type Locator, type Page } from 'playwright-core';
 import type { NodeStatus } from '../../../src/index.ts';
-import { hasTool, pack, run } from './kit.ts';
+import { hasTool, install, pack, run } from './kit.ts';
 
 /** The example uses nine ports from this one on. */
 const PORT = 19_300;
+const DESKTOP = { width: 1100, height: 720 };
+const PHONE = { width: 360, height: 740 };
+
+/** Computes the lowest contrast ratio of any text in the page, as WCAG defines it. */
+const LOWEST_CONTRAST = `{
+  const channels = (color) => color.match(/[\\d.]+/g).map(Number);
+  const paperOf = (element) => {
+    const [red, green, blue, alpha = 1] = channels(getComputedStyle(element).backgroundColor);
+    const below = alpha === 1 ? [0, 0, 0] : paperOf(element.parentElement);
+    return [red, green, blue].map((value, i) => value * alpha + below[i] * (1 - alpha));
+  };
+  const light = (color) =>
+    [0.2126, 0.7152, 0.0722].reduce((sum, weight, i) => sum + weight * ((color[i] / 255 + 0.055) / 1.055) ** 2.4, 0.05);
+  Math.min(...[...document.querySelectorAll('h1, h2, p, th, td, button')].map((element) => {
+    const ratio = light(channels(getComputedStyle(element).color)) / light(paperOf(element));
+    return Math.max(ratio, 1 / ratio);
+  }));
+}`;
 
 assert.ok(hasTool('chromium', 'chromium'), 'this check needs chromium');
+const [screenshots] = process.argv.slice(2);
 const folder = mkdtempSync(join(tmpdir(), 'synod-shop-'));
-const project = join(folder, 'example');
+const project = join(folder, 'shop');
 const browser = await chromium.launch({ executablePath: run(folder, 'which', 'chromium').trim() });
+const pageErrors: Error[] = [];
 
-/** Runs a script of the project until `use` ends. `use` gets a page and the process id of each shop. */
-async function withShops(script: string, count: number, use: (pages: Page[], pids: number[]) => Promise<void>) {
-  const env = { ...process.env, PORT: `${PORT}` };
-  const child = spawn('npm', ['run', script], { cwd: project, env, stdio: ['ignore', 'pipe', 'inherit'] });
-  const exited = once(child, 'exit');
-  const pids: number[] = [];
-  try {
-    for await (const line of createInterface(child.stdout)) {
-      const [, port, pid] = /^The shop is at .*:(\d+) \(process (\d+)\)/.exec(line) ?? [];
-      if (pid !== undefined) pids[Number(port) - PORT] = Number(pid);
-      if (pids.filter(Boolean).length === count) break;
-    }
-    child.stdout.resume();
-    assert.equal(pids.length, count);
-    const pages = await Promise.all(pids.map(() => browser.newPage()));
-    for (const [i, page] of pages.entries()) await page.goto(`http://127.0.0.1:${PORT + i}`);
-    await use(pages, pids);
-  } finally {
-    for (const pid of pids.filter(Boolean)) process.kill(pid, 'SIGTERM');
-  }
-  assert.deepEqual(await exited, [0, null], 'the shops close although their pages are open');
+interface Shops {
+  /** One page for each node, in the order of their ids. */
+  pages: Page[];
+  /** Kills a node, or starts it again. */
+  toggle(id: number): void;
 }
 
-const order = (page: Page) => page.getByRole('row', { name: /^lamp/ }).getByRole('button').click();
-const expectLamps = (page: Page, stock: string) => page.getByRole('row', { name: `lamp ${stock} Order` }).waitFor();
-const put = async (page: Page, id: string, units: number) =>
-  (await page.request.put(`${page.url()}orders/${encodeURIComponent(id)}`, { data: { sku: 'lamp', units } })).status();
+/** Runs a script of the project until `use` ends, and then stops it while its pages are open. */
+async function withShops(script: string, count: number, use: (shops: Shops) => Promise<void>): Promise<void> {
+  const env = { ...process.env, PORT: `${PORT}` };
+  const child = spawn('npm', ['run', script], { cwd: project, env, stdio: ['pipe', 'pipe', 'inherit'] });
+  const exited = once(child, 'exit');
+  const context = await browser.newContext({ viewport: DESKTOP });
+  context.on('weberror', (error) => pageErrors.push(error.error()));
+  let main: number | undefined;
+  try {
+    let started = 0;
+    for await (const line of createInterface(child.stdout)) {
+      const pid = /^The shop is at .* \(process (\d+)\)/.exec(line)?.[1];
+      if (pid === undefined) continue;
+      main = Number(count === 1 ? pid : run(folder, 'ps', '-o', 'ppid=', '-p', pid));
+      if (++started === count) break;
+    }
+    child.stdout.resume();
+    assert.equal(started, count);
+    const pages = await Promise.all(Array.from({ length: count }, () => context.newPage()));
+    for (const [i, page] of pages.entries()) await page.goto(`http://127.0.0.1:${PORT + i}`);
+    await use({ pages, toggle: (id) => child.stdin.write(`${id}\n`) });
+  } finally {
+    if (main !== undefined) process.kill(main, 'SIGTERM');
+  }
+  assert.deepEqual(await exited, [0, null], 'the shops close although their pages are open');
+  await context.close();
+}
+
+const orderButton = (page: Page, sku: string) => page.getByRole('row', { name: RegExp(`^${sku}`) }).getByRole('button');
+const payButton = (page: Page, item: string) => page.getByRole('row', { name: item }).getByRole('button');
+const expectRow = (page: Page, name: string) => page.getByRole('row', { name }).waitFor();
+const expectText = (page: Page, text: string | RegExp) => page.getByRole('status').getByText(text).waitFor();
+const expectIdle = (page: Page) => page.locator('[aria-busy]').waitFor({ state: 'detached' });
+const expectFocus = async (element: Locator) =>
+  assert.equal(await element.and(element.page().locator(':focus')).count(), 1);
+
+/** Sends a request as another customer, and returns its status. */
+async function put(page: Page, id: string, data: object, suffix = ''): Promise<number> {
+  return (await page.request.put(`${page.url()}orders/${encodeURIComponent(id)}${suffix}`, { data })).status();
+}
+
+/** Pays the open orders, so that none expires during a later check. */
+async function payAll(page: Page): Promise<void> {
+  const orders = (await (await page.request.get(`${page.url()}orders`)).json()) as { key: string }[];
+  for (const { key } of orders) assert.equal(await put(page, key.slice('order:'.length), {}, '/payment'), 204);
+  await page.locator('#orders tr').first().waitFor({ state: 'detached' });
+}
+
+async function clickAround(button: Locator, meanwhile: () => Promise<void>): Promise<void> {
+  await button.hover();
+  await button.page().mouse.down();
+  await meanwhile();
+  await button.page().mouse.up();
+}
+
+async function checkLooks(page: Page, state: string): Promise<void> {
+  for (const size of [PHONE, DESKTOP])
+    for (const colorScheme of ['dark', 'light'] as const) {
+      const name = `${state}-${size.width}-${colorScheme}`;
+      await page.setViewportSize(size);
+      await page.emulateMedia({ colorScheme });
+      if (screenshots !== undefined) await page.screenshot({ path: join(screenshots, `${name}.png`) });
+      const right = await page.evaluate("document.querySelector('table').getBoundingClientRect().right");
+      assert.ok(Number(right) < size.width, `${name}: the table ends at ${right}`);
+      assert.equal(await page.evaluate('document.documentElement.scrollWidth > innerWidth'), false, name);
+      const contrast = Number(await page.evaluate(LOWEST_CONTRAST));
+      assert.ok(contrast >= 4.5, `${name}: the contrast is ${contrast}`);
+    }
+}
+
+async function checkRequests(page: Page): Promise<void> {
+  const lamps = (id: string, units: number) => put(page, id, { sku: 'lamp', units });
+  assert.deepEqual([await lamps('a', 2), await lamps('a', 2), await lamps('a', 3)], [204, 204, 409]);
+  assert.deepEqual([await lamps('b', 19), await lamps('c', -1), await lamps('{order:a}', 1)], [409, 400, 400]);
+  assert.deepEqual(
+    [await put(page, 'd', { sku: '{page}', units: 1 }), await put(page, 'd', {}, '/payment')],
+    [409, 409],
+  );
+  await expectRow(page, 'lamp 18 2 0');
+  await payAll(page);
+}
+
+async function checkChangingRows(page: Page): Promise<void> {
+  await clickAround(orderButton(page, 'chair'), async () => {
+    await put(page, 'first', { sku: 'chair', units: 2 });
+    await expectRow(page, 'chair 18 2 0');
+  });
+  await expectRow(page, 'chair 17 3 0');
+  await put(page, 'last', { sku: 'chair', units: 3 });
+  await expectRow(page, '3 × chair');
+  // The pressed row moves up, and the next one takes its place under the pointer.
+  await clickAround(payButton(page, '1 × chair'), async () => {
+    await put(page, 'first', {}, '/payment');
+    await expectRow(page, 'chair 14 4 2');
+  });
+  await expectRow(page, 'chair 14 3 3');
+  await expectFocus(page.getByRole('heading', { name: 'Open orders' }));
+
+  await orderButton(page, 'chair').focus();
+  for (const stock of ['13 4 3', '12 5 3']) {
+    await page.keyboard.press('Enter');
+    await expectRow(page, `chair ${stock}`);
+    await expectIdle(page);
+  }
+  await payButton(page, '3 × chair').focus();
+  await put(page, 'rest', { sku: 'chair', units: 12 });
+  await expectRow(page, 'chair 0 17 3 Sold out');
+  await expectFocus(payButton(page, '3 × chair'));
+  assert.ok(await orderButton(page, 'chair').isDisabled());
+  await checkLooks(page, 'sold-out');
+  await payAll(page);
+}
+
+async function checkRepetitions(page: Page): Promise<void> {
+  const urls: string[] = [];
+  // The first request takes effect, but its answer is lost. The visitor clicks again meanwhile.
+  await page.route('**/orders/*', async (route) => {
+    if (urls.push(route.request().url()) > 1) return route.continue();
+    await route.fetch();
+    await orderButton(page, 'desk').click();
+    await route.abort();
+  });
+  await orderButton(page, 'desk').click();
+  await expectText(page, 'Your desk is reserved.');
+  // The second half of a double click may arrive after the answer to the first.
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  await expectIdle(page);
+  assert.deepEqual(urls, [urls[0], urls[0]]);
+  await page.unrouteAll();
+  await payButton(page, '1 × desk').click();
+  await expectRow(page, 'desk 19 0 1');
+}
+
+async function checkTabs(page: Page): Promise<void> {
+  const tabs: Page[] = [];
+  for (let i = 0; i < 10; i++) {
+    tabs.push(await page.context().newPage());
+    await tabs[i].goto(page.url());
+    await expectRow(tabs[i], 'desk 19 0 1');
+  }
+  await orderButton(tabs[9], 'desk').click();
+  for (const tab of tabs) {
+    assert.equal(await tab.evaluate('document.visibilityState'), 'visible');
+    await expectRow(tab, 'desk 18 1 1');
+  }
+  await page.close();
+  await payButton(tabs[0], '1 × desk').click();
+  await expectRow(tabs[9], 'desk 18 0 2');
+  for (const tab of tabs.slice(1)) await tab.close();
+
+  const [tab] = tabs;
+  await tab.addInitScript('delete window.SharedWorker');
+  await tab.reload();
+  await expectRow(tab, 'desk 18 0 2');
+  // The shop's own refusal quotes the caller's text.
+  const postData = { sku: '<img src=x>', units: 1 };
+  await tab.route('**/orders/*', (route) => route.continue({ postData }));
+  await orderButton(tab, 'desk').click();
+  await expectText(tab, 'The shop has no article "<img src=x>".');
+}
+
+/** Waits until the pages name a leader other than `former`, and returns its id. */
+async function agreedLeader(pages: Page[], ids: number[], former = 0): Promise<number> {
+  for (const id of ids)
+    await expectText(pages[id - 1], RegExp(`^Node ${id} serves this page.\\sNode [^${former}] leads`));
+  const { shards } = (await (await fetch(`http://127.0.0.1:${PORT + 2 + ids[0]}/status`)).json()) as NodeStatus;
+  for (const id of ids) await expectText(pages[id - 1], `Node ${shards[0].leader} leads.`);
+  return shards[0].leader;
+}
+
+async function checkFailover({ pages, toggle }: Shops): Promise<void> {
+  await orderButton(pages[0], 'lamp').click();
+  for (const page of pages) await expectRow(page, 'lamp 19 1 0');
+  const first = await agreedLeader(pages, [1, 2, 3]);
+  await checkLooks(pages[0], 'three-nodes');
+
+  toggle(first);
+  await expectText(pages[first - 1], 'This node does not answer.');
+  const survivors = [1, 2, 3].filter((id) => id !== first);
+  await payButton(pages[survivors[0] - 1], '1 × lamp').click();
+  await expectRow(pages[survivors[1] - 1], 'lamp 19 0 1');
+  const second = await agreedLeader(pages, survivors, first);
+  const page = pages[second - 1];
+  await checkLooks(pages[first - 1], 'killed');
+  await checkLooks(page, 'failed-over');
+
+  // The leader remains alone, so it has to notice that it has lost its majority.
+  toggle(survivors[0] + survivors[1] - second);
+  await expectText(page, 'waiting for a majority');
+  const refused = page.waitForResponse((response) => response.status() === 503);
+  await orderButton(page, 'lamp').click();
+  await refused;
+  await expectText(page, 'Waiting for the cluster');
+  await checkLooks(page, 'no-majority');
+  const visitor = await browser.newPage();
+  await visitor.goto(page.url());
+  await expectText(visitor, 'waiting for a majority');
+  await visitor.reload();
+  await expectText(visitor, `Node ${second} serves this page. It is waiting for a majority`);
+  await checkLooks(visitor, 'reloaded');
+
+  toggle(first);
+  await expectText(page, 'Your lamp is reserved.');
+  await payButton(page, '1 × lamp').click();
+  for (const each of [page, visitor, pages[first - 1]]) await expectRow(each, 'lamp 18 0 2');
+  await visitor.close();
+}
 
 try {
   const tarball = pack(folder);
-  run(folder, 'tar', '-xzf', tarball, '--strip-components=3', 'package/src/docs/example');
-  run(project, 'npm', 'install', '--ignore-scripts', '--no-audit', '--no-fund', tarball);
+  install(join(folder, 'app'), tarball);
+  run(folder, 'cp', '-r', 'app/node_modules/synod/src/docs/example', project);
+  run(project, 'mv', 'gitignore', '.gitignore');
+  assert.equal(readFileSync(join(project, '.gitignore'), 'utf8'), 'node_modules/\ndist/\ndata/\n');
+  run(project, 'npm', 'install', '--engine-strict', '--ignore-scripts', '--no-audit', '--no-fund', tarball);
   assert.match(run(project, 'npm', 'test'), /pass 3\b/);
 
-  await withShops('start', 1, async ([page]) => {
-    await order(page);
-    await page.getByRole('button', { name: 'Pay' }).click();
-    await expectLamps(page, '19 0 1');
-    assert.deepEqual([await put(page, 'a', 2), await put(page, 'a', 2)], [204, 204]);
-    assert.deepEqual(
-      [await put(page, 'b', 18), await put(page, 'c', -1), await put(page, '{order:a}', 1)],
-      [409, 400, 400],
-    );
-    await expectLamps(page, '17 2 1');
+  await withShops('start', 1, async ({ pages: [page] }) => {
+    await expectText(page, 'Node 1 serves this page. Node 1 leads.');
+    for (const check of [checkRequests, checkChangingRows, checkRepetitions, checkTabs]) await check(page);
   });
-
-  await withShops('nodes', 3, async (pages, pids) => {
-    await order(pages[0]);
-    for (const page of pages) await expectLamps(page, '19 1 0');
-    const { shards } = (await (await fetch(`http://127.0.0.1:${PORT + 3}/status`)).json()) as NodeStatus;
-    process.kill(pids.splice(shards[0].leader - 1, 1)[0], 'SIGKILL');
-    pages.splice(shards[0].leader - 1, 1);
-    await pages[0].getByRole('button', { name: 'Pay' }).click();
-    await expectLamps(pages[1], '19 0 1');
-    await order(pages[1]);
-    for (const page of pages) await expectLamps(page, '18 1 1');
+  await withShops('nodes', 3, checkFailover);
+  await withShops('nodes', 3, async ({ pages }) => {
+    for (const page of pages) await expectRow(page, 'lamp 18 0 2');
   });
-  await withShops('nodes', 3, async (pages) => {
-    for (const page of pages) await expectLamps(page, '18 1 1');
-  });
+  assert.deepEqual(pageErrors, []);
   console.log('The example shop works.');
 } finally {
   await browser.close();

@@ -1,14 +1,13 @@
-/** Starts three nodes on this host. Their shops use the ports from PORT on, followed by their dashboards and their links. */
-import { spawn } from 'node:child_process';
+/** Runs three nodes on this host. Their shops use the ports from PORT on, followed by their dashboards and their links. */
+import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { createInterface } from 'node:readline';
 
 const IDS = [1, 2, 3];
-const server = fileURLToPath(new URL('server.js', import.meta.url));
+const running = new Map<number, ChildProcess>();
 const portOf = (id: number, offset: number): number => Number(process.env.PORT ?? 3000) + offset + id - 1;
-const isNew = IDS.every((id) => !existsSync(`data/node-${id}`));
 
-for (const id of IDS) {
+function start(id: number, isNewCluster = false): void {
   const env = {
     ...process.env,
     PORT: `${portOf(id, 0)}`,
@@ -16,13 +15,30 @@ for (const id of IDS) {
     SYNOD_DIRECTORY: `data/node-${id}`,
     SYNOD_MEMBERS: IDS.map((member) => `${member}@127.0.0.1:${portOf(member, 6)}`).join(),
     SYNOD_MONITOR_LISTEN: `127.0.0.1:${portOf(id, 3)}`,
-    SYNOD_BOOTSTRAP: `${isNew}`,
+    SYNOD_BOOTSTRAP: `${isNewCluster}`,
   };
-  const node = spawn(process.execPath, [server], { env, stdio: 'inherit' });
-  console.log(`Node ${id} is process ${node.pid}, and its dashboard is at http://${env.SYNOD_MONITOR_LISTEN}.`);
+  const node = spawn(process.execPath, ['dist/server.js'], { env, stdio: ['ignore', 'inherit', 'inherit'] });
+  running.set(id, node);
+  console.log(`Node ${id} starts, with its dashboard at http://${env.SYNOD_MONITOR_LISTEN}.`);
   node.on('exit', (code) => {
+    running.delete(id);
     console.log(`Node ${id} has stopped.`);
     if (code) process.exitCode = code;
   });
-  process.on('SIGINT', () => node.kill()).on('SIGTERM', () => node.kill());
 }
+
+const isNewCluster = IDS.every((id) => !existsSync(`data/node-${id}`));
+for (const id of IDS) start(id, isNewCluster);
+
+console.log('Type 1, 2 or 3 and press Enter to kill that node, or to start it again.');
+createInterface(process.stdin).on('line', (line) => {
+  const id = Number(line);
+  if (running.has(id)) running.get(id)?.kill('SIGKILL');
+  else if (IDS.includes(id)) start(id);
+});
+
+function stop(): void {
+  process.stdin.destroy();
+  for (const node of running.values()) node.kill();
+}
+process.on('SIGINT', stop).on('SIGTERM', stop);
