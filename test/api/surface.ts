@@ -1,12 +1,11 @@
 /** Lists what the package offers besides its types, one fact per line. Wording is left out, because it may change. */
 import { DESCRIPTIONS, nameOf } from '../../src/api/prometheus.ts';
 import { ERROR_CODES } from '../../src/base/errors.ts';
-import { dispatch } from '../../src/cli/args/dispatch.ts';
 import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
-import { COMMANDS } from '../../src/cli/command-list.ts';
 import { SETTINGS } from '../../src/config/settings.ts';
 import { OPENAPI } from '../../src/server/http/openapi.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
+import { type Help, listHelp } from './help.ts';
 
 interface Operation {
   parameters?: { name: string; in: string; required?: boolean; schema?: { default?: unknown } }[];
@@ -14,8 +13,7 @@ interface Operation {
 }
 
 export async function listSurface(): Promise<string[]> {
-  const commands: string[] = [];
-  for (const name of Object.keys(COMMANDS)) commands.push(...(await listCommand([name])));
+  const commands = (await listHelp()).flatMap(listCommand);
   return [
     SETTINGS.map(({ name, scope, default: preset }) => `setting ${name} (${scope})${withDefault(preset)}`),
     Object.entries(ERROR_CODES).map(([code, { retryable }]) => `error ${code} (${retryable ? 'retryable' : 'final'})`),
@@ -28,33 +26,11 @@ export async function listSurface(): Promise<string[]> {
 
 const withDefault = (value: unknown): string => (value === undefined ? '' : ` = ${value}`);
 
-/** Reads the subcommands and flags from the help, which is printed from the tables that the parser uses. */
-async function listCommand(words: readonly string[]): Promise<string[]> {
-  const command = `synod ${words.join(' ')}`;
-  const help = await helpOf(words);
+function listCommand({ command, text }: Help): string[] {
   const lines = [`command ${command}`];
-  for (const [, flag, rest] of help.matchAll(/^ {2}(--[a-z][a-z\d-]*)(.*)/gm))
+  for (const [, flag, rest] of text.matchAll(/^ {2}(--[a-z][a-z\d-]*)(.*)/gm))
     lines.push(`command ${command} ${flag}${withDefault(/[(,;] ?default:? (.*)\)$/.exec(rest)?.[1])}`);
-  if (help.includes(`"${command} <command> --help"`)) {
-    for (const [, inner] of help.matchAll(new RegExp(`^ {2}${command} ([a-z-]+) {2}`, 'gm')))
-      lines.push(...(await listCommand([...words, inner])));
-  }
-  if (lines.length === 1) throw new Error(`The help of ${command} shows neither flags nor subcommands.`);
   return lines;
-}
-
-async function helpOf(words: readonly string[]): Promise<string> {
-  const { log } = console;
-  let help = '';
-  console.log = (text: string): void => {
-    help += `${text}\n`;
-  };
-  try {
-    await dispatch('synod', COMMANDS, [...words, '--help']);
-  } finally {
-    console.log = log;
-  }
-  return help;
 }
 
 function listRoutes(): string[] {

@@ -10,7 +10,14 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { contractViolations } from './contracts.ts';
 import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
-import { ambiguousRuleViolations, linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
+import {
+  ambiguousRuleViolations,
+  citationViolations,
+  linkViolations,
+  packageLinkViolations,
+  pathViolations,
+  ruleNumberViolations,
+} from './references.ts';
 import * as rules from './rules.ts';
 import { listFiles, loadTree, parse, type SourceFile } from './source-file.ts';
 
@@ -32,6 +39,7 @@ const documented = [
   ...texts.filter(({ path }) => /\.(?:ts|md|cc|h)$/.test(path)),
   parse('README.md', readFileSync(join(ROOT, 'README.md'), 'utf8')),
 ];
+const changelog = parse('CHANGELOG.md', readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'));
 
 const test = suite('architecture');
 
@@ -79,8 +87,28 @@ test('every cited rule number is defined', () => none(ruleNumberViolations(docum
 test('no rule number is defined in two files', () =>
   none(ambiguousRuleViolations(documented.filter(({ path }) => !path.startsWith('test/')))));
 test('every cited source path exists', () => none(pathViolations(documented, paths)));
-test('every Markdown link leads to a file and a heading', () =>
-  none(linkViolations(ROOT, [...documented, parse('CHANGELOG.md', readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'))])));
+test('every Markdown link leads to a file and a heading', () => none(linkViolations(ROOT, [...documented, changelog])));
+test('every page and heading that a message cites is in the manual', () => none(citationViolations(sources, texts)));
+
+/** The pages that still link to files of the repository. */
+const LINKS_OUT: readonly string[] = [
+  'src/docs/README.md',
+  'src/docs/deployment.md',
+  'src/docs/machine-speed.md',
+  'src/docs/operating.md',
+  'src/docs/raw-machines.md',
+  'src/docs/shards.md',
+  'src/docs/sizing.md',
+  'src/docs/zones.md',
+  'README.md',
+  'CHANGELOG.md',
+];
+
+test('no link leaves the installed package', () => {
+  const { files } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  const pages = [...documented, changelog].filter(({ path }) => !LINKS_OUT.includes(path));
+  none(packageLinkViolations(pages, files));
+});
 
 test('every file opens with its header', () => {
   holds(

@@ -46,6 +46,9 @@ export function pathViolations(files: readonly SourceFile[], tree: readonly stri
   return findInProse(files, PATH, exists, 'does not exist');
 }
 
+/** The target of a relative link or image. */
+const LINK = /(?<=\]\()(?!\w+:)[^)\s]+(?=\))/g;
+
 export function linkViolations(root: string, files: readonly SourceFile[]): string[] {
   const pages = files.filter(({ path }) => path.endsWith('.md'));
   const anchors = new Set(pages.flatMap(listAnchors));
@@ -54,7 +57,37 @@ export function linkViolations(root: string, files: readonly SourceFile[]): stri
     const path = file === '' ? page.path : posix.join(posix.dirname(page.path), file);
     return anchor === undefined ? existsSync(join(root, path)) : anchors.has(`${path}#${anchor}`);
   };
-  return findInProse(pages, /(?<=\]\()(?!\w+:)[^)\s]+(?=\))/g, resolves, 'is a broken link');
+  return findInProse(pages, LINK, resolves, 'is a broken link');
+}
+
+/** A page of the manual, with the heading in double quotes that may precede it. */
+const CITATION = /(?:"([^"\n]+)" in )?(?:src\/docs\/)?(?<![\w.-])([a-z-]+\.md)\b/g;
+
+/** Reports each page or heading that a source file cites, as in an error message, and that the manual lacks. */
+export function citationViolations(sources: readonly SourceFile[], manual: readonly SourceFile[]): string[] {
+  return sources.flatMap(({ path, text }) => {
+    // A long message is a sum of string literals.
+    const citations = text.replace(/['`] \+\s*['`]/g, '').matchAll(CITATION);
+    return Array.from(citations)
+      .filter(([, heading, name]) => {
+        const page = manual.find((file) => file.path === `src/docs/${name}`);
+        const isCited = (line: string): boolean => /^#+ (.*)/.exec(line)?.[1].replaceAll('`', '') === heading;
+        return page === undefined || (heading !== undefined && !page.proseLines.some(isCited));
+      })
+      .map(([citation]) => `${path}: the manual has no ${citation}`);
+  });
+}
+
+/** Reports each link that leads out of the installed package, whose `files` are those of its manifest. */
+export function packageLinkViolations(pages: readonly SourceFile[], files: readonly string[]): string[] {
+  const roots = ['README.md', 'LICENSE', 'package.json', ...files];
+  const isInside = (path: string, root: string): boolean => `${path}/`.startsWith(`${root}/`);
+  const isPacked = (path: string): boolean =>
+    roots.some((root) => isInside(path, root)) && !roots.some((root) => isInside(`!${path}`, root));
+  const staysInside = (link: string, { path }: SourceFile): boolean =>
+    link.startsWith('#') || isPacked(posix.join(posix.dirname(path), link.split('#')[0]));
+  const packed = pages.filter(({ path }) => path.endsWith('.md') && isPacked(path));
+  return findInProse(packed, LINK, staysInside, 'is not in the installed package');
 }
 
 /** Returns `path#anchor` for each heading, as GitHub derives it. */

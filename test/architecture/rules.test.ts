@@ -4,7 +4,14 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { contractViolations } from './contracts.ts';
 import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
-import { ambiguousRuleViolations, linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
+import {
+  ambiguousRuleViolations,
+  citationViolations,
+  linkViolations,
+  packageLinkViolations,
+  pathViolations,
+  ruleNumberViolations,
+} from './references.ts';
 import * as rules from './rules.ts';
 import { parse } from './source-file.ts';
 
@@ -262,6 +269,27 @@ test('a link to a missing file or heading is reported', () => {
     ['[a](missing.md)', '# Title\n[a](#other)'],
     ['[a](package.json)', '## The `kv` store, explained\n[a](README.md#the-kv-store-explained)', '[a](https://a.org)'],
   );
+});
+
+test('a message that cites a missing page or heading is reported', () => {
+  const manual = [parse('src/docs/a.md', '# A\n## Run `it`\n')];
+  separates(
+    (file) => citationViolations([file], manual),
+    'src/b.ts',
+    ["'See b.md.'", '`Follow "Run" in a.md.`', `'Follow "Run that" ' +\n  'in src/docs/a.md.'`],
+    ["'See a.md.'", '`Follow "Run it" in a.md.`', `'Follow "Run it" in ' +\n  'src/docs/a.md.'`],
+  );
+});
+
+test('a link that leaves the installed package is reported', () => {
+  const rule: Rule = (file) => packageLinkViolations([file], ['src/docs', '!src/docs/data']);
+  separates(
+    rule,
+    'src/docs/a.md',
+    ['[a](../ARCHITECTURE.md#rings)', '![a](../../bench/a.svg)', '[a](data/a)', '[a](../docs-old/a.md)'],
+    ['[a](b.md#c)', '[a](#c)', '[a](example/)', '[a](../../README.md)', '[a](https://a.org)'],
+  );
+  separates(rule, 'bench/README.md', [], ['[a](main.ts)']);
 });
 
 test("code outside the core that could write the core's state is reported", () => {

@@ -210,7 +210,7 @@ function firstStart(identity: NodeIdentity, path: string): NodeFile {
   const isReplica = (name: string): boolean => /^replica-\d+$/.test(name);
   if (existsSync(join(directory, 'cluster.json')) && readdirSync(directory).some(isReplica))
     throw mismatch(
-      `${directory} holds the replicas of an in-process cluster. Open it with openCluster, or give each node one of its folders, as "From one process to several machines" in deployment.md describes.`,
+      `${directory} holds the replicas of an in-process cluster. Open it with openCluster, or give each node one of its folders, as "From one process to several hosts" in deployment.md describes.`,
     );
   // Reject a directory that has WALs or snapshots but no `node.json`. They may come from an earlier cluster with the
   // same name and members, which has the same cluster id, so no later check would notice.
