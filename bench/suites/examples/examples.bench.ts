@@ -44,8 +44,7 @@ interface Example {
   load(cluster: Handle, modules: string): Round | Promise<Round>;
 }
 
-/** Pages are named relative to the manual. */
-const FAST_WALLETS = '../../bench/fast-wallets.md';
+const FAST_WALLETS = 'fast-wallets.md';
 const WALLET = { page: 'tutorial.md', file: 'wallet.ts', options: { shards: SHARDS, workers: 1 } };
 const EXAMPLES: Readonly<Record<string, Example>> = {
   'wallet-holds': { ...WALLET, page: 'machines.md', file: 'wallet-holds.mjs', load: orders },

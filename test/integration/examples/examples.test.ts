@@ -131,10 +131,9 @@ test("the tutorial's wallet, its test, and its clients", async () => {
 });
 
 test('the fast wallets keep their rules and balances, and allocate nothing per payment', async () => {
-  const step = 'Step 3: a raw machine and lanes';
-  const machine = await manual.save('fast-wallets', manual.text(step));
-  const { sendPayments } = await import(await manual.save('send-payments', manual.text(`${step} 2`)));
-  await manual.run(`${step} 3`);
+  const machine = await manual.save('fast-wallets', manual.text('The raw wallets'));
+  const { sendPayments } = await import(await manual.save('send-payments', manual.text('Sending payments')));
+  await manual.run('Running the raw wallets');
   using files = new MachineModules();
   const open = () => openCluster({ directory: files.data, durability: 'fs', replicas: 1, shards: 1, machine });
   const query = (wallet: number) => new Uint8Array(Int32Array.of(wallet).buffer);

@@ -45,33 +45,7 @@ function machineExample(file: string): [string, string] {
   return blocks.slice(blocks.findIndex((block) => block.startsWith(`// ${file}`))) as [string, string];
 }
 
-for (const [page, file] of [['calls', 'board.mjs']])
-  test(`the programs of ${page}.md print what their comments show`, () => {
-    const [machine, ...programs] = blocksOf(`src/docs/${page}.md`).filter((block) => block.includes('import '));
-    writeFileSync(join(home, file), machine);
-    assert.is(programs.length, 2);
-    for (const program of programs)
-      assert.is(
-        run(program),
-        [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`).join(''),
-      );
-  });
-
-test('the wallets of the manual pay each other', () => {
-  const [machine, ...programs] = blocksOf('src/docs/messages.md');
-  writeFileSync(join(home, 'wallets.mjs'), machine);
-  const printed = (program: string) =>
-    [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`);
-  assert.is(programs.length, 1);
-  for (const program of programs) assert.is(run(program), printed(program).join(''));
-});
-
-test('the index of the manual counts and pages its orders', () => {
-  assert.is(run(blocksOf('src/docs/indexes.md')[0]), '1\na 30\n');
-  assert.is(run(blocksOf('src/docs/indexes.md')[1]), '1\n');
-});
-
-more('a migration is tried on a backup, and a step that throws fails only the trial', () => {
+test('a migration is tried on a backup, and a step that throws fails only the trial', () => {
   const [first, second] = compiledWallets();
   const trial = blocksOf('src/docs/changing-a-machine.md')[0].replace('wallet.ts', 'wallet.mjs');
   writeFileSync(join(home, 'wallet.mjs'), first);

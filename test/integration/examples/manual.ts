@@ -20,7 +20,7 @@ export const EXCERPT_PAGES = [
   'machines',
   'testing',
   'plain-state',
-  '../../bench/fast-wallets',
+  'fast-wallets',
   'using',
   'client',
 ];

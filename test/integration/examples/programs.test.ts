@@ -32,19 +32,11 @@ const BLOCK = /(?:<!-- run by (\S+) -->\n+)?```(js|ts)\n(.*?)```/gs;
 const PENDING = [
   'adapters',
 
-  'calls',
-
-  'changing-a-machine',
-
   'client',
 
   'deployment',
 
-  'indexes',
-
   'lanes',
-
-  'messages',
 
   'monitoring',
 
