@@ -18,7 +18,11 @@ export interface ReadOptions extends CallOptions {
   consistency?: Consistency;
 }
 
-/** The options of opening a session. Pass `key` for a new one, or `token` to resume one. */
+/**
+ * The options of opening a session. Pass `key` for a new one, or `token` to resume one.
+ *
+ * @category Advanced
+ */
 export interface SessionOptions {
   /** A key that selects the shard on which the new session is opened. Any key of that shard will do. */
   key?: string;
@@ -28,7 +32,11 @@ export interface SessionOptions {
   timeout?: number;
 }
 
-/** The options of `lane`. */
+/**
+ * The options of `lane`.
+ *
+ * @category Advanced
+ */
 export interface LaneOptions {
   /**
    * By default a lane (a shared-memory queue to one shard) carries commands. With this option it carries reads of the

@@ -111,7 +111,11 @@ function failKey(): never {
   throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected a string of 1 to ${KEY_BYTES_MAX} bytes in UTF-8.`);
 }
 
-/** The parameters that map keys to shards. They are constant while a cluster runs. */
+/**
+ * The parameters that map keys to shards. They are constant while a cluster runs.
+ *
+ * @category Advanced
+ */
 export interface Routing {
   readonly shards: number;
   /**

@@ -7,7 +7,11 @@
  * its shard.
  */
 
-/** One command or query. Its memory is valid only during the call, so copy anything that must outlive it. */
+/**
+ * One command or query. Its memory is valid only during the call, so copy anything that must outlive it.
+ *
+ * @category Advanced
+ */
 export interface Command {
   /** The payload is `bytes[offset, offset + length)`. */
   bytes: Uint8Array;
@@ -37,7 +41,11 @@ export interface Command {
   version?: number;
 }
 
-/** The buffer for a reply: write at most `capacity` bytes at `offset`, and set `length`. */
+/**
+ * The buffer for a reply: write at most `capacity` bytes at `offset`, and set `length`.
+ *
+ * @category Advanced
+ */
 export interface Reply {
   /** The memory into which the reply is written, starting at `offset`. */
   bytes: Uint8Array;
@@ -54,7 +62,11 @@ export interface Reply {
   length: number;
 }
 
-/** Commands to apply in order. Their memory is valid only during the call. */
+/**
+ * Commands to apply in order. Their memory is valid only during the call.
+ *
+ * @category Advanced
+ */
 export interface CommandBatch {
   /** The memory that holds the payloads. `offsets` and `lengths` locate them. */
   bytes: Uint8Array;
@@ -81,6 +93,8 @@ export interface CommandBatch {
 /**
  * The buffer for the replies to a batch of commands. For each command, write the reply at `offset` and then call `end`,
  * which advances `offset`.
+ *
+ * @category Advanced
  */
 export interface Replies {
   /** The memory into which the replies are written. */
@@ -105,6 +119,8 @@ export interface Replies {
 /**
  * A raw state machine, whose commands and replies are bytes. Each replica of a shard has its own instance. All methods
  * are synchronous, and `apply` must be deterministic. For most machines, `defineMachine` is simpler.
+ *
+ * @category Advanced
  */
 export interface StateMachine {
   /**
@@ -184,7 +200,11 @@ export interface StateMachine {
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
 }
 
-/** What `createMachine` receives. */
+/**
+ * What `createMachine` receives.
+ *
+ * @category Advanced
+ */
 export interface MachineOptions {
   /** The number of the shard that this instance serves, from 0. */
   groupId: number;
@@ -196,7 +216,11 @@ export interface MachineOptions {
   openNative?(name: string): StateMachine | string;
 }
 
-/** What the module in the `machine` setting exports. */
+/**
+ * What the module in the `machine` setting exports.
+ *
+ * @category Advanced
+ */
 export interface MachineModule {
   /** Creates an empty machine. A worker thread calls this for each replica of a shard that it starts. */
   createMachine(options: MachineOptions): StateMachine;

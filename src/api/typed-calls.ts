@@ -1,7 +1,11 @@
 /** The TypeScript types of the calls to a `defineMachine` machine, for embedded and remote callers alike. */
 import type { CommandOptions, ProposeOptions, ReadOptions } from './options.ts';
 
-/** Stands for the replies of a machine that has one handler per `type`. It exists only for the compiler. */
+/**
+ * Stands for the replies of a machine that has one handler per `type`. It exists only for the compiler.
+ *
+ * @category Advanced
+ */
 // biome-ignore lint/suspicious/noExplicitAny: reason: an annotation that leaves it out fits any table of handlers
 export interface RepliesByType<Replies, Messages = any> {
   /** Maps each `type` of command to the type of its reply. */
@@ -45,7 +49,11 @@ type UniformCall<Message, Reply, Options, Otherwise> = {
   call(key: string, message: Message, options?: Options): Promise<Reply> | Otherwise;
 }['call'];
 
-/** The calls of a handle whose machine was made by `defineMachine`. They take and return values, not bytes. */
+/**
+ * The calls of a handle whose machine was made by `defineMachine`. They take and return values, not bytes.
+ *
+ * @category Advanced
+ */
 export interface MachineCalls<Command, Query, Reply, Answer = Reply> {
   /** Replicates a command and resolves with its reply. With `options.id`, a repeated call is applied only once. */
   propose: Call<Command, Reply, CommandOptions>;
@@ -91,7 +99,11 @@ type UniformSubscribe<Query, Answer> = {
   call(key: string, query: Query, options?: SubscribeOptions): Subscription<Answer>;
 }['call'];
 
-/** The call that only a store-backed machine supports. */
+/**
+ * The call that only a store-backed machine supports.
+ *
+ * @category Advanced
+ */
 export interface SubscribeCall<Query, Answer> {
   /**
    * Follows the answer to a query. It yields the current answer, and a new one whenever the data of `key` changes. It

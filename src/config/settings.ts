@@ -99,7 +99,12 @@ const PAYLOAD_BYTES_MIN = 64;
 const MEMORY_BYTES_MIN = 1 << 20;
 const MEMORY_BYTES_MAX = 2 ** 44;
 
-/** Every setting with its default, allowed values and description, for tools that generate help or forms. */
+/**
+ * Every setting with its default, allowed values and description, for tools that generate help or forms.
+ *
+ * @deprecated Use `loadConfig` or `loadNodeConfig` to validate settings and find their values. The manual's page on
+ * settings lists them all.
+ */
 export const SETTINGS: readonly Setting[] = [
   // Settings for the node's identity, addresses and data directory.
   node('id', undefined, integer(1, NODE_ID_MAX), "this node's id, which must be in members"),

@@ -5,7 +5,7 @@ import type { Address, Member } from './addresses.ts';
  * How the write-ahead log is written.
  *
  * - `auto`: the fastest durable mode that works on the directory.
- * - `dax`: stores to persistent memory (Linux, with the addon).
+ * - `dax`: stores to persistent memory (Linux, with the addon). It is experimental, and `auto` selects it if it works.
  * - `direct`: synchronous `O_DIRECT` writes (Linux, with the addon).
  * - `buffered`: writes followed by `fdatasync` (Linux, with the addon).
  * - `fs`: synchronous writes through Node.js, on any system.
@@ -43,10 +43,14 @@ export interface CommonConfig {
   /**
    * Number of worker threads per replica. Default: `'auto'`, which follows the CPU cores, but never exceeds `shards` or
    * the number of logs in an existing directory. A user's machine gets as many as the cores can run. The `kv` machine
-   * gets one in an in-process cluster, and one per four cores in a node.
+   * gets one in an in-process cluster, and one per four cores in a node. `'per-group'` is deprecated: pass the number of
+   * shards instead.
    */
   workers: number | 'per-group';
-  /** The state machine: 'kv', 'counter', 'audit', or the path or URL of a module. Default: `'kv'`. */
+  /**
+   * The state machine: `'kv'`, or the path or URL of a module. Default: `'kv'`. The machines `'counter'` and `'audit'`
+   * are deprecated: use `'kv'` or `defineMachine`.
+   */
   machine: string;
   /** JSON data that is passed to the application's own state machine. It must be equal on all nodes. */
   machineOptions: object | undefined;
@@ -72,16 +76,28 @@ export interface CommonConfig {
   /**
    * Size in bytes of the ring buffer that carries requests from one client to a shard. Default: 1 MiB, or more if
    * `payloadBytesMax` needs it.
+   *
+   * @category Advanced
    */
   laneBytes: number;
-  /** Size in bytes of each ring buffer that carries replies from a shard's replica back to a client. Default: 4 MiB. */
+  /**
+   * Size in bytes of each ring buffer that carries replies from a shard's replica back to a client. Default: 4 MiB.
+   *
+   * @category Advanced
+   */
   completionBytes: number;
   /**
    * Size in bytes at which no more commands are added to a batch. Each batch is replicated as one log entry. Default:
    * 128 KiB.
+   *
+   * @category Advanced
    */
   batchBytes: number;
-  /** Maximum number of command batches per shard that the leader has proposed but not yet committed. Default: 256. */
+  /**
+   * Maximum number of command batches per shard that the leader has proposed but not yet committed. Default: 256.
+   *
+   * @category Advanced
+   */
   windowSlots: number;
   /** Length of a tick in milliseconds. All protocol timers count in ticks. Default: 10. */
   tickMs: number;
@@ -138,6 +154,8 @@ export interface CommonConfig {
   /**
    * Makes V8 optimize a function after about an eleventh of the usual warm-up, which speeds up the first thousand
    * commands. It affects the whole process, and has no effect on Node.js 22 or later. Default: false.
+   *
+   * @deprecated Use Node.js 22 or later, which needs no such setting.
    */
   compileEarly: boolean;
   /**
@@ -248,11 +266,15 @@ export interface NodeConfig extends CommonConfig {
     connectionsMax: number;
   }>;
   /**
-   * How nodes exchange messages. Default: `'auto'`, which prefers shared memory, then RDMA, then TCP. RDMA is not
-   * encrypted, so a cluster with TLS uses it only with `'rdma'`.
+   * How nodes exchange messages. Default: `'auto'`, which prefers shared memory, then RDMA, then TCP. RDMA is
+   * experimental and not encrypted, so a cluster with TLS uses it only with `'rdma'`.
    */
   transport: TransportChoice;
-  /** The libfabric provider for the `rdma` transport. Default: `'auto'`. */
+  /**
+   * The libfabric provider for the `rdma` transport. Default: `'auto'`.
+   *
+   * @experimental
+   */
   rdmaProvider: RdmaProvider;
 }
 
@@ -270,7 +292,10 @@ type WithMachineUrl<T> = Omit<WithSizes<T>, 'machine' | 'workers' | 'leaseMs' | 
   leaseMs: number | 'auto';
   /** The state machine: the path or URL of its module. The default is `'kv'`, the built-in store. */
   machine: string | URL;
-  /** The number of worker threads per replica. The default, `'auto'`, depends on the cores and the machine. */
+  /**
+   * The number of worker threads per replica. The default, `'auto'`, depends on the cores and the machine.
+   * `'per-group'` is deprecated: pass the number of shards instead.
+   */
   workers: number | 'per-group' | 'auto';
 };
 

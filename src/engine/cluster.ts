@@ -53,12 +53,20 @@ export class Cluster extends Engine {
     this.coordinator.snapshot(shard);
   }
 
-  /** Kills a worker thread, to test how a program handles a crash. The worker is restarted automatically. */
+  /**
+   * Kills a worker thread, to test how a program handles a crash. The worker is restarted automatically.
+   *
+   * @category Advanced
+   */
   terminateWorker(replica: number, worker: number): void {
     this.coordinator.terminate(replica, worker);
   }
 
-  /** Cuts or restores the link between two replicas, to test how a program handles a partition. */
+  /**
+   * Cuts or restores the link between two replicas, to test how a program handles a partition.
+   *
+   * @category Advanced
+   */
   setLink(replica: number, other: number, isUp: boolean): void {
     this.coordinator.setLink(replica, other, isUp);
   }
@@ -68,7 +76,11 @@ export class Cluster extends Engine {
     return this.coordinator.parts.memory.innerLinks.cutFrom(replica);
   }
 
-  /** Queries one replica's state machine directly, whatever it has applied so far. Use it to compare replicas. */
+  /**
+   * Queries one replica's state machine directly, whatever it has applied so far. Use it to compare replicas.
+   *
+   * @category Advanced
+   */
   inspect(shard: number, replica: number, query: Uint8Array): Promise<Inspection> {
     if (this.isClosing) return Promise.reject(closed());
     if (!this.#exists(shard, replica)) return Promise.reject(noSuch(shard, replica));

@@ -141,6 +141,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /**
    * Like `propose`, but does not wait if the lane cannot take the command now. It takes no `id`.
    *
+   * @category Advanced
    * @returns A promise of the reply, or undefined if the lane is full, its session is still opening or the node is
    * being resharded. In that case the command has not been sent.
    */
@@ -261,7 +262,11 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     );
   }
 
-  /** Watches keys for changes. It is a shorthand for `kv(cluster).watch(…)`, and reports values as strings. */
+  /**
+   * Watches keys for changes, and reports their values as strings.
+   *
+   * @deprecated Use `kv(handle).watch(…)`.
+   */
   get watch(): Store['watch'] {
     return watchOf(this);
   }
@@ -270,6 +275,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * Opens a lane, a low-level shared-memory channel to the shard of `key` that needs no promise per command. Close it
    * when you are done.
    *
+   * @category Advanced
    * @param options `reads` opens a lane of queries with that consistency instead of a lane of commands.
    * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has the maximum number of lanes.
    * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle is closed.
@@ -287,6 +293,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /**
    * Opens or resumes a session, whose commands are applied exactly once and in order across restarts of this process.
    *
+   * @category Advanced
    * @param options `key` selects the shard of a new session, and `token` resumes an earlier one. `timeout` is in
    * milliseconds (default: the `timeoutMs` setting).
    * @throws {SynodError} `ERR_SYNOD_SESSION_EXPIRED`: the session of `token` has expired or was closed.

@@ -26,7 +26,11 @@ import {
 import { Handle } from './handle.ts';
 import { type Opened, typedHandle } from './typed-handle.ts';
 
-/** The handle that `openPort` opens in a worker thread. Its calls go directly to the engine's workers. */
+/**
+ * The handle that `openPort` opens in a worker thread. Its calls go directly to the engine's workers.
+ *
+ * @category Advanced
+ */
 export class ThreadHandle extends Handle {
   /** The name, path or URL of the state machine. */
   readonly machine: string;
@@ -128,6 +132,7 @@ const used = new WeakSet<MessagePort>();
  * Opens a handle in this thread on a cluster or node that another thread opened. It has the same calls, and its own
  * lanes. Close it when you are done, because it keeps the thread alive. Closing the cluster or node closes it too.
  *
+ * @category Advanced
  * @param port The result of `port()` of the cluster or node, transferred to this thread. A port can be opened once.
  * @throws {SynodError} `ERR_SYNOD_CONFIG`: `port` is not a `MessagePort`, or has already been opened.
  * @throws {SynodError} `ERR_SYNOD_CLOSED`: the cluster or node has closed.

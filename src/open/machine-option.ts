@@ -13,7 +13,11 @@ import { callersOf, type Origin, originOf, urlOfScript } from '../machine/enviro
 import { type CodeFiles, changedFiles, codeChanged, readCode } from '../machine/environment/pinned-code.ts';
 import { exportsOf, type GivenMachine, overridingMachine } from '../machine/hosting/load.ts';
 
-/** `Options` whose `machine` may also be the imported machine `M`. */
+/**
+ * `Options` whose `machine` may also be the imported machine `M`.
+ *
+ * @category Advanced
+ */
 export type WithMachine<Options, M> = Omit<Options, 'machine'> & {
   /**
    * The state machine: a result of `defineMachine`, or the path or URL of its module. Except in a test cluster, the

@@ -1,25 +1,18 @@
 /** The public API is the one in the checked-in reports, and the reports notice each kind of change. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Declarations } from './declarations.ts';
-import { generateReports } from './reports.ts';
+import { firstDifference, generateReports, storedReports } from './reports.ts';
 
 const test = suite('api');
 
 test('the checked-in reports match the build', async () => {
-  for (const [path, text] of await generateReports()) {
-    const stored = readFileSync(path, 'utf8').replaceAll('\r\n', '\n');
-    if (text === stored) continue;
-    const [before, after] = [stored.split('\n'), text.split('\n')];
-    const at = after.findIndex((line, index) => line !== before[index]);
-    assert.unreachable(
-      `The public API differs from ${path}:${at + 1}.\n  - ${before[at]}\n  + ${after[at]}\n` +
-        'If that is intended, run `npm run api`, and check that the diff breaks no earlier program.',
-    );
-  }
+  const difference = firstDifference(storedReports(), await generateReports());
+  const advice = 'If that is intended, run `npm run api`, and check that the diff breaks no earlier program.';
+  assert.not(difference, `The public API differs from ${difference}\n${advice}`);
 });
 
 function report(files: Record<string, string>) {
@@ -33,13 +26,30 @@ function report(files: Record<string, string>) {
   }
 }
 
-test('exports are followed through lists, aliases and wildcards, and a class exported as a type is no value', () => {
+test('exports are followed through lists and aliases, and a class exported as a type is no value', () => {
   const { exports } = report({
-    index: "export { A, type B, f as g } from './a.ts';\nexport type * from './b.ts';\n",
+    index: "export { A, type B, f as g } from './a.ts';\nexport type { C } from './b.ts';\n",
     a: 'export declare class A {\n}\nexport declare class B {\n}\nexport declare function f(): void;\n',
     b: 'export declare class C {\n}\n',
   });
-  assert.equal(exports, ['main: value A', 'main: type B', 'main: type C', 'main: value g = f']);
+  assert.equal(
+    exports,
+    ['value A', 'type B', 'type C', 'value g = f'].map((entry) => `main: ${entry} (stable)`),
+  );
+});
+
+test('each export has exactly one known tier, and none comes from a wildcard', () => {
+  const tagged = (tags: string) => report({ index: `/**\n * Text.\n * ${tags}\n */\nexport type A = 1;\n` }).exports;
+  assert.equal(['@example', '@category Advanced', '@deprecated Use B.', '@experimental'].flatMap(tagged), [
+    'main: type A (stable)',
+    'main: type A (advanced)',
+    'main: type A (deprecated)',
+    'main: type A (experimental)',
+  ]);
+  for (const tags of ['@category Expert', '@deprecated\n * @experimental'])
+    assert.throws(() => tagged(tags), /is not a tier/);
+  for (const form of ['export *', 'export type *'])
+    assert.throws(() => report({ index: `${form} from './a.ts';\n` }), /List the exports by name/);
 });
 
 test('the report has overloads, tiers and unexported types in use, but no comments or unused types', () => {

@@ -17,30 +17,36 @@ export interface DeclarationFile {
   imports: Map<string, Link>;
   /** A link without `from` is to a local name. */
   exports: Map<string, Link>;
-  /** The targets of `export *`. */
-  wildcards: Link[];
 }
 
-const TIER = /@(?:deprecated|experimental)\b/g;
+const TIER = /@(?:deprecated|experimental|category \w+)\b/g;
+const TIER_TAGS = { '@category Advanced': 'advanced', '@deprecated': 'deprecated', '@experimental': 'experimental' };
 const DECLARATION =
   /^(export )?(?:declare )?(?:abstract )?(?:class|const|function|interface|let|namespace|type) ([\w$]+)/;
 const LIST = /^(import|export) (type )?\{(.*)\}(?: from ['"](.*)['"])?;$/s;
-const WILDCARD = /^export (type )?\* from ['"](.*)['"];$/;
 const LEADING_TIER = /^\/\*\*.*\*\/\n/;
 
+/** Returns the tier that the comment at the start of a declaration or member gives it. Without one, it is stable. */
+export function tierOf(text: string): string {
+  const [, tags] = /^\/\*\* (.*?) \*\//.exec(text) ?? [];
+  if (tags === undefined) return 'stable';
+  if (Object.hasOwn(TIER_TAGS, tags)) return TIER_TAGS[tags as keyof typeof TIER_TAGS];
+  throw new Error(`"${tags}" is not a tier. Use at most one of ${Object.keys(TIER_TAGS).join(', ')}.`);
+}
+
 export function parseDeclarationFile(source: string): DeclarationFile {
-  const file: DeclarationFile = { declarations: new Map(), imports: new Map(), exports: new Map(), wildcards: [] };
+  const file: DeclarationFile = { declarations: new Map(), imports: new Map(), exports: new Map() };
   for (const statement of withoutComments(source).split(/(?<!\*\/)\n(?=[^\s})\]>])/)) {
     const [tier = ''] = LEADING_TIER.exec(statement) ?? [];
     const code = statement.slice(tier.length);
-    const [declaration, list, wildcard] = [DECLARATION, LIST, WILDCARD].map((form) => form.exec(code));
+    const [declaration, list] = [DECLARATION, LIST].map((form) => form.exec(code));
     if (declaration !== null) {
       const [, isExported, name] = declaration;
       const text = tier + code.replace(/^(?:export )?(?:declare )?/, '');
       file.declarations.set(name, [...(file.declarations.get(name) ?? []), text]);
       if (isExported) file.exports.set(name, { from: undefined, name, isTypeOnly: false });
     } else if (list !== null) addLinks(list, list[1] === 'import' ? file.imports : file.exports);
-    else if (wildcard !== null) file.wildcards.push({ from: wildcard[2], name: '*', isTypeOnly: !!wildcard[1] });
+    else if (/^export (?:type )?\*/.test(code)) throw new Error(`List the exports by name, instead of: ${code}`);
     else if (code !== '') throw new Error(`The API report cannot read this statement: ${code}`);
   }
   return file;

@@ -1,11 +1,11 @@
 /**
- * Lists the exports of each entry point, and every declaration that they refer to, directly or not. Neither list names
- * a source file, so moving code does not change them.
+ * Lists the exports of each entry point with their tiers, and every declaration that they refer to, directly or not.
+ * Neither list names a source file, so moving code does not change them.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import jsTokens from 'js-tokens';
-import { type DeclarationFile, type Link, parseDeclarationFile } from './declaration-file.ts';
+import { type DeclarationFile, type Link, parseDeclarationFile, tierOf } from './declaration-file.ts';
 
 /** Where a name is declared. */
 interface Origin {
@@ -25,13 +25,13 @@ export class Declarations {
   /** `entries` maps each import specifier, such as `synod/client`, to its `.d.ts` file. */
   constructor(entries: Readonly<Record<string, string>>) {
     for (const [specifier, path] of Object.entries(entries)) {
-      for (const name of [...new Set(this.#exportedNames(path))].sort()) {
+      for (const name of [...this.#file(path).exports.keys()].sort()) {
         const origin = this.#exported(path, name);
         if (origin === undefined) throw new Error(`${specifier} exports ${name}, which has no declaration.`);
         const texts = this.#file(origin.path).declarations.get(origin.name) ?? [];
         const isValue = !origin.isTypeOnly && texts.some((text) => !/^(?:\/\*.*\n)?(?:type|interface) /.test(text));
         const alias = origin.name === name ? '' : ` = ${origin.name}`;
-        this.#exports.push(`${specifier}: ${isValue ? 'value' : 'type'} ${name}${alias}`);
+        this.#exports.push(`${specifier}: ${isValue ? 'value' : 'type'} ${name}${alias} (${tierOf(texts[0])})`);
         this.#reach(origin);
       }
     }
@@ -76,21 +76,14 @@ export class Declarations {
   }
 
   #exported(path: string, name: string): Origin | undefined {
-    const { exports, wildcards } = this.#file(path);
-    const link = exports.get(name);
-    if (link !== undefined) return this.#linked(path, link);
-    return wildcards.map((wildcard) => this.#linked(path, { ...wildcard, name })).find(Boolean);
+    const link = this.#file(path).exports.get(name);
+    return link && this.#linked(path, link);
   }
 
   #linked(path: string, { from, name, isTypeOnly }: Link): Origin | undefined {
     if (from !== undefined && !from.startsWith('.')) return undefined;
     const origin = from === undefined ? this.#local(path, name) : this.#exported(pathOf(path, from), name);
     return origin && { ...origin, isTypeOnly: isTypeOnly || origin.isTypeOnly };
-  }
-
-  #exportedNames(path: string): string[] {
-    const { exports, wildcards } = this.#file(path);
-    return [...exports.keys(), ...wildcards.flatMap(({ from = '' }) => this.#exportedNames(pathOf(path, from)))];
   }
 
   #file(path: string): DeclarationFile {

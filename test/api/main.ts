@@ -1,7 +1,9 @@
 /** `npm run api`: rewrites the reports of the public API, and the generated parts of the manual's reference. */
 import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { generateReference } from './reference.ts';
-import { generateReports } from './reports.ts';
+import { generateReports, ROOT, reportPath } from './reports.ts';
 
-for (const [path, text] of [...(await generateReports()), ...(await generateReference())]) writeFileSync(path, text);
+for (const [name, text] of Object.entries(await generateReports())) writeFileSync(join(ROOT, reportPath(name)), text);
+for (const [path, text] of await generateReference()) writeFileSync(path, text);
 console.log('Updated the reports and the reference. Review them with `git diff test/api src/docs`.');

@@ -64,7 +64,11 @@ interface SessionRun {
   lastApplied: number;
 }
 
-/** A numbered sequence of raw kv commands, from `client.session()`. Another process can resume it. */
+/**
+ * A numbered sequence of raw kv commands, from `client.session()`. Another process can resume it.
+ *
+ * @deprecated Pass an `id` to the writes of `kv(client)`, which makes them safe to repeat.
+ */
 export class ClientSession {
   /**
    * The token with which the session can be resumed. Store it durably before the first command, and treat it as a

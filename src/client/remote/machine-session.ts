@@ -14,7 +14,11 @@ export type Post = (
   options?: ProposeOptions,
 ) => Promise<Uint8Array>;
 
-/** A session from `client.machineSession()`. You number its commands, and each number is applied once. */
+/**
+ * A session from `client.machineSession()`. You number its commands, and each number is applied once.
+ *
+ * @category Advanced
+ */
 export interface MachineSession<Command = Uint8Array, Reply = Uint8Array> {
   /** The token with which any process can resume the session. */
   readonly token: string;

@@ -30,7 +30,11 @@ export interface StoreOptions extends ProposeOptions {
   idsKeptMs?: number;
 }
 
-/** The ways to call `kv`. The `codec` option determines the types of the store's values. */
+/**
+ * The ways to call `kv`. The `codec` option determines the types of the store's values.
+ *
+ * @category Advanced
+ */
 export interface OpenStore {
   /** Opens a store whose keys and values are strings. */
   (host: Host, options?: StoreOptions): Store;

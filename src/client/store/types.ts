@@ -468,7 +468,11 @@ export interface Lock extends Held {
   readonly token: number;
 }
 
-/** Narrows a store's map of key and value types to the keys that can match the prefix `Where`. */
+/**
+ * Narrows a store's map of key and value types to the keys that can match the prefix `Where`.
+ *
+ * @category Advanced
+ */
 export type Under<Types, Where> = Where extends string
   ? {
       [Key in keyof Types & string as Key extends `${Where}${string}`
@@ -482,6 +486,8 @@ export type Under<Types, Where> = Where extends string
 /**
  * Derives a store's key and value types from its codecs by prefix. For example, with `{ 'cart/': Codec<Cart> }`, every
  * key that starts with 'cart/' has a value of type `Cart`.
+ *
+ * @category Advanced
  */
 export type TypesOf<Codecs> = {
   [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<infer Value, never>
@@ -492,6 +498,8 @@ export type TypesOf<Codecs> = {
 /**
  * Derives a store's key types and the value types that writes accept from its codecs by prefix. `TypesOf` does the same
  * for the values that reads return.
+ *
+ * @category Advanced
  */
 export type InputsOf<Codecs> = {
   [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<unknown, infer Input>
@@ -503,14 +511,26 @@ export type InputsOf<Codecs> = {
 type Countable<Value> = Value extends number | string | Uint8Array ? unknown : never;
 
 declare const byteKeys: unique symbol;
-/** Marks a store that was opened with `keys: 'bytes'`, whose keys are `Uint8Array` values. */
+/**
+ * Marks a store that was opened with `keys: 'bytes'`, whose keys are `Uint8Array` values.
+ *
+ * @category Advanced
+ */
 export interface ByteKeys<Value> {
   /** Carries the type of the values. It exists only for the compiler. */
   readonly [byteKeys]: Value;
 }
-/** The type of a store's keys. */
+/**
+ * The type of a store's keys.
+ *
+ * @category Advanced
+ */
 export type KeyOf<Types> = Types extends ByteKeys<unknown> ? Uint8Array : keyof Types & string;
-/** The type of the value that a store holds under `Key`. */
+/**
+ * The type of the value that a store holds under `Key`.
+ *
+ * @category Advanced
+ */
 export type ValueOf<Types, Key> =
   Types extends ByteKeys<infer Value>
     ? Value
@@ -519,7 +539,11 @@ export type ValueOf<Types, Key> =
       : Key extends keyof Types
         ? Types[Key]
         : never;
-/** The type of a store's entries. With a codec for each prefix, it is a union. */
+/**
+ * The type of a store's entries. With a codec for each prefix, it is a union.
+ *
+ * @category Advanced
+ */
 export type EntryOf<Types> =
   Types extends ByteKeys<infer Value>
     ? KeyedEntry<Uint8Array, Value>

@@ -56,7 +56,11 @@ import {
 import { RingConsumer } from '../../rings/ring.ts';
 import { processMs } from '../../rings/stage-times.ts';
 
-/** Receives one reply, `bytes[offset, offset + length)`. The bytes are valid only during the call. */
+/**
+ * Receives one reply, `bytes[offset, offset + length)`. The bytes are valid only during the call.
+ *
+ * @category Advanced
+ */
 export type OnCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number) => void;
 
 /** Wakes the worker of a replica. */

@@ -26,6 +26,8 @@ export interface LaneHost {
 /**
  * A shared-memory channel to one shard, from `cluster.lane(key)`. You write commands in place with `claim`, send them
  * with `publish` and take the replies with `poll`, without a promise for each.
+ *
+ * @category Advanced
  */
 export class Lane {
   readonly #client: LaneClient;

@@ -34,6 +34,8 @@ export interface SessionHost {
 /**
  * A numbered sequence of commands to one shard, from `cluster.session()`. Another process can resume it with its
  * `token`, and learns from `lastApplied` which commands took effect.
+ *
+ * @category Advanced
  */
 export class Session {
   /** Resumes this session when passed to `session({ token })`. Store it durably before the first command. */

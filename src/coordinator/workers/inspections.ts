@@ -11,7 +11,11 @@ import { REPLY_OK } from '../../rings/layout.ts';
 import { queryFailure } from '../calls/errors.ts';
 import type { WorkerSlot } from './supervisor.ts';
 
-/** The reply of a replica's own machine, and how far that replica had applied the log. */
+/**
+ * The reply of a replica's own machine, and how far that replica had applied the log.
+ *
+ * @category Advanced
+ */
 export interface Inspection {
   /** The replica had applied all slots below this one when it answered. */
   applied: number;

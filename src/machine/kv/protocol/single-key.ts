@@ -76,8 +76,15 @@ export function keyOfKvCommand(command: Uint8Array): string | undefined {
   }
 }
 
+/**
+ * The result of `kv.decodeReply`.
+ *
+ * @category Advanced
+ */
 export interface KvReply {
+  /** The outcome of the command or query. */
   status: 'ok' | 'notFound' | 'conflict' | 'notANumber' | 'malformed';
+  /** The key's revision. After a `conflict`, it is the current one. */
   revision: number;
   /** The value, in the reply to a get. */
   value: Uint8Array | undefined;
@@ -92,17 +99,41 @@ type Bytes = Uint8Array | string;
 
 /** Builds commands of the built-in key-value machine for `propose` (`get` also for `read`), and decodes its replies. */
 export const kv = {
-  /** Sets a key. It expires after `ttlMs` of log time (at most 2^31 - 1), or never if `ttlMs` is 0. */
+  /**
+   * Sets a key. It expires after `ttlMs` of log time (at most 2^31 - 1), or never if `ttlMs` is 0.
+   *
+   * @category Advanced
+   */
   put: (key: Bytes, value: Bytes, ttlMs = 0): Uint8Array => encode(KV_PUT, key, value, ttlMs, 0),
-  /** Builds a command that reads a key. It also works as a query for `read`. */
+  /**
+   * Builds a command that reads a key. It also works as a query for `read`.
+   *
+   * @category Advanced
+   */
   get: (key: Bytes): Uint8Array => encode(KV_GET, key, '', 0, 0),
-  /** Builds a command that removes a key. Its reply has the removed revision. */
+  /**
+   * Builds a command that removes a key. Its reply has the removed revision.
+   *
+   * @category Advanced
+   */
   delete: (key: Bytes): Uint8Array => encode(KV_DELETE, key, '', 0, 0),
-  /** Sets a key if its revision is `expected`. Pass 0 to require that the key does not exist. */
+  /**
+   * Sets a key if its revision is `expected`. Pass 0 to require that the key does not exist.
+   *
+   * @category Advanced
+   */
   compareAndSwap: (key: Bytes, expected: number, value: Bytes): Uint8Array => encode(KV_SWAP, key, value, 0, expected),
-  /** Adds to the 8-byte number under a key, starting from 0. A sum beyond 2^53 gets the status 'notANumber'. */
+  /**
+   * Adds to the 8-byte number under a key, starting from 0. A sum beyond 2^53 gets the status 'notANumber'.
+   *
+   * @category Advanced
+   */
   increment: (key: Bytes, delta = 1): Uint8Array => encode(KV_INCREMENT, key, '', 0, delta),
-  /** Decodes the reply to one of these commands as `{ status, revision, value, number }`. */
+  /**
+   * Decodes the reply to one of these commands as `{ status, revision, value, number }`.
+   *
+   * @category Advanced
+   */
   decodeReply,
 };
 

@@ -1,0 +1,122 @@
+/**
+ * Finds the differences between two sets of reports that can break a program. Members are found by following the types
+ * from each export, so an unexported type may be renamed or split. The types of members are not compared.
+ */
+import type { Reports } from './reports.ts';
+import { type Declaration, type Member, parseDeclarations, type Shape } from './shapes.ts';
+
+/** Users write the fields of these types as options, and never construct a complete one. */
+const COMPLETED_BY_SYNOD = ['CommonConfig', 'Config', 'NodeConfig', 'ClientEndpointConfig'];
+
+type Declarations = ReadonlyMap<string, Declaration[]>;
+
+/** Returns one line for each difference. */
+export function findBreaks(released: Reports, current: Reports): string[] {
+  const comparison = new Comparison(parseDeclarations(released.declarations), parseDeclarations(current.declarations));
+  const exported = parseExports(current.exports);
+  const breaks: string[] = [];
+  for (const [entry, { isValue, declared }] of parseExports(released.exports)) {
+    const now = exported.get(entry);
+    if (now === undefined) breaks.push(`${entry} is gone`);
+    else if (isValue && !now.isValue) breaks.push(`${entry} is only a type`);
+    else comparison.compareDeclarations(declared, now.declared);
+  }
+  return [...breaks, ...comparison.breaks, ...surfaceBreaks(released.surface, current.surface)];
+}
+
+/** The reports of release 0.10 have no tiers. */
+export function parseExports(report: string): Map<string, { isValue: boolean; declared: string; tier?: string }> {
+  const lines = report.matchAll(/^(\S+): (value|type) (\S+)(?: = (\S+))?(?: \((\w+)\))?$/gm);
+  return new Map(
+    [...lines].map(([, from, kind, name, declared = name, tier]) => [
+      `${from}: ${name}`,
+      { isValue: kind === 'value', declared, tier },
+    ]),
+  );
+}
+
+function surfaceBreaks(released: string, current: string): string[] {
+  const [before, after] = [released, current].map((report) => new Set(report.split('\n')));
+  const isKept = (line: string): boolean => after.has(line) || after.has(line.replace(' (required)', ''));
+  const routeOf = (line: string): string => line.split(' ', 3).join(' ');
+  const routes = new Set([...before].map(routeOf));
+  const isNewDemand = (line: string): boolean =>
+    line.includes(' (required)') && !before.has(line) && routes.has(routeOf(line));
+  return [
+    ...[...before].filter((line) => !isKept(line)).map((line) => `${line} is gone or has changed`),
+    ...[...after].filter(isNewDemand).map((line) => `${line} is new`),
+  ];
+}
+
+class Comparison {
+  readonly breaks = new Set<string>();
+  readonly #before: Declarations;
+  readonly #after: Declarations;
+  /** The later members that each earlier one was compared with. Types are recursive, so none is compared twice. */
+  readonly #compared = new Map<Shape, Set<Shape>>();
+
+  constructor(before: Declarations, after: Declarations) {
+    this.#before = before;
+    this.#after = after;
+  }
+
+  compareDeclarations(earlier: string, later: string): void {
+    this.#compare(this.#before.get(earlier) ?? [], this.#after.get(later) ?? []);
+  }
+
+  #compare(was: readonly Shape[], is: readonly Shape[]): void {
+    if (!this.#isNewPair(was, is)) return;
+    const [before, after] = [membersOf(was, this.#before), membersOf(is, this.#after)];
+    for (const [name, members] of before) {
+      const kept = after.get(name);
+      if (kept === undefined) this.breaks.add(`${members[0].owner}: ${name} is gone`);
+      // The parameters of a constructor are exported themselves, or else internal.
+      else if (name !== 'constructor') this.#compare(members, kept);
+    }
+    for (const [name, members] of after) {
+      if (hasRequired(before, name)) continue;
+      const added = members.find((member) => member.isRequired && this.#isNewDemand(member));
+      if (added !== undefined) this.breaks.add(`${added.owner}: ${name} is a new required member`);
+    }
+  }
+
+  /**
+   * True if the member was added to a type that an earlier program may have constructed, or to its new base. That
+   * includes results, such as a status or a context, because tests imitate them.
+   */
+  #isNewDemand({ owner, name }: Member): boolean {
+    const isMadeBySynod = ({ kind }: Declaration): boolean => kind === 'class' || kind === 'const';
+    if (COMPLETED_BY_SYNOD.includes(owner) || this.#after.get(owner)?.some(isMadeBySynod)) return false;
+    const earlier = this.#before.get(owner);
+    if (earlier !== undefined && !hasRequired(membersOf(earlier, this.#before), name)) return true;
+    const extendsOwner = ({ kind, references }: Declaration): boolean =>
+      kind === 'interface' && references.includes(owner);
+    return [...this.#before].some(
+      ([type, was]) => !was.some(extendsOwner) && this.#after.get(type)?.some(extendsOwner),
+    );
+  }
+
+  #isNewPair(was: readonly Shape[], is: readonly Shape[]): boolean {
+    let isNew = false;
+    for (const shape of was) {
+      const partners = this.#compared.get(shape) ?? new Set();
+      isNew ||= is.some((partner) => !partners.has(partner));
+      this.#compared.set(shape, new Set([...partners, ...is]));
+    }
+    return isNew;
+  }
+}
+
+/** Returns the members of `shapes`, and of every declaration that they refer to, by name. */
+function membersOf(shapes: readonly Shape[], declarations: Declarations): Map<string, Member[]> {
+  const members = new Map<string, Member[]>();
+  const reached = new Set(shapes);
+  for (const shape of reached) {
+    for (const member of shape.members) members.set(member.name, [...(members.get(member.name) ?? []), member]);
+    for (const name of shape.references) for (const found of declarations.get(name) ?? []) reached.add(found);
+  }
+  return members;
+}
+
+const hasRequired = (members: ReadonlyMap<string, Member[]>, name: string): boolean =>
+  members.get(name)?.some(({ isRequired }) => isRequired) === true;

@@ -1,0 +1,87 @@
+/** Reads the report of declarations as trees of members. It does not evaluate types. */
+import jsTokens from 'js-tokens';
+import { tierOf } from './declaration-file.ts';
+
+/** What the text of a declaration or member mentions, in its parameters as well as in its result. */
+export interface Shape {
+  /** The members of its object types, and its string literals, such as `'auto'`. */
+  members: Member[];
+  /** The names outside its object types, some of which refer to declarations. */
+  references: string[];
+}
+
+export interface Member extends Shape {
+  name: string;
+  /** The declaration that contains the member. */
+  owner: string;
+  isRequired: boolean;
+  tier: string;
+}
+
+export interface Declaration extends Shape {
+  /** The keyword, such as `interface`. */
+  kind: string;
+}
+
+const HEAD = /^(?:abstract )?(class|const|function|interface|let|namespace|type) ([\w$]+)/;
+/** The lookahead rejects index signatures and mapped types. */
+const MEMBER =
+  /^(?:\/\*\*.*?\*\/ )?(?:(?:static|readonly|get|set|abstract) (?=[\w$'[]))*([\w$]+|'[^']*'|\[ [\w$. ]+ \](?<! in .*)) (\? )?[:(<]/;
+
+/** Returns the declarations by name. Overloads, and declarations of different files, share one. */
+export function parseDeclarations(report: string): Map<string, Declaration[]> {
+  const declarations = new Map<string, Declaration[]>();
+  for (const text of report.split(/\n(?=[a-z/])/).filter((each) => !/^[#/]/.test(each))) {
+    const [head, kind, name] = HEAD.exec(text) ?? [];
+    if (head === undefined) throw new Error(`The report has an unknown declaration: ${text}`);
+    const tokens = [...jsTokens(text.slice(head.length))].map(({ value }) => value).filter((value) => value.trim());
+    const locals = typeParameters(tokens);
+    const { members, references } = parseShape(tokens, name, locals);
+    declarations.set(name, [...(declarations.get(name) ?? []), { kind, members, references }]);
+  }
+  return declarations;
+}
+
+/** Type parameters hide the declarations of the same name, such as `Command`. */
+function typeParameters(tokens: readonly string[]): Set<string> {
+  const names = new Set(tokens.filter((_, at) => tokens[at - 1] === 'infer'));
+  let depth = 0;
+  for (const [at, token] of tokens.entries()) {
+    if (depth === 1 && /^[<,]$/.test(tokens[at - 1])) names.add(token);
+    depth += token === '<' ? 1 : /^>+$/.test(token) ? -token.length : 0;
+    if (depth === 0) break;
+  }
+  return names;
+}
+
+function parseShape(tokens: readonly string[], owner: string, locals: ReadonlySet<string>): Shape {
+  const shape: Shape = { members: [], references: [] };
+  let [depth, start] = [0, 0];
+  for (const [at, token] of tokens.entries()) {
+    if (token === '{' && ++depth === 1) start = at + 1;
+    else if (token === '}') depth--;
+    else if (token === ';' && depth === 1) {
+      addMember(shape, tokens.slice(start, at), owner, locals);
+      start = at + 1;
+    } else if (depth > 0) continue;
+    // A literal with a space is wording.
+    else if (/^'\S+'$/.test(token))
+      shape.members.push({ name: token, owner, isRequired: false, tier: 'stable', members: [], references: [] });
+    else if (!locals.has(token) && !/^[:?]$/.test(tokens[at + 1] ?? '')) shape.references.push(token);
+  }
+  return shape;
+}
+
+/** A call signature, index signature or mapped type has no name, so its contents count as those of `shape`. */
+function addMember(shape: Shape, tokens: readonly string[], owner: string, locals: ReadonlySet<string>): void {
+  const text = tokens.join(' ');
+  const [, name, optional] = MEMBER.exec(text) ?? [];
+  if (name === undefined) {
+    const { members, references } = parseShape(tokens, owner, locals);
+    shape.members.push(...members);
+    shape.references.push(...references);
+    return;
+  }
+  const type = parseShape(tokens.slice(tokens.findIndex((token) => /^[:(<]$/.test(token))), owner, locals);
+  shape.members.push({ name: name.replaceAll(' ', ''), owner, isRequired: !optional, tier: tierOf(text), ...type });
+}
