@@ -9,6 +9,7 @@
 
 import { SynodError } from '../base/errors.ts';
 import { bytesForLogs, headroomOf, LOG_BYTES_MIN } from '../base/log-space.ts';
+import { plural } from '../base/plural.ts';
 import { reshardAdvice } from '../base/reshard-advice.ts';
 import { addressSpaceLimit } from '../platform/address-space.ts';
 import { usableCores } from '../platform/cores.ts';
@@ -164,7 +165,7 @@ function refuseGrowth(
   while (fitting > stored.logs && exceeded(fitting) !== undefined) fitting -= 1;
   return new SynodError(
     limit.code,
-    `Resharding to ${logs} workers needs ${Math.ceil(limit.needed(logs) / MIB)} MiB ${limit.place}, but only ` +
+    `Resharding to ${plural(logs, 'worker')} needs ${Math.ceil(limit.needed(logs) / MIB)} MiB ${limit.place}, but only ` +
       `${Math.floor(limit.available / MIB)} MiB are available. Set workers to ${fitting} or 'auto', or ${limit.remedy}. ` +
       'Nothing was changed.',
   );
@@ -184,7 +185,7 @@ function refuseShards(
   if (budget === 0 || shards * shardBytes <= room) return undefined;
   return new SynodError(
     'ERR_SYNOD_CONFIG',
-    `Resharding to ${shards} shards needs ${Math.ceil((others + shards * shardBytes) / MIB)} MiB of memory, but only ` +
+    `Resharding to ${plural(shards, 'shard')} needs ${Math.ceil((others + shards * shardBytes) / MIB)} MiB of memory, but only ` +
       `${Math.floor(budget / MIB)} MiB are available. Set shards to at most ${Math.floor(room / shardBytes)}, or raise ` +
       'the memory budget (memoryBytesMax). Nothing was changed.',
   );

@@ -3,6 +3,7 @@
  * in use can be read, but its newest writes may look torn.
  */
 
+import { plural } from '../../base/plural.ts';
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
 import { damageText } from '../../storage/wal/recovery.ts';
 import { exampleLines } from '../args/client-flags.ts';
@@ -77,7 +78,7 @@ async function runVerify(args: readonly string[]): Promise<number> {
     const fault = findFault(log);
     if (segments.length === 0) console.log(`${directory}: no segments: the log is new, or its files were deleted`);
     else if (fault === undefined)
-      console.log(`${directory}: healthy, ${records} records in ${segments.length} segments`);
+      console.log(`${directory}: healthy, ${plural(records, 'record')} in ${plural(segments.length, 'segment')}`);
     else console.log(`${fault.text}\n${fault.advice}`);
   });
 }
@@ -140,7 +141,7 @@ function overviewOf(log: LogInspection): string[] {
       const header = hasHeader ? `incarnation ${incarnation}, generation ${generation}, cut ${cut}` : 'no header';
       return `  ${file}  ${bytes} bytes, ${header}${isForgotten ? ', records before it are missing' : ''}`;
     }),
-    `  ${log.records} records (${counted.join(', ') || 'none'}), ${log.bytes} bytes, end at ${log.endPosition}${log.tornTail ? ', followed by a torn or stale tail' : ''}`,
+    `  ${plural(log.records, 'record')} (${counted.join(', ') || 'none'}), ${log.bytes} bytes, end at ${log.endPosition}${log.tornTail ? ', followed by a torn or stale tail' : ''}`,
     ...log.groups.map((group) => {
       const { promisedBallot, commitWatermark, truncationPoint, firstSlot, lastSlot, isRejoining } = group;
       const slots = firstSlot < 0 ? 'no values' : `values of slots ${firstSlot} to ${lastSlot}`;

@@ -3,10 +3,12 @@
  *
  *   GET /status ─▶ apply one change to its members ─▶ POST /members ─▶ poll /status until the change is complete
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { describeLearners, isPendingChange, pendingChangeError } from '../../api/pending-change.ts';
 import type { MemberStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { plural } from '../../base/plural.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { checkMembers, formatMember, type Member } from '../../config/index.ts';
 import { evenWarning, FIRST_EPOCH } from '../../paxos/member-set.ts';
@@ -241,10 +243,10 @@ function printMembers({ epoch, isChanging, members }: NodeStatus, isJson: boolea
   }
 }
 
-function describe({ votes, isLearning, shardsArrived, slotsBehind }: MemberStatus): string {
+function describe({ votes, isLearning, shardsArrived, slotsBehind = 0 }: MemberStatus): string {
   const role = isLearning === true ? '  learner (votes once it has caught up)' : votes ? '' : '  standby';
   if (shardsArrived === undefined) return role;
-  return `${role}  ${shardsArrived} shards switched, ${slotsBehind} slots behind`;
+  return `${role}  ${plural(shardsArrived, 'shard')} switched, ${plural(slotsBehind, 'slot')} behind`;
 }
 
 function memberOf(word = ''): Member {

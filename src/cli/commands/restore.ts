@@ -1,5 +1,7 @@
 /** `synod restore <file> <directory>` creates the data directory of a new cluster from a backup. */
+
 import { GROUPS_MAX } from '../../base/limits.ts';
+import { plural } from '../../base/plural.ts';
 import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
 import type { BackupProgress } from '../../engine/backup/take.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
@@ -77,7 +79,10 @@ export async function runRestore(args: readonly string[]): Promise<number> {
   if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
   const start = startOf(directory, restored.machine || (asked.machine ?? ''));
   if (values['json'] === true) console.log(JSON.stringify(restored));
-  else console.log(`${directory}: ${shards} shards as of ${madeAt}, ${sizeOf(bytes)}. ${start}\n${SEVERAL_NODES}`);
+  else
+    console.log(
+      `${directory}: ${plural(shards, 'shard')} as of ${madeAt}, ${sizeOf(bytes)}. ${start}\n${SEVERAL_NODES}`,
+    );
   return EXIT_OK;
 }
 

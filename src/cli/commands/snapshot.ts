@@ -5,6 +5,7 @@
 
 import { crc32c } from '../../base/crc32c.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
+import { plural } from '../../base/plural.ts';
 import { inspectSnapshots, type SnapshotInspection, verifySnapshots } from '../../storage/snapshot/inspect.ts';
 import {
   CLIENT_FLAGS,
@@ -131,7 +132,7 @@ function lineOf({ path, shard, watermark, bytes, state, ageMs, chunks, problem }
 function describeState(state: SnapshotInspection['state'], chunks: number): string {
   if (state === 'setAside') return 'set aside as damaged';
   if (state === 'unfinished') return 'not finished';
-  return chunks < 0 ? 'published' : `healthy, ${chunks} chunks`;
+  return chunks < 0 ? 'published' : `healthy, ${plural(chunks, 'chunk')}`;
 }
 
 function ageOf(ms: number): string {

@@ -4,8 +4,10 @@
  *   check space ─▶ open ─▶ load (kill a leader's worker halfway) ─▶ drain ─▶ close ─▶ reopen from disk
  *               ─▶ compare what each replica applied with what each client issued ─▶ summary
  */
+
 import { availableParallelism } from 'node:os';
 import { Histogram } from '../../base/histogram.ts';
+import { plural } from '../../base/plural.ts';
 import { HeapMeter } from '../../platform/allocation-meter.ts';
 import {
   bytesNeeded,
@@ -157,7 +159,7 @@ class DemoRun {
   async #drive(cluster: DemoCluster): Promise<LoadClient[]> {
     const { replicas, shards, durability, seconds, inFlight } = this.#options;
     this.#print(
-      `${replicas} replicas x ${shards} shards, ${cluster.workers} workers per replica, log ${cluster.device} ` +
+      `${plural(replicas, 'replica')} x ${plural(shards, 'shard')}, ${plural(cluster.workers, 'worker')} per replica, log ${cluster.device} ` +
         `(requested: ${durability})`,
     );
     if (!cluster.durable) this.#print('NOT durable: acknowledged commands are lost if the machine stops');

@@ -1,5 +1,7 @@
 /** The options of `synod demo`: one table for flags and help, and the checks that involve several options. */
+
 import { GROUPS_MAX, MEMBERS_MAX, PAYLOAD_BYTES_MAX, SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
+import { plural } from '../../base/plural.ts';
 import { exampleLines } from '../args/client-flags.ts';
 import {
   anyText,
@@ -98,15 +100,15 @@ export function parseDemoOptions(args: readonly string[]): DemoOptions {
   if (keys < shards * KEYS_PER_SHARD_MIN) {
     throw new FlagError(
       '--keys',
-      `expected ${shards * KEYS_PER_SHARD_MIN} to ${KEYS_MAX} with ${shards} shards, got '${keys}'`,
+      `expected ${shards * KEYS_PER_SHARD_MIN} to ${KEYS_MAX} with ${plural(shards, 'shard')}, got '${keys}'`,
     );
   }
   if (inFlight < shards || inFlight > shards * SESSION_INFLIGHT_MAX) {
-    const range = `${shards} to ${shards * SESSION_INFLIGHT_MAX} with ${shards} shards`;
+    const range = `${shards} to ${shards * SESSION_INFLIGHT_MAX} with ${plural(shards, 'shard')}`;
     throw new FlagError('--in-flight', `expected ${range}, got '${inFlight}'`);
   }
   if (typeof workers === 'number' && workers > shards) {
-    throw new FlagError('--workers', `expected 1 to ${shards} with ${shards} shards, got '${workers}'`);
+    throw new FlagError('--workers', `expected 1 to ${shards} with ${plural(shards, 'shard')}, got '${workers}'`);
   }
   return options;
 }

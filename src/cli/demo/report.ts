@@ -1,7 +1,9 @@
 /** The demo's output: the progress line during the load, the summary table, and the single line of `--json`. */
+
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { Histogram } from '../../base/histogram.ts';
+import { plural } from '../../base/plural.ts';
 
 export interface LatencyUs {
   p50: number;
@@ -94,7 +96,10 @@ export function liveLine({ second, opsPerSecond, p50Us, p99Us, leaders }: LiveFi
 export function summaryTable(result: DemoResult): string {
   const { latencyUs: latency, allocatedBytesPerCommand: allocated } = result;
   const rows: [string, string][] = [
-    ['cluster', `${result.replicas} replicas x ${result.shards} shards, ${result.workers} workers per replica`],
+    [
+      'cluster',
+      `${plural(result.replicas, 'replica')} x ${plural(result.shards, 'shard')}, ${plural(result.workers, 'worker')} per replica`,
+    ],
     ['log', `${result.device}${result.durable ? ', durable' : ', NOT durable: acknowledged commands can be lost'}`],
     ['native addon', result.native ? 'loaded' : 'not loaded (slower TypeScript paths)'],
     [

@@ -1,4 +1,5 @@
 /** Formats the status of a node or cluster as tables. */
+import { plural } from '../../base/plural.ts';
 
 /** The status fields that the tables show. The other fields are printed only with `--json`. */
 export interface ShownStatus {
@@ -31,7 +32,7 @@ interface ShownReplica {
 export function statusTable(status: ShownStatus): string {
   const who = status.id === undefined ? 'cluster in one process' : `node ${status.id}`;
   const parts = [
-    `${who} · ${status.shards.length} ${status.shards.length === 1 ? 'shard' : 'shards'} · durability ${status.durability ?? '?'}`,
+    `${who} · ${plural(status.shards.length, 'shard')} · durability ${status.durability ?? '?'}`,
     '',
     table(shardRows(status)),
   ];

@@ -2,6 +2,7 @@
 
 import type { MemberOverview, Overview, PastOverview } from '../../api/overview.ts';
 import { STAGE_NAMES } from '../../api/status.ts';
+import { plural } from '../../base/plural.ts';
 
 const SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
 const BARS = '▁▂▃▄▅▆▇█';
@@ -58,7 +59,7 @@ function memoryOf({ memory }: Pick<Overview, 'memory'>): string[] {
   if (memory === undefined) return [];
   const megabytes = (bytes: number): string => `${Math.round(bytes / 1e6)} MB`;
   const limit = memory.limitBytes === 0 ? '' : ` of ${megabytes(memory.limitBytes)}`;
-  return [`${'state'.padEnd(NAME_WIDTH)}${memory.keys} keys  ${megabytes(memory.usedBytes)}${limit}`];
+  return [`${'state'.padEnd(NAME_WIDTH)}${plural(memory.keys, 'key')}  ${megabytes(memory.usedBytes)}${limit}`];
 }
 
 function figuresOf(milliseconds: Readonly<Record<string, number | null>>): string {

@@ -3,9 +3,11 @@
  * timeout, each read and write has the handle's default, and so have its waits and repetitions together. That
  * time starts again whenever the key's queue moves (queue-progress.ts).
  */
+
 import { type Limits, onAbort, optionsWithin, timedOutUnsent, waitWithin } from '../../api/deadline.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { plural } from '../../base/plural.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
@@ -137,7 +139,7 @@ export class Attempts {
     const hasConflicts = this.conflicts > (waiting === '' ? 0 : 1);
     if (!hasConflicts && waiting === '') return error;
     const cause = hasConflicts
-      ? `Timed out after ${this.conflicts} conflicts with other writes to the same keys. ${advice}`
+      ? `Timed out after ${plural(this.conflicts, 'conflict')} with other writes to the same keys. ${advice}`
       : (error as SynodError).message;
     return new SynodError('ERR_SYNOD_TIMEOUT', cause + waiting, { cause: error });
   }

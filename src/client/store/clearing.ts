@@ -1,5 +1,7 @@
 /** Deletes a range of keys, with up to 1,000 keys per command. */
+
 import { SynodError } from '../../base/errors.ts';
+import { plural } from '../../base/plural.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import type { StoreContext } from './context.ts';
 import { routesOf } from './key-source.ts';
@@ -52,7 +54,7 @@ export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options
   } catch (error) {
     const cause = error as SynodError;
     if ((count === 0 && !isUncertain) || cause.code === 'ERR_SYNOD_LOST') throw cause;
-    const message = `clear stopped with ${cause.code} after it had deleted ${count} keys${isUncertain ? ' or more' : ''}. Call it again.`;
+    const message = `clear stopped with ${cause.code} after it had deleted ${plural(count, 'key')}${isUncertain ? ' or more' : ''}. Call it again.`;
     throw new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause });
   }
 }

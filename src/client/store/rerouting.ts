@@ -6,6 +6,7 @@
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
+import { plural } from '../../base/plural.ts';
 import { isPromise } from '../../base/promises.ts';
 import { type CommandCursor, commandCursor } from '../../machine/kv/protocol/cursor.ts';
 import {
@@ -56,7 +57,7 @@ export function checkReroute(payload: Uint8Array, route: string, routing: Routin
   if (canReroute(payload, route, routing)) return;
   throw new SynodError(
     'ERR_SYNOD_CROSS_SHARD',
-    `The cluster now has ${routing.shards} shards, and the keys of this call are no longer in one. Nothing was done; call again.`,
+    `The cluster now has ${plural(routing.shards, 'shard')}, and the keys of this call are no longer in one. Nothing was done; call again.`,
   );
 }
 

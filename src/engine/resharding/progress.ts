@@ -2,6 +2,7 @@
  * Logs the progress of resharding: one line when each step begins, and one line per second while the step runs. A node
  * also says what it is waiting for.
  */
+import { plural } from '../../base/plural.ts';
 import type { Logger } from '../../config/index.ts';
 
 const REPORT_MS = 1000;
@@ -77,7 +78,9 @@ export class ReshardProgress {
     const fields = { from: this.#from, to: this.#to, step, done: this.done, total: this.#total };
     this.#reportedMs = performance.now();
     const change =
-      this.#from === this.#to ? 'to change the number of workers' : `from ${this.#from} to ${this.#to} shards`;
+      this.#from === this.#to
+        ? 'to change the number of workers'
+        : `from ${this.#from} to ${plural(this.#to, 'shard')}`;
     const line = `Resharding ${change}: ${text}.`;
     this.#show(line);
     try {

@@ -27,6 +27,7 @@ import type { ReplicaStatus } from '../../api/status.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
+import { plural } from '../../base/plural.ts';
 import { proposeBytes } from '../../client/machine-call.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import { isRenewal } from '../../machine/kv/protocol/renewal.ts';
@@ -233,7 +234,7 @@ function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: 
 function checkShards({ parameters }: HttpExchange, { target }: RouteContext): void {
   const assumed = parameters.get('shards');
   if (assumed === null || assumed === `${knownRouting(target).shards}`) return;
-  const message = `The cluster now has ${knownRouting(target).shards} shards. Nothing was done; call again.`;
+  const message = `The cluster now has ${plural(knownRouting(target).shards, 'shard')}. Nothing was done; call again.`;
   throw new SynodError('ERR_SYNOD_CROSS_SHARD', message);
 }
 

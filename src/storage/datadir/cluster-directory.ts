@@ -14,6 +14,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
+import { plural } from '../../base/plural.ts';
 import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { syncDirectory } from '../../platform/sync-path.ts';
 import { type ClusterShape, checkIsReplica } from './convert-replica.ts';
@@ -283,12 +284,12 @@ function readOrMakeCluster(config: StoredConfig): ClusterFile {
   if (cluster === undefined) return makeCluster(config, join(config.directory, 'cluster.json'));
   if (cluster.shards !== config.shards) {
     throw mismatch(
-      `${config.directory} was made with ${cluster.shards} shards, not ${config.shards}: open it with shards ${cluster.shards}. To change the count, ${reshardAdvice(`shards: ${config.shards}`)}.`,
+      `${config.directory} was made with ${plural(cluster.shards, 'shard')}, not ${config.shards}: open it with shards ${cluster.shards}. To change the count, ${reshardAdvice(`shards: ${config.shards}`)}.`,
     );
   }
   if (cluster.replicas !== config.replicas) {
     throw mismatch(
-      `${config.directory} was made with ${cluster.replicas} replicas, not ${config.replicas}: open it with replicas ${cluster.replicas}.`,
+      `${config.directory} was made with ${plural(cluster.replicas, 'replica')}, not ${config.replicas}: open it with replicas ${cluster.replicas}.`,
     );
   }
   return cluster;

@@ -18,6 +18,7 @@ import { createHash, randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { SynodError } from '../../base/errors.ts';
+import { plural } from '../../base/plural.ts';
 import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { RULES_06 } from '../../base/rules.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
@@ -287,7 +288,7 @@ function checkJoined({ id, cluster, shards }: Omit<NodeIdentity, 'directory'>, j
     throw mismatch(`The cluster that node ${id} is joining is not named '${cluster}'. Set cluster to its name.`);
   if (joined.shards !== shards)
     throw mismatch(
-      `The cluster that node ${id} is joining has ${joined.shards} shards, not ${shards}. Set shards to ` +
+      `The cluster that node ${id} is joining has ${plural(joined.shards, 'shard')}, not ${shards}. Set shards to ` +
         `${joined.shards}.`,
     );
 }
@@ -333,7 +334,7 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
     );
   if (file.shards !== shards)
     throw mismatch(
-      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}. To change the count, ${reshardAdvice(`shards: ${shards}`)}.`,
+      `${directory} was made with ${plural(file.shards, 'shard')}, not ${shards}: open it with shards ${file.shards}. To change the count, ${reshardAdvice(`shards: ${shards}`)}.`,
     );
   const empty = emptyLog(directory, file);
   if (empty === undefined) return file;

@@ -12,6 +12,7 @@
 import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { plural } from '../../base/plural.ts';
 import { syncDirectory, syncFile } from '../../platform/sync-path.ts';
 import { makeDirectory, mismatch, readJson, writeDurably } from './files.ts';
 import type { NodeIdentity } from './node-metadata.ts';
@@ -42,7 +43,7 @@ export interface RestoredDirectory {
  * different ids and never form a cluster.
  */
 export function restoredClusterId(backup: number, shards?: number): number {
-  const text = `synod backup ${backup}${shards === undefined ? '' : ` in ${shards} shards`}`;
+  const text = `synod backup ${backup}${shards === undefined ? '' : ` in ${plural(shards, 'shard')}`}`;
   const digest = createHash('sha256').update(text).digest();
   return Number(digest.readBigUInt64LE() >> 11n) || 1;
 }
@@ -78,7 +79,7 @@ export function readRestored(directory: string, shards: number): RestoredDirecto
     throw mismatch(`${path} has format ${dataDir.format}, this version reads ${FORMAT}: use the version that made it.`);
   if (dataDir.shards === shards) return dataDir;
   throw mismatch(
-    `${directory} was restored with ${dataDir.shards} shards, not ${shards}: open it with shards ${dataDir.shards}, or restore the backup again with --shards ${shards}.`,
+    `${directory} was restored with ${plural(dataDir.shards, 'shard')}, not ${shards}: open it with shards ${dataDir.shards}, or restore the backup again with --shards ${shards}.`,
   );
 }
 

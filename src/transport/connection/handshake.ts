@@ -11,6 +11,7 @@
 
 import type { Reason } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
+import { plural } from '../../base/plural.ts';
 import {
   canBeHello,
   decodeHello,
@@ -341,7 +342,7 @@ function describeHello(hello: Hello, self: Self, reason: Reason): string {
         'restored from different backups or with different --shards'
       );
     case 'shards':
-      return `node ${hello.nodeId} has ${hello.shards} shards, node ${own.nodeId} has ${own.shards}`;
+      return `node ${hello.nodeId} has ${plural(hello.shards, 'shard')}, node ${own.nodeId} has ${own.shards}`;
     case 'oldBoot':
       return `node ${hello.nodeId} reports boot counter ${hello.bootCounter}`;
     case 'wrongIncarnation':

@@ -95,7 +95,7 @@ scripted(
     await operator.stop(operator.members);
     const lines = start(operator, first, REQUEST);
     start(operator, second, { shards: 1, reshard: true });
-    await logs(operator, lines, /shards: 3 and reshard: true; node 2 asks for 1 shards, node 3 does not answer/);
+    await logs(operator, lines, /shards: 3 and reshard: true; node 2 asks for 1 shard, node 3 does not answer/);
     start(operator, third, {});
     await logs(operator, lines, /node 3 runs without the request/);
     await operator.expectService(third);

@@ -8,9 +8,11 @@
  *
  * Every member holds every shard, so each builds the new shards from its own snapshots, and no data crosses the network.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AnnouncedMachine } from '../../../api/machine-identity.ts';
 import { SynodError } from '../../../base/errors.ts';
+import { plural } from '../../../base/plural.ts';
 import type { Slot } from '../../../base/types.ts';
 import { planLayout } from '../../../config/index.ts';
 import { listOf } from '../../../coordinator/availability.ts';
@@ -320,7 +322,7 @@ export class NodeResharding {
       if (about.reshard.step === 'withdrawn' || about.reshard.step === 'prepared') return 'ends an earlier attempt';
       return about.reshard.shards === shards
         ? `runs ${about.reshard.machine}, not ${machine}`
-        : `asks for ${about.reshard.shards} shards`;
+        : `asks for ${plural(about.reshard.shards, 'shard')}`;
     };
     const states = absent.map((answer) => `node ${answer.id} ${stateOf(answer)}`).join(', ');
     return `every member to ${isPaused ? 'pause' : `start with shards: ${shards} and reshard: true`}; ${states}`;
