@@ -2,9 +2,9 @@
 import jsTokens from 'js-tokens';
 import { tierOf } from './declaration-file.ts';
 
-/** What the text of a declaration or member mentions, in its parameters as well as in its result. */
+/** What the text of a declaration or member mentions. */
 export interface Shape {
-  /** The members of its object types, and its string literals, such as `'auto'`. */
+  /** The members of its object types, and its string literals, such as `'auto'`. A function's result is a member too. */
   members: Member[];
   /** The names outside its object types, some of which refer to declarations. */
   references: string[];
@@ -36,7 +36,7 @@ export function parseDeclarations(report: string): Map<string, Declaration[]> {
     if (head === undefined) throw new Error(`The report has an unknown declaration: ${text}`);
     const tokens = [...jsTokens(text.slice(head.length))].map(({ value }) => value).filter((value) => value.trim());
     const locals = typeParameters(tokens);
-    const { members, references } = parseShape(tokens, name, locals);
+    const { members, references } = (kind === 'function' ? parseFunction : parseShape)(tokens, name, locals);
     declarations.set(name, [...(declarations.get(name) ?? []), { kind, members, references }]);
   }
   return declarations;
@@ -72,6 +72,19 @@ function parseShape(tokens: readonly string[], owner: string, locals: ReadonlySe
   return shape;
 }
 
+/** Keeps the result apart from the parameters, because both may have a member of the same name. */
+function parseFunction(tokens: readonly string[], owner: string, locals: ReadonlySet<string>): Shape {
+  let depth = 0;
+  const end = tokens.findIndex((token, at) => {
+    depth += Number(/^[({]$/.test(token)) - Number(/^[)}]$/.test(token));
+    return depth === 0 && token === ')' && tokens[at + 1] === ':';
+  });
+  const shape = parseShape(tokens.slice(0, end), owner, locals);
+  const result = parseShape(tokens.slice(end), owner, locals);
+  shape.members.push({ name: 'the result', owner, isRequired: false, tier: 'stable', ...result });
+  return shape;
+}
+
 /** A call signature, index signature or mapped type has no name, so its contents count as those of `shape`. */
 function addMember(shape: Shape, tokens: readonly string[], owner: string, locals: ReadonlySet<string>): void {
   const text = tokens.join(' ');
@@ -82,6 +95,8 @@ function addMember(shape: Shape, tokens: readonly string[], owner: string, local
     shape.references.push(...references);
     return;
   }
-  const type = parseShape(tokens.slice(tokens.findIndex((token) => /^[:(<]$/.test(token))), owner, locals);
+  const rest = tokens.slice(tokens.findIndex((token) => /^[:(<]$/.test(token)));
+  const isProperty = rest[0] === ':' || text.includes(`get ${name} (`);
+  const type = (isProperty ? parseShape : parseFunction)(rest, owner, locals);
   shape.members.push({ name: name.replaceAll(' ', ''), owner, isRequired: !optional, tier: tierOf(text), ...type });
 }
