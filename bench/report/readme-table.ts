@@ -1,7 +1,8 @@
 /** Formats the table of the README from the saved runs of the default run and of the other suites in README_PARTS. */
 import type { Row } from '../harness/row.ts';
 import { PEERS } from '../suites/headline/cases.ts';
-import { cell, rounded, timesText, timeText } from './text.ts';
+import { SYSTEMS } from '../suites/replicated/cases.ts';
+import { cell, rounded, timesText } from './text.ts';
 
 interface Part {
   heading: string;
@@ -10,68 +11,52 @@ interface Part {
   cells(row: Row): string[];
 }
 
-/** Each part also has the cases in which Synod is furthest behind. */
+/** The systems with the same guarantee come first. The parts include the cases in which Synod is furthest behind. */
 export const README_PARTS: readonly Part[] = [
   {
-    heading: 'Peak throughput: three replicas in one process, 64-byte values',
-    suite: 'headline',
-    cases: ['lanes', 'put-many', 'put-4096', 'machine-4096', 'put-alone'],
+    heading: 'The same guarantee: three copies, of which two are durable before the answer',
+    suite: 'replicated',
+    cases: ['put-3', 'put-48', 'put-255', 'tpcb-3', 'tpcb-255'],
     cells: rateCells,
   },
   {
-    heading: 'A service: three node processes with callers at each, default settings',
+    heading: 'Three nodes, against one durable Redis without replicas',
     suite: 'service',
     cases: ['put-3', 'put-48', 'put-255', 'mix-48', 'wallet-48'],
     cells: rateCells,
   },
   {
-    heading: 'Transactions: three nodes, 768 callers',
-    suite: 'transfers',
-    cases: ['uniform'],
-    cells: (row) => rateCells({ ...row, title: 'a transfer with an id' }),
+    heading: 'Three replicas in one process',
+    suite: 'headline',
+    cases: ['lanes', 'put-4096', 'machine-4096', 'put-alone'],
+    cells: rateCells,
   },
   {
-    heading: 'Distance: three nodes with simulated 60 ms round trips, called at a follower',
+    heading: 'Three nodes with 60 ms round trips, called at a follower',
     suite: 'distance',
-    cases: ['put-60ms', 'get-60ms', 'update-60ms', 'transaction-60ms'],
+    cases: ['put-60ms'],
     cells: tripCells,
-  },
-  {
-    heading: 'Overload: three nodes, commands that sleep 2 ms',
-    suite: 'overload',
-    cases: ['costly-commands'],
-    cells: goodputCells,
   },
 ];
 
+const { synod: _, ...REPLICATED_PEERS } = SYSTEMS;
+const PEER_TITLES = [...Object.entries(REPLICATED_PEERS), ...PEERS.map(({ key, title }) => [key, title])];
+
 function rateCells(row: Row): string[] {
-  const peers = PEERS.filter(({ key }) => row[`${key}Times`] !== undefined);
+  const peers = PEER_TITLES.filter(([key]) => row[`${key}Times`] !== undefined);
   return [
     `${row.case.startsWith('machine-') ? "a machine's " : ''}${row['title']}`,
     `${cell(row.opsPerSecond, rounded)}/s`,
-    cell(row['p50Us'], timeText),
-    peers.map(({ key, title }) => `${cell(row[`${key}Times`], timesText)} ${title}`).join(', '),
+    peers.map(([key, title]) => `${cell(row[`${key}Times`], timesText)} ${title}`).join(', '),
   ];
 }
 
 function tripCells(row: Row): string[] {
-  const trips = (count: number): string => `${count.toFixed(2)} round trips`;
   const etcd = row['etcdFollowerTrips'];
   return [
     row.case.replace(/-\d+ms$/, ''),
-    cell(row['followerTrips'], trips),
-    cell(row['followerP50Us'], timeText),
+    cell(row['followerTrips'], (count) => `${count.toFixed(2)} round trips`),
     etcd === undefined ? '' : `etcd takes ${cell(etcd, (count) => count.toFixed(2))}`,
-  ];
-}
-
-function goodputCells(row: Row): string[] {
-  const share = Number(row['at1000Goodput']);
-  return [
-    'ten times the capacity',
-    `${rounded(share * Number(row.opsPerSecond))}/s`,
-    '',
-    `${timesText(share)} the capacity`,
   ];
 }
 
@@ -83,9 +68,9 @@ export function readmeTable(rows: readonly Row[]): string[] {
       throw new Error(`The runs lack ${suite}/${name}. Run that suite with --save, and name its file too.`);
     return found;
   };
-  const head = ['Load', 'Synod', 'median', 'compared with'];
+  const head = ['Load', 'Synod', 'compared with'];
   const body = README_PARTS.flatMap(({ heading, suite, cases, cells }) => [
-    [`**${heading}**`, '', '', ''],
+    [`**${heading}**`, '', ''],
     ...cases.map((name) => cells(find(suite, name))),
   ]);
   return [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`.replaceAll('  ', ' '));

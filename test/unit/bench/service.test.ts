@@ -7,6 +7,7 @@ import { README_PARTS, readmeTable } from '../../../bench/report/readme-table.ts
 import { serviceTable } from '../../../bench/report/service-table.ts';
 import { CALLS } from '../../../bench/suites/distance/calls.ts';
 import { HEADLINE_CASES } from '../../../bench/suites/headline/cases.ts';
+import { casesOf } from '../../../bench/suites/replicated/cases.ts';
 import { SERVICE_CASES } from '../../../bench/suites/service/cases.ts';
 import { combine } from '../../../bench/suites/service/service.ts';
 import { HISTOGRAM_BYTES, Histogram } from '../../../src/base/histogram.ts';
@@ -37,7 +38,6 @@ const rows = README_PARTS.flatMap(({ suite, cases }) =>
       setup: 'defaults',
       ...figures,
       ...trips,
-      at1000Goodput: 0.9,
     }),
   ),
 );
@@ -52,22 +52,17 @@ test('the table has every figure for Synod and for its peer', () => {
   assert.equal(lines[4], ['Redis', '4,000', '1,300', '500 µs', '900 µs', '20 µs', '0.50 ×']);
 });
 
-test("the README's table has peak rates, the service, distance and overload, and needs all its cases", () => {
-  const lines = readmeTable(rows.toReversed());
-  assert.equal(lines.slice(2, 4), [
-    '| **Peak throughput: three replicas in one process, 64-byte values** | | | |',
-    '| lanes | 2,000/s | 2 ms | 0.50 × Redis |',
-  ]);
-  assert.is(lines.at(-3), '| transaction | 1.06 round trips | 64 ms | etcd takes 2.05 |');
-  assert.is(lines.at(-1), '| ten times the capacity | 1,800/s | | 0.90 × the capacity |');
-  assert.throws(() => readmeTable(rows.slice(1)), /lack headline\/lanes/);
-  const names = [...HEADLINE_CASES, ...SERVICE_CASES]
+test("the README's table begins with the systems that give the same guarantee, and needs all its cases", () => {
+  const replicated = { ...rows[0], redisTimes: undefined, valkeyTimes: 1.2, postgresTimes: 0.9 } as Row;
+  const lines = readmeTable([...rows.slice(1).toReversed(), replicated]);
+  assert.match(lines[2], /^\| \*\*The same guarantee.*\*\* \| \| \|$/);
+  assert.is(lines[3], '| put-3 | 2,000/s | 1.20 × Valkey, 0.90 × PostgreSQL |');
+  assert.ok(lines.includes('| lanes | 2,000/s | 0.50 × Redis |'));
+  assert.is(lines.at(-1), '| put | 1.06 round trips | etcd takes 2.05 |');
+  assert.throws(() => readmeTable(rows.slice(1)), /lack replicated\/put-3/);
+  const names = [...HEADLINE_CASES, ...SERVICE_CASES, ...casesOf('put'), ...casesOf('tpcb')]
     .map(({ name }) => name)
-    .concat(
-      CALLS.map((call) => `${call}-60ms`),
-      'costly-commands',
-      'uniform',
-    );
+    .concat(CALLS.map((call) => `${call}-60ms`));
   assert.ok(rows.every((row) => names.includes(row.case)));
 });
 
