@@ -2,6 +2,7 @@
 import { type Mutation, m } from './mutation.ts';
 
 const WALK = ['exhaustive/exhaustive.test', 'exhaustive/exhaustive.release'];
+const TWO_SLOTS = ['exhaustive/exhaustive.release'];
 
 export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
   m(
@@ -82,7 +83,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'true)',
     "small scope: a vote of any ballot below the leader's watermark is learned as chosen (S5)",
     ['unit/paxos/learner.test'],
-    ['exhaustive/exhaustive.release'],
+    TWO_SLOTS,
   ),
   m(
     'paxos/proposer',
@@ -99,6 +100,30 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     'small scope: a candidate proposes below the commit watermark of a member of its quorum',
     ['unit/paxos/proposer.test'],
     WALK,
+  ),
+  m(
+    'paxos/proposer',
+    'slot < end && !this.hasProposedStop;',
+    'slot < end && !this.hasProposedStop && (slot === state.firstSlot || state.window.reportedBallot[state.window.index(slot)] > 0);',
+    'small scope: a new leader recovers no slot behind a gap (P6)',
+    ['unit/paxos/proposer.test'],
+    TWO_SLOTS,
+  ),
+  m(
+    'paxos/acceptor',
+    'if (window.recorded[i] === 0)\n                continue;',
+    'if (window.recorded[i] === 0)\n                break;',
+    'small scope: a PROMISE omits the votes behind a gap (A6)',
+    ['unit/paxos/acceptor.test', 'property/acceptor'],
+    TWO_SLOTS,
+  ),
+  m(
+    'paxos/promise-tracker',
+    'if (window.recorded[i] === 0)\n                continue;',
+    'if (window.recorded[i] === 0)\n                break;',
+    'small scope: a new leader overwrites its own votes behind a gap (I7)',
+    ['unit/paxos/promise-tracker.test', 'unit/paxos/proposer.test', 'property/proposer'],
+    TWO_SLOTS,
   ),
   m(
     'paxos/acceptor',

@@ -1,4 +1,4 @@
-/** The exhaustive search over the scenarios that take about a minute. The release check runs them. */
+/** The complete searches with a crash and with two slots, which must find the mutations that one slot alone hides. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { explore, holds } from './explore-scope.ts';
@@ -12,18 +12,11 @@ test('two proposers in one slot, and any member crashes at any point: every stat
   assert.ok(report.isComplete, `${report.states} states`);
 });
 
-test('the same with vote notices, and without crashes: every state is seen', () => {
-  const report = explore(scopeOf('duel-notices'));
+test('two proposers in two slots: every state is seen, and a new leader fills a gap in the log', () => {
+  const report = explore(scopeOf('two-slots'));
   holds(report);
-  assert.ok(report.isComplete && report.followerAhead > 0, `${report.states} states`);
+  assert.ok(report.isComplete, `${report.states} states`);
+  assert.ok(report.filledGaps > 0, 'a no-op was applied, and then the command that was recovered behind it');
 });
 
 test.run();
-
-// The test runner treats a suite that prints nothing for minutes as hung, so each search is a separate suite.
-const WITH_NOTICES = ['duel-crash', 'two-slots', 'change'].map((name) => `${name}-notices`);
-for (const name of ['two-slots', 'two-slots-crash', 'again-after-crash', 'retry', ...WITH_NOTICES]) {
-  const search = suite(`exhaustive, long: ${name}`);
-  search('the first states, breadth first', () => holds(explore(scopeOf(name), 250_000)));
-  search.run();
-}

@@ -1,7 +1,7 @@
 /**
  * Explores the interleavings of small scenarios on the real Paxos core, up to a limit on the number of states. In each
  * state, only chosen values may be applied (rule I10), a slot may have only one chosen value (rule I12), and the checks
- * of invariants.ts must hold. exhaustive.release.test and `npm run verify -- exhaustive` search further.
+ * of invariants.ts must hold. PROTOCOL.md lists the searches that go further.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -14,13 +14,13 @@ import { judge } from './oracle.ts';
 import { scopeOf } from './scopes.ts';
 
 const test = suite('exhaustive');
-/** Defines a test that takes about ten seconds, and so runs only with the long tests. */
+/** Defines a test that runs only with the long tests. */
 const more = effort(test.skip, test);
 
-test('two proposers in one slot: one value is chosen in every state', () => {
-  const report = explore(scopeOf('duel'), effort(15_000, undefined));
+test('two proposers in one slot: every state is seen, and none has two chosen values', () => {
+  const report = explore(scopeOf('duel'));
   holds(report);
-  assert.ok(effort(true, report.isComplete), `${report.states} states`);
+  assert.ok(report.isComplete, `${report.states} states`);
   assert.ok(report.twoLeaders > 0 && report.applied > 0, 'two led at once, values were applied');
 });
 

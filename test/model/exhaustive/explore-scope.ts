@@ -5,13 +5,15 @@
 import * as assert from 'uvu/assert';
 import { Explorer, type Report } from './explorer.ts';
 import { openReplicaClass } from './open-core.ts';
-import type { Scope } from './scopes.ts';
+import { ALL_REDUCTIONS, type Reductions } from './reductions.ts';
+import { type Scope, STATES_MAX } from './scopes.ts';
 
-const STATES_MAX = 1_000_000;
 const replicaClass = await openReplicaClass();
 
-export const explore = (scope: Scope, statesMax = STATES_MAX): Report =>
-  new Explorer(replicaClass, scope, { statesMax, depthMax: 1000 }).run();
+export const explorerOf = (scope: Scope, reductions: Reductions, statesMax = scope.statesMax ?? STATES_MAX): Explorer =>
+  new Explorer(replicaClass, scope, { statesMax, depthMax: 1000 }, reductions);
+
+export const explore = (scope: Scope, statesMax?: number): Report => explorerOf(scope, ALL_REDUCTIONS, statesMax).run();
 
 export function holds(report: Report): void {
   assert.is(report.violation, '', `${report.violation}\n${report.trace.join('\n')}`);

@@ -1,32 +1,34 @@
 /**
- * Visits every reachable state of a group in a bounded scenario once, breadth first, and checks it. Visited states are
- * stored in one array, the arena, and are found through an open-addressing hash table.
- *
- *   arena   | one state id per member | parent | event | member |  …
- *
- * States are compared exactly, not by hash. There is no symmetry reduction, because ballots order the proposers, so
- * swapping two members changes what can happen. To save work, each transition of a member is computed once and cached.
+ * Visits every reachable state of a group in a scope once, breadth first, and checks it. States are compared exactly, not
+ * by hash. reductions.ts lists what keeps their number small. Symmetry is not among it, because ballots order the
+ * proposers, so swapping two members changes what can happen.
  */
 
 import { kindName, M_AUX, M_BALLOT, M_FROM, M_KIND, M_SLOT } from '../../../src/paxos/message.ts';
 import { Quorums } from '../../../src/paxos/quorum.ts';
+import { States } from '../states.ts';
 import { Interner } from './interner.ts';
 import {
   CAMPAIGN,
   CHANGE,
   CRASH,
   ENTER,
+  type Facts,
   INPUT,
   JUMP,
   MemberMachine,
+  type MemberState,
   OWN_EVENTS,
   PERSIST,
   PROPOSE,
+  type Step,
   type Tables,
 } from './member-machine.ts';
+import { Network } from './network.ts';
 import type { ReplicaClass } from './open-core.ts';
 import { judge, type Verdict } from './oracle.ts';
-import type { Scope } from './scopes.ts';
+import { ALL_REDUCTIONS, type Reductions } from './reductions.ts';
+import { type Scope, usedSlots } from './scopes.ts';
 
 export interface Bounds {
   statesMax: number;
@@ -48,42 +50,41 @@ export interface Report {
   chosenStates: number[];
   twoLeaders: number;
   applied: number;
+  /** The number of states in which a member has applied a no-op that filled a gap, and the command behind it. */
+  filledGaps: number;
   /** The number of states in which a follower has committed more than a leader that can still confirm reads. */
   followerAhead: number;
   violation: string;
   trace: string[];
 }
 
-const EMPTY = -1;
-
 export class Explorer {
   readonly #scope: Scope;
   readonly #bounds: Bounds;
   readonly #quorums: Quorums;
-  readonly #tables: Tables;
+  readonly #tables: Tables = { messages: new Interner(), facts: new Interner() };
   readonly #machines: MemberMachine[];
-  readonly #width: number;
-  #arena: Int32Array;
-  #table: Int32Array;
-  #count = 0;
-  readonly #verdicts = new Map<string, Verdict>();
+  readonly #network: Network;
+  readonly #states: States;
+  readonly #next: Int32Array;
+  readonly #verdicts = new Map<number, Verdict>();
   readonly #report: Report;
 
-  constructor(replicaClass: ReplicaClass, scope: Scope, bounds: Bounds) {
+  constructor(replicaClass: ReplicaClass, scope: Scope, bounds: Bounds, reductions: Reductions = ALL_REDUCTIONS) {
     this.#scope = scope;
     this.#bounds = bounds;
     this.#quorums = scope.quorums ?? new Quorums(scope.members);
-    this.#tables = { messages: new Interner(), facts: new Interner(), profiles: new Interner() };
     const members = Array.from({ length: scope.members }, (_, index) => index);
-    this.#machines = members.map((index) => new MemberMachine(replicaClass, scope, index, this.#tables));
-    this.#width = scope.members + 3;
-    this.#table = new Int32Array(4096).fill(EMPTY);
-    this.#arena = new Int32Array(this.#arenaLength());
+    this.#machines = members.map((index) => new MemberMachine(replicaClass, scope, index, this.#tables, reductions));
+    this.#network = new Network(this.#machines, this.#tables, scope, reductions);
+    this.#states = new States(2 * scope.members);
+    this.#next = new Int32Array(2 * scope.members);
     const counts = { states: 0, depth: 0, memberStates: 0, transitions: 0, messages: 0, twoLeaders: 0, applied: 0 };
-    const chosenStates = new Array<number>(scope.slots + 1).fill(0);
+    const chosenStates = new Array<number>(usedSlots(scope) + 1).fill(0);
     this.#report = {
       scope: scope.name,
       ...counts,
+      filledGaps: 0,
       followerAhead: 0,
       chosenStates,
       isComplete: false,
@@ -94,25 +95,19 @@ export class Explorer {
 
   run(): Report {
     const report = this.#report;
-    this.#visit(
-      this.#machines.map((machine) => machine.begin()),
-      -1,
-      0,
-      0,
-    );
-    let levelEnd = this.#count;
+    const states = this.#states;
+    states.add(this.#network.begin(), -1);
     let at = 0;
-    for (; at < this.#count && report.violation === ''; at++) {
+    for (let levelEnd = 1; at < states.count && at < this.#bounds.statesMax && report.violation === ''; at++) {
       if (at === levelEnd) {
+        if (report.depth === this.#bounds.depthMax) break;
         report.depth += 1;
-        levelEnd = this.#count;
-        if (report.depth >= this.#bounds.depthMax) break;
+        levelEnd = states.count;
       }
-      if (this.#count >= this.#bounds.statesMax) break;
-      this.#expand(at);
+      this.#visit(at);
     }
-    report.isComplete = at === this.#count && report.violation === '';
-    report.states = this.#count;
+    report.isComplete = at === states.count && report.violation === '';
+    report.states = at;
     report.messages = this.#tables.messages.size;
     for (const machine of this.#machines) {
       report.memberStates += machine.states.size;
@@ -121,104 +116,88 @@ export class Explorer {
     return report;
   }
 
-  /** Visits every successor of state `at`. */
-  #expand(at: number): void {
-    const members = this.#machines.length;
-    const ids = Array.from(this.#arena.subarray(at * this.#width, at * this.#width + members));
-    const states = ids.map((id, index) => (this.#machines[index] as MemberMachine).states.get(id));
+  /** Returns the outcomes (reductions.ts) of the states that `run` has found, as text that other searches share. */
+  outcomes(): Set<string> {
+    const texts = this.#machines.map(({ states }) =>
+      states.all.map(({ prospects, promised, readIndex, facts }) =>
+        JSON.stringify([prospects.role, promised, readIndex, this.#tables.facts.get(facts)]),
+      ),
+    );
+    const outcomes = new Set<string>();
+    for (let at = 0; at < this.#states.count; at++) {
+      const group = this.#states.at(at);
+      outcomes.add(texts.map((ofMember, member) => ofMember[group[member]]).join(' '));
+    }
+    return outcomes;
+  }
+
+  /** Checks the state `at`, and stores its successors. */
+  #visit(at: number): void {
+    const group = this.#states.at(at);
+    const violation = this.#judge(group);
+    if (violation !== '') this.#fail(violation, at);
+    else
+      this.#eachStep(group, (member, event, step) => {
+        if (step.violation !== '') this.#fail(step.violation, at, this.#describe(group, member, event));
+        else this.#states.add(this.#after(group, member, step), at);
+      });
+  }
+
+  #eachStep(group: Int32Array, visit: (member: number, event: number, step: Step) => void): void {
+    const { members, crashesMax, jumpsMax } = this.#scope;
     let crashes = 0;
     let jumps = 0;
-    for (const state of states) {
-      crashes += state.crashes;
-      jumps += state.jumps;
+    for (let member = 0; member < members; member++) {
+      crashes += this.#network.member(group, member).crashes;
+      jumps += this.#network.member(group, member).jumps;
     }
     for (let member = 0; member < members; member++) {
-      for (const event of OWN_EVENTS) {
-        if (event === CRASH && crashes >= this.#scope.crashesMax) continue;
-        if (event === JUMP && jumps >= this.#scope.jumpsMax) continue;
-        this.#take(at, ids, member, event);
-      }
-      for (let from = 0; from < members; from++) {
-        if (from === member) continue;
-        for (const message of states[from]?.sent ?? []) {
-          if (this.#tables.messages.get(message).to === member) this.#take(at, ids, member, message);
-        }
+      const inbox = this.#network.inbox(group, member);
+      for (let i = -OWN_EVENTS.length; i < inbox.length; i++) {
+        const event = i < 0 ? OWN_EVENTS[i + OWN_EVENTS.length] : inbox[i];
+        if ((event === CRASH && crashes >= crashesMax) || (event === JUMP && jumps >= jumpsMax)) continue;
+        const step = this.#machines[member].after(group[member], event);
+        const isIdle = step.next === group[member] && (step.sent.length === 0 || this.#network.isSettled);
+        if (step.violation !== '' || (step.next >= 0 && !isIdle)) visit(member, event, step);
       }
     }
   }
 
-  #take(at: number, ids: number[], member: number, event: number): void {
-    if (this.#report.violation !== '') return;
-    const before = ids[member];
-    try {
-      const next = (this.#machines[member] as MemberMachine).after(before, event);
-      if (next === -1 || next === before) return;
-      ids[member] = next;
-      this.#visit(this.#withoutDead(ids), at, event, member);
-    } catch (error) {
-      this.#fail((error as Error).message, at, event, member);
-    }
-    ids[member] = before;
+  /** Returns the state after a step, which the next call overwrites. */
+  #after(group: Int32Array, member: number, step: Step): Int32Array {
+    for (let i = 0; i < group.length; i++) this.#next[i] = group[i];
+    this.#network.take(this.#next, member, step);
+    return this.#next;
   }
 
-  /** Returns the members' states without the messages that can never have an effect again. */
-  #withoutDead(ids: readonly number[]): number[] {
-    const profiles = ids.map((id, index) => (this.#machines[index] as MemberMachine).states.get(id).profile);
-    return ids.map((id, index) => (this.#machines[index] as MemberMachine).withoutDead(id, profiles));
-  }
-
-  /** Records and checks a state, unless it has been visited before. */
-  #visit(ids: readonly number[], parent: number, event: number, member: number): void {
-    if (this.#count * 2 >= this.#table.length) this.#grow();
-    let place = this.#placeOf(ids);
-    while (this.#table[place] !== EMPTY) {
-      if (this.#isAt(this.#table[place], ids)) return;
-      place = (place + 1) & (this.#table.length - 1);
-    }
-    this.#table[place] = this.#count;
-    const base = this.#count * this.#width;
-    for (let i = 0; i < ids.length; i++) this.#arena[base + i] = ids[i];
-    this.#arena[base + ids.length] = parent;
-    this.#arena[base + ids.length + 1] = event;
-    this.#arena[base + ids.length + 2] = member;
-    this.#count += 1;
-    this.#judge(ids, parent, event, member);
-  }
-
-  #judge(ids: readonly number[], parent: number, event: number, member: number): void {
+  /** Counts a state in the report, and returns what it violates. */
+  #judge(group: Int32Array): string {
     const report = this.#report;
+    const members = this.#machines.map((_, member) => this.#network.member(group, member));
     let leaders = 0;
-    let key = '';
-    const facts: number[] = [];
-    for (let i = 0; i < ids.length; i++) {
-      const state = (this.#machines[i] as MemberMachine).states.get(ids[i]);
-      if (state.isLeader) leaders += 1;
-      if (state.commit > 0) report.applied += 1;
-      key += `${state.facts} `;
-      facts.push(state.facts);
+    let key = 0;
+    for (const { isLeader, commit, facts } of members) {
+      if (isLeader) leaders += 1;
+      if (commit > 0) report.applied += 1;
+      key = key * FACTS_MAX + facts;
     }
-    if (leaders > 1) report.twoLeaders += 1;
     let verdict = this.#verdicts.get(key);
     if (verdict === undefined) {
-      verdict = judge(
-        facts.map((id) => this.#tables.facts.get(id)),
-        this.#quorums,
-        this.#scope.next,
-      );
-      this.#verdicts.set(key, verdict);
+      if (this.#tables.facts.size > FACTS_MAX) throw new Error('the scope has too many combinations of votes');
+      const facts = members.map((state) => this.#tables.facts.get(state.facts));
+      this.#verdicts.set(key, (verdict = judge(facts, this.#quorums, this.#scope.next)));
     }
-    const violation = verdict.violation || (this.#scope.notices === true && leaders > 0 ? this.#judgeReads(ids) : '');
-    if (violation !== '') this.#fail(violation, parent, event, member);
-    else report.chosenStates[verdict.chosen] = report.chosenStates[verdict.chosen] + 1;
+    if (leaders > 1) report.twoLeaders += 1;
+    if (members.some(({ facts }) => hasFilledGap(this.#tables.facts.get(facts)))) report.filledGaps += 1;
+    report.chosenStates[verdict.chosen] += 1;
+    return verdict.violation || (this.#scope.notices === true && leaders > 0 ? this.#judgeReads(members) : '');
   }
 
   /** If an accept quorum could still confirm a leader's read, that read must wait for every committed slot (S20, S29). */
-  #judgeReads(ids: readonly number[]): string {
-    const states = ids.map((id, index) => this.#machines[index].states.get(id));
-    const promises = states.map(({ profile }) => this.#tables.profiles.get(profile).promised);
-    const highest = Math.max(...states.map(({ commit }) => commit));
-    for (const [leader, { commit, readIndex }] of states.entries()) {
-      const loyal = promises.reduce((mask, promised, m) => (promised <= promises[leader] ? mask | (1 << m) : mask), 0);
+  #judgeReads(members: readonly MemberState[]): string {
+    const highest = Math.max(...members.map(({ commit }) => commit));
+    for (const [leader, { commit, readIndex, promised }] of members.entries()) {
+      const loyal = members.reduce((mask, other, m) => (other.promised <= promised ? mask | (1 << m) : mask), 0);
       if (readIndex < 0 || !this.#quorums.isAcceptQuorum(loyal)) continue;
       if (readIndex < highest) return `S29: leader ${leader} reads at ${readIndex}, but ${highest} slots are committed`;
       if (commit < highest) this.#report.followerAhead += 1;
@@ -226,61 +205,37 @@ export class Explorer {
     return '';
   }
 
-  #placeOf(ids: readonly number[]): number {
-    let hash = 0;
-    for (const id of ids) hash = Math.imul(hash ^ id, 0x9e3779b1) ^ (hash >>> 15);
-    return (hash ^ (hash >>> 13)) & (this.#table.length - 1);
-  }
-
-  #isAt(state: number, ids: readonly number[]): boolean {
-    const base = state * this.#width;
-    for (let i = 0; i < ids.length; i++) if (this.#arena[base + i] !== ids[i]) return false;
-    return true;
-  }
-
-  /**
-   * Returns the arena length for as many states as fill half of the hash table. That load limit keeps lookups short.
-   */
-  #arenaLength(): number {
-    return (this.#table.length / 2 + 1) * this.#width;
-  }
-
-  #grow(): void {
-    this.#table = new Int32Array(this.#table.length * 4).fill(EMPTY);
-    const arena = new Int32Array(this.#arenaLength());
-    arena.set(this.#arena.subarray(0, this.#count * this.#width));
-    this.#arena = arena;
-    for (let state = 0; state < this.#count; state++) {
-      const ids = Array.from(arena.subarray(state * this.#width, state * this.#width + this.#machines.length));
-      let place = this.#placeOf(ids);
-      while (this.#table[place] !== EMPTY) place = (place + 1) & (this.#table.length - 1);
-      this.#table[place] = state;
-    }
-  }
-
-  /** Reports a violation, with the steps that lead to it from the initial state. */
-  #fail(violation: string, parent: number, event: number, member: number): void {
-    const trace = [this.#describe(parent, event, member)];
-    const members = this.#machines.length;
-    for (let at = parent; at > 0; at = this.#arena[at * this.#width + members]) {
-      const base = at * this.#width + members;
-      trace.push(this.#describe(this.#arena[base], this.#arena[base + 1], this.#arena[base + 2]));
+  /** Reports the first violation, with the steps that lead to the state `last`, and the step that failed there. */
+  #fail(violation: string, last: number, ...failedStep: string[]): void {
+    if (this.#report.violation !== '') return;
+    const trace = failedStep;
+    for (let at = last; at > 0; at = this.#states.parents[at]) {
+      const [parent, goal] = [this.#states.at(this.#states.parents[at]), this.#states.at(at)];
+      let text = '';
+      this.#eachStep(parent, (member, event, step) => {
+        if (step.next >= 0 && this.#after(parent, member, step).every((id, i) => id === goal[i]))
+          text ||= this.#describe(parent, member, event);
+      });
+      trace.unshift(text);
     }
     this.#report.violation = violation;
-    this.#report.trace = trace.reverse();
+    this.#report.trace = trace;
   }
 
-  #describe(parent: number, event: number, member: number): string {
-    if (event === INPUT) {
-      const machine = this.#machines[member];
-      return `${member} ${machine.nextInput(machine.states.get(this.#arena[parent * this.#width + member]))}`;
-    }
+  #describe(group: Int32Array, member: number, event: number): string {
+    if (event === INPUT) return `${member} ${this.#machines[member].nextInput(this.#network.member(group, member))}`;
     if (event < 0) return `${member} ${OWN_NAMES.get(event)}`;
     const { words } = this.#tables.messages.get(event);
     const fields = `ballot ${words[M_BALLOT]} slot ${words[M_SLOT]} aux ${words[M_AUX]}`;
     return `${member} receives ${kindName(words[M_KIND])} of ${words[M_FROM]}: ${fields}`;
   }
 }
+
+/** The ids of three members' facts fit into one exact number. */
+const FACTS_MAX = 2 ** 17;
+
+/** A no-op has the value 0. In the first slot, only a new leader that has found a later vote proposes one. */
+const hasFilledGap = ({ applied }: Facts): boolean => applied[0] === 0 && applied[1] > 0;
 
 const OWN_NAMES = new Map([
   [CAMPAIGN, 'campaigns'],

@@ -1,12 +1,8 @@
 /**
- * Models one member as a finite state machine. A state consists of the replica's fields ("cells"), its log, the
- * messages that wait for durability, and all messages that it has sent. Each transition runs once on the real Paxos
- * core, and is checked and cached.
+ * Models one member as a finite state machine. A state consists of the replica's fields ("cells"), its log, and the
+ * messages that wait for durability. Each step runs once on the real Paxos core, and is checked and cached.
  *
  *   state ── event ──▶ load the cells into the replica ─▶ call ─▶ check invariants ─▶ drain the outbox ─▶ next state
- *
- * The network is the union of all messages ever sent. A message may be delivered at any time, any number of times, or
- * never.
  */
 
 import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../../../src/base/limits.ts';
@@ -26,20 +22,14 @@ import type { Replica } from '../../../src/paxos/replica.ts';
 import { CANDIDATE, FAR_US, FOLLOWER, LEADER, type Timing } from '../../../src/paxos/replica-state.ts';
 import { message, stateOf, toMessage } from '../../support/core.ts';
 import { checkBasic, checkDelta, snapshotOf } from '../../support/invariants.ts';
-import {
-  asSet,
-  fillFromLog,
-  forgetUnread,
-  isDead,
-  lastValue,
-  type Profile,
-  STOP_VALUES,
-  VALUE_LENGTH,
-} from './effects.ts';
+import { fillFromLog, lastRecord, lastValue, STOP_VALUES, VALUE_LENGTH } from './effects.ts';
 import { Interner } from './interner.ts';
 import { INPUTS, type InputName, isBarred } from './node-inputs.ts';
+import { trim } from './obsolete-messages.ts';
 import { Cells, type ReplicaClass } from './open-core.ts';
-import type { Scope } from './scopes.ts';
+import type { Prospects, Reductions } from './reductions.ts';
+import { type Scope, usedSlots } from './scopes.ts';
+import { StateKeys } from './state-keys.ts';
 
 /** Local events are negative numbers. An event of 0 or more delivers the message with that id. */
 export const CAMPAIGN = -1;
@@ -60,29 +50,8 @@ const TIMING: Timing = {
   windowSlotsMax: 2,
   quiesceTicks: 0,
 };
-const PROFILES_MAX = 2 ** 16;
 /** A time jump lasts this many ticks, which exceeds every timeout except the election timeout. */
 const JUMP_TICKS = 6;
-/**
- * Classes and fields that the core never reads in a scenario without time jumps. They are ignored when states are
- * compared.
- */
-const UNREAD_WITHOUT_TIME = [
-  ...['CatchUp', 'LeaderHeartbeat', 'Election', 'Rejoin', 'leaderHint', 'sentTick'],
-  ...['Retransmitter', 'resendTo', 'Transfer'],
-];
-/**
- * Proposer fields that are ignored when the states of a follower are compared, because the next campaign resets them.
- * The number of the last attempt is not reset, so it is not listed.
- */
-const UNREAD_BY_FOLLOWER = [
-  ...['ballot', 'promisedMembers', 'recoveryEnd', 'awaitedValues', '_ownVoteCursor', '_prepareTick', '_movedTick'],
-  ...['PromiseTracker', 'proposal', 'acceptedMembers', 'sentTick', 'reportedBallot', 'reportedLength', 'reportedCrc'],
-  ...['reportedHolders', 'reportedMembers', 'VoteNotices', 'noticeMembers', 'Retransmitter', 'resendTo', 'Transfer'],
-];
-/** Fields that only a later campaign reads. They are ignored once a member has no campaigns left. */
-const UNREAD_WITHOUT_CAMPAIGN = ['seenBallot', '_attempt'];
-const UNREAD_BY_LEADER = ['PromiseTracker', 'promisedMembers', 'reportedMembers'];
 const steady = { range: (min: number) => min, fork: () => steady } as unknown as Prng;
 
 export interface Message {
@@ -90,13 +59,26 @@ export interface Message {
   to: number;
 }
 
+/** A message that is sent once this many more records are durable. */
+type Held = readonly [records: number, message: number];
+
+export interface Step {
+  /** The id of the next state, or -1 if the event is impossible or violates something. */
+  next: number;
+  /** The ids of the messages that the step sends. */
+  sent: readonly number[];
+  /** True if the step changes nothing, except that it may send messages or hold back more of them. */
+  onlySends: boolean;
+  violation: string;
+}
+
+const IMPOSSIBLE: Step = { next: -1, sent: [], onlySends: false, violation: '' };
+
 export interface MemberState {
   cells: Float64Array;
   records: readonly Float64Array[];
   durable: number;
-  held: readonly Float64Array[];
-  /** Ids of all messages that this member ever sent. */
-  sent: readonly number[];
+  held: readonly Held[];
   campaigns: number;
   proposals: number;
   crashes: number;
@@ -105,23 +87,22 @@ export interface MemberState {
   inputs: number;
   /** The value of the stop-sign that began this member's epoch, or 0 in the first epoch. */
   stop: number;
+  /** An id that is equal for the states that differ only in `held`. */
+  core: number;
   border: number;
   isLeader: boolean;
   canPropose: boolean;
   nextSlot: number;
   commit: number;
+  promised: number;
   /** The read index of a leader of the first epoch that confirms reads, or else -1. */
   readIndex: number;
   /** The id of this state's `Facts`: the durable votes and applied values that the oracle checks. */
   facts: number;
-  /** Caches the id of the next state for each event, or -1 if the event is impossible. */
-  next: Map<number, number>;
-  profile: number;
-  /**
-   * Caches the id of this state without the messages that can no longer have an effect. The key combines the profiles
-   * of all members.
-   */
-  without: Map<number, number>;
+  /** Equal prospects are the same object. */
+  prospects: Prospects;
+  /** Caches the step of each event, at the index `event + OWN_EVENTS.length`. */
+  steps: (Step | undefined)[];
 }
 
 export interface Facts {
@@ -135,12 +116,21 @@ export interface Facts {
 export interface Tables {
   messages: Interner<Message>;
   facts: Interner<Facts>;
-  profiles: Interner<Profile>;
 }
 
-type Draft = Omit<
+type Draft = Pick<
   MemberState,
-  'border' | 'isLeader' | 'canPropose' | 'nextSlot' | 'commit' | 'readIndex' | 'facts' | 'profile' | 'next' | 'without'
+  | 'cells'
+  | 'records'
+  | 'durable'
+  | 'held'
+  | 'campaigns'
+  | 'proposals'
+  | 'crashes'
+  | 'jumps'
+  | 'changes'
+  | 'inputs'
+  | 'stop'
 >;
 
 export class MemberMachine {
@@ -150,17 +140,16 @@ export class MemberMachine {
   readonly #tables: Tables;
   readonly #replica: Replica;
   readonly #cells: Cells;
-  readonly #scratch: Buffer;
+  readonly #keys: StateKeys;
+  readonly #reductions: Reductions;
+  readonly #cores = new Interner<undefined>();
+  readonly #prospects = new Interner<Prospects>();
   readonly #configurations = new Map<number, Configuration>();
   readonly #newborn: Float64Array;
-  /**
-   * The indexes of the replica fields that can still be read, for each role and for whether the member may campaign
-   * again.
-   */
-  readonly #readCells: Int32Array[] = [];
   transitions = 0;
 
-  constructor(replicaClass: ReplicaClass, scope: Scope, index: number, tables: Tables) {
+  constructor(replicaClass: ReplicaClass, scope: Scope, index: number, tables: Tables, reductions: Reductions) {
+    this.#reductions = reductions;
     this.#index = index;
     this.#scope = scope;
     this.#tables = tables;
@@ -173,29 +162,19 @@ export class MemberMachine {
     if ((((scope.unverified ?? 0) >>> index) & 1) === 1) this.#replica.recovery.unverified();
     if (scope.notices === true) stateOf(this.#replica).roundTripsUs.fill(FAR_US);
     const limits = new Map([
-      [ACCEPTOR_WINDOW_SLOTS, scope.slots],
+      [ACCEPTOR_WINDOW_SLOTS, usedSlots(scope)],
       [MEMBERS_MAX, scope.members],
     ]);
     this.#cells = new Cells(this.#replica, limits);
     this.#newborn = this.#cells.save();
-    this.#scratch = Buffer.alloc(2 + 9 * this.#newborn.length);
-    const always = scope.jumpsMax === 0 ? UNREAD_WITHOUT_TIME : [];
-    for (const role of [FOLLOWER, CANDIDATE, LEADER]) {
-      const byRole = role === FOLLOWER ? UNREAD_BY_FOLLOWER : role === LEADER ? UNREAD_BY_LEADER : [];
-      this.#readCells[2 * role] = this.#cells.readCells(new Set([...always, ...byRole]));
-      // With no campaigns left, the highest ballot seen is never read again, and a follower does not read its attempt
-      // number either.
-      this.#readCells[2 * role + 1] = this.#cells.readCells(
-        new Set([...always, ...byRole, ...(role === FOLLOWER ? UNREAD_WITHOUT_CAMPAIGN : ['seenBallot'])]),
-      );
-    }
+    this.#keys = new StateKeys(this.#cells, scope, reductions.mergesStates);
   }
 
   /** Returns the id of the initial state, in which the log is empty. */
   begin(): number {
     const used = { campaigns: 0, proposals: 0, crashes: 0, jumps: 0, changes: 0, inputs: 0, stop: 0 };
     this.#load(this.#newborn, 0);
-    return this.#intern({ cells: this.#newborn, records: [], durable: 0, held: [], sent: [], ...used });
+    return this.#intern({ cells: this.#newborn, records: [], durable: 0, held: [], ...used });
   }
 
   /**
@@ -222,14 +201,22 @@ export class MemberMachine {
     outbox.epoch = state.configuration.epoch;
   }
 
-  /** Returns the id of the state after `event`, or -1 if the event is impossible. */
-  after(id: number, event: number): number {
+  /** Returns the step that `event` causes in the state `id`. */
+  after(id: number, event: number): Step {
     const state = this.states.get(id);
-    const known = state.next.get(event);
-    if (known !== undefined) return known;
-    const next = this.#isPossible(state, event) ? this.#run(state, event) : -1;
-    state.next.set(event, next);
-    return next;
+    return state.steps[event + OWN_EVENTS.length] ?? this.#firstStep(state, event);
+  }
+
+  #firstStep(state: MemberState, event: number): Step {
+    let step = IMPOSSIBLE;
+    try {
+      if (this.#isPossible(state, event)) step = this.#run(state, event);
+    } catch (error) {
+      this.#replica.outbox.clear();
+      step = { ...IMPOSSIBLE, violation: (error as Error).message };
+    }
+    state.steps[event + OWN_EVENTS.length] = step;
+    return step;
   }
 
   /** Returns the input that this member gets next in the given state, if any is left. */
@@ -252,10 +239,10 @@ export class MemberMachine {
     return isOpen && state.proposals < proposals[self];
   }
 
-  #run(state: MemberState, event: number): number {
+  #run(state: MemberState, event: number): Step {
     this.transitions += 1;
     this.#load(state.cells, state.stop);
-    if (event === CRASH) return this.#crash(state);
+    if (event === CRASH) return { ...IMPOSSIBLE, next: this.#crash(state) };
     const replica = this.#replica;
     const draft = { ...state };
     const before = snapshotOf(stateOf(replica));
@@ -271,14 +258,16 @@ export class MemberMachine {
     if (mustFollow && replica.state.role !== FOLLOWER) throw new Error('a member campaigns although it may not lead');
     checkBasic(stateOf(replica));
     checkDelta(before, snapshotOf(stateOf(replica)));
-    this.#drain(draft);
+    const sent = this.#drain(draft);
     draft.cells = this.#cells.save();
-    return this.#intern(draft);
+    const next = this.#intern(draft);
+    return { next, sent, onlySends: this.states.get(next).core === state.core, violation: '' };
   }
 
   #persist(draft: Draft): void {
     const record = draft.records[draft.durable] as Float64Array;
     draft.durable += 1;
+    draft.held = draft.held.map(([records, message]) => [records - 1, message]);
     this.#replica.persisted(record[M.M_SEQUENCE]);
   }
 
@@ -354,105 +343,90 @@ export class MemberMachine {
     return this.#intern({ ...state, cells, records, held: [], stop, crashes: state.crashes + 1 });
   }
 
-  #drain(draft: Draft): void {
+  /** Moves the outbox's records and messages to `draft`, and returns the messages that may leave now. */
+  #drain(draft: Draft): number[] {
     const { outbox, state } = this.#replica;
-    const records = [...draft.records];
-    const held = [...draft.held];
-    for (let i = 0; i < outbox.count; i++) {
-      const at = outbox.at(i);
-      const action = outbox.words.slice(at, at + O.ACTION_FIELDS);
-      const op = action[O.A_OP];
-      if (op === O.SEND) held.push(action);
-      else if (op !== O.COMMIT && op !== O.ROLE) records.push(action);
-    }
+    const actions = Array.from({ length: outbox.count }, (_, i) =>
+      outbox.words.slice(outbox.at(i), outbox.at(i) + O.ACTION_FIELDS),
+    );
     outbox.clear();
-    draft.records = records;
-    const isReady = (action: Float64Array): boolean => action[M.M_SEQUENCE] <= state.persistedSequence;
-    const sent = new Set(draft.sent);
-    for (const action of held) if (isReady(action) && this.#isHeeded(action)) this.#send(action, records, sent);
-    draft.held = asSet(held.filter((action) => !isReady(action)));
-    draft.sent = [...sent].sort((a, b) => a - b);
+    const isRecord = (action: Float64Array): boolean => ![O.SEND, O.COMMIT, O.ROLE].includes(action[O.A_OP]);
+    draft.records = [...draft.records, ...actions.filter(isRecord)];
+    const all = [...draft.held];
+    for (const action of actions.filter((one) => one[O.A_OP] === O.SEND)) {
+      const wait = action[M.M_SEQUENCE] - state.persistedSequence;
+      for (const message of this.#messagesOf(action, draft.records))
+        if (!all.some((held) => held[0] === wait && held[1] === message)) all.push([wait, message]);
+    }
+    draft.held = all.filter(([wait]) => wait > 0).sort((a, b) => a[0] - b[0] || a[1] - b[1]);
+    return all.filter(([wait]) => wait <= 0).map(([, message]) => message);
   }
 
-  /** False for a heartbeat reply in a scenario without time jumps, in which such a reply has no effect. */
-  #isHeeded(action: Float64Array): boolean {
-    return this.#scope.jumpsMax > 0 || action[M.M_KIND] !== M.HEARTBEAT_REPLY;
-  }
-
-  #send(action: Float64Array, records: readonly Float64Array[], sent: Set<number>): void {
+  #messagesOf(action: Float64Array, records: readonly Float64Array[]): number[] {
+    const messages: number[] = [];
     for (let to = 0; to < this.#scope.members; to++) {
       if ((action[M.M_TO] & (1 << to)) === 0) continue;
       const words = toMessage(action, to);
       if (words[M.M_VALUE_LENGTH] === -1) fillFromLog(words, records);
-      if (this.#scope.jumpsMax === 0) forgetUnread(words);
-      sent.add(this.#tables.messages.idOf(words.join(), () => ({ words, to })));
+      if (this.#reductions.dropsMessages && !trim(words, this.#scope)) continue;
+      messages.push(this.#tables.messages.idOf(words.join(), () => ({ words, to })));
     }
+    return messages;
   }
 
+  /** Returns the id of a state. Its cells must be loaded. */
   #intern(draft: Draft): number {
-    const { cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, inputs, stop } = draft;
-    const used = `${durable} ${campaigns} ${proposals} ${crashes} ${jumps} ${changes} ${inputs} ${stop}`;
-    const key = `${this.#fingerprint(cells, campaigns)}|${records.map(textOf).join(';')}|${held.map(textOf).join(';')}|${sent.join()}|${used}`;
-    return this.states.idOf(key, () => {
-      const { state } = this.#replica;
-      return {
-        ...{ cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, inputs, stop },
-        border: state.nextEpochSlot,
-        isLeader: state.role === LEADER,
-        canPropose: this.#replica.canPropose,
-        nextSlot: state.window.nextSlot,
-        commit: state.commitWatermark,
-        readIndex: state.role === LEADER && stop === 0 && state.stopSlot < 0 ? this.#replica.readIndex : -1,
-        facts: this.#factsOf(records, durable, state.commitWatermark),
-        profile: this.#profileOf(state.role, campaigns),
-        next: new Map(),
-        without: new Map(),
-      };
-    });
+    const { cells, records, durable, held, campaigns, proposals, crashes, jumps, changes, inputs, stop } = draft;
+    const { state } = this.#replica;
+    const prospects = this.#prospectsOf(draft);
+    const facts = this.#factsOf(records, durable, state.commitWatermark);
+    const values = Array.from(
+      { length: usedSlots(this.#scope) },
+      (_, slot) => lastRecord(records, slot)?.[M.M_VALUE_CRC],
+    );
+    const used = [campaigns, proposals, crashes, jumps, changes, inputs, stop, facts, +prospects.mayFetch];
+    const log = this.#keys.ofLog(records, durable, prospects);
+    const key = `${used}|${values}|${log}|${this.#keys.ofCells(cells, state.persistedSequence, prospects)}`;
+    const core = this.#cores.idOf(key, () => undefined);
+    return this.states.idOf(`${core}|${held}`, () => ({
+      cells,
+      records,
+      durable,
+      held,
+      campaigns,
+      proposals,
+      crashes,
+      jumps,
+      changes,
+      inputs,
+      stop,
+      core,
+      border: state.nextEpochSlot,
+      isLeader: state.role === LEADER,
+      canPropose: this.#replica.canPropose,
+      nextSlot: state.window.nextSlot,
+      commit: state.commitWatermark,
+      promised: state.promisedBallot,
+      readIndex: state.role === LEADER && stop === 0 && state.stopSlot < 0 ? this.#replica.readIndex : -1,
+      facts,
+      prospects,
+      steps: [],
+    }));
   }
 
-  #fingerprint(cells: Float64Array, campaigns: number): string {
-    const isDone = campaigns >= this.#scope.campaigns[this.#index];
-    const read = this.#readCells[2 * this.#replica.state.role + (isDone ? 1 : 0)] as Int32Array;
-    // A small integer takes one byte, and any other number follows the byte 255.
-    const bytes = this.#scratch;
-    let end = bytes.writeUInt16LE(read.length);
-    for (let i = 0; i < read.length; i++) {
-      const value = cells[read[i]];
-      const isSmall = Number.isInteger(value) && value >= -1 && value < 254;
-      bytes[end++] = isSmall ? value + 1 : 255;
-      if (!isSmall) end = bytes.writeDoubleLE(value, end);
-    }
-    return bytes.toString('latin1', 0, end);
-  }
-
-  #profileOf(role: number, campaigns: number): number {
-    const promised = this.#replica.state.promisedBallot;
-    const mayCampaign = campaigns < this.#scope.campaigns[this.#index];
-    const key = `${role} ${promised} ${mayCampaign}`;
-    return this.#tables.profiles.idOf(key, () => ({ role, promised, mayCampaign }));
-  }
-
-  /** Returns the id of the state without those of its sent messages that can never have an effect again. */
-  withoutDead(id: number, profiles: readonly number[]): number {
-    const state = this.states.get(id);
-    let all = 0;
-    for (const profile of profiles) all = all * PROFILES_MAX + profile;
-    const known = state.without.get(all);
-    if (known !== undefined) return known;
-    const mine = this.#tables.profiles.get(state.profile);
-    const isAlive = (sentId: number): boolean => {
-      const { words, to } = this.#tables.messages.get(sentId);
-      return !isDead(words, mine, this.#tables.profiles.get(profiles[to]));
-    };
-    const sent = state.sent.filter(isAlive);
-    let next = id;
-    if (sent.length < state.sent.length) {
-      this.#load(state.cells, state.stop);
-      next = this.#intern({ ...state, sent });
-    }
-    state.without.set(all, next);
-    return next;
+  #prospectsOf({ records, durable, campaigns, crashes, jumps }: Draft): Prospects {
+    const [scope, self] = [this.#scope, this.#index];
+    const { role, promisedBallot } = this.#replica.state;
+    const mayCrash = crashes < scope.crashes[self];
+    const durableBallots = records.slice(0, durable).map((record) => record[M.M_BALLOT]);
+    const promised = mayCrash ? Math.max(0, ...durableBallots) : promisedBallot;
+    // A tick starts a campaign that was postponed, and an unverified member can ask a leader for another one.
+    const mayCampaign =
+      campaigns < scope.campaigns[self] || jumps < scope.jumps[self] || scope.unverified !== undefined;
+    const isFetching = (this.#replica.catchUp as unknown as { _askTick: number })._askTick >= 0;
+    const mayFetch = mayCampaign || isFetching || role === CANDIDATE || (role === LEADER && scope.notices === true);
+    const prospects = { role, promised, mayCampaign, mayCrash, mayFetch };
+    return this.#prospects.get(this.#prospects.idOf(Object.values(prospects).join(), () => prospects));
   }
 
   #factsOf(records: readonly Float64Array[], durable: number, commit: number): number {
@@ -467,17 +441,9 @@ export class MemberMachine {
             number,
             number,
           ],
-      );
+      )
+      .sort();
     const applied = Array.from({ length: commit }, (_, slot) => lastValue(records, slot));
     return this.#tables.facts.idOf(`${this.#index}|${votes.join(';')}|${applied.join()}`, () => ({ votes, applied }));
   }
-}
-
-const texts = new WeakMap<Float64Array, string>();
-
-/** An action never changes, and is a part of many states. */
-function textOf(action: Float64Array): string {
-  let text = texts.get(action);
-  if (text === undefined) texts.set(action, (text = action.join()));
-  return text;
 }

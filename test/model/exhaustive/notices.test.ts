@@ -16,9 +16,10 @@ test('one leader and one slot: every state is seen', () => {
   assert.ok(report.isComplete && report.followerAhead > 0, `${report.states} states`);
 });
 
-test('two proposers in one slot: the first states, breadth first', () => {
-  const report = explore(scopeOf('duel-notices'), effort(10_000, 100_000));
+test('two proposers in one slot: the first states, or all with long effort', () => {
+  const report = explore(scopeOf('duel-notices'), effort(10_000, undefined));
   holds(report);
+  assert.ok(effort(true, report.isComplete), `${report.states} states`);
   assert.ok(report.followerAhead > 0 && report.twoLeaders > 0);
 });
 

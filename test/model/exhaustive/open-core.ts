@@ -43,8 +43,8 @@ type Numbers = Record<string | number, number | boolean | string>;
 interface Cell {
   holder: Numbers;
   key: string | number;
-  /** The names of the classes and fields that lead from the replica to this value. */
-  path: readonly string[];
+  /** The names of the class and the field that hold this value. */
+  names: readonly string[];
 }
 
 /** The strings that replicas have held, such as voting states. A string is saved as its index. */
@@ -65,32 +65,32 @@ export class Cells {
   /** `limits` maps the length of a typed array to the number of its leading elements that the scenario uses. */
   constructor(replica: Replica, limits: ReadonlyMap<number, number>) {
     this.#limits = limits;
-    this.#collect(replica, []);
+    this.#collect(replica);
     this.#store = this.#compile((field, saved, type) => `${saved} = ${type === 'string' ? 'toNumber' : '+'}(${field})`);
     this.load = this.#compile((field, saved, type) =>
       type === 'string' ? `${field} = NAMES[${saved}]` : `${field} = ${saved}${type === 'boolean' ? ' === 1' : ''}`,
     );
   }
 
-  #collect(holder: object, path: readonly string[]): void {
+  #collect(holder: object, outer: readonly string[] = []): void {
     if (this.#seen.has(holder)) return;
     this.#seen.add(holder);
     for (const key of Object.keys(holder)) {
       if (NO_STATE.has(key)) continue;
       const value = (holder as Record<string, unknown>)[key];
-      const way = [...path, key];
+      const names = Array.isArray(holder) ? outer : [holder.constructor.name, key];
       if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'string') {
-        this.#cells.push({ holder: holder as Numbers, key, path: way });
-      } else if (ArrayBuffer.isView(value)) this.#collectArray(value as unknown as Numbers, way);
-      else if (typeof value === 'object' && value !== null) this.#collect(value, [...way, value.constructor.name]);
+        this.#cells.push({ holder: holder as Numbers, key, names });
+      } else if (ArrayBuffer.isView(value)) this.#collectArray(value as unknown as Numbers, names);
+      else if (typeof value === 'object' && value !== null) this.#collect(value, names);
       else throw new Error(`a replica remembers something that cannot be copied: ${key}`);
     }
   }
 
-  #collectArray(holder: Numbers, path: readonly string[]): void {
+  #collectArray(holder: Numbers, names: readonly string[]): void {
     const length = holder['length'] as number;
     const limit = this.#limits.get(length) ?? length;
-    for (let key = 0; key < limit; key++) this.#cells.push({ holder, key, path });
+    for (let key = 0; key < limit; key++) this.#cells.push({ holder, key, names });
   }
 
   /** Generates one statement per cell, because a loop over holders of all shapes takes most of a search's time. */
@@ -109,15 +109,12 @@ export class Cells {
     return saved;
   }
 
-  /**
-   * Returns the indexes of the saved values that distinguish two states, omitting those under a class or field named in
-   * `unread`.
-   */
-  readCells(unread: ReadonlySet<string>): Int32Array {
-    const indices: number[] = [];
-    for (const [index, { path }] of this.#cells.entries()) {
-      if (!path.some((name) => unread.has(name))) indices.push(index);
-    }
-    return Int32Array.from(indices);
+  get count(): number {
+    return this.#cells.length;
+  }
+
+  /** Returns the indexes of the saved values that `isWanted` selects by the names of their class and field. */
+  indexesOf(isWanted: (names: readonly string[]) => boolean): Int32Array {
+    return Int32Array.from(this.#cells.flatMap(({ names }, index) => (isWanted(names) ? [index] : [])));
   }
 }

@@ -26,9 +26,18 @@ export interface Scope {
   /** The limits on crashes and time jumps, summed over all members. */
   crashesMax: number;
   jumpsMax: number;
+  /** The number of states after which the search stops, if the scope is too large to complete. */
+  statesMax?: number;
 }
 
+/** No search goes beyond this many states, which take about 600 MiB. */
+export const STATES_MAX = 5_000_000;
+const FIRST_STATES = 500_000;
+
 const NONE = [0, 0, 0];
+
+/** The slots that can hold a value. A new epoch fills its first slot with a no-op, even beyond `slots` (M10). */
+export const usedSlots = ({ slots, next }: Scope): number => (next === undefined ? slots : slots + 1);
 
 export function scopeOf(name: string): Scope {
   const scope = SCOPES.find((one) => one.name === name);
@@ -64,7 +73,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
     members: 3,
     slots: 2,
     campaigns: [1, 1, 0],
-    proposals: [2, 1, 0],
+    proposals: [2, 2, 0],
     crashes: NONE,
     jumps: NONE,
     crashesMax: 0,
@@ -72,6 +81,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
   {
     name: 'two-slots-crash',
+    statesMax: FIRST_STATES,
     members: 3,
     slots: 2,
     campaigns: [1, 1, 0],
@@ -94,6 +104,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
   {
     name: 'again-after-crash',
+    statesMax: FIRST_STATES,
     members: 3,
     slots: 1,
     campaigns: [2, 1, 0],
@@ -105,6 +116,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
   {
     name: 'change',
+    statesMax: FIRST_STATES,
     members: 3,
     slots: 2,
     campaigns: [1, 1, 0],
@@ -117,6 +129,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
   {
     name: 'two-changes',
+    statesMax: FIRST_STATES,
     members: 3,
     slots: 2,
     campaigns: [1, 1, 0],
@@ -129,6 +142,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
   {
     name: 'change-crash',
+    statesMax: FIRST_STATES,
     members: 3,
     slots: 2,
     campaigns: [1, 1, 0],
@@ -141,6 +155,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
   {
     name: 'retry',
+    statesMax: FIRST_STATES,
     members: 3,
     slots: 1,
     campaigns: [1, 1, 0],
@@ -176,6 +191,7 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
   {
     name: 'accepted',
+    statesMax: FIRST_STATES,
     members: 3,
     slots: 1,
     campaigns: [1, 0, 0],
@@ -189,9 +205,13 @@ const PLAIN_SCOPES: readonly Scope[] = [
   },
 ];
 
+function withNotices(name: string): Scope {
+  const scope = PLAIN_SCOPES.find((one) => one.name === name) as Scope;
+  return { ...scope, name: `${name}-notices`, notices: true };
+}
+
 export const SCOPES: readonly Scope[] = [
   ...PLAIN_SCOPES,
-  ...PLAIN_SCOPES.filter(({ name }) => ['duel', 'duel-crash', 'two-slots', 'change', 'retry'].includes(name)).map(
-    (scope) => ({ ...scope, name: `${scope.name}-notices`, notices: true }),
-  ),
+  ...['duel', 'duel-crash'].map(withNotices),
+  ...['two-slots', 'change', 'retry'].map((name) => ({ ...withNotices(name), statesMax: FIRST_STATES })),
 ];
