@@ -1,9 +1,9 @@
 /**
- * Runs every program of the manual, page by page, in a project that has Synod installed. A program is a `js` or `ts` block
- * with an `import`. It must print what the comments after its `console.log` calls show.
+ * Runs every program of the manual, page by page, in a project that has Synod and Keyv installed. A program is a `js` or `ts`
+ * block with an `import`. It must print what the comments after its `console.log` calls show.
  *
  * - A block whose first comment names a file is saved under that name, and is not run if it exports something.
- * - A block that needs more than Synod follows the line `<!-- run by PATH -->`, which names its test below `test/`.
+ * - A block that needs more than that follows the line `<!-- run by PATH -->`, which names its test below `test/`.
  * - The tutorial and the `ts` blocks of `EXCERPT_PAGES` have tests of their own.
  */
 import { spawnSync } from 'node:child_process';
@@ -30,17 +30,9 @@ const DOCS = join(ROOT, 'src/docs');
 const RUN_MS = 60_000;
 const BLOCK = /(?:<!-- run by (\S+) -->\n+)?```(js|ts)\n(.*?)```/gs;
 const PENDING = [
-  'adapters',
-
-  'client',
-
   'deployment',
 
-  'lanes',
-
   'monitoring',
-
-  'service',
 ];
 
 function programsOf(page: string) {
@@ -65,6 +57,7 @@ test.before.each(() => {
   home = mkdtempSync(join(tmpdir(), 'synod-programs-'));
   mkdirSync(join(home, 'node_modules'));
   symlinkSync(ROOT, join(home, 'node_modules', 'synod'));
+  symlinkSync(join(ROOT, 'node_modules', 'keyv'), join(home, 'node_modules', 'keyv'));
 });
 test.after.each(() => rmSync(home, { recursive: true, force: true }));
 

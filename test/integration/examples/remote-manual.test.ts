@@ -19,7 +19,22 @@ const blockOf = (page: string, language: string): string =>
     .split(`\`\`\`${language}\n`)[1]
     .split('```')[0];
 
+async function runClientProgram(url: string): Promise<void> {
+  const args = ['--input-type=module', '-e', blockOf('client.md', 'js')];
+  const options = { cwd: ROOT, env: { ...process.env, SYNOD_URL: url } };
+  assert.is((await promisify(execFile)(process.execPath, args, options)).stdout, 'hello\n');
+}
+
 const withNginx = hasNginx() ? test : test.skip;
+
+test("the client's program works without a proxy", async () => {
+  const { endpoint } = await serve();
+  try {
+    await runClientProgram(endpoint.url);
+  } finally {
+    await endpoint.close(10);
+  }
+});
 
 withNginx("the client's program and an event stream work through the manual's nginx", async () => {
   const { endpoint } = await serve();
@@ -28,9 +43,7 @@ withNginx("the client's program and an event stream work through the manual's ng
   try {
     const url = `${nginx.url}/synod`;
     const response = await fetch(`${url}/watch?prefix=greet`);
-    const args = ['--input-type=module', '-e', blockOf('client.md', 'js')];
-    const options = { cwd: ROOT, env: { ...process.env, SYNOD_URL: url } };
-    assert.is((await promisify(execFile)(process.execPath, args, options)).stdout, 'hello\n');
+    await runClientProgram(url);
     let text = '';
     for await (const chunk of response.body as unknown as AsyncIterable<Uint8Array>) {
       text += Buffer.from(chunk).toString();
