@@ -4,6 +4,7 @@
  *
  *   index-writes   a command of a lone machine, of a kind and of a kind with an index, beside `--base` and SQLite
  *   index-reads    a page and a count, also with ten times the orders, beside SQLite
+ *   index-pages    a page with 64 callers and the bytes that it allocates, beside `--base` and SQLite with JSON values
  *   index-offset   the last page of a million entries in one shard, against the first; the target is at most 2
  *   index-build    a build in one shard, also with ten times the orders, beside SQLite; the memory of an entry
  */
@@ -28,6 +29,8 @@ import {
   CREATE_INDEX,
   fillSqlite,
   type Order,
+  type Orders,
+  openJsonSqlite,
   openOrders,
   openSqlite,
   orderOf,
@@ -37,10 +40,12 @@ import {
 
 const BUILD_ROUNDS = 4;
 const OFFSET_ENTRIES = 1_000_000;
+const CALLERS = 64;
+const PAGES_PER_CALLER = 16;
 
 export function indexesCases(): BenchCase[] {
   // The memory of `offset` is freed late, which would distort what `build` measures.
-  return Object.entries({ writes, reads, build, offset }).map(([name, run]) => ({
+  return Object.entries({ writes, reads, pages, build, offset }).map(([name, run]) => ({
     suite: 'indexes',
     name: `index-${name}`,
     times: 9,
@@ -86,10 +91,10 @@ async function reads({ settings }: Context): Promise<Figures> {
   await using few = await openOrders(own, 'indexed', countOf(settings));
   await using many = await openOrders(own, 'indexed', 10 * countOf(settings));
   await using sqlite = openSqlite(countOf(settings));
-  const pages = { page: few.page, tenfoldPage: many.page, sqlitePage: sqlite?.page };
+  const lists = { page: few.page, tenfoldPage: many.page, sqlitePage: sqlite?.page };
   const counts = { count: few.count, tenfoldCount: many.count, sqliteCount: sqlite?.count };
   return await compareCpu(
-    { ...pages, ...counts },
+    { ...lists, ...counts },
     [
       ['tenfoldPage', 'page'],
       ['tenfoldCount', 'count'],
@@ -98,6 +103,39 @@ async function reads({ settings }: Context): Promise<Figures> {
     ],
     settings,
   );
+}
+
+/** Returns a load in which each of CALLERS callers reads one page after another. */
+function withCallers({ page }: Pick<Orders, 'page'>): () => Promise<number> {
+  const caller = async (): Promise<void> => {
+    for (let i = 0; i < PAGES_PER_CALLER; i++) await page();
+  };
+  return () => Promise.all(Array.from({ length: CALLERS }, caller)).then(() => CALLERS * PAGES_PER_CALLER);
+}
+
+async function pages({ settings }: Context): Promise<Figures> {
+  const count = countOf(settings);
+  const [own, earlier] = await versionsOf(settings);
+  await using base = earlier && (await openOrders(earlier, 'indexed', count));
+  await using page = await openOrders(own, 'indexed', count);
+  await using sqlite = openJsonSqlite(count);
+  const loads: Loads = {};
+  for (const [name, orders] of Object.entries({ base, page, sqlite })) loads[name] = orders && withCallers(orders);
+  const figures = await compareCpu(
+    loads,
+    [
+      ['page', 'sqlite'],
+      ['page', 'base'],
+    ],
+    settings,
+  );
+  for (const [name, orders] of Object.entries({ base, page })) {
+    if (orders === undefined) continue;
+    const { caller, worker } = await orders.allocation(withCallers(orders));
+    figures[`${name}CallerBytes`] = caller;
+    figures[`${name}WorkerBytes`] = worker;
+  }
+  return figures;
 }
 
 async function offset({ settings }: Context): Promise<Figures> {

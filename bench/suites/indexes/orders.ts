@@ -1,5 +1,6 @@
 /** The orders that the suite measures, in Synod and in SQLite. Both keep them in memory, without replicas. */
 import type { Index, Machine } from '../../../src/index.ts';
+import { HeapMeter } from '../../../src/platform/allocation-meter.ts';
 import type { Version } from '../calls/setup.ts';
 
 export const PAGE = 20;
@@ -18,6 +19,8 @@ export interface Orders extends AsyncDisposable {
 export interface SynodOrders extends Orders {
   /** Lists the page of all orders that begins at `offset`. */
   pageAt(offset: number): Promise<number>;
+  /** Returns the bytes per operation that `load` allocates on the heaps of this thread and of the worker. */
+  allocation(load: () => Promise<number>): Promise<{ caller: number; worker: number }>;
 }
 
 export type Order = { status: string; at: number; sku: string; units: number };
@@ -97,6 +100,15 @@ export async function openOrders(
       index()
         .count(['open'])
         .then(() => 1),
+    async allocation(load) {
+      const heap = new HeapMeter();
+      await cluster.measureAllocation('start');
+      heap.start();
+      const operations = await load();
+      const caller = heap.stop() / operations;
+      const [worker] = await cluster.measureAllocation('stop');
+      return { caller, worker: worker.bytes / operations };
+    },
     [Symbol.asyncDispose]: () => cluster.close(),
   };
 }
@@ -111,14 +123,21 @@ interface DatabaseSync {
 export const SQLITE_MISSING = 'node:sqlite needs Node.js 22.13 or later';
 export const CREATE_INDEX = 'CREATE INDEX byStatus ON orders (status, at)';
 
-/** Returns a table of orders without the index, or undefined if this Node.js lacks SQLite. */
-export function fillSqlite(count: number): DatabaseSync | undefined {
+/** Returns undefined if this Node.js lacks SQLite. */
+function openDatabase(): DatabaseSync | undefined {
   const sqlite = process.getBuiltinModule('node:sqlite') as
     | { DatabaseSync: new (path: string) => DatabaseSync }
     | undefined;
   if (sqlite === undefined) return undefined;
   const database = new sqlite.DatabaseSync(':memory:');
   database.exec('PRAGMA temp_store = MEMORY');
+  return database;
+}
+
+/** Returns a table of orders without the index. */
+export function fillSqlite(count: number): DatabaseSync | undefined {
+  const database = openDatabase();
+  if (database === undefined) return undefined;
   database.exec('CREATE TABLE orders (key TEXT PRIMARY KEY, status TEXT, at INT, sku TEXT, units INT) WITHOUT ROWID');
   const insert = database.prepare('INSERT INTO orders VALUES (:key, :status, :at, :sku, :units)');
   database.exec('BEGIN');
@@ -154,6 +173,29 @@ export function openSqlite(count: number): Orders | undefined {
       return 1;
     },
     count: async () => total.all().length,
+    [Symbol.asyncDispose]: async () => database.close(),
+  };
+}
+
+/** SQLite holds the same JSON texts as Synod, with an index on two of their fields. A page parses its values. */
+export function openJsonSqlite(count: number): Pick<Orders, 'page' | typeof Symbol.asyncDispose> | undefined {
+  const database = openDatabase();
+  if (database === undefined) return undefined;
+  database.exec('CREATE TABLE orders (key TEXT PRIMARY KEY, value TEXT)');
+  const insert = database.prepare('INSERT INTO orders VALUES (?, ?)');
+  database.exec('BEGIN');
+  for (let id = 0; id < count; id++) insert.run(`order:${id}`, JSON.stringify(orderOf(id)));
+  database.exec("COMMIT; CREATE INDEX byStatus ON orders (value ->> 'status', value ->> 'at', key)");
+  const page = database.prepare(
+    `SELECT key, value FROM orders WHERE value ->> 'status' = 'open' AND value ->> 'at' >= ?
+     ORDER BY value ->> 'at', key LIMIT ${PAGE}`,
+  );
+  let turn = 0;
+  return {
+    async page() {
+      for (const row of page.all(timeOf(++turn)) as { value: string }[]) row.value = JSON.parse(row.value);
+      return 1;
+    },
     [Symbol.asyncDispose]: async () => database.close(),
   };
 }
