@@ -8,9 +8,8 @@
 
 namespace synod {
 
-struct KvLookups {
-  static constexpr int32_t kHashesMax = 7;
-
+template <int32_t kHashesMax>
+struct KvLookupList {
   int32_t count;
   int32_t hashes[kHashesMax];
 
@@ -38,5 +37,9 @@ struct KvLookups {
     for (int32_t i = 0; i < count; i++) store.prefetchBlock(hashes[i], bytes);
   }
 };
+
+using KvLookups = KvLookupList<7>;
+// A query has no neighbors whose cache misses could overlap with its own, so it lists more keys.
+using KvQueryLookups = KvLookupList<16>;
 
 }  // namespace synod

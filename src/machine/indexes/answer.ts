@@ -1,6 +1,7 @@
 /** Writes the reply to the query of an index (machine/kv/protocol/index-format). */
 import type { Reply } from '../../api/state-machine.ts';
 import { align } from '../../base/bits.ts';
+import { copyWords } from '../kv/block.ts';
 import { ABSENT_TYPES_WORD, type IndexQuery, SKIPPED_WORD } from '../kv/protocol/index-format.ts';
 import {
   ENTRY_HEADER_BYTES,
@@ -10,20 +11,23 @@ import {
   RANGE_REVERSE,
 } from '../kv/protocol/layout.ts';
 import { KV_OK } from '../kv/protocol/single-key.ts';
-import { writeBytes } from '../kv-port.ts';
+import type { KeyBuffer } from '../kv-port.ts';
 import { COUNT_WORD, HAS_MORE_WORD } from './key-sources.ts';
 import { EXPIRING, type RangeReader, type Visitor } from './range-reader.ts';
+
+/** A longer value is copied faster by `set`, although that allocates a view. */
+const LOOP_WORDS_MAX = 64;
 
 /** Returns false if expired values could affect the answer. */
 export function answer(reader: RangeReader, query: IndexQuery, logTimeMs: number, reply: Reply): boolean {
   const { from, to, offset, flags } = query;
   const isCount = (flags & RANGE_COUNT) !== 0;
   let count = 0;
-  const append: Visitor = (entry, bytes, valueAt, valueEnd) => {
+  const append: Visitor = (entry, source, valueAt, valueEnd) => {
     const end = reply.length + ENTRY_HEADER_BYTES + align(entry.length, 4) + align(valueEnd - valueAt, 4);
     if (count > 0 && end > Math.min(reply.capacity, RANGE_BYTES_MAX)) return false;
     // The engine refuses a reply whose length exceeds its capacity.
-    if (end <= reply.capacity) writeEntry(reply, entry, bytes.subarray(valueAt, valueEnd));
+    if (end <= reply.capacity) writeEntry(reply, entry, source, valueAt, valueEnd - valueAt);
     reply.length = end;
     count += 1;
     return true;
@@ -44,16 +48,19 @@ export function answer(reader: RangeReader, query: IndexQuery, logTimeMs: number
 }
 
 /** Appends an entry. No caller reads its revision, which stays 0. */
-function writeEntry({ bytes, words, offset, length }: Reply, entry: Uint8Array, value: Uint8Array): void {
-  const head = (offset + length) >> 2;
-  const entryAt = offset + length + ENTRY_HEADER_BYTES;
-  const valueAt = entryAt + align(entry.length, 4);
-  words[(valueAt >> 2) - 1] = 0;
-  words[(valueAt + value.length - 1) >> 2] = 0;
+function writeEntry(reply: Reply, entry: KeyBuffer, source: Reply, valueAt: number, size: number): void {
+  const { words } = reply;
+  const head = (reply.offset + reply.length) >> 2;
   words[head] = entry.length;
-  words[head + 1] = value.length;
+  words[head + 1] = size;
   words[head + 2] = 0;
   words[head + 3] = 0;
-  writeBytes(bytes, entryAt, entry);
-  writeBytes(bytes, valueAt, value);
+  const entryWords = align(entry.length, 4) >> 2;
+  copyWords(entry.words, 0, entryWords, words, head + ENTRY_HEADER_BYTES / 4);
+  const from = valueAt >> 2;
+  const to = head + ENTRY_HEADER_BYTES / 4 + entryWords;
+  const whole = size >> 2;
+  if (whole > LOOP_WORDS_MAX) words.set(source.words.subarray(from, from + whole), to);
+  else copyWords(source.words, from, whole, words, to);
+  if (size % 4 > 0) words[to + whole] = source.words[from + whole] & ((1 << (8 * (size % 4))) - 1);
 }

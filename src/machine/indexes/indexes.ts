@@ -11,7 +11,7 @@
 import { json } from '../../api/codecs.ts';
 import { type Kind, kindOf } from '../../api/kinds.ts';
 import { readShortUtf8 } from '../../api/small-json.ts';
-import type { Reply, StateMachine } from '../../api/state-machine.ts';
+import type { Command, Reply, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import type { AnyDefinition } from '../definition/machine-definition.ts';
@@ -228,8 +228,8 @@ export class Indexes implements HostedIndexes {
   }
 
   /** Answers OP_INDEX. */
-  query(payload: Uint8Array, logTimeMs: number, reply: Reply): void {
-    const query = readIndexQuery(payload);
+  query({ bytes, offset, length, logTimeMs }: Command, reply: Reply): void {
+    const query = readIndexQuery(bytes, offset, offset + length);
     const reader = this.reader(query.name);
     if (typeof reader !== 'number' && answer(reader, query, logTimeMs, reply)) return;
     reply.bytes[reply.offset] = typeof reader === 'number' ? reader : WAITING;

@@ -86,12 +86,12 @@ export class QueryIndexes {
     const { logTimeMs } = this.#running.checkQuery('index');
     const decode = entryDecoder(request.name);
     const entries: Entry[] = [];
-    const total = this.#readerOf(request).walk(request, logTimeMs, (entry, bytes, from, to) => {
+    const total = this.#readerOf(request).walk(request, logTimeMs, (entry, { bytes }, from, to) => {
       if (++this.#listed > LISTED_ENTRIES_MAX)
         throw new RangeError(
           `The query lists more than ${LISTED_ENTRIES_MAX} entries with the index ${show(request.name)}. Pass a limit, or use count.`,
         );
-      entries.push(decode(entry, decodeAt(this.#codec, bytes, from, to)));
+      entries.push(decode(entry.bytes, 0, entry.length, decodeAt(this.#codec, bytes, from, to)));
       return true;
     });
     return total === EXPIRING ? this.#abandon(request.name, WAITING) : entries;

@@ -2,7 +2,7 @@
  * Counts and walks ranges of an index that is up to date. Both give up if an expired value could affect the result. One
  * of the next slots removes that value, and the caller must then ask again.
  */
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import type { Reply } from '../../api/state-machine.ts';
 import {
   AFTER_PARTS,
   ENTRY_BYTES_MAX,
@@ -13,11 +13,11 @@ import {
   typeBit,
 } from '../kv/protocol/index-format.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
-import { KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
-import { KeyBuffer, type KvPort } from '../kv-port.ts';
+import type { KeyBuffer, KvPort } from '../kv-port.ts';
 import type { EntryTree } from './entry-tree.ts';
 import type { Leaf } from './leaf.ts';
-import { draft, entryLength, keyOffset, makeRecord, packRecord, unpackEntry } from './record.ts';
+import { draft, makeRecord, packRecord } from './record.ts';
+import { BATCH_ENTRIES, ValueBatch } from './value-batch.ts';
 
 /** The result of a count or a walk that must wait for the removal of expired values. */
 export const EXPIRING = -1;
@@ -30,15 +30,13 @@ export interface Page extends KeyRange {
 }
 
 /**
- * Receives an entry and its encoded value `bytes[from, to)`, and returns false to end the walk. Both are valid only
- * until it returns or uses the store, and it must not read an index.
+ * Receives an entry and its encoded value `source.bytes[from, to)`, which begins at a word, and returns false to end the
+ * walk. Both are valid only until it returns, and it must use neither the store nor an index.
  */
-export type Visitor = (entry: Uint8Array, bytes: Uint8Array, from: number, to: number) => boolean;
+export type Visitor = (entry: KeyBuffer, source: Reply, from: number, to: number) => boolean;
 
 const bound = makeRecord();
-const entry = new Uint8Array(KEY_BYTES_MAX);
-const entryView = new DataView(entry.buffer);
-const key = new KeyBuffer(new Uint8Array(0));
+const batch = new ValueBatch();
 
 /** It must not be kept beyond the current query. */
 export class RangeReader {
@@ -85,18 +83,24 @@ export class RangeReader {
     const wanted = Math.min(limit, total - offset);
     if (wanted <= 0) return total;
     if (offset > 0 && this.#mayHaveExpired(logTimeMs)) return EXPIRING;
-    const { bytes } = this.#store.buffers.reply;
+    const store = this.#store;
     let { leaf, slot } = this.#entries.select(first + (isReverse ? total - 1 - offset : offset));
-    for (let n = 0; n < wanted; n++, slot += isReverse ? -1 : 1) {
-      while (slot < 0 || slot === leaf.count) {
-        leaf = (isReverse ? leaf.previous : leaf.next) as Leaf;
-        leaf.sort();
-        slot = isReverse ? leaf.count - 1 : 0;
+    for (let left = wanted; left > 0; left -= BATCH_ENTRIES) {
+      const count = Math.min(left, BATCH_ENTRIES);
+      for (let i = 0; i < count; i++, slot += isReverse ? -1 : 1) {
+        while (slot < 0 || slot === leaf.count) {
+          leaf = (isReverse ? leaf.previous : leaf.next) as Leaf;
+          leaf.sort();
+          slot = isReverse ? leaf.count - 1 : 0;
+        }
+        batch.set(i, leaf.words, leaf.positionOf(slot));
       }
-      const at = leaf.positionOf(slot);
-      const size = this.#read(leaf.words, at, logTimeMs);
-      if (size < 0) return EXPIRING;
-      if (!visit(entry.subarray(0, entryLength(leaf.words, at)), bytes, KV_REPLY_BYTES, KV_REPLY_BYTES + size)) break;
+      batch.load(store, count, logTimeMs);
+      for (let i = 0; i < count; i++) {
+        const size = batch.read(store, i, logTimeMs);
+        if (size < 0) return EXPIRING;
+        if (!visit(batch.entries[i], store.buffers.reply, batch.valueAt, batch.valueAt + size)) return total;
+      }
     }
     return total;
   }
@@ -123,16 +127,6 @@ export class RangeReader {
 
   #mayHaveExpired(logTimeMs: number): boolean {
     return this.#entries.expiring > 0 && (this.#store.kv.dueMs?.() as number) <= logTimeMs;
-  }
-
-  /** Unpacks the record at `words[at]` to `entry`, and reads its value as `KvPort.read` does. */
-  #read(words: Int32Array, at: number, logTimeMs: number): number {
-    const keyAt = keyOffset(words, at);
-    key.length = entryLength(words, at) - keyAt;
-    unpackEntry(words, at, entryView, keyAt + key.length);
-    key.words[key.length >> 2] = 0;
-    for (let i = 0; i < key.length; i++) key.bytes[i] = entry[keyAt + i];
-    return this.#store.read(key, logTimeMs);
   }
 }
 

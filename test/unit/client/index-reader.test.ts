@@ -2,8 +2,10 @@
 import { rejects, throws } from 'node:assert';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { bytes } from '../../../src/api/codecs.ts';
 import { structured } from '../../../src/api/structured-codec.ts';
 import type { Index } from '../../../src/api/typed-kinds.ts';
+import { openIndex } from '../../../src/client/index-reader.ts';
 import { encodeIndexQuery, readIndexQuery } from '../../../src/machine/kv/protocol/index-format.ts';
 import { times } from '../../support/indexed-replica.ts';
 import { IndexedShards } from '../../support/indexed-shards.ts';
@@ -24,6 +26,30 @@ function downgrade(host: IndexedShards, shard: number): void {
   const ask = replica.ask.bind(replica);
   replica.ask = (query) => ask(encodeIndexQuery({ ...readIndexQuery(query), offset: 0 })).fill(0, 20, 24);
 }
+
+test('an entry is plain data, whatever the length and the characters of its key and name', async () => {
+  const host = new IndexedShards({ all: { of: '*', by: (n: number) => ['}{', n] } }, 1);
+  const texts = ['a', 'x'.repeat(16), 'y'.repeat(17), 'größe', '\ufeff🙂', 'z'.repeat(400)];
+  const expected = texts.map((key, value) => ({ key, name: `${texts.at(-1 - value)}}`, value }));
+  for (const { key, name, value } of expected) host.replicas[0].propose(key, [{ name, value }]);
+  const entries = await host.index('all').list().toArray();
+  assert.equal(
+    entries,
+    expected.map((entry, n) => ({ ...entry, cursor: entries[n].cursor })),
+  );
+  assert.equal(structuredClone(entries), entries);
+  for (const [n, { cursor }] of entries.entries())
+    assert.equal(await host.index('all').list([], { after: cursor }).toArray(), entries.slice(n + 1));
+});
+
+test('a value of bytes has memory of its own', async () => {
+  const host = new IndexedShards({ all: { of: 'v' } }, 2, structured);
+  for (const length of [3, 100]) host.put(`k${length}`, new Uint8Array(length).fill(length));
+  const raw = openIndex(host, 'all', async () => bytes as never);
+  const values = [...(await valuesOf(host.index('all').list())), ...(await valuesOf(raw.list()))] as Uint8Array[];
+  assert.is(values.length, 4);
+  for (const value of values) assert.is(value.buffer.byteLength, value.length);
+});
 
 test('a wrong type is refused with both types and the remedy', async () => {
   const host = new IndexedShards({ text: INDEXES.up, dates: { of: 'v', by: (at) => [new Date(at)] } }, 3);

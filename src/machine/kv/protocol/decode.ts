@@ -131,6 +131,22 @@ export function readRange(reply: Uint8Array, offset = 0, size = reply.length): R
   return { status, revision, count, hasMore, entries };
 }
 
+/** Copies a reply for a `RangePage`. Users get only copies of its bytes, so it may come from the pool of small buffers. */
+export function copyPage(bytes: Uint8Array, offset: number, length: number): Uint8Array {
+  const copy = Buffer.allocUnsafe(length);
+  copy.set(bytes.subarray(offset, offset + length));
+  return copy;
+}
+
+/** The offsets of an entry's key and value in the bytes of its page. */
+export interface PageEntry {
+  readonly bytes: Uint8Array;
+  readonly keyAt: number;
+  readonly keyEnd: number;
+  readonly valueAt: number;
+  readonly valueEnd: number;
+}
+
 /**
  * A cursor over the entries in the reply to a range query, starting at the first entry. It decodes strings directly
  * from the reply, without an intermediate copy.
@@ -190,6 +206,12 @@ export class RangePage {
 
   get value(): Uint8Array {
     return this.#bytes.slice(this.#valueAt, this.#end);
+  }
+
+  /** Unlike `key` and `value`, this copies nothing, so its bytes must not reach a user. */
+  get entry(): PageEntry {
+    const keyAt = this.#at + ENTRY_HEADER_BYTES;
+    return { bytes: this.#bytes, keyAt, keyEnd: this.#keyEnd, valueAt: this.#valueAt, valueEnd: this.#end };
   }
 
   get keyText(): string {

@@ -7,15 +7,18 @@
  * A cursor of release 0.10 is only the entry, whose first byte is below CURSOR_FORMAT.
  */
 import { types } from 'node:util';
-import { readUtf8 } from '../../../api/calls.ts';
+import { copyBytes } from '../../../api/calls.ts';
 import { checkInteger, invalid, show } from '../../../api/invalid.ts';
+import { readShortUtf8, SHORT_STRING_LENGTH } from '../../../api/small-json.ts';
 import type { IndexEntry } from '../../../api/typed-kinds.ts';
 import { crc32c } from '../../../base/crc32c.ts';
 import { SynodError } from '../../../base/errors.ts';
 import { encodeUtf8 } from '../../../base/utf8.ts';
 import {
   AFTER_PARTS,
+  CLOSING_BRACE,
   ENTRY_BYTES_MAX,
+  isEntry,
   NO_ROOM,
   PART_TYPES,
   storedKeyAt,
@@ -28,7 +31,10 @@ import type { KeyRange } from './message-format.ts';
 
 const CURSOR_FORMAT = 0x81;
 const CURSOR_HEAD_BYTES = 4;
+const LOWEST_BYTE = Uint8Array.of(0);
 const scratch = new Uint8Array(ENTRY_BYTES_MAX);
+/** The padding lets `readShortUtf8` take its fast path. */
+const cursorBytes = Buffer.alloc(CURSOR_HEAD_BYTES + ENTRY_BYTES_MAX + SHORT_STRING_LENGTH);
 
 /** The options of each call, apart from those that every read of a handle has. */
 export const INDEX_OPTIONS = {
@@ -66,7 +72,7 @@ export function readRequest(name: string, parts: unknown, options: IndexOptions)
   if (!Array.isArray(parts))
     throw new SynodError('ERR_SYNOD_KEY', `Invalid parts: expected an array, got ${show(parts)}.`);
 
-  const given = Array.from(parts, (value, position): GivenPart => ({ label: 'part', position, value }));
+  const given = parts.map((value, position): GivenPart => ({ label: 'part', position, value }));
   const prefix = encodeParts(parts);
   const bound = (label: 'from' | 'to'): Uint8Array | undefined => {
     const value = options[label];
@@ -76,11 +82,19 @@ export function readRequest(name: string, parts: unknown, options: IndexOptions)
     return encodeParts([...parts, value]);
   };
   let from = bound('from') ?? prefix;
-  let to = bound('to') ?? Buffer.concat([prefix, AFTER_PARTS]);
+  let to = bound('to') ?? concat(prefix, AFTER_PARTS);
   const isReverse = reverse === true;
   if (last !== undefined && isReverse && Buffer.compare(last, to) < 0) to = last;
-  if (last !== undefined && !isReverse && Buffer.compare(last, from) >= 0) from = Uint8Array.of(...last, 0);
+  if (last !== undefined && !isReverse && Buffer.compare(last, from) >= 0) from = concat(last, LOWEST_BYTE);
   return { name, from, to, offset, limit, isReverse, given };
+}
+
+/** `Buffer.concat` would move its short arguments out of V8's heap, which costs an allocation each. */
+function concat(head: Uint8Array, tail: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(head.length + tail.length);
+  bytes.set(head);
+  bytes.set(tail, head.length);
+  return bytes;
 }
 
 /** An entry has null for a missing or invalid part. In a query, such a part is more likely a mistake. */
@@ -89,7 +103,7 @@ function encodeParts(parts: readonly unknown[]): Uint8Array {
     for (const part of parts)
       if (part === undefined || Number.isNaN(types.isDate(part) ? part.getTime() : part))
         throw new TypeError(`Invalid part: ${show(part)}. To find the entries that lack a part, pass null.`);
-    return scratch.slice(0, writeParts(scratch, 0, parts, ENTRY_BYTES_MAX));
+    return copyBytes(scratch, 0, writeParts(scratch, 0, parts, ENTRY_BYTES_MAX));
   } catch (error) {
     throw new SynodError('ERR_SYNOD_KEY', (error as Error).message);
   }
@@ -103,8 +117,9 @@ export function checkPartTypes({ name, given }: IndexRequest, absentTypes: numbe
   for (const { label, position, value } of given) {
     if (value === null || position >= TYPED_PARTS_MAX) continue;
     const type = typeof value === 'string' ? 'string' : typeof value === 'boolean' ? 'boolean' : 'number';
+    if ((absentTypes & typeBit(position, PART_TYPES.indexOf(type))) === 0) continue;
     const present = PART_TYPES.filter((_, i) => (absentTypes & typeBit(position, i)) === 0);
-    if (present.length === 0 || present.includes(type)) continue;
+    if (present.length === 0) continue;
     const isDate = types.isDate(value);
     const remedy =
       isDate && present.includes('string')
@@ -129,23 +144,31 @@ function readCursor(name: string, cursor: unknown): Uint8Array | undefined {
   const bytes = Buffer.from(typeof cursor === 'string' ? cursor : '', 'base64url');
   const hasHead = bytes[0] === CURSOR_FORMAT;
   const entry = hasHead ? bytes.subarray(CURSOR_HEAD_BYTES) : bytes;
-  if (entry.length > ENTRY_BYTES_MAX || storedKeyAt(entry) < 0 || bytes.toString('base64url') !== cursor)
+  if (!isEntry(entry) || bytes.toString('base64url') !== cursor)
     throw invalid('after', 'the cursor of an entry', cursor);
   if (hasHead && bytes.readInt32BE(0) !== cursorHead(name))
     throw invalid('after', `a cursor of the index ${show(name)} and not of another one`, cursor);
   return entry;
 }
 
-/** Returns the function that makes what `list` yields from an entry of this index and its decoded value. */
-export function entryDecoder(name: string): (entry: Uint8Array, value: unknown) => IndexEntry<string, unknown> {
+/** Makes what `list` yields from the entry `bytes[from, to)` and its decoded value. */
+export type EntryDecoder = (bytes: Uint8Array, from: number, to: number, value: unknown) => IndexEntry<string, unknown>;
+
+export function entryDecoder(name: string): EntryDecoder {
   const head = cursorHead(name);
-  return (entry, value) => {
-    const cursor = Buffer.allocUnsafe(CURSOR_HEAD_BYTES + entry.length);
-    cursor.writeInt32BE(head);
-    cursor.set(entry, CURSOR_HEAD_BYTES);
-    const text = readUtf8(cursor, CURSOR_HEAD_BYTES + storedKeyAt(entry) + 1, cursor.length);
-    const brace = text.indexOf('}');
-    return { key: text.slice(0, brace), name: text.slice(brace + 1), value, cursor: cursor.toString('base64url') };
+  return (bytes, from, to, value) => {
+    const cursor = cursorBytes;
+    let end = cursor.writeInt32BE(head);
+    for (let at = from; at < to; at++) cursor[end++] = bytes[at];
+    const keyAt = storedKeyAt(cursor, CURSOR_HEAD_BYTES) + 1;
+    let brace = keyAt;
+    while (brace < end && cursor[brace] !== CLOSING_BRACE) brace++;
+    return {
+      key: readShortUtf8(cursor, keyAt, brace),
+      name: readShortUtf8(cursor, brace + 1, end),
+      value,
+      cursor: cursor.toString('base64url', 0, end),
+    };
   };
 }
 

@@ -16,7 +16,7 @@ import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/pro
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
-import { forKv, IndexedReplica, kvCommand, times } from '../../../support/indexed-replica.ts';
+import { forKv, IndexedReplica, kvCommand, type Row, times } from '../../../support/indexed-replica.ts';
 
 const test = suite('machine/indexes');
 const { binding } = loadNative('auto');
@@ -200,6 +200,17 @@ test('a by that is no function is named', () => {
     .fill('a', 2);
   assert.is(warnings.length, 1);
   assert.match(warnings[0], 'by must be a function');
+});
+
+test('a page has every value whole, also if those of one batch exceed a reply of the store', () => {
+  const lengths = [...times(40, (n) => 7 * n), ...times(4, (n) => 300_000 + n), ...times(5, (n) => n)];
+  const rows = lengths.map((length, n): Row => [`{k${100 + n}}v`, String.fromCharCode(65 + (n % 26)).repeat(length)]);
+  for (const addon of [undefined, binding]) {
+    const replica = new IndexedReplica({ all: { of: 'v' } }, addon).build();
+    for (const [n, [, value]] of rows.entries()) replica.propose(`k${100 + n}`, [{ name: 'v', value }]);
+    assert.equal(replica.list('all'), rows);
+    assert.equal(replica.list('all', [], 17, true), rows.toReversed());
+  }
 });
 
 test('a malformed query is refused', () => {
