@@ -13,6 +13,7 @@ import { fileURLToPath } from 'node:url';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import workerThreads from 'node:worker_threads';
+import { lookupListeners } from '../../../src/api/name-lookup.ts';
 import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import { installEnvironment } from '../../../src/machine/environment/determinism.ts';
@@ -143,6 +144,8 @@ export class System {
     skipsCollections = false;
     this.#run?.network.release();
     this.#run?.kept.splice(0);
+    // A killed node is still listed, and would keep its whole run in the heap for every later collection to mark.
+    lookupListeners.clear();
     for (const id of this.#attached) loadNative('auto').binding?.detach(id);
   }
 
