@@ -188,18 +188,14 @@ test('a restore draws clients only once it has had a majority, and then also aft
 
   await site.open('one', { members });
   const waiting = runCli(['get', 'n', '--url', urls[0], '--timeout', `${timeout}`]);
-  await using second = await openNode({
-    id: 2,
-    members,
-    cluster: 'orders',
-    directory: path('two'),
-    shards: 1,
-    workers: 1,
-    logger,
+  // A client may reconnect by itself, and then warns before its next call.
+  const warnings = await processWarningsOf(async (shown) => {
+    const options = { id: 2, members, cluster: 'orders', directory: path('two'), shards: 1, workers: 1, logger };
+    await using _second = await openNode(options);
+    assert.is((await waiting).stdout.trim(), '2');
+    shown.push(...(await write(clients)));
   });
-  assert.is((await waiting).stdout.trim(), '2');
-  assert.is((await write(clients)).filter((text) => /has replaced/.test(text)).length, 4);
-  await second.close();
+  assert.is(warnings.filter((text) => /has replaced/.test(text)).length, 4);
   await site.open('one', { members });
   await using late = openClient({ url: urls[0], timeout });
   assert.ok(await readStale(late));
