@@ -12,6 +12,7 @@ const TUNED_FLAGS_BY_PREFIX: Record<string, string[]> = {
   'integration/machines/': ['--no-opt'],
   'integration/nodes/members.': ['--no-opt'],
   'integration/open/': ['--no-opt'],
+  'integration/resharding/': ['--no-opt'],
   // All objects die at the end of a simulation. V8 would then discard the code that it has optimized for them.
   'sim/': ['--retain-maps-for-n-gc=1000000', '--no-flush-bytecode', '--no-allocation-site-pretenuring'],
 };

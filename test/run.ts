@@ -24,8 +24,24 @@ const SUITE_MS_MAX = 600_000;
 const EXIT_MS_MAX = 20_000;
 /** Files that import this do more with `--long` and `--all`. */
 const EFFORT = 'support/effort.js';
-/** Short files in these folders share a process per subfolder, and thus V8's compiled code. Others get a process each. */
-const SHARING = ['property/', 'sim/', 'unit/', 'integration/cli/commands/', 'integration/workers/'];
+/**
+ * The files in these folders share a process per subfolder, and thus the loaded modules and V8's compiled code. Other
+ * files get a process each, and so do the `*.long.test` files and those that are outside the budget of CI.
+ */
+const SHARING = [
+  'property/',
+  'sim/',
+  'unit/',
+  'integration/cli/commands/',
+  'integration/client/',
+  'integration/compatibility/',
+  'integration/machines/',
+  'integration/resharding/',
+  'integration/server/',
+  'integration/testing/',
+  'integration/transport/',
+  'integration/workers/',
+];
 /** With long effort, a whole subfolder would take so long that it keeps one CPU busy at the end. */
 const FILES_PER_LONG_BATCH = 16;
 /** A run of more files than this ends with a summary of its CPU time. */
@@ -160,15 +176,15 @@ function findFiles({ root, filters, scope, skipsQuick }: Options, table: CpuTabl
     .sort();
 }
 
-/** Splits the files into one batch per child. All files of a batch have the same effort. */
+/** Splits the files into one batch per child. All files of a batch have the same effort and flags. */
 function batchesOf(files: readonly string[], { scope }: Options): string[][] {
   const batches: string[][] = [];
   const open = new Map<string, string[]>();
   for (const file of files) {
     const [folder, subfolder] = dirname(file).split('/');
     const effort = effortOf(file, scope);
-    const isShared = SHARING.some((prefix) => file.startsWith(prefix)) && !hasSlowSuffix(file);
-    const key = isShared ? `${folder}/${subfolder} ${effort}` : file;
+    const isShared = SHARING.some((prefix) => file.startsWith(prefix)) && !hasSlowSuffix(file) && isInScope(file, 'ci');
+    const key = isShared ? `${folder}/${subfolder} ${effort} ${childFlags(file)}` : file;
     let batch = open.get(key);
     if (batch === undefined || (effort === 'long' && batch.length === FILES_PER_LONG_BATCH)) {
       batch = [];

@@ -21,7 +21,8 @@ const CHECKS: Readonly<Record<string, Check>> = {
   members: { summary: 'simulates seeds with membership changes', command: [SWARM, '--changes', '--ticks', '1500'] },
   'sim-ci': {
     summary: 'simulates the 100 seeds derived from the current commit',
-    command: [SWARM, '--from', 'commit', '--seeds', '100', '--ticks', '6000'],
+    // A second job would compile the same code again, and measuring the lines would repeat seeds without optimization.
+    command: [SWARM, '--from', 'commit', '--seeds', '100', '--ticks', '6000', '--jobs', '1', '--coverage-seeds', '0'],
   },
   nodes: {
     summary: 'plays random stories of the whole product',

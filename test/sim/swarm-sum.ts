@@ -85,8 +85,7 @@ export class SwarmSum {
       boundBy: describeBound(this.#times, this.#garbageSeconds / this.#cpuSeconds),
       faults: this.#faults,
       missedFaults: this.missedFaults,
-      paxosLinesPercent: percentOf(files),
-      paxosLinesMissed: Object.fromEntries(missed),
+      ...(files.length > 0 && { paxosLinesPercent: percentOf(files), paxosLinesMissed: Object.fromEntries(missed) }),
     };
   }
 }
