@@ -88,6 +88,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'runs the example project from the tarball, in a browser',
     command: ['platforms/installed/shop.js'],
   },
+  docs: { summary: 'checks the site that npm run docs has built, in a browser', command: ['site/check.js'] },
   git: { summary: 'installs from a git URL with npm, pnpm and Yarn', command: ['platforms/installed/from-git.js'] },
   ecosystem: {
     summary: 'runs the adapters against the libraries that they serve',

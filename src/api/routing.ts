@@ -117,6 +117,7 @@ function failKey(): never {
  * @category Advanced
  */
 export interface Routing {
+  /** The number of shards. */
   readonly shards: number;
   /**
    * True if a key's hash tag (the text within `{…}`) selects its shard. If this is false, or a key has no tag, the

@@ -92,16 +92,10 @@ test('every page and heading that a message cites is in the manual', () => none(
 
 /** The pages that still link to files of the repository. */
 const LINKS_OUT: readonly string[] = [
-  'src/docs/README.md',
   'src/docs/deployment.md',
-  'src/docs/machine-speed.md',
   'src/docs/operating.md',
-  'src/docs/raw-machines.md',
   'src/docs/shards.md',
   'src/docs/sizing.md',
-  'src/docs/zones.md',
-  'README.md',
-  'CHANGELOG.md',
 ];
 
 test('no link leaves the installed package', () => {
