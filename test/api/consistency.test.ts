@@ -20,6 +20,16 @@ test('openClient takes timeoutMs as openCluster does, and timeout applies if bot
     assert.throws(() => clientWith({ timeoutMs }), /Invalid timeoutMs: expected a number of milliseconds/);
 });
 
+test('openClient does not take a field for a misspelling of an option that a getter provides', () => {
+  class Settings {
+    urls = ['http://127.0.0.1:1'];
+    get url() {
+      return this.urls;
+    }
+  }
+  assert.not.throws(() => remote.openClient(new Settings()));
+});
+
 test('a client accepts a timeout of Infinity, and synod/client exports what its calls throw', async () => {
   const { url, endpoint } = await serve();
   try {

@@ -15,11 +15,11 @@ const invalid = (message: string): SynodError => new SynodError('ERR_SYNOD_CONFI
 
 /**
  * Throws for an option name that looks like a misspelling of a known one. Other unknown names are allowed, because
- * programs pass configuration objects that have unrelated fields.
+ * programs pass configuration objects that have unrelated fields. The name `neverSuggested` is known too.
  */
-function checkNames(options: object, known: readonly string[]): void {
+function checkNames(options: object, known: readonly string[], neverSuggested?: string): void {
   for (const [name, value] of Object.entries(options)) {
-    if (known.includes(name) || value === undefined) continue;
+    if (known.includes(name) || name === neverSuggested || value === undefined) continue;
     const near = suggestName(name, known);
     if (near !== undefined && !(near in options)) throw invalid(`Unknown option ${name}. Did you mean ${near}?`);
   }
@@ -28,11 +28,11 @@ function checkNames(options: object, known: readonly string[]): void {
 export function checkClientOptions(options: { tls?: object; timeout?: number; timeoutMs?: number }): void {
   if (typeof options !== 'object' || options === null)
     throw invalid("Invalid options: expected an object such as { url: 'http://127.0.0.1:7200' }.");
-  // `timeoutMs` is never suggested, because that would refuse unrelated names such as `timeoutMinutes`.
-  const { timeoutMs, ...others } = options;
-  checkNames(others, CLIENT_OPTIONS);
+  // To suggest `timeoutMs` would refuse unrelated names such as `timeoutMinutes`.
+  checkNames(options, CLIENT_OPTIONS, 'timeoutMs');
   checkNames(options.tls ?? {}, TLS_OPTIONS);
-  const [name, limit] = options.timeout === undefined ? ['timeoutMs', timeoutMs] : ['timeout', options.timeout];
+  const name = options.timeout === undefined ? 'timeoutMs' : 'timeout';
+  const limit = options[name];
   if (limit !== undefined && !(typeof limit === 'number' && limit >= 0))
     throw invalid(`Invalid ${name}: expected a number of milliseconds, 0 or more, got ${inspect(limit)}.`);
 }
