@@ -12,7 +12,10 @@ export interface Refusal extends Error {
 /**
  * Creates the error that a handler throws in order to refuse a command or query. In a machine with `state: 'store'`, a
  * refused command is rolled back, and its call rejects with `ERR_SYNOD_REJECTED`. Any error with a `code` has the same
- * effect. With plain state, an exception in `apply` stops the shard, so return the refusal as a reply instead.
+ * effect. A refused query rejects with `ERR_SYNOD_MACHINE_FAILED`.
+ *
+ * Do not use it in the `apply` of a machine with plain state, where an exception stops the shard. Return an ordinary
+ * reply there, such as `{ ok: false }`.
  *
  * @param code Identifies the reason. The caller's error has it as `machineCode`.
  * @param message Describes the reason. The default is the code.
