@@ -117,6 +117,16 @@ test('a member that is new and required, or no longer optional, is a break', () 
     assert.equal(breaksOf('declarations', from, to), [`${line} is a new required member`]);
 });
 
+test('a narrowed or changed type, and a member that may now be absent, are breaks', () => {
+  for (const [from, to, line] of [
+    ['ca: string;', "ca: 'system';", 'Options: string is gone'],
+    ['rttUs: number;', 'rttUs: bigint;', 'Link: number is gone'],
+    ['Promise<void>', 'void', 'Node: Promise is gone'],
+    ['rttUs:', 'rttUs?:', 'Link: rttUs has become optional'],
+  ])
+    assert.equal(breaksOf('declarations', from, to), [line]);
+});
+
 test('an error code, flag, default, route or metric that is gone, and a new required parameter, are breaks', () => {
   for (const line of RELEASED.surface.split('\n'))
     assert.equal(breaksOf('surface', line, 'other'), [`${line} is gone or has changed`]);
@@ -131,7 +141,7 @@ test('additions, tiers, and renaming or splitting an unexported type are no brea
     ['exports', 'type Status', 'value Status'],
     ['declarations', /Link/g, 'Connection'],
     ['declarations', 'interface Link {', 'interface Link extends Timed {\n}\ninterface Timed {'],
-    ['declarations', 'ca: string;', 'ca?: string;'],
+    ['declarations', 'ca: string;', 'ca: string | Uint8Array;'],
     ['declarations', 'timeout?: number;', '/** @deprecated */\n    $& limit?: { ms: number; };'],
     ['declarations', 'get id(): number;', '$& close(): void;'],
     ['declarations', "'off'", "$& | 'on'"],

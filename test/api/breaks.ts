@@ -1,6 +1,7 @@
 /**
  * Finds the differences between two sets of reports that can break a program. Members are found by following the types
- * from each export, so an unexported type may be renamed or split. The types of members are not compared.
+ * from each export, so an unexported type may be renamed or split. A member's type must keep its literals and built-in
+ * types, but is not evaluated. Neither the number of parameters nor that of overloads is compared.
  */
 import type { Reports } from './reports.ts';
 import { type Declaration, type Member, parseDeclarations, type Shape } from './shapes.ts';
@@ -70,6 +71,8 @@ class Comparison {
     for (const [name, members] of before) {
       const kept = after.get(name);
       if (kept === undefined) this.breaks.add(`${members[0].owner}: ${name} is gone`);
+      else if (hasRequired(before, name) && !hasRequired(after, name))
+        this.breaks.add(`${members[0].owner}: ${name} has become optional`);
       // The parameters of a constructor are exported themselves, or else internal.
       else if (name !== 'constructor') this.#compare(members, kept);
     }

@@ -4,7 +4,10 @@ import { tierOf } from './declaration-file.ts';
 
 /** What the text of a declaration or member mentions. */
 export interface Shape {
-  /** The members of its object types, and its string literals, such as `'auto'`. A function's result is a member too. */
+  /**
+   * The members of its object types. Its string literals and built-in types, such as `'auto'` and `number`, count as
+   * members too, and so does a function's result.
+   */
   members: Member[];
   /** The names outside its object types, some of which refer to declarations. */
   references: string[];
@@ -24,6 +27,8 @@ export interface Declaration extends Shape {
 }
 
 const HEAD = /^(?:abstract )?(class|const|function|interface|let|namespace|type) ([\w$]+)/;
+/** A literal with a space is wording. */
+const LEAF = /^(?:'\S+'|string|number|bigint|boolean|null|undefined|Date|URL|Uint8Array|Iterable|Promise)$/;
 /** The lookahead rejects index signatures and mapped types. */
 const MEMBER =
   /^(?:\/\*\*.*?\*\/ )?(?:(?:static|readonly|get|set|abstract) (?=[\w$'[]))*([\w$]+|'[^']*'|\[ [\w$. ]+ \](?<! in .*)) (\? )?[:(<]/;
@@ -64,8 +69,7 @@ function parseShape(tokens: readonly string[], owner: string, locals: ReadonlySe
       addMember(shape, tokens.slice(start, at), owner, locals);
       start = at + 1;
     } else if (depth > 0) continue;
-    // A literal with a space is wording.
-    else if (/^'\S+'$/.test(token))
+    else if (LEAF.test(token))
       shape.members.push({ name: token, owner, isRequired: false, tier: 'stable', members: [], references: [] });
     else if (!locals.has(token) && !/^[:?]$/.test(tokens[at + 1] ?? '')) shape.references.push(token);
   }

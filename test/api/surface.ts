@@ -5,6 +5,7 @@ import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
 import { SETTINGS } from '../../src/config/settings.ts';
 import { OPENAPI } from '../../src/server/http/openapi.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
+import { COMMANDS as REDIS_COMMANDS } from '../../src/server/resp/command-table.ts';
 import { type Help, listHelp } from './help.ts';
 
 interface Operation {
@@ -20,6 +21,7 @@ export async function listSurface(): Promise<string[]> {
     Object.keys(EXIT_CODES).map((code) => `exit code ${code}`),
     commands,
     listRoutes(),
+    Array.from(REDIS_COMMANDS.keys(), (name) => `redis ${name}`),
     listMetrics(),
   ].flatMap((lines) => [...new Set(lines)].sort());
 }
