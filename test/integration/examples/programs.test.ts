@@ -29,11 +29,6 @@ const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const DOCS = join(ROOT, 'src/docs');
 const RUN_MS = 60_000;
 const BLOCK = /(?:<!-- run by (\S+) -->\n+)?```(js|ts)\n(.*?)```/gs;
-const PENDING = [
-  'deployment',
-
-  'monitoring',
-];
 
 function programsOf(page: string) {
   return [...readFileSync(join(DOCS, `${page}.md`), 'utf8').matchAll(BLOCK)]
@@ -62,7 +57,7 @@ test.before.each(() => {
 test.after.each(() => rmSync(home, { recursive: true, force: true }));
 
 const pages = readdirSync(DOCS).flatMap((name) => /^(.*)\.md$/.exec(name)?.[1] ?? []);
-for (const page of pages.filter((name) => name !== 'tutorial' && !PENDING.includes(name))) {
+for (const page of pages.filter((name) => name !== 'tutorial')) {
   const programs = programsOf(page);
   if (programs.length === 0) continue;
   test(`the programs of ${page}.md print what their comments show`, () => {
