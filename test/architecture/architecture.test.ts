@@ -90,18 +90,9 @@ test('every cited source path exists', () => none(pathViolations(documented, pat
 test('every Markdown link leads to a file and a heading', () => none(linkViolations(ROOT, [...documented, changelog])));
 test('every page and heading that a message cites is in the manual', () => none(citationViolations(sources, texts)));
 
-/** The pages that still link to files of the repository. */
-const LINKS_OUT: readonly string[] = [
-  'src/docs/deployment.md',
-  'src/docs/operating.md',
-  'src/docs/shards.md',
-  'src/docs/sizing.md',
-];
-
 test('no link leaves the installed package', () => {
   const { files } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const pages = [...documented, changelog].filter(({ path }) => !LINKS_OUT.includes(path));
-  none(packageLinkViolations(pages, files));
+  none(packageLinkViolations([...documented, changelog], files));
 });
 
 test('every file opens with its header', () => {
