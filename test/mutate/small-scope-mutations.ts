@@ -78,6 +78,14 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     WALK,
   ),
   m(
+    'paxos/recovery',
+    'window.learned[window.index(window.base)] === 1',
+    'window.recorded[window.index(window.base)] === 1',
+    'small scope: recovery ends by committing its own votes',
+    ['unit/paxos/recovery.test'],
+    WALK,
+  ),
+  m(
     'paxos/learner',
     'state.window.voteBallot[i] === state.heardBallot)',
     'true)',

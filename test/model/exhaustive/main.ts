@@ -5,7 +5,7 @@
  */
 import { type Bounds, Explorer, type Report } from './explorer.ts';
 import { openReplicaClass } from './open-core.ts';
-import { SCOPES, STATES_MAX } from './scopes.ts';
+import { SCOPES, STATES_MAX, scopeOf } from './scopes.ts';
 
 const bounds: Partial<Bounds> = {};
 const names: string[] = [];
@@ -18,7 +18,7 @@ for (const argument of process.argv.slice(2)) {
 }
 
 const replicaClass = await openReplicaClass();
-for (const scope of SCOPES.filter(({ name }) => names.length === 0 || names.includes(name))) {
+for (const scope of names.length === 0 ? SCOPES : names.map(scopeOf)) {
   const started = process.hrtime.bigint();
   const statesMax = scope.statesMax ?? STATES_MAX;
   const report = new Explorer(replicaClass, scope, { statesMax, depthMax: 1000, ...bounds }).run();

@@ -338,6 +338,7 @@ export class MemberMachine {
         recoverValue(replicaState, slot as number, ballot, sequence, length as number, crc as number);
       }
     }
+    this.#replica.recovery.finish(0);
     checkBasic(replicaState);
     const cells = this.#cells.save();
     return this.#intern({ ...state, cells, records, held: [], stop, crashes: state.crashes + 1 });

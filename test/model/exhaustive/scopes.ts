@@ -41,7 +41,7 @@ export const usedSlots = ({ slots, next }: Scope): number => (next === undefined
 
 export function scopeOf(name: string): Scope {
   const scope = SCOPES.find((one) => one.name === name);
-  if (scope === undefined) throw new Error(`no scope ${name}`);
+  if (scope === undefined) throw new Error(`unknown scope '${name}': use ${SCOPES.map((one) => one.name).join(', ')}`);
   return scope;
 }
 
