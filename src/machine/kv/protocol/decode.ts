@@ -138,7 +138,7 @@ export function copyPage(bytes: Uint8Array, offset: number, length: number): Uin
   return copy;
 }
 
-/** The offsets of an entry's key and value in the bytes of its page. */
+/** @internal The offsets of an entry's key and value in the bytes of its page. */
 export interface PageEntry {
   readonly bytes: Uint8Array;
   readonly keyAt: number;
@@ -208,7 +208,7 @@ export class RangePage {
     return this.#bytes.slice(this.#valueAt, this.#end);
   }
 
-  /** Unlike `key` and `value`, this copies nothing, so its bytes must not reach a user. */
+  /** @internal Unlike `key` and `value`, this copies nothing, so its bytes must not reach a user. */
   get entry(): PageEntry {
     const keyAt = this.#at + ENTRY_HEADER_BYTES;
     return { bytes: this.#bytes, keyAt, keyEnd: this.#keyEnd, valueAt: this.#valueAt, valueEnd: this.#end };
