@@ -37,9 +37,13 @@ export class ValueBatch {
     for (let byte = 0; byte < key.length; byte += 4) key.words[byte >> 2] = view.getInt32(keyAt + byte, true);
   }
 
-  /** Asks for the values of the first `count` entries. `read` must then take them in order. */
+  /**
+   * Asks for the values of the first `count` entries. `read` must then take them in order. Without the addon a batch
+   * gains nothing, and would slowly copy long values for which the page has no room.
+   */
   load(store: KvPort, count: number, logTimeMs: number): void {
-    this.#resultAt = store.readMany(this.#keys, count, logTimeMs) ? KV_REPLY_BYTES : -1;
+    const isLoaded = store.run !== undefined && store.readMany(this.#keys, count, logTimeMs);
+    this.#resultAt = isLoaded ? KV_REPLY_BYTES : -1;
   }
 
   /** Returns the length of the value of the entry `i`, or -1 if it has expired. */

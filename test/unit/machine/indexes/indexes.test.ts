@@ -13,6 +13,7 @@ import { encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.
 import { OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
 import { KV_VERSION_REQUIRED } from '../../../../src/machine/kv/protocol/layout.ts';
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import { KvPort } from '../../../../src/machine/kv-port.ts';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
@@ -138,7 +139,11 @@ test('no entry outlives a restored snapshot', () => {
 });
 
 test('a query waits while expired values that could affect it await removal', () => {
-  const replica = new IndexedReplica(ALL).build().fill('a', 2500, { ttlMs: 50 }).fill('b', 1, { value: 'kept' });
+  for (const addon of [undefined, binding]) checkExpiring(new IndexedReplica(ALL, addon).build());
+});
+
+function checkExpiring(replica: IndexedReplica): void {
+  replica.fill('a', 2500, { ttlMs: 50 }).fill('b', 1, { value: 'kept' });
   replica.logTimeMs += 50;
   replica.apply();
   assert.equal([replica.count('all'), replica.list('all')], [-WAITING, -WAITING]);
@@ -148,7 +153,7 @@ test('a query waits while expired values that could affect it await removal', ()
   assert.is(walk({ ...all, offset: replica.indexes.all[0].entries.count - 1 }), EXPIRING);
   replica.apply();
   assert.is(replica.count('all'), 1);
-});
+}
 
 test('a value whose by fails loses its entry, with one warning per index', () => {
   const unprintable = Object.defineProperty(new Error(), 'message', { get: () => assert.unreachable() });
@@ -210,7 +215,31 @@ test('a page has every value whole, also if those of one batch exceed a reply of
     for (const [n, [, value]] of rows.entries()) replica.propose(`k${100 + n}`, [{ name: 'v', value }]);
     assert.equal(replica.list('all'), rows);
     assert.equal(replica.list('all', [], 17, true), rows.toReversed());
+    // A page is full before it reaches the values that exceed the store's reply, whereas a query's list goes on.
+    const all = { from: new Uint8Array(0), to: Uint8Array.of(0xfe), offset: 0, limit: rows.length, isReverse: false };
+    const texts: string[] = [];
+    (replica.indexes.reader('all') as RangeReader).walk(all, replica.logTimeMs, (_, { bytes }, from, to) => {
+      texts.push(Buffer.from(bytes.subarray(from, to)).toString());
+      return true;
+    });
+    assert.ok(rows.every(([, value], n) => texts[n] === JSON.stringify(value)));
   }
+});
+
+test('without the addon, a page copies at most one value that it has no room for', () => {
+  const replica = new IndexedReplica({ all: { of: 'v*' } }).build().fill('a', 8, { value: 'x'.repeat(100_000) });
+  const { query } = KvPort.prototype;
+  let copied = 0;
+  KvPort.prototype.query = function (isIndependent) {
+    query.call(this, isIndependent);
+    copied += this.buffers.reply.length;
+  };
+  try {
+    assert.is((replica.list('all') as Row[]).length, 8);
+  } finally {
+    KvPort.prototype.query = query;
+  }
+  assert.is(Math.floor(copied / 100_000), 2 * 8 - 1);
 });
 
 test('a malformed query is refused', () => {
