@@ -2,12 +2,11 @@
  * Runs a three-member etcd cluster for comparison with Synod. Neither the etcd server nor its npm client has to be
  * installed; without them the comparison is skipped.
  */
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { freePorts } from '../../test/support/node-process.ts';
-import { until } from '../../test/support/until.ts';
+import { startServer } from './servers.ts';
 
 interface EtcdClient {
   put(key: string): { value(value: string): PromiseLike<unknown> };
@@ -37,6 +36,11 @@ export function missingEtcd(): string | undefined {
   }
 }
 
+async function checkHealth(port: number): Promise<void> {
+  const { ok, status } = await fetch(`${urlOf(port)}/health`);
+  if (!ok) throw new Error(`etcd answers its health check with the status ${status}.`);
+}
+
 /** Starts a member on each of the ports `listening`. The others reach it at its port in `advertised`. */
 export async function startEtcdMembers(
   directory: string,
@@ -45,26 +49,19 @@ export async function startEtcdMembers(
 ): Promise<{ clientPorts: number[]; pids: number[]; stop(): Promise<void> }> {
   const clientPorts = await freePorts(listening.length);
   const cluster = advertised.map((port, i) => `m${i}=${urlOf(port)}`).join();
+  const closers: (() => unknown)[] = [];
   const servers = clientPorts.map((port, i) => {
     const peer = ['--listen-peer-urls', urlOf(listening[i]), '--initial-advertise-peer-urls', urlOf(advertised[i])];
     const own = ['--listen-client-urls', urlOf(port), '--advertise-client-urls', urlOf(port)];
     const place = ['--name', `m${i}`, '--data-dir', join(directory, `m${i}`), '--initial-cluster', cluster];
-    return spawn('etcd', [...place, ...peer, ...own], { stdio: 'ignore' });
+    return startServer('etcd', [...place, ...peer, ...own], closers);
   });
-  const exits = servers.map((server) => once(server, 'exit'));
   const stop = async (): Promise<void> => {
-    for (const server of servers) server.kill('SIGKILL');
-    await Promise.all(exits);
+    await Promise.all(closers.map((close) => close()));
   };
   try {
-    for (const port of clientPorts)
-      await until(() =>
-        fetch(`${urlOf(port)}/health`).then(
-          ({ ok }) => ok,
-          () => false,
-        ),
-      );
-    return { clientPorts, pids: servers.map(({ pid }) => Number(pid)), stop };
+    await Promise.all(servers.map((server, i) => server.retry(() => checkHealth(clientPorts[i]))));
+    return { clientPorts, pids: servers.map(({ pid }) => pid), stop };
   } catch (error) {
     await stop();
     throw error;

@@ -5,6 +5,7 @@ import { warnings } from './headline-table.ts';
 import { cell, rounded, table, timesText, timeText } from './text.ts';
 
 const { synod: _, ...PEERS } = SYSTEMS;
+const OTHERS = { base: 'base build', ...PEERS };
 const INSTALL = [
   'To install the peers from conda-forge:',
   '  micromamba create -y -p ~/synod-peers -c conda-forge postgresql valkey-server etcd',
@@ -26,7 +27,7 @@ export function replicatedTable(rows: readonly Row[]): string[] {
       cell(row[p99], timeText),
       cell(row[spread], spreadText),
     ];
-    const others = Object.entries({ base: 'base build', ...PEERS }).filter(([key]) => row[`${key}Times`] !== undefined);
+    const others = Object.entries(OTHERS).filter(([key]) => row[`${key}Times`] !== undefined);
     return [
       String(row['title']),
       [`  ${SYSTEMS.synod}`, ...figures('opsPerSecond', 'p50Us', 'p99Us', 'spreadPercent'), ''],
@@ -39,7 +40,7 @@ export function replicatedTable(rows: readonly Row[]): string[] {
   });
   const notes = (suffix: string, text: string): string[] =>
     own.flatMap((row) =>
-      Object.entries(PEERS).flatMap(([key, title]) =>
+      Object.entries(OTHERS).flatMap(([key, title]) =>
         row[key + suffix] === undefined ? [] : `${title} ${text} ${row[key + suffix]}`,
       ),
     );

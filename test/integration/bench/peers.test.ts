@@ -1,5 +1,6 @@
 /** Other engines beside Synod: they run where they are installed, and elsewhere the suite says what to install. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { rejects } from 'node:assert';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -7,8 +8,10 @@ import * as assert from 'uvu/assert';
 import { compare, failureOf } from '../../../bench/harness/compare.ts';
 import type { Row } from '../../../bench/harness/row.ts';
 import { buildRaft, runRaft } from '../../../bench/peers/c-raft.ts';
+import { startEtcdMembers } from '../../../bench/peers/etcd.ts';
 import { missingRedis, runRedis } from '../../../bench/peers/redis.ts';
 import { peersTable } from '../../../bench/suites/peers/peers-table.ts';
+import { freePorts } from '../../support/node-process.ts';
 
 const test = suite<{ directory: string }>('bench peers');
 test.before.each((context) => {
@@ -42,6 +45,17 @@ test('the Redis benchmark completes its commands, or names the missing dependenc
   }
   const run = await runRedis(join(directory, 'redis'), LOAD);
   assert.ok(run.opsPerSecond > 0 && run.p50 > 0 && run.p50 <= run.p99);
+});
+
+test('an etcd that ends at its start is reported with its last words', async ({ directory }) => {
+  writeFileSync(join(directory, 'etcd'), '#!/bin/sh\necho no space left >&2\nexit 1\n', { mode: 0o755 });
+  const { PATH } = process.env;
+  process.env['PATH'] = directory;
+  try {
+    await rejects(startEtcdMembers(directory, await freePorts(3)), { message: 'etcd ended: no space left' });
+  } finally {
+    process.env['PATH'] = PATH;
+  }
 });
 
 test('the table has a ratio for each peer that ran, and a reason for each that did not', () => {

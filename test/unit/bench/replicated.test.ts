@@ -87,13 +87,14 @@ test('the table has a line for each system that ran, and says why another did no
   const own = { title: 'put', opsPerSecond: 1000, p50Us: 900, p99Us: 2000, spreadPercent: 4 };
   const valkey = { valkeyVersion: '9.1', valkeyPerSecond: 500, valkeyP50Us: 70, valkeyTimes: 2 };
   const lines = replicatedTable([
-    row('replicated', { ...own, ...valkey, postgresFailed: 'bad', etcdMissing: 'absent' }),
+    row('replicated', { ...own, ...valkey, baseFailed: 'lost', postgresFailed: 'bad', etcdMissing: 'absent' }),
   ]);
   assert.equal(lines.slice(3, 6).map(cellsOf), [
     ['Synod', '1,000', '900 µs', '2 ms', '± 4 %'],
     ['Valkey 9.1', '500', '70 µs', '-', '-', '2.00 ×'],
     [''],
   ]);
+  assert.ok(lines.includes('base build failed and was left out: lost'));
   assert.match(lines.join('\n'), /PostgreSQL failed.*bad\netcd is optional.*absent\n.*\n.*micromamba create/);
 });
 
