@@ -1,11 +1,13 @@
 /** `simulate` with many routing keys and kinds. */
 import { once } from 'node:events';
+import { setImmediate } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {
   combineMachines,
   defineMachine,
   type IndexTable,
+  refusal,
   type StoreState,
   type StoreView,
 } from '../../../src/index.ts';
@@ -102,6 +104,27 @@ test('an index that matches nothing is reported, and one that leaves a value out
   assert.equal((await run({ right: { of: 'n' }, typo: { of: 'm' } })).unmatchedIndexes, ['typo']);
   assert.match((await warned)[0].message, /'typo' never matched/);
   assert.match(await failureOf(run({ broken: { of: 'n', by: (n) => [n.missing.field] } })), /broken/);
+});
+
+test('an exception that looks like a bug is warned about once, with its place, and a refusal is not', async () => {
+  const apply = {
+    refuse() {
+      throw refusal('NO');
+    },
+    crash: (state: StoreState) => state.get<{ field: number }>('missing')!.field,
+  };
+  // The warnings of earlier tests are emitted first.
+  await setImmediate();
+  const warnings: string[] = [];
+  const collect = ({ message }: Error) => warnings.push(message);
+  process.on('warning', collect);
+  const { commands, rejected } = await simulate(defineMachine({ state: 'store', apply, query() {} }), {
+    seeds: 3,
+    command: ({ pick }) => ({ type: pick(['refuse', 'crash'] as const) }),
+  }).finally(() => process.off('warning', collect));
+  assert.is(rejected, commands);
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], /looks like a bug.*TypeError.*simulate-keys\.test/s);
 });
 
 test('a wrong generator is refused with the remedy', async () => {
