@@ -5,7 +5,7 @@
 import { inspect } from 'node:util';
 import { type ErrorCode, SynodError } from '../base/errors.ts';
 import { copyBytes, type Receiver, type Sender } from './calls.ts';
-import type { ProposeOptions } from './options.ts';
+import type { CallOptions } from './options.ts';
 
 /**
  * The maximum number of entries of one batch that are in flight at once. A larger batch is sent in parts, so that it
@@ -76,7 +76,7 @@ export interface BatchSteps<Entry, Value, Options> {
   decode(bytes: Uint8Array, offset: number, length: number, index: number): Value;
 }
 
-class Batch<Entry, Value, Options extends ProposeOptions> implements Receiver<number> {
+class Batch<Entry, Value, Options extends CallOptions> implements Receiver<number> {
   readonly #entries: readonly Entry[];
   readonly #steps: BatchSteps<Entry, Value, Options>;
   readonly #options: Options | undefined;
@@ -164,7 +164,7 @@ class Batch<Entry, Value, Options extends ProposeOptions> implements Receiver<nu
  * Sends every entry and resolves with the results in order. If any entry fails, it rejects with a `BatchError` once all
  * entries that were sent have settled.
  */
-export function runBatch<Entry, Value, Options extends ProposeOptions>(
+export function runBatch<Entry, Value, Options extends CallOptions>(
   entries: Iterable<Entry>,
   steps: BatchSteps<Entry, Value, Options>,
   options: Options | undefined,
@@ -207,7 +207,7 @@ function show(value: unknown): string {
 export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
   sender: Pick<Sender, 'sendCommand'>,
   entries: Iterable<readonly [key: string, command: Command]>,
-  options?: ProposeOptions,
+  options?: CallOptions,
   encode = (_key: string, command: Command) => command as Uint8Array,
   decode = copyBytes as (bytes: Uint8Array, offset: number, length: number) => Reply,
 ): Promise<Reply[]> {
@@ -220,7 +220,7 @@ export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
     return Promise.reject(
       new SynodError('ERR_SYNOD_CONFIG', `proposeMany has no option ${show(unknown)}. It takes timeout and signal.`),
     );
-  const send: BatchSteps<readonly [string, Command], Reply, ProposeOptions>['send'] = (entry, to, index, given) => {
+  const send: BatchSteps<readonly [string, Command], Reply, CallOptions>['send'] = (entry, to, index, given) => {
     checkPair(entry);
     sender.sendCommand(entry[0], encode(entry[0], entry[1]), to, index, given);
   };

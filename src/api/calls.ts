@@ -5,7 +5,7 @@
  *
  *   payload ─▶ Sender ─▶ lane or network ─▶ Receiver.reply(context, bytes, offset, length)
  */
-import type { ProposeOptions, ReadOptions } from './options.ts';
+import type { CallOptions, ReadOptions } from './options.ts';
 
 /**
  * Receives the outcome of commands and queries; `context` identifies the call. For each call, either `reply` or `fail`
@@ -29,13 +29,13 @@ export interface Receiver<Context> {
 
 /** Sends commands and queries to the shard of `key`. The caller may reuse the payload as soon as a method returns. */
 export interface Sender {
-  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void;
+  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: CallOptions): void;
   sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void;
 }
 
 /** Sends commands and queries like `Sender`, but returns each reply as a promise. */
 export interface PromiseCalls {
-  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  propose(key: string, command: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
 }
 
@@ -78,7 +78,7 @@ export const URGENT = Symbol.for('synod.urgent');
 export const isUrgent = (options: unknown): boolean =>
   typeof options === 'object' && options !== null && URGENT in options;
 
-export const urgent = (options?: ProposeOptions): ProposeOptions => ({ ...options, ...{ [URGENT]: true } });
+export const urgent = (options?: CallOptions): CallOptions => ({ ...options, ...{ [URGENT]: true } });
 
 let lastResolve: unknown;
 
@@ -102,7 +102,7 @@ export function takeResolve<Value>(): Resolve<Value> {
 }
 
 /** Sends a command and returns a promise of its decoded reply. */
-export function callCommand<Value, Options extends ProposeOptions>(
+export function callCommand<Value, Options extends CallOptions>(
   sender: Pick<Sender, 'sendCommand'>,
   key: string,
   command: Uint8Array,
@@ -169,7 +169,7 @@ export function forward<C>(call: Promise<Uint8Array>, receiver: Receiver<C>, con
 }
 
 /** Returns only the timeout and the signal from a call's options, or undefined if neither is set. */
-export function limitOptions(options: ProposeOptions | null | undefined): ProposeOptions | undefined {
+export function limitOptions(options: CallOptions | null | undefined): CallOptions | undefined {
   const { timeout, signal } = options ?? {};
   if (timeout === undefined) return signal === undefined ? undefined : { signal };
   return signal === undefined ? { timeout } : { timeout, signal };

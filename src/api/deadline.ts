@@ -4,7 +4,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { TIMER_MS_MAX } from '../base/limits.ts';
-import type { ProposeOptions } from './options.ts';
+import type { CallOptions } from './options.ts';
 
 export interface Limits {
   /** The value of `performance.now()` at which the call gives up, or Infinity. */
@@ -13,12 +13,12 @@ export interface Limits {
 }
 
 /** Starts the clock of a call. `defaultMs` applies if it has no timeout, and a timeout of 0 is an immediate deadline. */
-export function limitsOf(options: ProposeOptions | null | undefined, defaultMs: number): Limits {
+export function limitsOf(options: CallOptions | null | undefined, defaultMs: number): Limits {
   return { deadline: performance.now() + (options?.timeout ?? defaultMs), signal: options?.signal ?? undefined };
 }
 
 /** Returns the options of a call's next step. Its timeout is at least 1 ms, because 0 can mean "no limit". */
-export function optionsWithin({ deadline, signal }: Limits): ProposeOptions {
+export function optionsWithin({ deadline, signal }: Limits): CallOptions {
   return { timeout: Math.max(1, Math.ceil(deadline - performance.now())), ...(signal && { signal }) };
 }
 

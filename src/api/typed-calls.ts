@@ -1,5 +1,5 @@
 /** The TypeScript types of the calls to a `defineMachine` machine, for embedded and remote callers alike. */
-import type { CommandOptions, ProposeOptions, ReadOptions } from './options.ts';
+import type { CallOptions, CommandOptions, ReadOptions } from './options.ts';
 
 /**
  * Stands for the replies of a machine that has one handler per `type`. It exists only for the compiler.
@@ -60,7 +60,7 @@ export interface MachineCalls<Command, Query, Reply, Answer = Reply> {
   /** Proposes many commands with one promise. The batch is not atomic. */
   proposeMany(
     entries: Iterable<readonly [key: string, command: Command]>,
-    options?: ProposeOptions,
+    options?: CallOptions,
   ): Promise<AnyReply<Reply>[]>;
   /** Runs the machine's `query` on the shard of `key`, and resolves with its answer. By default it is linearizable. */
   read: Call<Query, Answer, ReadOptions>;

@@ -11,7 +11,7 @@ import {
   senderOf,
 } from '../api/calls.ts';
 import { type Limits, optionsWithin, waitWithin } from '../api/deadline.ts';
-import type { ProposeOptions, ReadOptions } from '../api/options.ts';
+import type { CallOptions, ReadOptions } from '../api/options.ts';
 import { TYPED_INDEX_PENDING } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { SHORT_LENGTH } from '../base/utf8.ts';
@@ -79,7 +79,7 @@ export class IndexAwaitingSender implements Sender {
     this.#sender = senderOf(host);
   }
 
-  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: CallOptions): void {
     this.#sender.sendCommand(key, command, receiver, context, options);
   }
 

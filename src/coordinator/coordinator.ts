@@ -10,7 +10,7 @@
 import { deserialize } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import type { EngineEvents, WorkerAllocation } from '../api/events.ts';
-import type { ProposeOptions } from '../api/options.ts';
+import type { CallOptions } from '../api/options.ts';
 import { type Routing, shardOf } from '../api/routing.ts';
 import type { ClusterStatus } from '../api/status.ts';
 import type { SynodError } from '../base/errors.ts';
@@ -185,7 +185,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
   }
 
   /** A node holds a call until it has agreed with its peers on the key's shard, and on the command's version. */
-  hold(key: string, command?: Uint8Array, options?: ProposeOptions): Promise<void> | undefined {
+  hold(key: string, command?: Uint8Array, options?: CallOptions): Promise<void> | undefined {
     if (this.peers === undefined) return undefined;
     const { negotiation } = this.peers;
     if (negotiation.mustWait(key)) return negotiation.decided(options ?? {}, this.config.timeoutMs);

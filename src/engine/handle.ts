@@ -8,7 +8,7 @@ import { proposeMany } from '../api/batch.ts';
 import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../api/calls.ts';
 import { type Limits, limitsOf, optionsWithin, waitWithin } from '../api/deadline.ts';
 import type { EngineEvents } from '../api/events.ts';
-import type { CommandOptions, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../api/options.ts';
+import type { CallOptions, CommandOptions, LaneOptions, ReadOptions, SessionOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
 import { proposeBytes, refuseUnknownOption } from '../client/machine-call.ts';
@@ -133,7 +133,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    */
   proposeMany(
     entries: Iterable<readonly [key: string, command: Uint8Array]>,
-    options?: ProposeOptions,
+    options?: CallOptions,
   ): Promise<Uint8Array[]> {
     return proposeMany(this, entries, options);
   }
@@ -174,7 +174,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /** @internal Like `propose`, but passes the outcome to `receiver` instead of creating a promise; see `Sender`. */
-  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: CallOptions): void {
     this.#flushCollected();
     this.#send(LANE_WRITES, key, command, receiver, context, options);
   }
@@ -223,20 +223,13 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return this.#held() === undefined && this.#calls.prefersLocalRead(key);
   }
 
-  #send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
+  #send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: CallOptions): void {
     const held = this.#held();
     if (held === undefined) this.#dispatch(kind, key, bytes, to, context, options);
     else held.add(kind, key, bytes, to, context, options);
   }
 
-  #dispatch<C>(
-    kind: number,
-    key: string,
-    bytes: Uint8Array,
-    to: Receiver<C>,
-    context: C,
-    options?: ProposeOptions,
-  ): void {
+  #dispatch<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: CallOptions): void {
     const held = this.#calls.host.hold?.(key, kind === LANE_WRITES ? bytes : undefined, options);
     if (held === undefined) this.#calls.send(kind, key, bytes, to, context, options);
     else this.#sendAfter(held, kind, key, bytes, to, context, options);
@@ -249,7 +242,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     bytes: Uint8Array,
     to: Receiver<C>,
     context: C,
-    options?: ProposeOptions,
+    options?: CallOptions,
   ): void {
     // The payload is copied, because the caller may reuse its buffer while the call waits. An invalid payload is passed
     // on unchanged and rejected later.

@@ -3,7 +3,7 @@
  */
 import type { Receiver } from '../api/calls.ts';
 import { limitsOf, optionsWithin } from '../api/deadline.ts';
-import type { ProposeOptions } from '../api/options.ts';
+import type { CallOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
 import { checkReroute, kvPart } from '../client/store/rerouting.ts';
@@ -18,7 +18,7 @@ export type Send = <C>(
   bytes: Uint8Array,
   to: Receiver<C>,
   context: C,
-  options?: ProposeOptions,
+  options?: CallOptions,
 ) => void;
 
 export class PausedCalls {
@@ -49,7 +49,7 @@ export class PausedCalls {
   }
 
   /** A call that is added while the waiting ones are being sent takes its place behind them. */
-  add<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
+  add<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: CallOptions): void {
     const refusal = this.#refusalOf(bytes, options);
     if (refusal !== undefined) {
       to.fail(context, refusal);
@@ -78,7 +78,7 @@ export class PausedCalls {
     this.#settle(outcome);
   }
 
-  #refusalOf(bytes: Uint8Array, options: ProposeOptions | undefined): SynodError | undefined {
+  #refusalOf(bytes: Uint8Array, options: CallOptions | undefined): SynodError | undefined {
     if (this.#outcome instanceof SynodError) return this.#outcome;
     const invalid = validatePayload(bytes, Number.POSITIVE_INFINITY) ?? (options && validateCallOptions(options));
     if (invalid !== undefined || this.#count < this.#config.waitersMax) return invalid;

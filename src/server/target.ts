@@ -1,7 +1,7 @@
 /** The cluster or node as the HTTP and Redis servers see it, and the checks that remote payloads pass on their way in. */
 
 import type { Limits } from '../api/deadline.ts';
-import type { ProposeOptions, ReadOptions, SessionHandle, SessionOptions } from '../api/options.ts';
+import type { CallOptions, ReadOptions, SessionHandle, SessionOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import type { MachineStatus, ReshardStatus } from '../api/status.ts';
 import { KEY_HEADROOM_BYTES } from '../base/limits.ts';
@@ -10,7 +10,7 @@ import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/l
 
 /** The part of a cluster or node that the client endpoint uses. */
 export interface ClientTarget {
-  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  propose(key: string, command: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   session?(options: SessionOptions): Promise<SessionHandle>;
   status(): TargetStatus;

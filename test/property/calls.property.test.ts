@@ -9,7 +9,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ProposeOptions } from '../../src/api/options.ts';
+import type { CallOptions } from '../../src/api/options.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { LaneClient } from '../../src/coordinator/calls/lane-client.ts';
 import type { Session } from '../../src/index.ts';
@@ -102,7 +102,7 @@ class Chaos {
     );
   }
 
-  #call(propose: (command: Uint8Array, options?: ProposeOptions) => Promise<Uint8Array>): void {
+  #call(propose: (command: Uint8Array, options?: CallOptions) => Promise<Uint8Array>): void {
     const below = (count: number): number => this.#prng.range(0, count);
     const id = this.#next++;
     const isTooLarge = below(20) === 0;

@@ -3,7 +3,7 @@
  * advanced. Each simulated process has its own handle, which can be cut off.
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
-import type { ProposeOptions } from '../../src/api/options.ts';
+import type { CallOptions } from '../../src/api/options.ts';
 import { type Routing, shardOf } from '../../src/api/routing.ts';
 import { SynodError } from '../../src/base/errors.ts';
 import type { ByteHost } from '../../src/client/store/kv-calls.ts';
@@ -91,7 +91,7 @@ export class KvProcess implements ByteHost {
     this.routing = cluster.routing;
   }
 
-  async propose(key: string, command: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
+  async propose(key: string, command: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     await this.#travel(options);
     const reply = this.#cluster.apply(key, command);
     if (this.lostAnswers === 0) return reply;
@@ -99,12 +99,12 @@ export class KvProcess implements ByteHost {
     throw new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The answer was lost.');
   }
 
-  async read(key: string, query: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
+  async read(key: string, query: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     await this.#travel(options);
     return this.#cluster.query(key, query);
   }
 
-  async #travel({ timeout = 1000, signal }: ProposeOptions): Promise<void> {
+  async #travel({ timeout = 1000, signal }: CallOptions): Promise<void> {
     const deadline = performance.now() + timeout;
     this.travelling += 1;
     try {

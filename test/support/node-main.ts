@@ -1,11 +1,11 @@
 /** A test process with one node. It executes its parent's numbered IPC calls and replies to each. */
 import {
+  type CallOptions,
   type ChangeOptions,
   type Member,
   type Node,
   type NodeOptions,
   openNode,
-  type ProposeOptions,
   type ReadOptions,
   SynodError,
 } from '../../src/index.ts';
@@ -14,7 +14,7 @@ import {
 export interface NodeCalls {
   open(options: NodeOptions): Promise<void>;
   ready(timeoutMs: number): Promise<void>;
-  propose(key: string, command: Uint8Array, options: ProposeOptions): Promise<Uint8Array>;
+  propose(key: string, command: Uint8Array, options: CallOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options: ReadOptions): Promise<Uint8Array>;
   status(): Promise<ReturnType<Node['status']>>;
   links(): Promise<Node['links']>;

@@ -7,12 +7,12 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type {
+  CallOptions,
   ChangeOptions,
   Member,
   Node,
   NodeOptions,
   NodeStatus,
-  ProposeOptions,
   ReadOptions,
 } from '../../src/index.ts';
 import type { AnswerMessage, NodeCalls } from './node-main.ts';
@@ -97,7 +97,7 @@ export class NodeProcess {
     return this.#call('ready', timeoutMs);
   }
 
-  propose(key: string, command: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
+  propose(key: string, command: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     return this.#call('propose', key, command, options);
   }
 

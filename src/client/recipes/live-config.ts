@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { bytes, type Codec, json, noValue } from '../../api/codecs.ts';
 import { waitWithin } from '../../api/deadline.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkFunction, checkOptions, invalid, show } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
@@ -125,7 +125,7 @@ export class LiveConfig<Value extends object>
    * Replaces the settings with the result of `change`, which runs again if another process updated them meanwhile. The
    * whole result is stored, including defaults. If the stored value cannot be decoded, `change` gets the last good one.
    */
-  async update(change: (value: Value) => Value, options?: ProposeOptions): Promise<Value> {
+  async update(change: (value: Value) => Value, options?: CallOptions): Promise<Value> {
     checkOptions('liveConfig.update', options);
     checkFunction('update function', change);
     const encodeChanged = (stored?: Uint8Array): Uint8Array => {
@@ -160,7 +160,7 @@ export class LiveConfig<Value extends object>
 export async function liveConfig<Value extends object>(
   host: Host,
   name: string,
-  options: { defaults: Value; codec?: Codec<Value> } & ProposeOptions,
+  options: { defaults: Value; codec?: Codec<Value> } & CallOptions,
 ): Promise<LiveConfig<Value>> {
   checkOptions('liveConfig', options);
   if (options === undefined || options === null) throw invalid('options of liveConfig', '{ defaults }', options);

@@ -5,7 +5,7 @@
 
 import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs.ts';
 import { onLimit } from '../../api/deadline.ts';
-import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { CallOptions, ReadOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { NAME_CHARACTERS_MAX } from '../../machine/kv/protocol/queue-jobs.ts';
 import { checkInteger, show } from '../store/check-options.ts';
@@ -69,7 +69,7 @@ export function aborted(signal: AbortSignal): SynodError {
  */
 export function withDeadline<Result>(
   calls: KvCalls,
-  options: ProposeOptions,
+  options: CallOptions,
   wait: (signal: AbortSignal | undefined) => Promise<Result>,
 ): Promise<Result> {
   const hasLimits = options.timeout !== undefined || options.signal !== undefined;
@@ -78,7 +78,7 @@ export function withDeadline<Result>(
 
 async function waitWithLimits<Result>(
   calls: KvCalls,
-  options: ProposeOptions,
+  options: CallOptions,
   wait: (signal: AbortSignal | undefined) => Promise<Result>,
 ): Promise<Result> {
   const limits = calls.limits(options, Number.POSITIVE_INFINITY);

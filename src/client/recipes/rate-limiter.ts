@@ -3,7 +3,7 @@
  * (log time), and each call costs one command.
  */
 
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
@@ -18,7 +18,7 @@ export interface RateLimiter {
   take(
     key: string,
     count?: number,
-    options?: ProposeOptions,
+    options?: CallOptions,
   ): Promise<{
     /** True if the tokens were taken. */
     ok: boolean;
@@ -43,7 +43,7 @@ const PER_MS_MAX = Math.floor(TTL_MS_MAX / US_PER_MS);
 export function rateLimiter(
   host: Host,
   name: string,
-  options: { limit: number; perMs: number } & ProposeOptions,
+  options: { limit: number; perMs: number } & CallOptions,
 ): RateLimiter {
   checkOptions('rateLimiter', options);
   if (typeof name !== 'string' && typeof name !== 'number')

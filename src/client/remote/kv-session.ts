@@ -11,7 +11,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
+import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeAtomic, encodeOnce, item } from '../../machine/kv/protocol/encode.ts';
@@ -101,7 +101,7 @@ export class ClientSession {
   }
 
   /** Proposes a kv command in the session's shard. Commands are applied once and in call order, across restarts. */
-  async propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  async propose(command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     if (this.#isOver) throw this.#failure;
     checkPayload(command);
     const generation = this.#generation;
@@ -118,7 +118,7 @@ export class ClientSession {
     generation: number,
     number: number,
     command: Uint8Array,
-    options?: ProposeOptions,
+    options?: CallOptions,
   ): Promise<Uint8Array> {
     if (generation !== this.#generation) throw this.#failure;
     try {
@@ -135,7 +135,7 @@ export class ClientSession {
     }
   }
 
-  async #send(number: number, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  async #send(number: number, command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     const { key, nonce } = this.#place;
     const once = encodeOnce(idOf(nonce, this.#run, number), KEPT_MS, command);
     const reply = await this.#calls.propose(key, once, options);
@@ -202,7 +202,7 @@ function parseToken(token: string): SessionAddress {
  * Finds where a session left off, by reading the newest reply that the kv machine has stored for it. Returns `run`,
  * which counts how often the session was opened or resumed, and the number of the last applied command.
  */
-async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: ProposeOptions): Promise<SessionRun> {
+async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: CallOptions): Promise<SessionRun> {
   const range = { from: nameOf(idOf(nonce, 0, 0)), to: nameOf(idOf(nonce, RUN_MAX, NUMBER_MAX)) };
   const { entries } = await calls.range(key, { ...range, limit: 1, flags: RANGE_REVERSE }, options);
   const last = entries[0];
@@ -221,7 +221,7 @@ async function begin(
   calls: KvCalls,
   { key, nonce }: SessionAddress,
   last: SessionRun,
-  options: ProposeOptions,
+  options: CallOptions,
 ): Promise<SessionRun> {
   const own = randomBytes(CLOSED.length);
   let { run, lastApplied } = last;
@@ -243,7 +243,7 @@ function sign(
   key: string,
   id: Uint8Array,
   own: Uint8Array,
-  options?: ProposeOptions,
+  options?: CallOptions,
 ): Promise<Uint8Array> {
   const at = nameOf(id);
   const command = encodeAtomic([], [item.put(at, Buffer.concat([SIGNED, own])), item.get(at), item.delete(at)]);

@@ -3,7 +3,7 @@
  * any process with the token can repeat a request at any node.
  */
 
-import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
+import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
 
 /** Sends a request and retries it until a node answers or the deadline passes. */
@@ -11,7 +11,7 @@ export type Post = (
   path: string,
   parameters: Record<string, string | number>,
   body: Uint8Array,
-  options?: ProposeOptions,
+  options?: CallOptions,
 ) => Promise<Uint8Array>;
 
 /**
@@ -34,9 +34,9 @@ export interface MachineSession<Command = Uint8Array, Reply = Uint8Array> {
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: repeat the same call.
    * @throws {SynodError} `ERR_SYNOD_REPLY_EVICTED`: the command was applied, but the answering node lacks the reply.
    */
-  propose(number: number, command: Command, options?: ProposeOptions): Promise<Reply>;
+  propose(number: number, command: Command, options?: CallOptions): Promise<Reply>;
   /** Closes the session permanently and frees its entry in the shard's session table. */
-  close(options?: ProposeOptions): Promise<void>;
+  close(options?: CallOptions): Promise<void>;
 }
 
 const NOTHING = new Uint8Array(0);

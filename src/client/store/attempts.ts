@@ -5,7 +5,7 @@
  */
 
 import { type Limits, onAbort, optionsWithin, timedOutUnsent, waitWithin } from '../../api/deadline.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { plural } from '../../base/plural.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
@@ -23,7 +23,7 @@ export class Attempts {
   conflicts = 0;
   #limits: Limits | undefined;
   readonly #calls: KvCalls;
-  readonly #options: ProposeOptions | undefined;
+  readonly #options: CallOptions | undefined;
   readonly #hasClock: boolean;
   /** The deadline of the current attempt. It moves back while no step waits, because the application's function runs. */
   #deadline = 0;
@@ -31,7 +31,7 @@ export class Attempts {
   #idleSince = 0;
   #queue: QueueWatch | undefined;
 
-  constructor(calls: KvCalls, options: ProposeOptions | undefined) {
+  constructor(calls: KvCalls, options: CallOptions | undefined) {
     this.#calls = calls;
     this.#options = limitOptions(options);
     this.#hasClock = (options?.timeout ?? 0) > 0;
@@ -83,11 +83,11 @@ export class Attempts {
   }
 
   /** Returns the options of the step that ends an attempt, or throws if the time is up. Only `resume` may follow it. */
-  lastStep(): ProposeOptions | undefined {
+  lastStep(): CallOptions | undefined {
     return this.#hasClock ? this.#timeLeft() : this.#options;
   }
 
-  #timeLeft(): ProposeOptions {
+  #timeLeft(): CallOptions {
     const now = performance.now();
     if (this.#waits === 0) this.#deadline += now - this.#idleSince;
     this.#idleSince = now;
@@ -96,11 +96,11 @@ export class Attempts {
   }
 
   /** Runs one step that waits for the cluster, and gives it the time that is left. */
-  wait<Result>(step: (options: ProposeOptions | undefined) => Promise<Result>): Promise<Result> {
+  wait<Result>(step: (options: CallOptions | undefined) => Promise<Result>): Promise<Result> {
     return this.#hasClock ? this.#timed(step) : step(this.#options);
   }
 
-  async #timed<Result>(step: (options: ProposeOptions) => Promise<Result>): Promise<Result> {
+  async #timed<Result>(step: (options: CallOptions) => Promise<Result>): Promise<Result> {
     const options = this.#timeLeft();
     this.#waits += 1;
     try {

@@ -4,7 +4,7 @@
  */
 
 import { checkInteger, invalid, show } from '../../api/invalid.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { INDEX_OPTIONS } from '../../machine/kv/protocol/index-request.ts';
 
@@ -95,9 +95,9 @@ export function checkOptions(call: CallName, options: object | null | undefined)
 }
 
 /** Adds the default timeout and signal of a store or recipe to the options of a call that does not set its own. */
-export function withDefaults<Options extends ProposeOptions>(
+export function withDefaults<Options extends CallOptions>(
   options: Options | undefined,
-  defaults: ProposeOptions | undefined,
+  defaults: CallOptions | undefined,
 ): Options | undefined {
   if (defaults === undefined) return options ?? undefined;
   const { timeout, signal } = defaults;

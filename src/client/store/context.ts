@@ -1,5 +1,5 @@
 /** What listings, watchers and transactions need from the store that created them. */
-import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { CallOptions, ReadOptions } from '../../api/options.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import type { CallName } from './check-options.ts';
 import type { Command } from './commit.ts';
@@ -13,7 +13,7 @@ export interface StoreContext extends Coding {
   /** Adds the store's default consistency to `options`. */
   reading(options: ReadOptions | undefined): ReadOptions | undefined;
   /** Validates the options of a call, and adds the store's default timeout and signal. */
-  checked<Options extends ProposeOptions>(call: CallName, options: Options | undefined): Options | undefined;
+  checked<Options extends CallOptions>(call: CallName, options: Options | undefined): Options | undefined;
   /**
    * Sends one transaction. If `options.held` names a lock, the transaction is applied only while that lock is still
    * held.

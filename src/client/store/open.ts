@@ -4,7 +4,7 @@
  */
 
 import { bytes, type Codec, type CodecsByPrefix, codecByKey, json, text } from '../../api/codecs.ts';
-import type { Consistency, ProposeOptions } from '../../api/options.ts';
+import type { CallOptions, Consistency } from '../../api/options.ts';
 import { structured } from '../../api/structured-codec.ts';
 import { kv as commands } from '../../machine/kv/protocol/single-key.ts';
 import { checkOptions, invalid } from './check-options.ts';
@@ -15,7 +15,7 @@ import { StoreHandle } from './store.ts';
 import type { ByteKeys, InputsOf, Store, TypesOf } from './types.ts';
 
 /** `timeout` and `signal` apply to every call that does not set its own. */
-export interface StoreOptions extends ProposeOptions {
+export interface StoreOptions extends CallOptions {
   /**
    * Prepended to every key, and removed from results. A prefix with a complete `{tag}` keeps all keys of the store in
    * one shard, so that any of them can be combined in a transaction.

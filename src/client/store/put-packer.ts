@@ -4,7 +4,7 @@
  * sends the open packs before any other command, so every put keeps its place in the order.
  */
 import type { Receiver, Sender } from '../../api/calls.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { fromWords, highWord, wordAt } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
@@ -45,14 +45,14 @@ class Pack {
   readonly values: Field[] = [];
   readonly receivers: Receiver<unknown>[] = [];
   readonly contexts: unknown[] = [];
-  readonly options: ProposeOptions | undefined;
+  readonly options: CallOptions | undefined;
   /** An upper bound of the command's length. */
   bytes = SIDECAR_PREFIX_BYTES + PUTS_HEADER_BYTES;
   isText = true;
 
-  constructor(options: ProposeOptions | undefined) {
+  constructor(options: CallOptions | undefined) {
     const { timeout, signal } = options ?? {};
-    this.options = options && ({ timeout, signal } as ProposeOptions);
+    this.options = options && ({ timeout, signal } as CallOptions);
   }
 }
 
@@ -95,7 +95,7 @@ export class PutPacker {
    * Returns false if the put must be sent alone. So must the first put of a job, which keeps a lone put as fast as it is
    * without packs.
    */
-  add<C>(shard: number, key: string, value: Field, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {
+  add<C>(shard: number, key: string, value: Field, to: Receiver<C>, context: C, options?: CallOptions): boolean {
     if (this.#bytesMax < 0) {
       this.#bytesMax = Math.min(this.#host.packBytesMax, PACK_BYTES_MAX);
       void RESOLVED.then(this.#endJob);
@@ -116,12 +116,12 @@ export class PutPacker {
     return true;
   }
 
-  #takes(pack: Pack, bytes: number, options: ProposeOptions | undefined): boolean {
+  #takes(pack: Pack, bytes: number, options: CallOptions | undefined): boolean {
     if (pack.keys.length === PUTS_MAX || pack.bytes + bytes > this.#bytesMax) return false;
     return pack.options?.timeout === options?.timeout && pack.options?.signal === options?.signal;
   }
 
-  #open(shard: number, options: ProposeOptions | undefined): Pack {
+  #open(shard: number, options: CallOptions | undefined): Pack {
     if (this.#packs[shard] === undefined) this.#shards.push(shard);
     else this.#send(shard);
     this.#host.beforeNextCommand(this.#flush);

@@ -3,7 +3,7 @@
  * key's new shard, and a call that visits every shard starts over.
  */
 
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { plural } from '../../base/plural.ts';
@@ -96,9 +96,9 @@ export function isRerouted(host: Routed, routing: Routing): boolean {
 
 /** Runs `work`, which visits every shard, and repeats it if the shard count changed meanwhile. */
 export async function onEveryShard<Result>(
-  calls: { host: Routed; routing(options?: ProposeOptions): Routing | Promise<Routing> },
+  calls: { host: Routed; routing(options?: CallOptions): Routing | Promise<Routing> },
   work: (routing: Routing) => Promise<Result>,
-  options?: ProposeOptions,
+  options?: CallOptions,
 ): Promise<Result> {
   const { host } = calls;
   for (;;) {

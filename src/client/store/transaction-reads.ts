@@ -15,7 +15,7 @@
  */
 import { type Decode, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { align, fromWords, wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -150,7 +150,7 @@ export class TransactionReads {
     return this.#attempts.wait((step) => Promise.resolve(this.#send(target, checked, true, step)));
   }
 
-  #send(target: Target, checked: number, isLocal: boolean, limits: ProposeOptions | undefined): Read | Promise<Read> {
+  #send(target: Target, checked: number, isLocal: boolean, limits: CallOptions | undefined): Read | Promise<Read> {
     const fetch: Fetch = { reads: this, target, checked, isLocal, outcome: undefined, resolve: undefined };
     const query = this.#encode(target, checked, isLocal);
     this.#calls.sendQuery(target.route, query, FETCH_RECEIVER, fetch, isLocal ? localRead(limits) : limits);

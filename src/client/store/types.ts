@@ -1,7 +1,7 @@
 /** The public types of the key-value store. */
 
 import type { Codec } from '../../api/codecs.ts';
-import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { CallOptions, ReadOptions } from '../../api/options.ts';
 
 /**
  * A key-value store on one cluster. If a key contains a hash tag (`{tag}`), the tag selects the key's shard; otherwise
@@ -98,7 +98,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
    */
   putMany<Key extends KeyOf<Types>>(
     entries: Iterable<readonly [key: Key, value: ValueOf<Inputs, Key>]>,
-    options?: ProposeOptions & { ttlMs?: number },
+    options?: CallOptions & { ttlMs?: number },
   ): Promise<number[]>;
   /**
    * Deletes many keys, in any shards, with one promise. The batch is not atomic.
@@ -106,7 +106,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
    * @returns For each key, in order, whether it existed.
    * @throws {BatchError} At least one deletion failed. `error.results` says which keys were deleted.
    */
-  deleteMany(keys: Iterable<KeyOf<Types>>, options?: ProposeOptions): Promise<boolean[]>;
+  deleteMany(keys: Iterable<KeyOf<Types>>, options?: CallOptions): Promise<boolean[]>;
 
   /** Lists keys and their revisions, without reading or decoding values. */
   list(keys: Keys<KeyOf<Types>>, options: ListOptions<KeyOf<Types>> & { keysOnly: true }): KeyListing<KeyOf<Types>>;
@@ -193,7 +193,7 @@ export type Expected<Value> =
     };
 
 /** The options that every single write takes. */
-export interface GuardOptions extends ProposeOptions {
+export interface GuardOptions extends CallOptions {
   /**
    * A lock that guards the write. The write is applied only while the lock is held, and otherwise rejects with
    * `ERR_SYNOD_LOST`. The written key must map to the same shard as the lock's name.
@@ -413,7 +413,7 @@ export type Committed<Types extends object, Results, Else> =
 /** What the function of `store.transaction` reads and writes through. All its keys must be in one shard. */
 export interface Transaction<Types extends object, Inputs extends object = Types> {
   /** Reads a key. A value that this transaction wrote has revision 0. */
-  get<Key extends KeyOf<Types>>(key: Key, options?: ProposeOptions): Promise<Entry<ValueOf<Types, Key>> | undefined>;
+  get<Key extends KeyOf<Types>>(key: Key, options?: CallOptions): Promise<Entry<ValueOf<Types, Key>> | undefined>;
   /** Writes a key when the transaction commits. Later reads of this transaction already see the value. */
   put<Key extends KeyOf<Types>>(
     key: Key,

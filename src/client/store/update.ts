@@ -23,7 +23,7 @@
 
 import { limitOptions, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
@@ -186,7 +186,7 @@ export class Update {
     return attempts.wait((step) => Promise.resolve(this.#sendRead(isLocal, step)));
   }
 
-  #sendRead(isLocal: boolean, limits: ProposeOptions | undefined): Version | Promise<Version> {
+  #sendRead(isLocal: boolean, limits: CallOptions | undefined): Version | Promise<Version> {
     const options = isLocal ? localRead(limits) : limits;
     return new VersionRead(this.#codec).send(this.#store.calls, this.#route, this.#name, options);
   }

@@ -7,7 +7,7 @@
 
 import { isUrgent, type Receiver } from '../../api/calls.ts';
 import type { EngineEvents } from '../../api/events.ts';
-import type { LaneOptions, ProposeOptions, SessionOptions } from '../../api/options.ts';
+import type { CallOptions, LaneOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KV_COMMAND_BYTES_MAX } from '../../base/limits.ts';
@@ -104,7 +104,7 @@ export interface DispatcherHost {
   announceLane(lane: LaneClient, isKept: boolean): void;
   withdrawLane(laneId: number, group: GroupId): void;
   /** Returns a promise if the call must wait before it is sent, for example for a version switch. */
-  hold?(key: string, command?: Uint8Array, options?: ProposeOptions): Promise<void> | undefined;
+  hold?(key: string, command?: Uint8Array, options?: CallOptions): Promise<void> | undefined;
   /** Returns an error if a member that runs an earlier version would apply `command` differently. */
   versionRefusalOf?(command: Uint8Array): SynodError | undefined;
   /** Explains why calls to `shard` time out. `seen` is the cause that the dispatcher knows, if any. */
@@ -203,7 +203,7 @@ export class Dispatcher implements LaneHost, SessionHost {
   }
 
   /** Sends a command, or a query of the lane kind `kind`. The outcome goes to the receiver `to`. */
-  send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
+  send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: CallOptions): void {
     const proposals = this.#proposalsOf(kind, key, kind === LANE_WRITES ? bytes : undefined);
     if (!(proposals instanceof Proposals)) {
       to.fail(context, proposals);
@@ -252,7 +252,7 @@ export class Dispatcher implements LaneHost, SessionHost {
    * Proposes one of the commands for messages, which no caller may send (machine/kv/protocol/message-commands). Once they
    * have met a congested lane they get their own, and stay there so that they keep their order.
    */
-  async sendInternal(shard: number, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  async sendInternal(shard: number, command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     if (this.isRetired) throw interruptedByPause();
     const refusal = this.#isClosing ? closed() : this.router.refusalFor(shard, LANE_WRITES, command);
     if (refusal !== undefined) throw refusal;

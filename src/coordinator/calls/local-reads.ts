@@ -23,7 +23,7 @@
 
 import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { wordAt } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { type CommandCursor, commandCursor } from '../../machine/kv/protocol/cursor.ts';
@@ -158,7 +158,7 @@ export class LocalReads {
     return true;
   }
 
-  #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {
+  #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: CallOptions): boolean {
     if (this.#reads >= READS_PER_TURN) return false;
     if (query.length > QUERY_BYTES || !isShort(query) || (options !== undefined && !allowsRead(options))) return false;
     if (this.#reads >= this.#nextClockRead && !this.#continuesTurn()) return false;
@@ -206,6 +206,6 @@ function onlyGets(cursor: CommandCursor): boolean {
  * Returns false if a read with these options must not be answered on the calling thread: the options are invalid, the
  * signal is already aborted, or the timeout is not positive. The normal path through the worker handles those cases.
  */
-function allowsRead(options: ProposeOptions): boolean {
+function allowsRead(options: CallOptions): boolean {
   return validateCallOptions(options) === undefined && options?.signal?.aborted !== true && (options?.timeout ?? 1) > 0;
 }

@@ -11,7 +11,7 @@
  */
 
 import { BYTES_RECEIVER, copyBytes, isUrgent, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isCalendarUpgrade } from '../../machine/kv/protocol/calendar-upgrade.ts';
@@ -171,7 +171,7 @@ export class Proposals {
   }
 
   /** Like `send`, but returns a promise that resolves with a copy of the reply. */
-  propose(bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  propose(bytes: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     const promise = newPromise<Uint8Array>();
     this.send(bytes, BYTES_RECEIVER, takeResolve<Uint8Array>(), options);
     return promise;
@@ -189,7 +189,7 @@ export class Proposals {
   }
 
   /** Copies `bytes` into the lane, or into the wait queue if the lane is full. Every error goes to the receiver. */
-  send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+  send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: CallOptions): void {
     const refusal = this.#failure ?? this.#validate(bytes) ?? validateOptions(options);
     if (refusal !== undefined) {
       receiver.fail(context, refusal);
@@ -402,7 +402,7 @@ export class Proposals {
   }
 }
 
-function validateOptions(options: ProposeOptions | undefined): SynodError | undefined {
+function validateOptions(options: CallOptions | undefined): SynodError | undefined {
   if (options === undefined) return undefined;
   const invalid = validateCallOptions(options);
   if (invalid !== undefined || options?.signal?.aborted === true) return invalid ?? aborted();

@@ -7,7 +7,7 @@
  * A resumed session continues the request numbers of the earlier process, whose remaining commands are then rejected.
  */
 
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { resharded, sessionsFull } from './errors.ts';
@@ -75,7 +75,7 @@ export class Session {
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: resume the session and check `lastApplied`.
    * @throws {SynodError} `ERR_SYNOD_SESSION_EXPIRED`: the session expired or was resumed elsewhere.
    */
-  propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  propose(command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(closedSession());
     if (this.#host.isRetired) return Promise.reject(resharded('session'));
     const { id } = (options ?? {}) as { id?: unknown };

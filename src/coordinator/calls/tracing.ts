@@ -12,7 +12,7 @@ import { tracingChannel } from 'node:diagnostics_channel';
 import { types } from 'node:util';
 import { isAtomic } from '../../api/atomic-protocol.ts';
 import type { Receiver } from '../../api/calls.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { Histogram, type StageHistogram } from '../../base/histogram.ts';
 import { withoutId } from '../../machine/kv/protocol/request.ts';
@@ -46,7 +46,7 @@ type Operation = 'propose' | 'read';
 /** The destination to which the commands or queries for one shard are sent. */
 export interface Callee {
   readonly shard: number;
-  send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void;
+  send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: CallOptions): void;
 }
 
 const CHANNELS = { propose: tracingChannel('synod:propose'), read: tracingChannel('synod:read') } as const;
@@ -89,7 +89,7 @@ export class CallTracer {
     bytes: Uint8Array,
     receiver: Receiver<C>,
     context: C,
-    options?: ProposeOptions,
+    options?: CallOptions,
   ): void {
     if (isTraced(operation) && this.#mayTrace(operation)) {
       this.#trace(operation, to, bytes, receiver, context, options);
@@ -155,7 +155,7 @@ export class CallTracer {
     given: Uint8Array,
     receiver: Receiver<C>,
     context: C,
-    options?: ProposeOptions,
+    options?: CallOptions,
   ): void {
     const { start, end, asyncStart, asyncEnd, error: failed } = CHANNELS[operation];
     // The command is copied, because a subscriber may make a call of its own, which would overwrite the store's reused

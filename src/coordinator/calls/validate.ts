@@ -6,7 +6,7 @@
 
 import { inspect, types } from 'node:util';
 import { refuseTooLarge } from '../../api/command-size.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../rings/layout.ts';
 import { forged } from './errors.ts';
@@ -36,7 +36,7 @@ export function checkBytes(
 }
 
 /** Returns an error if the options are invalid. Null counts as absent. */
-export function validateCallOptions(options: ProposeOptions | null): SynodError | undefined {
+export function validateCallOptions(options: CallOptions | null): SynodError | undefined {
   if (typeof options !== 'object') return invalidOption('options', options, 'an object such as { timeout: 5000 }');
   const { timeout, signal } = options ?? {};
   if (!isTime(timeout ?? 0)) return refusedTimeout(timeout);

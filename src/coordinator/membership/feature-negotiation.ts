@@ -9,7 +9,7 @@
  */
 
 import { limitsOf, waitWithin } from '../../api/deadline.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { KeyRule } from '../../transport/connection/hello.ts';
@@ -102,7 +102,7 @@ export class FeatureNegotiation {
    * Resolves once the members have agreed on how keys map to shards. Rejects if the timeout expires or the signal is
    * aborted first.
    */
-  async decided(options: ProposeOptions, timeoutMs: number): Promise<void> {
+  async decided(options: CallOptions, timeoutMs: number): Promise<void> {
     const invalid = validateCallOptions(options);
     if (invalid !== undefined) throw invalid;
     await waitWithin(this.#decided, limitsOf(options, resolveTimeout(timeoutMs)), { late: notConnected });

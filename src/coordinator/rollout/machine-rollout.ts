@@ -15,7 +15,7 @@ import {
   machineConflict,
   machineLabel,
 } from '../../api/machine-identity.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AWAKE_AT_START } from '../../base/limits.ts';
@@ -265,14 +265,14 @@ export class MachineRollout {
    * Returns a promise if the command must wait until a newer machine version or level of rules is active. The promise
    * rejects if the call times out or is aborted.
    */
-  hold(command: Uint8Array, options: ProposeOptions | undefined, timeoutMs: number): Promise<void> | undefined {
+  hold(command: Uint8Array, options: CallOptions | undefined, timeoutMs: number): Promise<void> | undefined {
     const awaitsRules = this.#isEarlyTransaction(command);
     if (!(awaitsRules || this.#isEarly(command)) || validateCallOptions(options ?? null) !== undefined)
       return undefined;
     return this.#isClosed ? Promise.reject(closed()) : this.#untilSwitch(options, timeoutMs, awaitsRules);
   }
 
-  #untilSwitch(options: ProposeOptions | undefined, timeoutMs: number, awaitsRules: boolean): Promise<void> {
+  #untilSwitch(options: CallOptions | undefined, timeoutMs: number, awaitsRules: boolean): Promise<void> {
     let end: (error?: SynodError) => void;
     const switched = new Promise<void>((resolve, reject) => {
       end = (error) => (error === undefined ? resolve() : reject(error));

@@ -4,7 +4,7 @@
  */
 
 import { urgent } from '../../api/calls.ts';
-import type { ProposeOptions } from '../../api/options.ts';
+import type { CallOptions } from '../../api/options.ts';
 import { keysOfShards } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
@@ -51,7 +51,7 @@ export function liveBackupSource(coordinator: Coordinator): BackupSource {
 
 function messagesOf(coordinator: Coordinator, keys: readonly string[]): MessagesPort {
   const { read } = barrierOf(coordinator);
-  const within = (timeout: number | undefined): ProposeOptions => (timeout === undefined ? {} : { timeout });
+  const within = (timeout: number | undefined): CallOptions => (timeout === undefined ? {} : { timeout });
   return {
     async hasSent(shard, timeout) {
       try {

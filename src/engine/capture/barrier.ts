@@ -1,7 +1,7 @@
 /** Finds the slot that a snapshot must reach to hold every acknowledged command, for backups and resharding. */
 
 import { BYTES_RECEIVER, urgent } from '../../api/calls.ts';
-import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
+import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
@@ -21,7 +21,7 @@ export interface BarrierPort {
   /** The status of each replica of the shard in this process. */
   statusesOf(shard: GroupId): StatusReader[];
   failureOf(shard: GroupId): SynodError | undefined;
-  read(key: string, query: Uint8Array, options: ProposeOptions): Promise<unknown>;
+  read(key: string, query: Uint8Array, options: CallOptions): Promise<unknown>;
   session(options: SessionOptions): Promise<{ close(): void }>;
 }
 

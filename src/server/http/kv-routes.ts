@@ -9,7 +9,7 @@
  */
 
 import { bytes } from '../../api/codecs.ts';
-import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { CallOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
@@ -108,7 +108,7 @@ async function conditionsOf(
   { request }: HttpExchange,
   store: ByteStore,
   key: string,
-  call: ProposeOptions,
+  call: CallOptions,
 ): Promise<{ if?: Expected<Uint8Array>; id?: string }[]> {
   const { match, noneMatch } = readPreconditions(request);
   const id = String(request.headers['idempotency-key'] ?? '');

@@ -1,6 +1,6 @@
 /** A ClientTarget without a cluster. It echoes each request, unless a test sets `answer`. */
 
-import type { ProposeOptions } from '../../../src/api/options.ts';
+import type { CallOptions } from '../../../src/api/options.ts';
 import type { ClientTarget, TargetStatus } from '../../../src/server/target.ts';
 
 export class FakeTarget implements ClientTarget {
@@ -11,11 +11,11 @@ export class FakeTarget implements ClientTarget {
   /** What the next calls do instead of echoing. */
   answer: ((bytes: Uint8Array) => Promise<Uint8Array>) | undefined;
 
-  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  propose(key: string, command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     return this.#take(`propose ${key} ${command.length} ${options?.timeout}`, command, options);
   }
 
-  read(key: string, query: Uint8Array, options?: ProposeOptions & { consistency?: string }): Promise<Uint8Array> {
+  read(key: string, query: Uint8Array, options?: CallOptions & { consistency?: string }): Promise<Uint8Array> {
     return this.#take(`read ${key} ${query.length} ${options?.timeout} ${options?.consistency}`, query, options);
   }
 
@@ -49,7 +49,7 @@ export class FakeTarget implements ClientTarget {
     yield await (this.answer?.(new Uint8Array(1)) ?? new TextEncoder().encode('a backup'));
   }
 
-  #take(call: string, bytes: Uint8Array, options: ProposeOptions | undefined): Promise<Uint8Array> {
+  #take(call: string, bytes: Uint8Array, options: CallOptions | undefined): Promise<Uint8Array> {
     this.calls.push(call);
     this.signals.push(options?.signal);
     return this.answer === undefined ? Promise.resolve(bytes) : this.answer(bytes);

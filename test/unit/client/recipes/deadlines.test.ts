@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { limitsOf, waitWithin } from '../../../../src/api/deadline.ts';
-import type { ProposeOptions } from '../../../../src/api/options.ts';
+import type { CallOptions } from '../../../../src/api/options.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { barrier } from '../../../../src/client/recipes/barrier.ts';
 import { election } from '../../../../src/client/recipes/election.ts';
@@ -18,7 +18,7 @@ import { KvCluster } from '../../../support/kv-cluster.ts';
 const test = suite('client/recipes/deadlines');
 
 const never = new Promise<never>(() => {});
-const unanswered = (_key: string, _bytes: Uint8Array, options?: ProposeOptions) =>
+const unanswered = (_key: string, _bytes: Uint8Array, options?: CallOptions) =>
   waitWithin(never, limitsOf(options, Infinity));
 /** Handles without a default timeout: one that gets no answer, and a new node that has not met its peers. */
 const HOSTS = [{ shards: 2, byTag: true }, never].map(
@@ -26,7 +26,7 @@ const HOSTS = [{ shards: 2, byTag: true }, never].map(
 );
 const RATE = { limit: 5, perMs: 1000 };
 
-const CALLS: Record<string, (host: ByteHost, options: ProposeOptions) => Promise<unknown>> = {
+const CALLS: Record<string, (host: ByteHost, options: CallOptions) => Promise<unknown>> = {
   get: (host, options) => kv(host).get('k', options),
   ttl: (host, options) => kv(host).ttl('k', options),
   put: (host, options) => kv(host).put('k', 'v', options),
@@ -146,7 +146,7 @@ test('locks, elections and barriers outlast calls that fail during an outage, un
     let failures = 1;
     host.propose = (...sent) =>
       failures-- > 0 ? Promise.reject(new SynodError('ERR_SYNOD_NO_LEADER', 'No leader.')) : propose(...sent);
-    return codeOf(call(host, (call === CALLS['barrier'] ? { parties: 1 } : {}) as ProposeOptions));
+    return codeOf(call(host, (call === CALLS['barrier'] ? { parties: 1 } : {}) as CallOptions));
   });
   assert.equal(await Promise.all(codes), ['none', 'none', 'none', 'ERR_SYNOD_NO_LEADER']);
 });

@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
 import { tooLarge } from '../../../../src/api/command-size.ts';
-import type { ProposeOptions, ReadOptions } from '../../../../src/api/options.ts';
+import type { CallOptions, ReadOptions } from '../../../../src/api/options.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { Attempts } from '../../../../src/client/store/attempts.ts';
@@ -50,7 +50,7 @@ class LaggingNode extends KvProcess {
     while (this.#applied < this.#log.length) this.#replica.apply('n', this.#log[this.#applied++]);
   }
 
-  override async propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  override async propose(key: string, command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     this.steps += 'W';
     if (command.length > COMMAND_BYTES_MAX) throw tooLarge(command.length, COMMAND_BYTES_MAX);
     return super.propose(key, command, options).finally(() => this.#catchUp());

@@ -1,7 +1,7 @@
 /** A call is refused early, or told of overload, only on present evidence. Time is virtual. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ProposeOptions } from '../../../../src/api/options.ts';
+import type { CallOptions } from '../../../../src/api/options.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import type { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { CostlyWorker, call } from '../../../support/costly-worker.ts';
@@ -14,7 +14,7 @@ const nameOf = (outcome: unknown): string => {
   return code.replace('ERR_SYNOD_', overloaded ? 'overloaded ' : '');
 };
 const kindsOf = (outcomes: unknown[]): string[] => [...new Set(outcomes.map(nameOf))].sort();
-const burst = (caller: Proposals, count: number, ms: number, options?: ProposeOptions) =>
+const burst = (caller: Proposals, count: number, ms: number, options?: CallOptions) =>
   range(count).map((id) => caller.propose(call(id, ms), options));
 
 async function pass(worker: CostlyWorker, ms: number): Promise<void> {
@@ -33,7 +33,7 @@ async function warmCaller(worker: CostlyWorker, ms: number, isReads = false): Pr
 async function offer(
   worker: CostlyWorker,
   caller: Proposals,
-  optionsOf: (signals: VirtualSignals, id: number) => ProposeOptions,
+  optionsOf: (signals: VirtualSignals, id: number) => CallOptions,
 ) {
   const [beganMs, signals, calls] = [worker.clockMs[0], new VirtualSignals(), [] as Promise<Uint8Array>[]];
   await worker.until(() => {

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { URGENT } from '../../../../src/api/calls.ts';
-import type { ProposeOptions } from '../../../../src/api/options.ts';
+import type { CallOptions } from '../../../../src/api/options.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import type { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
@@ -144,7 +144,7 @@ test('an urgent command overtakes the waiting ones, which keep their order and d
   using worker = new CostlyWorker();
   const caller = await worker.caller({ queueMax: 0 });
   await warmUp(worker, caller);
-  const urgent = (id: number) => caller.propose(call(id, 0), { [URGENT]: true } as ProposeOptions);
+  const urgent = (id: number) => caller.propose(call(id, 0), { [URGENT]: true } as CallOptions);
   const calls = [...range(500).map((id) => caller.propose(call(id, 5))), urgent(-1)];
   calls.push(caller.propose(call(500, 5)));
   await worker.until(() => worker.machines[0].applied.length > 200);

@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events';
 import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ProposeOptions } from '../../../../src/api/options.ts';
+import type { CallOptions } from '../../../../src/api/options.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
@@ -249,7 +249,7 @@ test('an invalid payload is rejected with any options, and leaves no state behin
 test('bytes from another realm and empty options are accepted', async () => {
   const fixture = open();
   const foreign = runInNewContext('Uint8Array.of(7, 0, 0, 0)') as Uint8Array;
-  const none = { timeout: null, signal: null } as unknown as ProposeOptions;
+  const none = { timeout: null, signal: null } as unknown as CallOptions;
   const replies = [fixture.proposals.propose(foreign), fixture.proposals.propose(foreign, none)];
   await settle(fixture);
   assert.equal(await Promise.all(replies), [bytes(7, 0, 0, 0), bytes(7, 0, 0, 0)]);

@@ -2,7 +2,7 @@
 import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ProposeOptions } from '../../../../src/api/options.ts';
+import type { CallOptions } from '../../../../src/api/options.ts';
 import {
   invalidOption,
   resolveTimeout,
@@ -32,9 +32,9 @@ test('other payloads are rejected, and the error shows the value', () => {
 test('a timeout must be a number, and a signal an AbortSignal', () => {
   const { signal } = new AbortController();
   for (const options of [{}, null, { timeout: null, signal: null }, { timeout: 0, signal }, { timeout: -1 }])
-    assert.is(validateCallOptions(options as ProposeOptions), undefined);
+    assert.is(validateCallOptions(options as CallOptions), undefined);
   for (const options of [5000, '5s', { timeout: '5s' }, { timeout: Number.NaN }, { timeout: 5n }, { signal: {} }])
-    assert.is(validateCallOptions(options as ProposeOptions)?.code, 'ERR_SYNOD_CONFIG');
+    assert.is(validateCallOptions(options as CallOptions)?.code, 'ERR_SYNOD_CONFIG');
   assert.match(
     validateCallOptions({ timeout: '5s' as unknown as number })!.message,
     /timeout: .*milliseconds, got '5s'/,
