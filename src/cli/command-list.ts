@@ -73,7 +73,7 @@ export const COMMANDS: CommandTable = {
     load: async () => (await import('./commands/bench.ts')).runBench,
   },
   tune: {
-    summary: 'measure this machine and recommend settings',
+    summary: 'measure this host and recommend settings',
     load: async () => (await import('./tune/tune.ts')).runTune,
   },
   cert: {

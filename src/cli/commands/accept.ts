@@ -25,8 +25,9 @@ const FLAGS: readonly FlagSetting[] = [
 const ABOUT = [
   'synod accept <directory> [--without <ids>]',
   '',
-  'Lets a member with a copied or new directory vote without the members that are gone. They are excluded ' +
-    'permanently, and writes that only they hold are lost.',
+  'A node whose directory is new or a copy waits for the other members, because they may hold newer writes.',
+  'If some of them will never return, stop the waiting node and run this command, so that it continues without them.',
+  'Those members are excluded permanently, and writes that only they hold are lost.',
 ];
 
 export async function runAccept(args: readonly string[]): Promise<number> {

@@ -19,16 +19,17 @@ const HELP: CommandHelp = {
   usage: 'synod backup <file> [flags]',
   summary: 'Writes the state of every shard of a running node to a file, or to the standard output if the file is -.',
   details: [
-    'The backup holds every write acknowledged before it began. Each shard is captured at its own moment, while writes continue.',
-    'The file gets its final name only when it is complete. synod restore creates a new cluster from it.',
-    'With --directory, the log of a stopped node is replayed to its end, or to the slots of --until if it still holds them.',
+    'The backup holds every write acknowledged before it began. Writes continue, so each shard is captured at its own moment.',
+    'The file gets its final name only when it is complete. To create a new cluster from it, run synod restore.',
+    "To back up a stopped node, pass --directory. Add --until to stop before a position (slot) in a shard's log.",
+    'The log must still hold that slot. synod log inspect shows which slots it holds.',
   ],
   examples: ['synod backup nightly.synod', "synod backup - | ssh store 'cat > nightly.synod'"],
   flags: [
     { name: 'directory', default: undefined, ...anyText('a path'), doc: 'the data directory of a stopped node' },
     {
       ...{ name: 'until', default: undefined, isList: true, ...anyText('shard:slot, comma-separated') },
-      doc: 'stop before these slots',
+      doc: "with --directory: end each listed shard's backup before this slot",
     },
     MACHINE_FLAG,
     ...CLIENT_FLAGS,

@@ -26,7 +26,7 @@ const HELP: CommandHelp = {
       name: 'hosts',
       default: undefined,
       ...anyText('host names or IP addresses, separated by commas'),
-      doc: 'added to each node certificate, for clients that check the host name',
+      doc: 'names to add to each node certificate, for clients that check the host name',
     },
     {
       name: 'client',
@@ -38,7 +38,7 @@ const HELP: CommandHelp = {
       name: 'cluster',
       default: undefined,
       ...anyText("a name; default that of the directory's certificates, or synod"),
-      doc: 'must equal the cluster setting of the nodes',
+      doc: 'name of the cluster, as in the cluster setting of the nodes',
     },
     {
       name: 'folders',

@@ -108,7 +108,7 @@ function help(name: 'check' | 'print', values: FlagValues): number {
   const lines = [
     `synod config ${name} [file] [--for node|cluster] [--json] [settings]`,
     '',
-    `${COMMANDS[name]?.summary}. Precedence, highest first: flags, environment, file, default.`,
+    `${COMMANDS[name]?.summary}. Flags override environment variables, which override the file.`,
     '',
     ...exampleLines([`synod config ${name} synod.yaml`, `synod config ${name} --for cluster --shards 8`]),
     '',

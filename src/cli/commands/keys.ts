@@ -24,18 +24,23 @@ const LIMIT_FLAG = {
 
 const LIST: CommandHelp = {
   usage: 'synod list [prefix] [flags]',
-  summary: 'Prints the keys with a prefix and their values, in key order.',
+  summary: 'Prints the keys that begin with the prefix, and their values, in key order.',
   examples: ['synod list account-', 'synod list --keys-only --limit 100'],
   flags: [{ name: 'keysOnly', default: false, allowed: '', doc: 'omit the values' }, LIMIT_FLAG, ...CLIENT_FLAGS],
   exits,
 };
 const WATCH: CommandHelp = {
   usage: 'synod watch [prefix] [flags]',
-  summary: 'Prints each change of the keys with a prefix, until interrupted.',
+  summary: 'Prints each change to a key that begins with the prefix, until interrupted.',
   examples: ['synod watch account-', 'synod watch --initial --json'],
   flags: [
     { name: 'initial', default: false, allowed: '', doc: 'print the existing keys first' },
-    { name: 'after', default: undefined, ...anyText('a cursor from --json'), doc: 'resume after this change' },
+    {
+      name: 'after',
+      default: undefined,
+      ...anyText('a cursor from the output of --json'),
+      doc: 'resume after this change',
+    },
     LIMIT_FLAG,
     ...CLIENT_FLAGS,
   ],

@@ -14,7 +14,7 @@ import { Progress } from '../output/progress.ts';
 
 const COMMANDS: CommandTable = {
   inspect: {
-    summary: 'print the segments, record counts, shard watermarks and any damage',
+    summary: "list a log's files, the positions (slots) that it holds for each shard, and any damage",
     load: async () => runInspect,
   },
   verify: { summary: 'read every record and verify its checksums', load: async () => runVerify },
@@ -33,7 +33,7 @@ const DUMP_FLAGS: readonly FlagSetting[] = [
     ...integerIn(0, Number.MAX_SAFE_INTEGER),
     doc: 'print only the records of this shard',
   },
-  { name: 'from', default: 0, ...integerIn(0, Number.MAX_SAFE_INTEGER), doc: 'start at this log position' },
+  { name: 'from', default: 0, ...integerIn(0, Number.MAX_SAFE_INTEGER), doc: 'start at this byte position in the log' },
   {
     name: 'limit',
     default: undefined,

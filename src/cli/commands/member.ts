@@ -34,7 +34,7 @@ const STANDBY: FlagSetting = {
 };
 const WAIT: FlagSetting = {
   ...{ name: 'wait', default: WAIT_S_DEFAULT, ...integerIn(0, WAIT_S_MAX) },
-  doc: 'seconds to wait for the change, which continues after a timeout',
+  doc: 'seconds to wait; the change continues even if this time runs out',
 };
 
 interface Change extends CommandHelp {
@@ -52,8 +52,10 @@ type Present = readonly MemberStatus[];
 
 const ADD: Change = {
   usage: 'synod member add <id@host:port> [flags]',
-  summary: 'Adds a node that was started with --join, or promotes a standby. The node votes once it has caught up.',
-  details: ['The id must never have been used in this cluster.'],
+  summary: 'Adds a node that was started with --join, or turns a standby (a non-voting member) into a voter.',
+  details: [
+    'The node counts toward majorities once it has caught up. A new node needs an id that this cluster has never used.',
+  ],
   examples: ['synod member add 4@10.0.0.4:7101', 'synod member add 5@10.0.0.5:7101 --standby'],
   flags: [STANDBY, WAIT, ...CLIENT_FLAGS],
   exits: EXITS,

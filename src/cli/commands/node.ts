@@ -106,7 +106,7 @@ function help(): string {
     'synod node [--config file] [--bootstrap] [settings] [--json]',
     '',
     'Runs one node of a cluster. SIGTERM, SIGINT or SIGHUP shuts it down cleanly; a second signal exits at ' + 'once.',
-    'Precedence, highest first: flags, environment, file, default.',
+    'Flags override environment variables, which override the configuration file.',
     'To create a new cluster, pass --bootstrap to every member at its first start.',
     '',
     ...exampleLines([

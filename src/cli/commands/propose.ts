@@ -11,7 +11,8 @@ const BYTES_FLAGS: readonly FlagSetting[] = [
 ];
 
 const RAW_REPLY =
-  'A pipe or file gets the exact bytes. The reply of a defineMachine machine begins with a status byte, 0 for success: tail -c +2 drops it.';
+  'If the output is a pipe or a file, the reply is written as raw bytes.\n' +
+  'A machine from defineMachine begins its reply with a status byte, 0 for success. To drop that byte, pipe to tail -c +2.';
 
 const PROPOSE: CommandHelp = {
   usage: 'synod propose <key> [command] [flags]',

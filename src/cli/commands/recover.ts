@@ -18,12 +18,12 @@ import { startOf, withShardProgress } from './restore.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod recover <directory> [--force-new-cluster] [flags]',
-  summary: "Reports how current a stopped node's data is. With --force-new-cluster, turns the node into a new cluster.",
+  summary:
+    "Turns a stopped node into a new cluster. Without --force-new-cluster, only reports how current the node's data is.",
   details: [
-    'Use it only if a majority is permanently lost: writes that no given directory holds are lost too. If several nodes ' +
-      'survive, name the others in --with.',
-    'It is rejected while a majority answers. The old data is kept in replaced-<time>. Revisions and fencing ' +
-      'tokens keep increasing.',
+    'Use it only if a majority of the nodes is permanently lost. It refuses to run while a majority answers.',
+    "Writes that are missing from this node's directory are lost. If other nodes survive, pass --with to keep their writes too.",
+    'The old data is kept in a folder replaced-<time>. Revisions and fencing tokens continue above those of the old cluster.',
   ],
   examples: ['synod recover node-1', 'synod recover node-1 --force-new-cluster'],
   flags: [
@@ -46,7 +46,7 @@ const HELP: CommandHelp = {
     },
     {
       ...{ name: 'minRevision', default: undefined, ...integerIn(0, 2 ** 52) },
-      doc: 'revisions continue above this number; needed only if the clock is behind the stored revisions',
+      doc: "a number above every revision of the old cluster; needed only if this host's clock is behind",
     },
     MACHINE_FLAG,
     JSON_FLAG,

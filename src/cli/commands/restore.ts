@@ -21,7 +21,7 @@ const FLAGS: readonly FlagSetting[] = [
     name: 'machine',
     default: undefined,
     ...anyText('the path of a module'),
-    doc: 'with --shards: the user machine that wrote the backup, unless it is store-backed',
+    doc: 'with --shards: the plain-state or raw machine that wrote the backup',
   },
   {
     name: 'machineOptions',
@@ -34,7 +34,7 @@ const FLAGS: readonly FlagSetting[] = [
     name: 'minRevision',
     default: undefined,
     ...integerIn(0, MIN_REVISION_MAX),
-    doc: 'revisions continue above this number; needed only if the clock is behind the stored revisions',
+    doc: "a number above every revision of the old cluster; needed only if this host's clock is behind",
   },
   JSON_FLAG,
   HELP_FLAG,
@@ -42,10 +42,11 @@ const FLAGS: readonly FlagSetting[] = [
 
 const HELP: CommandHelp = {
   usage: 'synod restore <file> <directory> [flags]',
-  summary: 'Creates the data directory of a new cluster from a backup. Use - to read it from standard input.',
+  summary: 'Creates the data directory of a new cluster from a backup. If the file is -, reads the standard input.',
   details: [
-    'The directory must be new or empty. It can start as any node. For several nodes, restore the same backup with the same flags on each.',
-    'Revisions and fencing tokens continue above those of the old cluster. Sessions are not restored.',
+    'The directory must be new or empty. Afterwards, a node with any id can start on it.',
+    'For a cluster of several nodes, restore the same backup with the same flags at each node.',
+    'Revisions and fencing tokens continue above those of the old cluster. Sessions of numbered commands are not restored.',
   ],
   examples: ['synod restore nightly.synod new-1', 'synod restore nightly.synod new-1 --shards 8'],
   flags: FLAGS,

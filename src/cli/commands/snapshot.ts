@@ -70,7 +70,8 @@ const DETAILS = [
 
 const INSPECT: CommandHelp = {
   usage: 'synod snapshot inspect <directory> [flags]',
-  summary: 'Lists the shard, slot, size, age and state of every snapshot. Reads only the first block of each.',
+  summary:
+    'Lists the shard, log position (slot), size, age and state of every snapshot. Reads only the start of each file.',
   details: DETAILS,
   examples: ['synod snapshot inspect node-1'],
   flags: FLAGS,
@@ -78,7 +79,7 @@ const INSPECT: CommandHelp = {
 };
 const VERIFY: CommandHelp = {
   usage: 'synod snapshot verify <directory> [flags]',
-  summary: 'Reads every block of every published snapshot and verifies its checksum.',
+  summary: 'Reads every finished snapshot in full, and verifies its checksums.',
   details: DETAILS,
   examples: ['synod snapshot verify node-1'],
   flags: FLAGS,

@@ -27,7 +27,7 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     name: 'ready',
     default: false,
     allowed: '',
-    doc: 'only report whether the node is ready: every shard has a leader, and the node votes in each',
+    doc: 'only report whether the node is ready: every shard has a leader, and the node counts toward every majority',
   },
   { name: 'metrics', default: false, allowed: '', doc: 'print the metrics in Prometheus format' },
 ];

@@ -16,14 +16,15 @@ const OWNER_ONLY = 0o600;
 
 const HELP: CommandHelp = {
   usage: 'synod token <name> [flags]',
-  summary: 'Creates a token and prints its line for the client.access file. The token itself is shown once, or saved.',
+  summary: 'Creates an access token for a client, and prints the line to add to the client.access file of the nodes.',
+  details: ['The token itself is shown only once, or written to the file of --save.'],
   examples: ['synod token billing --role write --save billing.token >> access.yaml'],
   flags: [
     {
       name: 'role',
       default: 'read',
       ...oneOf(ROLES),
-      doc: 'read: values and status; write: commands too; operate: everything',
+      doc: 'read allows reads and status, write also allows commands, and operate allows everything',
     },
     {
       name: 'save',

@@ -58,7 +58,7 @@ const DASHBOARD_SECONDS = 120;
 
 export const DEMO_SETTINGS: readonly FlagSetting[] = [
   { name: 'replicas', default: 3, ...oddIn(1, MEMBERS_MAX), doc: 'replicas in this process' },
-  { name: 'shards', default: 4, ...integerIn(1, SHARDS_MAX), doc: 'independent Paxos groups' },
+  { name: 'shards', default: 4, ...integerIn(1, SHARDS_MAX), doc: 'number of shards' },
   { name: 'workers', default: 1, ...workersSetting(), doc: 'worker threads per replica' },
   { name: 'payload', default: 64, ...sizeIn(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX), doc: 'bytes per command' },
   { name: 'keys', default: KEYS_DEFAULT, ...integerIn(KEYS_PER_SHARD_MIN, KEYS_MAX), doc: 'number of distinct keys' },
@@ -67,13 +67,13 @@ export const DEMO_SETTINGS: readonly FlagSetting[] = [
     name: 'inFlight',
     default: IN_FLIGHT_DEFAULT,
     ...integerIn(1, IN_FLIGHT_MAX),
-    doc: 'commands in flight over all lanes',
+    doc: 'commands in flight over all shards',
   },
   {
     name: 'durability',
     default: 'auto',
     ...oneOf(['auto', 'dax', 'direct', 'buffered', 'fs', 'memory']),
-    doc: 'log device',
+    doc: 'how the log is written',
   },
   {
     name: 'directory',
@@ -81,7 +81,7 @@ export const DEMO_SETTINGS: readonly FlagSetting[] = [
     ...anyText('a path'),
     doc: 'directory for the logs; by default ./.synod-demo, which is removed at exit',
   },
-  { name: 'seed', default: 1, ...integerIn(0, SEED_MAX), doc: 'seed of keys and commands' },
+  { name: 'seed', default: 1, ...integerIn(0, SEED_MAX), doc: 'seed for the random keys and commands' },
   {
     name: 'dashboard',
     default: false,
@@ -115,7 +115,7 @@ export function parseDemoOptions(args: readonly string[]): DemoOptions {
 
 export function demoHelp(): string {
   return [
-    'synod demo: runs a replicated, sharded, durable cluster under load, kills the worker of a leader,',
+    'synod demo: runs a cluster under load in this process, kills the worker thread of a leader,',
     'reopens everything from disk and verifies that every command was applied exactly once.',
     '',
     ...exampleLines(['synod demo --dashboard', 'synod demo --seconds 30 --shards 8 --workers 2']),

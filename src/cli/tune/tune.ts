@@ -60,15 +60,15 @@ const FLAGS: readonly FlagSetting[] = [
     default: undefined,
     ...integerIn(1, SESSION_INFLIGHT_MAX),
     doc:
-      `number of commands in flight, which are sent in batches above ${CALLERS_MAX}; use few to tune for latency; ` +
-      `by default ${SESSION_INFLIGHT_MAX}, or ${CALLERS_MAX} with your machine`,
+      `commands in flight, by default ${SESSION_INFLIGHT_MAX}, or ${CALLERS_MAX} with your machine; ` +
+      `use few to tune for latency; with more than ${CALLERS_MAX}, they are sent in batches`,
   },
   { name: 'keys', default: KEYS_TRIED_MAX, ...integerIn(KEYS_MIN, KEYS_MAX), doc: 'expected number of keys' },
   {
     name: 'replicas',
     default: undefined,
     ...oddIn(1, MEMBERS_MAX),
-    doc: "number of replicas, which all run on this host; by default 3, or 1 with a node's file or directory",
+    doc: "number of replicas, which all run on this host; by default 3, or 1 if --config or --directory is a node's",
   },
   {
     name: 'durability',
@@ -94,10 +94,10 @@ const FLAGS: readonly FlagSetting[] = [
 
 const HELP: CommandHelp = {
   usage: 'synod tune [flags]',
-  summary: 'Measures pairs of shards and workers on this host, and prints the settings to use.',
+  summary: 'Tries different numbers of shards and workers on this host, and prints the settings to use.',
   details: [
-    'It takes up to two minutes on two cores, and four on 64. Trials run in ./.synod-demo, which is removed ' +
-      'afterwards. Run it on an idle host, on the disk that will hold the logs.',
+    'Run it on an idle host, from a folder on the disk that will hold the logs. It creates and then removes ./.synod-demo.',
+    'It takes up to two minutes on a host with two cores, and up to four minutes with 64 cores.',
   ],
   examples: [
     'synod tune --payload 512 --in-flight 200 --keys 5000000',

@@ -44,7 +44,7 @@ test('a lane cannot have more commands in flight than its session stores replies
 test('help names flags and exit codes', () => {
   assert.match(
     demoHelp(),
-    /--durability {3}log device \(one of auto, dax, direct, buffered, fs, memory, default auto\)/,
+    /--durability {3}how the log is written \(one of auto, dax, direct, buffered, fs, memory, default auto\)/,
   );
   assert.match(demoHelp(), /Exit codes: 0 .* 130/);
 });
