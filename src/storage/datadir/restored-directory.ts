@@ -43,7 +43,8 @@ export interface RestoredDirectory {
  * different ids and never form a cluster.
  */
 export function restoredClusterId(backup: number, shards?: number): number {
-  const text = `synod backup ${backup}${shards === undefined ? '' : ` in ${plural(shards, 'shard')}`}`;
+  // Every release must hash the same text, even for a count of one.
+  const text = `synod backup ${backup}${shards === undefined ? '' : ` in ${shards} shards`}`;
   const digest = createHash('sha256').update(text).digest();
   return Number(digest.readBigUInt64LE() >> 11n) || 1;
 }

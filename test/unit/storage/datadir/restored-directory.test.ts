@@ -76,6 +76,14 @@ test("the id of a restored cluster is derived from the backup's id", () => {
   assert.ok(Number.isSafeInteger(restoredClusterId(5)) && restoredClusterId(5) > 0);
 });
 
+test('members that restore one backup with different releases get the same cluster id', () => {
+  // These are the ids of release 0.10.
+  assert.equal(
+    [undefined, 1, 2].map((shards) => restoredClusterId(5, shards)),
+    [7869720539951313, 6914527951406158, 5916227037097523],
+  );
+});
+
 test('accept refuses a node that does not have the restored state of every shard yet', ({ root }) => {
   openNodeDirectory(asked(root, { id: 5 })).release();
   for (const group of [0, 1]) {
