@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { CallOptions } from '../../../../src/api/options.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
+import { LaneLoad } from '../../../../src/coordinator/calls/lane-load.ts';
 import type { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { CostlyWorker, call } from '../../../support/costly-worker.ts';
 import { VirtualSignals } from '../../../support/virtual-signals.ts';
@@ -55,6 +56,21 @@ for (const pauseMs of [0, 2000])
     await pass(worker, pauseMs);
     assert.equal(kindsOf(await worker.settle(burst(caller, 200, 0, { timeout: 100 }))), ['ok']);
   });
+
+test('a deadline that was missed before the lane fell empty does not make the next congestion shed', () => {
+  using worker = new CostlyWorker();
+  const load = new LaneLoad(new Int32Array(1024));
+  const congest = (): boolean => {
+    worker.clockMs[0] += 1;
+    load.observe(1, true);
+    return load.isShedding;
+  };
+  congest();
+  load.onMissed();
+  assert.is(congest(), true);
+  load.onEmpty();
+  assert.equal([congest(), load.isLoaded], [false, true]);
+});
 
 test('a burst that needs nine tenths of its timeout completes whole, also after one that did not fit', async () => {
   using worker = new CostlyWorker();
