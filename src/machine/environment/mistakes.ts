@@ -13,6 +13,9 @@ export const ON_TEST_THREAD =
   "In this test cluster, the replicas share the variables of the machine's modules, and a library that saved " +
   "Math.random or Date.now at its import keeps the real one. To run it as in production, pass the machine's path.";
 
+/** The number of different mistakes that one replica of a shard reports, or one call of `simulate`. */
+export const MISTAKES_MAX = 64;
+
 /** The errors that JavaScript itself throws at faulty code. */
 const BUG_NAMES: readonly string[] = ['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError', 'URIError'];
 

@@ -12,6 +12,7 @@ import {
   type StoreView,
 } from '../../../src/index.ts';
 import { type Random, simulate } from '../../../src/testing/index.ts';
+import { processWarningsOf } from '../../support/process-warnings.ts';
 
 const test = suite('simulate across keys');
 
@@ -125,6 +126,23 @@ test('an exception that looks like a bug is warned about once, with its place, a
   assert.is(rejected, commands);
   assert.is(warnings.length, 1);
   assert.match(warnings[0], /looks like a bug.*TypeError.*simulate-keys\.test/s);
+});
+
+test('a query that simulate has guessed may throw without a warning', async () => {
+  const counters = defineMachine({
+    init: () => new Map<string, number>(),
+    apply: (counts, name: string) => counts.set(name, 1).size,
+    query: (counts, { name }: { name: string }) => counts.get(name),
+  });
+  assert.equal(await processWarningsOf(() => simulate(counters, { seeds: 1, command: () => 'ann' })), []);
+});
+
+test('exceptions whose texts all differ cause no more warnings than in a cluster', async () => {
+  const parser = defineMachine({ state: 'store', apply: (_state, text: string) => Number(BigInt(text)), query() {} });
+  const warnings = await processWarningsOf(() =>
+    simulate(parser, { seeds: 5, command: ({ pick }) => Array.from({ length: 6 }, () => pick([...'ghijk'])).join('') }),
+  );
+  assert.is(warnings.length, 64);
 });
 
 test('a wrong generator is refused with the remedy', async () => {
