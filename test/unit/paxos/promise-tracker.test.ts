@@ -37,6 +37,18 @@ test('tracks every member that holds the highest-ballot value', () => {
   assert.is(state.window.reportedHolders[0], 0b110);
 });
 
+test("I7: reports the candidate's own votes, also behind a gap", () => {
+  const { state, ledger } = make();
+  for (const slot of [0, 2]) {
+    state.window.occupy(slot);
+    state.window.recorded[slot] = 1;
+    state.window.voteBallot[slot] = 7;
+  }
+  ledger.reportOwn();
+  assert.equal([...state.window.reportedBallot.subarray(0, 3)], [7, 0, 7]);
+  assert.is(ledger.end, 3);
+});
+
 test('a duplicate report counts once', () => {
   const { ledger, vote } = make();
   vote(1, 0, 7, 1);
