@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Overview } from '../../../src/api/overview.ts';
-import { lock } from '../../../src/client/recipes/index.ts';
+import { lock, queue } from '../../../src/client/recipes/index.ts';
 import { kv } from '../../../src/index.ts';
 import type { Job } from './costly-machine.ts';
 import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
@@ -19,6 +19,7 @@ const COST_MS = 5;
 const CAPACITY = 1000 / COST_MS;
 const LOAD_MS = 6000;
 const LOCK_TTL_MS = 4000;
+const SHORT_TTL_MS = 1500;
 const BYSTANDER_MS_MAX = 2000;
 const KEYS = seedsFrom(0, 16).map((number) => `k${number}`);
 
@@ -156,6 +157,53 @@ test("a burst that fits its timeout completes whole and in order, and its holder
     const ids = await appliedAt(hosts[2]);
     calls.expectApplied(ids);
     assert.ok(ids.every((id, index) => index === 0 || keyOf(id) !== keyOf(ids[index - 1]) || id > ids[index - 1]));
+  }));
+
+/** Runs `script` at the first host, whose calls all wait for twice SHORT_TTL_MS behind those of other callers. */
+function behindOthers(script: (node: CostlyNode, operator: Operator, hosts: Host[]) => Promise<void>): Promise<void> {
+  return onCostlyNodes((operator, hosts) =>
+    at(hosts[0], async (node) => {
+      let isOver = false;
+      const call = () => node.propose(KEYS[0], { ms: 4 * COST_MS });
+      const loop = async (): Promise<void> => {
+        while (!isOver) await call();
+      };
+      // The worker must know the cost of the calls, or it would take all of them at once.
+      await Promise.all(seedsFrom(0, 50).map(call));
+      const loops = seedsFrom(0, (2 * SHORT_TTL_MS) / (4 * COST_MS)).map(loop);
+      await script(node, operator, hosts);
+      isOver = true;
+      await Promise.all(loops);
+    }),
+  );
+}
+
+test('a job runs in its first attempt although its claim has waited for longer than ttlMs', () =>
+  behindOthers(async (node, operator) => {
+    const [jobs, stop] = [queue<number>(node as never, 'jobs'), new AbortController()];
+    const attempts: number[] = [];
+    await jobs.add(1);
+    const options = { ttlMs: SHORT_TTL_MS, signal: stop.signal };
+    const running = jobs.process(async ({ attempt }) => void attempts.push(attempt), options);
+    await operator.until('the job has run', () => attempts.length > 0, 6 * SHORT_TTL_MS);
+    stop.abort();
+    await running;
+    assert.equal(attempts, [1]);
+  }));
+
+test('a waiter for a lock keeps its place although its ticket has waited for longer than ttlMs', () =>
+  behindOthers(async (node, { around: { world } }, hosts) => {
+    const take = (handle: CostlyNode) => lock(handle as never, 'held', { ttlMs: SHORT_TTL_MS });
+    const first = await at(hosts[1], take);
+    const second = take(node);
+    await world.sleep(4 * SHORT_TTL_MS);
+    const third = at(hosts[2], take);
+    await world.sleep(SHORT_TTL_MS);
+    await at(hosts[1], () => first.release());
+    const held = await Promise.race([second, third]);
+    await held.release();
+    assert.is(held, await second);
+    await third;
   }));
 
 // A batch fires up to 500 due timers before its commands, so these must together be shorter than the lock's time to live.
