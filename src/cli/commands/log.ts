@@ -44,8 +44,9 @@ const DUMP_FLAGS: readonly FlagSetting[] = [
 
 /** The advice for a damaged WAL, which this command does not repair. */
 const REPAIR =
-  'With three or more replicas, start this one: it fetches the missing data from the others. Otherwise restore ' +
-  'the file, or replace the replica.';
+  'If you have an intact copy, restore the file before this replica starts, because a start records the loss. ' +
+  'Otherwise start the replica if there are three or more voters: it fetches the missing data from the others. ' +
+  'With fewer, replace it.';
 
 /** The advice for a loss that a start has recorded. Putting a file back no longer repairs it. */
 const REJOIN =

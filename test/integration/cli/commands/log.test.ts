@@ -91,7 +91,7 @@ test('damage is reported with the file, the offset, a remedy and its own exit co
     const { code, stdout } = await run(command, copy);
     assert.is(code, 5, command);
     assert.match(stdout, /0000000000000000\.seg is damaged at offset 8192 \(position 8192\), .*slot/);
-    assert.match(stdout, 'restore the file');
+    assert.match(stdout, 'restore the file before this replica starts');
   }
   assert.is((await run('verify', join(copy, 'replica-0'))).code, 0);
   const dump = await run('dump', log);
