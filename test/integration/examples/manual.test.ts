@@ -1,27 +1,20 @@
 /**
  * The manual's programs that need preparation, or whose text promises more than one run shows.
  */
-import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
 import { compiledWallets } from '../../support/tutorial-wallets.ts';
-
-const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..');
-const RUN_MS = 60_000;
+import { makeProject, ROOT, runIn } from './project.ts';
 
 const test = suite('integration/examples/manual');
 const more = effort(test.skip, test);
 
 let home = '';
 test.before.each(() => {
-  home = mkdtempSync(join(tmpdir(), 'synod-manual-'));
-  mkdirSync(join(home, 'node_modules'));
-  symlinkSync(ROOT, join(home, 'node_modules', 'synod'));
+  home = makeProject();
 });
 test.after.each(() => rmSync(home, { recursive: true, force: true }));
 
@@ -30,11 +23,7 @@ const blocksOf = (page: string): string[] =>
 
 function run(program: string, exitCode = 0): string {
   writeFileSync(join(home, 'program.mjs'), program);
-  const { status, stdout, stderr } = spawnSync(process.execPath, ['program.mjs'], {
-    cwd: home,
-    encoding: 'utf8',
-    timeout: RUN_MS,
-  });
+  const { status, stdout, stderr } = runIn(home, 'program.mjs');
   assert.is(status, exitCode, `${stdout}${stderr}`);
   return exitCode === 0 ? stdout : stderr;
 }

@@ -3,16 +3,15 @@
  * they are written. For an earlier release they are compiled.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { format } from 'node:util';
 import { transform } from 'esbuild';
 import * as assert from 'uvu/assert';
 import { walletSources } from '../../support/tutorial-wallets.ts';
+import { makeProject, ROOT } from './project.ts';
 
-const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 /** The `ts` blocks of these pages are excerpts of an application, which examples.test.ts supplies. */
 export const EXCERPT_PAGES = [
   'store',
@@ -52,12 +51,10 @@ function blocksOf(page: string): [string, string][] {
 export class Manual {
   readonly #blocks = new Map([...EXCERPT_PAGES.flatMap(blocksOf), ['Wallet', walletSources()[0]]]);
   readonly unused = new Set(this.#blocks.keys());
-  readonly #home = mkdtempSync(join(tmpdir(), 'synod-examples-'));
+  readonly #home = makeProject();
   #runs = 0;
 
   constructor() {
-    mkdirSync(join(this.#home, 'node_modules'));
-    symlinkSync(ROOT, join(this.#home, 'node_modules/synod'));
     writeFileSync(join(this.#home, 'package.json'), '{ "type": "module" }');
   }
 

@@ -6,28 +6,15 @@
  * - A block that needs more than that follows the line `<!-- run by PATH -->`, which names its test below `test/`.
  * - The tutorial and the `ts` blocks of `EXCERPT_PAGES` have tests of their own.
  */
-import { spawnSync } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { transformSync } from 'esbuild';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { EXCERPT_PAGES } from './manual.ts';
+import { makeProject, ROOT, runIn } from './project.ts';
 
-const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const DOCS = join(ROOT, 'src/docs');
-const RUN_MS = 60_000;
 const BLOCK = /(?:<!-- run by (\S+) -->\n+)?```(js|ts)\n(.*?)```/gs;
 
 function programsOf(page: string) {
@@ -49,9 +36,7 @@ const test = suite('integration/examples/programs');
 
 let home = '';
 test.before.each(() => {
-  home = mkdtempSync(join(tmpdir(), 'synod-programs-'));
-  mkdirSync(join(home, 'node_modules'));
-  symlinkSync(ROOT, join(home, 'node_modules', 'synod'));
+  home = makeProject();
   symlinkSync(join(ROOT, 'node_modules', 'keyv'), join(home, 'node_modules', 'keyv'));
 });
 test.after.each(() => rmSync(home, { recursive: true, force: true }));
@@ -75,11 +60,7 @@ for (const page of pages.filter((name) => name !== 'tutorial')) {
         language === 'ts' ? transformSync(compiled(text), { loader: 'ts', target: 'node20' }).code : text,
       );
       if (file !== undefined && /^export /m.test(text)) continue;
-      const { status, stdout, stderr } = spawnSync(process.execPath, [name], {
-        cwd: home,
-        encoding: 'utf8',
-        timeout: RUN_MS,
-      });
+      const { status, stdout, stderr } = runIn(home, name);
       assert.is(status, 0, `${text}${stdout}${stderr}`);
       assert.is(stdout, [...text.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`).join(''), text);
     }
