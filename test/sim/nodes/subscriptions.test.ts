@@ -1,4 +1,4 @@
-/** Subscriptions at a node and at a remote client, while leaders die and the shard count changes. */
+/** Subscriptions at a node and at a remote client, while leaders die, the shard count changes or the link is narrow. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { MachineCalls, SubscribeCall } from '../../../src/api/typed-calls.ts';
@@ -109,5 +109,31 @@ for (const shards of [1, 5])
       });
     },
   );
+
+test('subscriptions stay current although their answers together outlast the timeout on a narrow link', async () => {
+  const machine = new URL('./page-machine.js', import.meta.url).href;
+  await loadHostedMachine(machine);
+  const run = async (operator: Operator): Promise<void> => {
+    operator.around.hasEndpoints = true;
+    const hosts = await startVoters(operator, 3);
+    await using client = openClient({ url: hosts.map(({ url }) => url) });
+    const pages = client as unknown as MachineCalls<null, number, string> & SubscribeCall<number, string>;
+    // At 1 Mbit/s, 150 answers of 10 kB take 12 s.
+    operator.network.slowTo.set(operator.around.world.current.process.host, 125);
+    const stop = new AbortController();
+    const counts = new Array(150).fill(-1);
+    const loops = counts.map(async (_, i) => {
+      for await (const page of pages.subscribe('a', 10_000, { signal: stop.signal })) counts[i] = Number(page);
+    });
+    for (const count of [0, 1]) {
+      await operator.until(`all subscriptions have ${count}`, () => counts.every((one) => one === count), 40_000);
+      assert.is(await pages.read('a', 0), `${count}`);
+      await pages.propose('a', null);
+    }
+    stop.abort();
+    await Promise.all(loops);
+  };
+  await expectToPass(seedsFrom(1, effort(1, 4)), run, { shards: 1, workers: 1, machine });
+});
 
 test.run();
