@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
+import { LOG_QUEUE_MS } from '../../../src/base/queueing.ts';
 import { rateLimiter } from '../../../src/client/recipes/index.ts';
 import { effort } from '../../support/effort.ts';
 import { expectAllServed } from './capacity-scene.ts';
@@ -38,9 +39,9 @@ for (const kind of ['propose', 'read'] as const)
           [60, 1, 500],
           [100, 3, 0],
         ]) {
-          await expectServed(host, count, (node) =>
-            node[kind]('k', { ms }, { timeout: Math.max(300, 1.5 * count * ms) }),
-          );
+          // A follower votes only between commands, so 16 commands of 50 ms need up to 1.3 s even without a timeout.
+          const timeout = kind === 'propose' && ms === 50 ? 1600 : Math.max(300, 1.5 * count * ms);
+          await expectServed(host, count, (node) => node[kind]('k', { ms }, { timeout }));
           await world.sleep(pauseMs);
         }
     }));
@@ -93,7 +94,8 @@ test('a rate limiter tells the overload of any node from an outage', () =>
     assert.equal([await isAdmitted(hosts[0], 1000), await isAdmitted(hosts[1], 1000)], [true, false]);
     const burst = expectServed(hosts[0], 400, (node) => node.propose('k', { ms: 20 }, { timeout: 60_000 }));
     await world.sleep(100);
-    for (const timeout of [50, 1000, 50, 1000, 50, 1000, 50])
+    // The last calls come after the first, long slot. A shorter one could then fall between two signs of load.
+    for (const timeout of [50, 1000, 50, 1000, 50, 1000, LOG_QUEUE_MS])
       for (const host of hosts.slice(0, 2))
         assert.not(await isAdmitted(host, timeout), `node ${host.id}, ${timeout} ms`);
     await burst;
