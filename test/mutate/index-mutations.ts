@@ -26,6 +26,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(READER, 'store, count, logTimeMs)', 'store, count, 0)', 'index: a batch includes expired values', UNIT),
   m(READER, 'store, i, logTimeMs)', 'store, i, 0)', 'index: a page includes expired values', UNIT),
   m('machine/kv-port', ' && reply.length <= reply.capacity', '', 'index: long values overrun a batch', UNIT),
+  m('machine/kv-port', 'batchReply: reply }', 'reply }', 'index: a batch copies values beyond its page', UNIT),
   m(READER, 'offset > 0 &&', 'false &&', 'index: an offset counts expired values', UNIT),
   m(REQUEST, 'hasHead && bytes', 'false && bytes', 'index: a cursor of another index is accepted', CLIENT),
   m(REQUEST, 'present.length === 0', 'true', 'index: a bound of the wrong type is accepted', CLIENT),

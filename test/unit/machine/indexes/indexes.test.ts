@@ -242,6 +242,29 @@ test('without the addon, a page copies at most one value that it has no room for
   assert.is(Math.floor(copied / 100_000), 2 * 8 - 1);
 });
 
+test('with the addon, short values are read in batches, and a batch copies no long values', () => {
+  if (binding === undefined) return;
+  const replica = new IndexedReplica({ short: { of: 'v*' }, long: { of: 'w' } }, binding).build();
+  replica.fill('a', 32, { value: 'x'.repeat(1000) });
+  for (let n = 0; n < 16; n++) replica.propose(`k${n}`, [{ name: 'w', value: 'x'.repeat(62_000) }]);
+  const { readMany } = KvPort.prototype;
+  const copiedKb: number[] = [];
+  KvPort.prototype.readMany = function (...args) {
+    const bytes = this.buffers.reply.bytes.fill(0);
+    const isLoaded = readMany.apply(this, args);
+    copiedKb.push(Math.floor(bytes.findLastIndex((byte) => byte !== 0) / 1000));
+    return isLoaded;
+  };
+  try {
+    assert.is((replica.list('short') as Row[]).length, 32);
+    assert.equal(copiedKb.splice(0), [16, 16]);
+    assert.is((replica.list('long') as Row[]).length, 16);
+    assert.is(Math.max(...copiedKb), 0);
+  } finally {
+    KvPort.prototype.readMany = readMany;
+  }
+});
+
 test('a malformed query is refused', () => {
   const replica = new IndexedReplica(ALL).build();
   for (const numbers of [[], [0, 0, 4, 0], [0, 0, 3, -1], [Number.NaN, 0, 3, 0], [0, 0, 1.5, 0]])
