@@ -80,6 +80,17 @@ export const isUrgent = (options: unknown): boolean =>
 
 export const urgent = (options?: CallOptions): CallOptions => ({ ...options, ...{ [URGENT]: true } });
 
+/**
+ * The internal option of a read that is repeated until it succeeds, as for a watch or a subscription. A remote client
+ * awaits it beyond the timeout while answers arrive, because a repeat would only queue behind the abandoned answer.
+ */
+const PERSISTENT = Symbol.for('synod.persistent');
+
+export const isPersistent = (options: unknown): boolean =>
+  typeof options === 'object' && options !== null && PERSISTENT in options;
+
+export const persistent = (options?: ReadOptions): ReadOptions => ({ ...options, ...{ [PERSISTENT]: true } });
+
 let lastResolve: unknown;
 
 function captureResolve(resolve: unknown): void {

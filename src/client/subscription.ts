@@ -8,7 +8,7 @@
  * Each read is linearizable and begins after its revision is known, so no answer goes backward and no change is missed.
  * Only a pending `next()` waits or reads. A slow consumer therefore gets the newest answer, and nothing is buffered.
  */
-import { BYTES_RECEIVER, callQuery, senderOf } from '../api/calls.ts';
+import { BYTES_RECEIVER, callQuery, persistent, senderOf } from '../api/calls.ts';
 import { onAbort, waitWithin } from '../api/deadline.ts';
 import { type Routing, tagOf } from '../api/routing.ts';
 import { readFollowed, toFollowQuery } from '../api/subscription-protocol.ts';
@@ -36,6 +36,7 @@ interface Position {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
+const READ_OPTIONS = persistent();
 const OVER = { value: undefined, done: true } as const;
 /** Without a reason, `abort()` would create an error and capture a stack trace, which is slow. */
 const ENDED = 'ended';
@@ -108,7 +109,8 @@ export class QuerySubscription implements Subscription<unknown> {
   }
 
   async #read({ protocol, payload }: EncodedQuery): Promise<Uint8Array> {
-    const ask = (bytes: Uint8Array) => callQuery(senderOf(this.#calls.host), this.#key, bytes, BYTES_RECEIVER);
+    const ask = (bytes: Uint8Array) =>
+      callQuery(senderOf(this.#calls.host), this.#key, bytes, BYTES_RECEIVER, READ_OPTIONS);
     const answer = await ask(toFollowQuery(payload)).catch((error: unknown) =>
       // A query of release 0.10 reads only its own key.
       error instanceof SynodError && error.message.endsWith(NO_ROUTING_KEY) ? ask(payload) : Promise.reject(error),

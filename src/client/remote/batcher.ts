@@ -30,9 +30,10 @@ const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_T
 
 /**
  * How a call is sent: as a kv command inside a run, as it is and repeatedly (a query, or a command that has an id), as
- * it is and to one node only, or repeatedly and ahead of the writes that wait (a renewal).
+ * it is and to one node only, repeatedly and ahead of the writes that wait (a renewal), or repeatedly and with a timeout
+ * that progress extends (the query of a watch or subscription).
  */
-export type Delivery = 'run' | 'repeatable' | 'once' | 'urgent';
+export type Delivery = 'run' | 'repeatable' | 'once' | 'urgent' | 'persistent';
 
 export class Batch implements Limits {
   readonly target: Target;

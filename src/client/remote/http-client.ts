@@ -76,8 +76,6 @@ export class HttpClient {
   /** Keeps all requests within one cluster. */
   readonly guard = new ClusterGuard(() => this.onClusterMove?.());
   onClusterMove: (() => void) | undefined;
-  /** The last time at which a successful answer to a call began to arrive. */
-  receivingAtMs = Number.NEGATIVE_INFINITY;
   readonly #options: HttpClientOptions;
   /** The sockets of each node, and the node's rank when they were last used. */
   readonly #agents = new Map<PoolNode, { agent: PlainAgent; failure: number }>();
@@ -242,7 +240,6 @@ export class HttpClient {
           request.destroy();
           return;
         }
-        if (statusCode < 300 && !isBackground) this.receivingAtMs = performance.now();
         const taken =
           statusCode < 300
             ? take(response, signal).then(resolve)

@@ -41,8 +41,6 @@ const isWrite = (kind: Pending['kind']): boolean => kind === 'write' || kind ===
 export class RespLink {
   /** False once the node has announced its shutdown or the connection has closed. */
   isUsable = true;
-  /** The last time at which data arrived that ended in the middle of an answer. */
-  receivingAtMs = Number.NEGATIVE_INFINITY;
   readonly #socket: Socket;
   readonly #origin: string;
   readonly #pending = new Map<number, Pending>();
@@ -71,10 +69,7 @@ export class RespLink {
       this.#monitor.onData();
       try {
         reader.read(chunk);
-        if (reader.partialTag > 0) {
-          this.receivingAtMs = performance.now();
-          this.#noteProgress(reader.partialTag);
-        }
+        if (reader.partialTag > 0) this.#noteProgress(reader.partialTag);
       } catch {
         this.close();
       }

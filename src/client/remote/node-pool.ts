@@ -41,10 +41,13 @@ class Attempt implements Cancellation {
   aborted = false;
   /** The time from which the node counts as silent, if it has shown progress. */
   silentFromMs = Number.NEGATIVE_INFINITY;
+  /** The last time at which its data, or that of an earlier request, crossed the link. */
+  movedAtMs = Number.NEGATIVE_INFINITY;
   readonly #listeners = new Set<() => void>();
 
   onProgress(quietMs = 0): void {
     this.silentFromMs = performance.now() + quietMs;
+    if (quietMs === 0) this.movedAtMs = this.silentFromMs;
   }
 
   addEventListener(_type: 'abort', listener: () => void): void {
@@ -105,6 +108,8 @@ export interface PoolRequest<T> {
   holdMs?: number | undefined;
   /** For a small request that must not wait long. It goes to the next node after STALL_MS, even if this one is only busy. */
   isUrgent?: boolean | undefined;
+  /** The attempts that are open at the deadline are awaited until no data has moved for `timeoutMs`. */
+  isPersistent?: boolean | undefined;
   /** Called if the node is silent about a request of the kind `write`. */
   onStall?: (() => void) | undefined;
   /** Try each node at most once instead of retrying until the deadline. */
@@ -176,8 +181,8 @@ export class NodePool {
   }
 
   /**
-   * Runs a request with retries, and settles by its deadline. If any attempt may have taken effect, a failure is
-   * reported as an unknown outcome, never as a definite rejection.
+   * Runs a request with retries, and settles by its deadline unless it is persistent. If any attempt may have taken
+   * effect, a failure is reported as an unknown outcome, never as a definite rejection.
    */
   run<T>(request: PoolRequest<T>): Promise<T> {
     if (this.#isClosed) return rejected(clientClosed());
@@ -225,6 +230,8 @@ class PoolCall<T> {
   #lastError: SynodError | undefined;
   #unknown: SynodError | undefined;
   #isSettled = false;
+  /** True once a persistent request has outlived its deadline. It then makes no further attempt. */
+  #isExtended = false;
 
   constructor(pool: NodePool, request: PoolRequest<T>, outcome: Outcome<T>) {
     this.#pool = pool;
@@ -271,7 +278,18 @@ class PoolCall<T> {
     this.end(this.#lastError ?? timedOutUnsent());
   }
 
+  /** Waits beyond the deadline, and returns true, if the data of an attempt has moved within the timeout. */
+  #extend(): boolean {
+    const movedAtMs = Math.max(...[...this.#attempts.values()].map((attempt) => attempt.movedAtMs));
+    const leftMs = Math.ceil(movedAtMs + this.#request.timeoutMs - performance.now());
+    if (leftMs <= 0) return false;
+    this.#isExtended = true;
+    this.#timer = setTimeout(this.#onDeadline, leftMs);
+    return true;
+  }
+
   readonly #onDeadline = (): void => {
+    if (this.#request.isPersistent && this.#extend()) return;
     const message = `No answer from ${this.#waitingFor()} within ${this.#request.timeoutMs} ms. Check the cluster's status.`;
     // Lower the rank of the node that has left this request unanswered for longest. Otherwise, calls that time out
     // before a node counts as stalled (`stallMs`) would keep choosing that node.
@@ -291,7 +309,8 @@ class PoolCall<T> {
   readonly #next = (): void => {
     const node = this.#pool.best((one) => this.#attempts.has(one) || this.#failed.has(one));
     const isLastPass = this.#request.isSinglePass || this.#hasOnlyLastingErrors;
-    if (node !== undefined) this.#attempt(node);
+    if (this.#isExtended) this.#awaitDeadline();
+    else if (node !== undefined) this.#attempt(node);
     else if (isLastPass && this.#attempts.size === 0) this.#giveUp();
     else if (isLastPass || this.#failed.size === 0) this.#awaitDeadline();
     else this.#pause();

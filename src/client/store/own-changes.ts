@@ -6,6 +6,7 @@
  * A remote client would then download other keys' values. It therefore reads only the keys first, and then the values
  * of those that it watches. It also leaves out the gaps between its watches in which it has seen other keys change.
  */
+import { persistent } from '../../api/calls.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { ChangesAnswer, FilteredChange } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
@@ -23,11 +24,12 @@ const READ_MS_MAX = 60_000;
 
 /**
  * Returns the options for reading a page. A stale read is safe, because a replica applies only chosen commands, and a
- * lagging one returns no new changes. A remote client allows its own timeout, since a large page may download slowly.
+ * lagging one returns no new changes. A remote client allows its own timeout, since its route may be slow.
  */
 export function pageOptions({ isRemote, host }: KvCalls): ReadOptions {
   const ownMs = isRemote ? Math.min(host.timeoutMs ?? 0, READ_MS_MAX) : 0;
-  return { consistency: 'stale', timeout: Math.max(READ_MS_MIN, ownMs) };
+  const options: ReadOptions = { consistency: 'stale', timeout: Math.max(READ_MS_MIN, ownMs) };
+  return isRemote ? persistent(options) : options;
 }
 
 export class OwnChanges {

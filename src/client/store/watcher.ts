@@ -9,6 +9,7 @@
  * skipped if the page with its key already reflects it.
  */
 
+import { persistent } from '../../api/calls.ts';
 import { onAbort } from '../../api/deadline.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { textFormOf } from '../../api/text-form.ts';
@@ -470,7 +471,7 @@ export class Watcher implements Watch<Event> {
   async *#listRange(shard: Shard, { from, to }: KeyRange): AsyncGenerator<Event> {
     for (let next: Uint8Array | undefined = from; next !== undefined && !this.#isOver; ) {
       const range: KeyRange = { from: next, to };
-      const page: RangeAnswer = await this.#retry(() => this.#store.calls.range(shard.route, range));
+      const page: RangeAnswer = await this.#retry(() => this.#store.calls.range(shard.route, range, persistent()));
       const last: Uint8Array | undefined = page.hasMore ? page.entries.at(-1)?.key : undefined;
       shard.listed.push({ last: last ?? (to.length > 0 ? to : undefined), revision: page.revision });
       for (const { key: name, value, revision } of page.entries) {

@@ -126,7 +126,7 @@ test('subscriptions stay current although their answers together outlast the tim
       for await (const page of pages.subscribe('a', 10_000, { signal: stop.signal })) counts[i] = Number(page);
     });
     for (const count of [0, 1]) {
-      await operator.until(`all subscriptions have ${count}`, () => counts.every((one) => one === count), 40_000);
+      await operator.until(`all subscriptions have ${count}`, () => counts.every((one) => one === count), 15_000);
       assert.is(await pages.read('a', 0), `${count}`);
       await pages.propose('a', null);
     }

@@ -323,61 +323,6 @@ test('reads of large values recover from the backlog that their first window has
   assert.ok(served >= 28, `${served} of 40`);
 });
 
-/** Stores 60 values, which take 1.5 s on the link, and returns a function that reads them all within 1 s. */
-async function burstBeyondLink(service: VirtualService) {
-  const store = kv(service.client);
-  const valueAt = (n: number) => `${n}`.padEnd(5000);
-  await service.settle(Promise.all(range(60).map((n) => store.put(`k${n}`, valueAt(n)))));
-  await service.settle(store.get('none'));
-  service.downlink.bytesPerMs = 200;
-  return (options = {}) => {
-    const get = async (n: number) =>
-      assert.is((await store.get(`k${n}`, { timeout: 1000, ...options }))?.value, valueAt(n));
-    return service.settle(Promise.all(range(60).map((n) => outcomeOf(get(n)))));
-  };
-}
-
-test('a repeated burst of reads that is too large for the link is served in order, and its end is refused', async () => {
-  await using service = new VirtualService();
-  const burst = await burstBeyondLink(service);
-  assert.not.ok((await burst()).includes('ok'));
-  for (let round = 0; round < 3; round++) {
-    await service.time.pass(1000);
-    await service.settle(kv(service.client).get('none'));
-    const outcomes = await burst();
-    const served = outcomes.lastIndexOf('ok') + 1;
-    // The first part is a quarter of the burst, and leaves too little time for another as slow.
-    assert.ok(served >= (round === 0 ? 15 : 20), `${served} of 40`);
-    assert.equal([...new Set(outcomes.slice(0, served))], ['ok']);
-    assert.is(outcomes.at(-1), REFUSED);
-  }
-});
-
-test('an abort ends both the sent and the waiting reads of a split burst', async () => {
-  await using service = new VirtualService();
-  const burst = await burstBeyondLink(service);
-  await burst();
-  await service.time.pass(1000);
-  const controller = new AbortController();
-  setTimeout(() => controller.abort(), 500);
-  assert.equal([...new Set(await burst({ signal: controller.signal }))], ['ok', 'ERR_SYNOD_ABORTED']);
-  assert.equal([...new Set(await burst({ timeout: 10_000 }))], ['ok']);
-});
-
-for (const cause of ['an outage', 'a link has become wide again'])
-  test(`a burst of reads takes one round trip after ${cause}`, async () => {
-    await using service = new VirtualService();
-    const { client, time } = service;
-    const burst = await burstBeyondLink(service);
-    if (cause === 'an outage') service.intercept = () => 'silence';
-    assert.not.ok((await burst()).includes('ok'));
-    service.intercept = () => undefined;
-    service.downlink.bytesPerMs = Number.POSITIVE_INFINITY;
-    if (cause !== 'an outage') await burst();
-    const reads = range(200).map((n) => client.read('k', plain(n)).then(() => time.nowMs));
-    assert.is(new Set(await service.settle(Promise.all(reads))).size, 1);
-  });
-
 test('after reads have missed their deadline, fewer follow them into the link', async () => {
   await using service = new VirtualService();
   const { client, calls } = service;

@@ -1,6 +1,7 @@
 /** A slow node or link that shows progress gets no copies and keeps its connection. A silent one is still left. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { persistent } from '../../../../src/api/calls.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import type { Watcher } from '../../../../src/client/store/watcher.ts';
@@ -30,18 +31,65 @@ test('a download crosses a narrow link once, and so does the small answer behind
   assert.equal([large?.value.length, service.connections], [VALUE.length, 1]);
 });
 
-test('a watch gets a change whose download takes seconds', async () => {
-  await using service = new VirtualService();
+for (const [how, bytesPerMs, delayMs] of [
+  ['whose download takes seconds', 50, 0],
+  ['whose download outlasts the timeout', 8, 0],
+  ['from a node that takes seconds to answer', 1000, 4000],
+] as const)
+  test(`a watch gets a change ${how}`, async () => {
+    await using service = new VirtualService();
+    const store = kv(service.client);
+    await service.settle(store.put('report', ''));
+    const watch = store.watch('report');
+    await service.settle((watch as unknown as Watcher).started);
+    await service.settle(store.put('report', VALUE));
+    service.downlink.bytesPerMs = bytesPerMs;
+    service.delayMs = delayMs;
+    const changes = watch[Symbol.asyncIterator]();
+    const { value } = await service.settle(changes.next());
+    assert.is(value.value.length, VALUE.length);
+    await changes.return?.();
+  });
+
+/** Stores a value whose download takes 25 s. */
+async function storeSlowValue(service: VirtualService) {
   const store = kv(service.client);
-  await service.settle(store.put('report', ''));
-  const watch = store.watch('report');
-  await service.settle((watch as unknown as Watcher).started);
   await service.settle(store.put('report', VALUE));
-  service.downlink.bytesPerMs = 50;
-  const changes = watch[Symbol.asyncIterator]();
-  const { value } = await service.settle(changes.next());
-  assert.is(value.value.length, VALUE.length);
-  await changes.return?.();
+  service.downlink.bytesPerMs = 8;
+  return store;
+}
+
+const codeOf = (call: Promise<unknown>) => call.then(String, ({ code }: SynodError) => code);
+
+test("a watch's initial value crosses a narrow link once, whereas a get keeps its timeout", async () => {
+  await using service = new VirtualService();
+  const store = await storeSlowValue(service);
+  const events = store.watch('report', { initial: true })[Symbol.asyncIterator]();
+  assert.is((await service.settle(events.next())).value.type, 'reset');
+  assert.is((await service.settle(events.next())).value.value.length, VALUE.length);
+  assert.ok(service.downlink.carried < 1.05 * VALUE.length, `${service.downlink.carried}`);
+  await events.return?.();
+  assert.is(await service.settle(codeOf(store.get('report'))), 'ERR_SYNOD_TIMEOUT');
+});
+
+test('a persistent read ends one timeout after its download has stopped', async () => {
+  await using service = new VirtualService();
+  const store = await storeSlowValue(service);
+  const outcome = codeOf(store.get('report', persistent({ timeout: 1000 })));
+  await service.time.pass(3000);
+  service.downlink.bytesPerMs = 0;
+  const stoppedMs = service.time.nowMs;
+  assert.is(await service.settle(outcome), 'ERR_SYNOD_TIMEOUT');
+  assert.is(Math.round((service.time.nowMs - stoppedMs) / 500), 2);
+});
+
+test('a persistent read whose connection dies after its deadline goes to no other node', async () => {
+  await using service = new VirtualService();
+  const store = await storeSlowValue(service);
+  const outcome = codeOf(store.get('report', persistent({ timeout: 1000 })));
+  await service.time.pass(3000);
+  service.downlink.queue.splice(0)[0].to.emit('close');
+  assert.equal([await service.settle(outcome), nodesOf(service)], ['ERR_SYNOD_UNREACHABLE', [1]]);
 });
 
 test('answers to earlier requests show progress, even if the node sends no notices', async () => {
