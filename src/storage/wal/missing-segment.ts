@@ -23,7 +23,10 @@ export function findMissingSegment(reader: SegmentReader): string | undefined {
   return damage === undefined || bases.includes(damage.position - damage.offset) ? undefined : damage.segment;
 }
 
-/** True if the newest writes record a start before the oldest segment. The start only grows, so one write can refute it. */
+/**
+ * True if no write is left, or the newest writes record a start before the oldest segment. The start only grows, so one
+ * write can refute it.
+ */
 function mayLackBeginning(scan: SegmentScan, bases: readonly LogPosition[]): boolean {
   if (bases[0] === 0) return false;
   for (const base of bases.toReversed()) {
@@ -34,5 +37,5 @@ function mayLackBeginning(scan: SegmentScan, bases: readonly LogPosition[]): boo
       if (view.start === undefined || view.start >= bases[0]) return false;
     return true;
   }
-  return false;
+  return true;
 }

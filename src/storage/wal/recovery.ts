@@ -212,7 +212,7 @@ class Recovery {
       this.#damage(Math.max(report.endPosition, baseBefore(end)), `the log reached position ${end} when it was closed`);
     if (report.damage !== undefined) report.endPosition = Math.min(report.endPosition, report.damage.position);
     // The records after a missing beginning are intact, so they stay before the cut.
-    else this.#checkBeginning(segments[0]?.base ?? 0);
+    else this.#checkBeginning(segments);
     if (report.damage !== undefined) {
       const newest = Math.max(segments.at(-1)?.base ?? 0, baseBefore(Math.max(extent, end)));
       report.nextBase = newest + LOG_SEGMENT_BYTES;
@@ -235,13 +235,19 @@ class Recovery {
     if (isLast && this.#reader.sizeOf(previous.base) < knownBytes) this.#damage(this.#prefixEnd, SHORTENED);
   }
 
-  #checkBeginning(firstBase: LogPosition): void {
+  #checkBeginning(segments: readonly Segment[]): void {
+    const firstBase = segments[0]?.base ?? 0;
     const [group] = this.#unseen;
     this.#lastGroup = -1;
     if (this.#start !== undefined && firstBase > this.#start)
       this.#damage(this.#start, 'the file is missing, although the log begins with it');
-    if (firstBase === 0 || group === undefined) return;
-    this.#damage(firstBase - LOG_SEGMENT_BYTES, `the file is missing, and no later one has a record of shard ${group}`);
+    if (firstBase === 0) return;
+    const previous = firstBase - LOG_SEGMENT_BYTES;
+    if (group !== undefined)
+      this.#damage(previous, `the file is missing, and no later one has a record of shard ${group}`);
+    // A truncation keeps the write that precedes it, so it never leaves a WAL without writes.
+    else if (this.#report.bytes === 0 && !segments.some(({ header }) => header?.hasLostState))
+      this.#damage(previous, 'the file is missing, and no later one has a record');
   }
 
   /**

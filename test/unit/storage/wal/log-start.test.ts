@@ -51,6 +51,17 @@ test('T18: a deleted oldest segment is refused, and putting it back repairs the 
   assert.equal(slotsOf(open(medium).records), [0, 1, 2]);
 });
 
+test('T18: a deleted oldest segment is noticed if it held every write', () => {
+  const medium = new TestMedium();
+  appendDurably(open(medium), 0, 'value');
+  open(medium);
+  assert.is(missedAfterDeletion(medium), 'segment-0');
+  medium.segments.delete(0);
+  open(medium, true);
+  assert.is(recover(medium).report.damage, undefined, 'the loss is recorded');
+  assert.is(findMissingSegment(medium), undefined);
+});
+
 test('a replica with peers keeps the later records and records the loss once', () => {
   const { medium } = threeSegments();
   medium.segments.delete(0);
