@@ -214,9 +214,7 @@ export class SnapshotManager {
     const text = `The log of shard ${driver.groupId} was truncated, and no snapshot covers the missing slots`;
     if (driver.replica.state.configuration.peers === 0)
       throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', `${text}. Restore the snapshot files, or a backup.`);
-    warn(
-      `${text}. This replica keeps voting and requests a snapshot from its peers. If none has one, restore the files or a backup.`,
-    );
+    warn(`${text}. This replica requests a snapshot from its peers. If none has one, restore the files or a backup.`);
     driver.lackImage();
   }
 

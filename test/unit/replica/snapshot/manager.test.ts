@@ -146,6 +146,17 @@ test('S16: the start fails if the log begins after every snapshot', () => {
   assert.throws(() => next.snapshots.start(), /truncated, and no snapshot covers/);
 });
 
+test('a replica that lacks a snapshot and has lost its votes does not claim to vote', () => {
+  const kit = new DriverKit(0, 3);
+  const { snapshots, warnings } = make(kit);
+  const state = stateOf(kit.driver.replica);
+  state.window.advance(5);
+  state.truncationPoint = 3;
+  kit.driver.replica.recovery.lostState();
+  snapshots.start();
+  assert.match(warnings[0] ?? '', /This replica requests a snapshot/);
+});
+
 test('S16: a replica without a usable snapshot votes, applies nothing, and asks its peers in turn until it gets one', () => {
   const kit = new DriverKit(0, 3);
   const { medium, snapshots, warnings } = make(kit);
@@ -153,7 +164,7 @@ test('S16: a replica without a usable snapshot votes, applies nothing, and asks 
   state.window.advance(5);
   state.truncationPoint = 3;
   snapshots.start();
-  assert.match(warnings[0] ?? '', /This replica keeps voting and requests a snapshot/);
+  assert.match(warnings[0] ?? '', /This replica requests a snapshot/);
   assert.equal([state.lacksImage, state.truncationPoint, kit.driver.applyChosen(9)], [true, 5, 0]);
   const asked: number[][] = [];
   for (let tick = 0; tick < 400; tick++) {
