@@ -164,8 +164,8 @@ async function begin(
 }
 
 /**
- * Rejects the forced recovery if this node and the voters that still answer form a majority. In that case the cluster
- * has lost no data, and this node only needs to be started normally.
+ * Rejects the forced recovery if this node and the voters that still answer form a majority. The old cluster could
+ * then still serve. An answer shows only that a node is running, not that its log is intact.
  */
 async function refuseQuorum(dataDir: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
   const { nodeId, voterIds } = dataDir;
@@ -186,8 +186,8 @@ async function refuseQuorum(dataDir: OfflineDirectory, addresses: Readonly<Recor
   throw new SynodError(
     'ERR_SYNOD_QUORUM',
     `Node ${alive.join(' and node ')} still answer${alive.length === 1 ? 's' : ''}. Together with this node ` +
-      'that is a majority, so no data is lost. Start this node normally, or first stop the nodes that you want ' +
-      'to abandon. Nothing was changed.',
+      'that is a majority, so the cluster may not need a recovery. If a majority has intact logs, start this node ' +
+      'normally. To recover instead, first stop the other nodes. Nothing was changed.',
   );
 }
 

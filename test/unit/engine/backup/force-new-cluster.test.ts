@@ -66,6 +66,17 @@ test('the current members are probed, not those of the first start', async ({ di
   server.close();
 });
 
+test('a majority that answers is not taken as proof that its logs are intact', async ({ directory }) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const options = { machine: 'kv', addresses: { 2: address, 3: address } };
+  const { message } = await forceNewCluster(directory, options).catch((error) => error);
+  server.close();
+  assert.not.match(message, 'no data is lost');
+  assert.match(message, 'If a majority has intact logs, start this node normally.');
+});
+
 test('a trial changes nothing, and a real run creates a cluster, keeps the old data and records the action', async ({
   directory,
 }) => {
