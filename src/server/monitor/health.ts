@@ -22,6 +22,8 @@ export interface HealthInput {
   isExcluded?: boolean;
   /** True if the reporting node has paused its calls for resharding. */
   isPaused?: boolean;
+  /** False if the reporting node's log is in memory or on a volatile file system. */
+  durable?: boolean;
   /** The current time in milliseconds since 1970. */
   at: number;
 }
@@ -170,7 +172,7 @@ function hasLostMajority(nodes: readonly MemberOverview[]): boolean {
   return intact.length < majorityOf(nodes);
 }
 
-function withoutQuorum({ kind, nodes }: HealthInput, missing: number): string {
+function withoutQuorum({ kind, nodes, durable = true }: HealthInput, missing: number): string {
   const voters = nodes.filter(({ isNonVoting }) => isNonVoting !== true);
   const loss = describeLoss(voters);
   if (loss !== undefined && hasLostMajority(nodes))
@@ -182,7 +184,7 @@ function withoutQuorum({ kind, nodes }: HealthInput, missing: number): string {
   const remedy = voters.length === 1 && voters[0].state === 'up' ? DISK_REMEDIES[voters[0].log] : undefined;
   // A running member without a vote may be an old copy, or of a release that does not report a loss.
   const isIntact = voters.every(({ state, votes }) => state === 'down' || votes);
-  const promise = isIntact ? ', and no acknowledged write is lost' : '';
+  const promise = durable && isIntact ? ', and no acknowledged write is lost' : '';
   const text = `Writes are blocked until ${remedy ?? `${more} available`}. Stale reads still work${promise}.${advice}`;
   return loss === undefined ? text : `${loss} ${text}`;
 }

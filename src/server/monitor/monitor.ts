@@ -148,7 +148,7 @@ export class Monitor {
     const isPaused = observation.isPaused === true;
     const own = { isStarting, isRemoved, isPaused, isExcluded: observation.isExcluded === true };
     const { memory, indexes, messages } = observation;
-    const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
+    const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, durable, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
     this.#indexesSince = indexProblem(indexes) !== undefined ? (this.#indexesSince ?? at) : undefined;
     const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);

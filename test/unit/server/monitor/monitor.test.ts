@@ -53,6 +53,13 @@ test('counters become rates per second', () => {
   assert.is(see(3000, { commands: 0 }).rate, 0, 'a counter that began anew is no negative rate');
 });
 
+test('without a majority, only a durable log promises that no write is lost', () => {
+  const nodes = observation().nodes.map((node, index) => (index > 0 ? { ...node, state: 'down' as const } : node));
+  const { see } = watching();
+  assert.match(see(0, { nodes }).text, /no acknowledged write is lost/);
+  assert.match(see(1000, { nodes, device: 'memory', durable: false }).text, /Stale reads still work\.$/);
+});
+
 test('each state records when it began', () => {
   const { see } = watching();
   see(0);
