@@ -366,7 +366,8 @@ class PoolCall<T> {
       if (earlier === node) break;
       if (this.#untilStall(attempt) <= 0) this.#pool.demote(earlier);
     }
-    if (this.#request.holdMs === undefined) this.#pool.recordLatency(latencyMs);
+    // A latency beyond the timeout could make later calls wait out their whole timeout at a silent node.
+    if (this.#request.holdMs === undefined && !this.#isExtended) this.#pool.recordLatency(latencyMs);
     this.#attempts.delete(node);
     this.#settle();
     this.#outcome.resolve(value);

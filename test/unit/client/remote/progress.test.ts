@@ -2,7 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { persistent } from '../../../../src/api/calls.ts';
+import { toFollowQuery } from '../../../../src/api/subscription-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import type { Watcher } from '../../../../src/client/store/watcher.ts';
 import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
@@ -90,6 +92,27 @@ test('a persistent read whose connection dies after its deadline goes to no othe
   await service.time.pass(3000);
   service.downlink.queue.splice(0)[0].to.emit('close');
   assert.equal([await service.settle(outcome), nodesOf(service)], ['ERR_SYNOD_UNREACHABLE', [1]]);
+});
+
+test('a download that has outlasted its timeout does not delay the next failover', async () => {
+  await using service = new VirtualService();
+  const store = await storeSlowValue(service);
+  await service.settle(store.get('report', persistent()));
+  service.intercept = ({ node }) => (node === 1 ? 'silence' : undefined);
+  assert.equal([...(await service.settle(service.client.read('k', plain(7), { timeout: 2000 })))], [...plain(7)]);
+});
+
+test("over plain HTTP, a subscription's query does not wait for the status, which would split its batch", async () => {
+  await using service = new VirtualService();
+  const paths: string[] = [];
+  HttpClient.prototype.upgrade = async () => Buffer.from(JSON.stringify(service.cluster.routing));
+  HttpClient.prototype.attempt = async (_node, { path }) => {
+    paths.push(path);
+    return Buffer.from('{}');
+  };
+  await service.settle(service.client.read('k', toFollowQuery(plain(0))));
+  await service.settle(service.client.read('k', plain(0)));
+  assert.equal(paths, ['/read', '/status', '/read']);
 });
 
 test('answers to earlier requests show progress, even if the node sends no notices', async () => {
