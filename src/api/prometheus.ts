@@ -61,7 +61,10 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'shard.stateBytes': { type: 'gauge', help: 'memory that the kv store uses' },
   'replica.keys': { type: 'gauge', help: 'keys in the kv store' },
   'replica.stateBytes': { type: 'gauge', help: 'memory that the kv store uses' },
-  'memory.usedBytes': { type: 'gauge', help: 'memory of the state in this process; a heap counts twice' },
+  'memory.usedBytes': {
+    type: 'gauge',
+    help: 'memory of the state in this process; the heap of a plain state counts twice',
+  },
   'memory.limitBytes': { type: 'gauge', help: 'memory that the state may use on the smallest member; 0 = no limit' },
   'memory.budgetBytes': { type: 'gauge', help: 'memory that this process may use; 0 = no limit' },
   'memory.isFull': { type: 'gauge', help: '1 = commands that may grow the state are rejected' },
@@ -77,8 +80,8 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'replica.failed': { type: 'gauge', help: '1 = the shard has stopped on this replica' },
   'worker.isUp': { type: 'gauge', help: '1 = the thread is running' },
   'worker.restarts': { type: 'counter', help: 'restarts of the thread' },
-  'worker.device': { type: 'gauge', help: 'the label names the log device' },
-  'worker.deviceReason': { type: 'gauge', help: 'the label gives the reason why this log device was selected' },
+  'worker.device': { type: 'gauge', help: 'the label names the durability mode of the log' },
+  'worker.deviceReason': { type: 'gauge', help: 'the label gives the reason why this durability mode was selected' },
   'worker.log': { type: 'gauge', help: 'the label names the state of the log: sound (healthy), full, slow or failed' },
   'worker.flushMs': { type: 'gauge', help: 'duration of the most recently sampled log flush, milliseconds' },
   'worker.durable': { type: 'gauge', help: '1 = acknowledged writes survive power loss' },
@@ -108,13 +111,13 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'cluster.needed': { type: 'gauge', help: 'size of a majority' },
   'calls.inFlight': { type: 'gauge', help: 'calls that are waiting for a reply' },
   'calls.durationSeconds': { type: 'histogram', help: 'duration of a sample of calls, including failed ones' },
-  'calls.p50Seconds': { type: 'gauge', help: 'median of the calls of the last second, in seconds' },
-  'calls.p99Seconds': { type: 'gauge', help: 'p99 of the calls of the last second, in seconds' },
+  'calls.p50Seconds': { type: 'gauge', help: 'median duration of the calls of the last second, in seconds' },
+  'calls.p99Seconds': { type: 'gauge', help: 'p99 duration of the calls of the last second, in seconds' },
   'node.behindSlots': { type: 'gauge', help: 'slots that others know to be chosen and this node has not applied' },
   'node.diskFreeBytes': { type: 'gauge', help: 'free bytes on the disk of the data directory' },
   'node.certificateEndSeconds': {
     type: 'gauge',
-    help: 'earliest end of the certificates and revocation lists in use, in seconds since 1970',
+    help: 'time at which the first certificate or revocation list in use expires, in seconds since 1970',
   },
   'resp.connections': { type: 'gauge', help: 'open connections of synod/client and of Redis clients' },
   'resp.requests': {
@@ -137,11 +140,14 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'listen.port': { type: 'gauge', help: 'the port at which other nodes reach this one' },
   'member.host': { type: 'gauge', help: 'the label names the address at which the others reach this member' },
   'member.port': { type: 'gauge', help: 'the port at which the others reach this member' },
-  'member.votes': { type: 'gauge', help: '0 = the member does not vote (a standby or a learner)' },
+  'member.votes': {
+    type: 'gauge',
+    help: '0 = the member does not vote, because it is a standby or is still catching up',
+  },
   'member.isLearning': { type: 'gauge', help: '1 = the member is catching up and will vote afterwards' },
   'member.shardsArrived': {
     type: 'gauge',
-    help: 'during a membership change, the shards of the member that have the newest configuration',
+    help: "during a membership change, the number of this member's shards that have the new member list",
   },
   'member.slotsBehind': { type: 'gauge', help: 'during a membership change, the chosen slots that the member lacks' },
   'link.linkNumber': { type: 'gauge', help: 'sequence number of the current connection' },
@@ -149,8 +155,8 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'link.transport': { type: 'gauge', help: 'the label names the transport' },
   'link.provider': { type: 'gauge', help: 'the label names the libfabric provider' },
   'link.reason': { type: 'gauge', help: 'the label gives the reason why the link last went down' },
-  'link.rttUs': { type: 'gauge', help: 'round-trip time of the control stream' },
-  'link.bulkRttUs': { type: 'gauge', help: 'round-trip time of the bulk stream' },
+  'link.rttUs': { type: 'gauge', help: "round-trip time of the link's stream for small messages" },
+  'link.bulkRttUs': { type: 'gauge', help: "round-trip time of the link's stream for large data" },
   'link.connects': { type: 'counter', help: 'connections made' },
   'link.refusals': { type: 'counter', help: 'connections rejected or aborted' },
   'link.framesOut': { type: 'counter', help: 'frames sent' },
@@ -187,9 +193,9 @@ function messageDescriptions(kind: string): Record<string, Description> {
   const helps = {
     pending: 'messages and jobs that the shard has sent, and whose delivery it has not seen yet',
     oldestMs: 'age of the oldest pending message, milliseconds',
-    failed: 'refused messages that onReturn did not take back',
-    lost: 'messages to the shard whose effects a recovery has lost',
-    orphaned: 'applied messages whose sending a recovery has lost',
+    failed: "messages that the receiver refused, and that the sender's onReturn did not handle",
+    lost: 'messages that count as delivered to this shard, although their effect was lost in a recovery',
+    orphaned: 'messages that took effect in this shard, although the command that sent them was lost in a recovery',
   };
   return Object.fromEntries(
     Object.entries(helps).map(([field, help]) => [`${kind}.messages.${field}`, { type: 'gauge', help }]),
@@ -200,11 +206,17 @@ function indexDescriptions(kind: string): Record<string, Description> {
   return {
     [`${kind}.indexes.isBuilding`]: { type: 'gauge', help: '1 = an index is being built, and its queries wait' },
     [`${kind}.indexes.progress`]: { type: 'gauge', help: 'share of the build that is done, from 0 to 1' },
-    [`${kind}.indexes.isAwaited`]: { type: 'gauge', help: '1 = the build after a start makes progress' },
+    [`${kind}.indexes.isAwaited`]: {
+      type: 'gauge',
+      help: '1 = /readyz is waiting for the indexes to be built, after a start or a received snapshot',
+    },
     [`${kind}.indexes.isFull`]: { type: 'gauge', help: '1 = an index does not fit in memory, and its queries fail' },
     [`${kind}.indexes.entries`]: { type: 'gauge', help: 'entries in all indexes' },
     [`${kind}.indexes.bytes`]: { type: 'gauge', help: 'memory of the indexes' },
-    [`${kind}.indexes.failures`]: { type: 'counter', help: 'times that a value was unreadable or by failed' },
+    [`${kind}.indexes.failures`]: {
+      type: 'counter',
+      help: "times that a value was left out of an index, because it was unreadable or the index's by function failed",
+    },
   };
 }
 

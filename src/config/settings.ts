@@ -131,32 +131,36 @@ export const SETTINGS: readonly Setting[] = [
   node('join', false, yesOrNo(), 'wait until a running cluster adds this new node'),
   // Settings for the replicas, shards, worker threads and state machine.
   cluster('replicas', 3, odd(1, MEMBERS_MAX), 'number of replicas of each shard; a majority must be running'),
-  both('shards', 4, integer(1, GROUPS_MAX), 'number of independent Paxos groups that the keys are spread over'),
+  both('shards', 4, integer(1, GROUPS_MAX), 'number of shards that the keys are spread over, each with its own log'),
   both(
     'reshard',
     false,
     yesOrNoOr('rolling'),
-    'move the data if shards or workers differs from the directory; with rolling, a node serves until all members agree',
+    'allow Synod to move the stored data after you change shards or workers; with rolling, a node keeps serving ' +
+      'until every member has the new settings; with true, it does not serve until then',
   ),
   node(
     'maxPauseMs',
     undefined,
     integer(100, TIMER_MS_MAX),
-    'how long rolling resharding may pause calls before it gives up; by default it gives up after 20 s without progress',
+    'longest time for which reshard: rolling may pause calls, after which the old shards serve again; without this ' +
+      'setting, resharding gives up after 20 s without progress',
   ),
   both(
     'workers',
     'auto',
     wordOr(['per-group', 'auto'], integer(1, WORKERS_MAX)),
-    'worker threads per replica; auto follows the cores and the kind of state machine, and is at most shards and the number of logs in an existing directory',
+    'worker threads per replica; auto chooses by the number of CPU cores and by the machine, but never more than ' +
+      'one per shard; to add workers to an existing cluster, also set reshard',
   ),
   both('machine', 'kv', textOrUrl("'kv', 'counter', 'audit', or the path or URL of a module"), 'the state machine'),
-  both('machineOptions', undefined, jsonObject(), 'plain data for a user machine; must be equal on all nodes'),
+  both('machineOptions', undefined, jsonObject(), 'settings for your own machine; must be equal on all nodes'),
   both(
     'acceptChangedReplies',
     false,
     yesOrNo(),
-    'start even if the machine gives logged commands other replies or another state than before; this changes acknowledged outcomes',
+    'start even if replaying the log gives other replies or another state than it originally did, as after a ' +
+      'change to the machine; this changes outcomes that callers were already told',
   ),
   both(
     'durability',
@@ -229,7 +233,8 @@ export const SETTINGS: readonly Setting[] = [
     'memoryBytesMax',
     'auto',
     wordOr(['auto'], size(zeroOr(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX))),
-    "memory that the process may use; commands that grow the state are rejected before it is reached; auto is the container's limit or the host's memory, and 0 means no limit",
+    'memory that the process may use; near this limit, commands that grow the state are rejected; auto is the ' +
+      "container's limit or the host's memory, and 0 means no limit",
   ),
   both(
     'payloadBytesMax',
@@ -241,19 +246,20 @@ export const SETTINGS: readonly Setting[] = [
     'laneBytes',
     REQUEST_RING_BYTES,
     size(powerOfTwo(RING_BYTES_MIN, LANE_BYTES_MAX)),
-    "size of a lane's request ring; by default it is raised to fit two commands of payloadBytesMax",
+    "size of the queue in shared memory (the lane) that carries a caller's requests to one shard; the default " +
+      'grows if two commands of payloadBytesMax would not fit',
   ),
   both(
     'completionBytes',
     COMPLETION_BYTES_MIN,
     size(powerOfTwo(COMPLETION_BYTES_MIN, LANE_BYTES_MAX)),
-    "size of each of a lane's completion rings",
+    "size of each queue in shared memory that carries replies from a shard's replica back to a caller",
   ),
   both(
     'batchBytes',
     BATCH_BYTES_TARGET,
     size(integer(BATCH_BYTES_MIN, BATCH_BYTES_MAX)),
-    'size at which a batch of commands is closed',
+    'commands are replicated in batches, and a batch takes no more commands once it has this size',
   ),
   both('windowSlots', WINDOW_SLOTS_MAX, integer(1, WINDOW_SLOTS_MAX), 'maximum number of batches in flight per shard'),
   both(
@@ -272,19 +278,22 @@ export const SETTINGS: readonly Setting[] = [
     'snapshotLogBytes',
     SNAPSHOT_LOG_BYTES_DEFAULT,
     size(integer(0, MEMORY_LOG_BYTES_MAX)),
-    'log bytes per worker after which its shards take snapshots and the log is truncated, or the size of their last snapshots if that is more; less if the disk has little free space; 0 turns this trigger off',
+    'each time a worker has written this much log, its shards take snapshots so that old log can be deleted; Synod ' +
+      'waits for more log if the last snapshots were larger than this, and for less if the disk has little free ' +
+      'space; 0 turns off snapshots by log size',
   ),
   both(
     'snapshotIntervalMs',
     SNAPSHOT_INTERVAL_MS_DEFAULT,
     integer(0, TIMER_MS_MAX),
-    'time after which a shard with new commands takes a snapshot; 0 turns this trigger off',
+    'time after which a shard with new commands takes a snapshot; 0 turns off snapshots by time',
   ),
   both(
     'snapshotsKept',
     SNAPSHOTS_KEPT,
     integer(1, SNAPSHOTS_KEPT_MAX),
-    'snapshots kept per shard, with the log since the oldest; with 1, even a slightly lagging replica needs a whole snapshot',
+    'snapshots kept per shard; the log is kept back to the oldest of them, so with 1, even a slightly lagging ' +
+      'replica may have to be sent a whole snapshot',
   ),
   both(
     'snapshotSendBytesPerSecond',
@@ -311,13 +320,15 @@ export const SETTINGS: readonly Setting[] = [
     'leaseMs',
     'auto',
     wordOr(['auto'], integer(0, LEASE_MS_MAX)),
-    'how long a leader may serve lease reads without contacting a quorum; must be equal on all nodes; auto is half the election timeout, and 0 turns leases off; to lower it, stop all nodes, wait as long as the old value, and start them with the new one',
+    'how long a leader may answer lease reads without asking its followers; auto is half the election timeout, and ' +
+      '0 turns leases off; must be equal on all nodes; before you lower it, stop all nodes for as long as the old ' +
+      'value, so that the old leases expire',
   ),
   node(
     'readGrants',
     false,
     yesOrNo(),
-    'let followers answer lease gets from local memory; writes then wait for those followers',
+    'let followers answer gets with the consistency lease from their own memory; writes then wait for those followers',
   ),
   both(
     'clockDriftPpm',
@@ -356,13 +367,15 @@ export const SETTINGS: readonly Setting[] = [
     'spinUs',
     SPIN_US,
     integer(0, SPIN_US_MAX),
-    'microseconds that a busy worker polls for work before it sleeps (Linux with the addon); a sequential caller polls twice as long; 0 turns polling off',
+    'microseconds that a busy worker polls for work before it sleeps (Linux with the addon); a caller that sends ' +
+      'one command at a time polls twice as long for its reply; 0 turns polling off',
   ),
   both(
     'lostReplicas',
     'refuse',
     oneOf('refuse', 'rejoin'),
-    "what to do if a replica's directory is missing or outdated: refuse to start, or rejoin and vote after catching up",
+    "what to do if a replica's directory is missing or outdated: with refuse, the start fails; with rejoin, the " +
+      'replica catches up from the others and then votes again',
   ),
   both(
     'seed',
@@ -380,7 +393,8 @@ export const SETTINGS: readonly Setting[] = [
     'preferredNodes',
     undefined,
     listOf(integer(1, NODE_ID_MAX)),
-    'ids of the nodes that should lead, assigned to shards round-robin; must be equal on all nodes; by default one node leads all busy shards',
+    'ids of the nodes that should lead, over which the shards are spread in turn; must be equal on all nodes; by ' +
+      'default one node leads all busy shards',
   ),
   both(
     'logger',

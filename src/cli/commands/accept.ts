@@ -15,7 +15,7 @@ const FLAGS: readonly FlagSetting[] = [
     isList: true,
     default: undefined,
     allowed: 'node ids, such as 4,5',
-    doc: 'the members that are gone; by default, those that stay unreachable',
+    doc: 'the members that will never return; by default, those that stay unreachable',
     parse: (text) => (/^[1-9]\d{0,8}(,[1-9]\d{0,8})*$/.test(text) ? text : undefined),
   },
   { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' },
@@ -25,9 +25,10 @@ const FLAGS: readonly FlagSetting[] = [
 const ABOUT = [
   'synod accept <directory> [--without <ids>]',
   '',
-  'A node whose directory is new or a copy waits for the other members, because they may hold newer writes.',
-  'If some of them will never return, stop the waiting node and run this command, so that it continues without them.',
-  'Those members are excluded permanently, and writes that only they hold are lost.',
+  'Tells a node to stop waiting for members that will never return.',
+  '- A node waits if its data directory is new or was restored from a copy, because the others may hold newer writes.',
+  '- Stop the waiting node, run this command on its directory, and start the node again.',
+  '- The missing members are excluded from the cluster permanently, and writes that only they hold are lost.',
 ];
 
 export async function runAccept(args: readonly string[]): Promise<number> {

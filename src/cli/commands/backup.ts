@@ -19,10 +19,12 @@ const HELP: CommandHelp = {
   usage: 'synod backup <file> [flags]',
   summary: 'Writes the state of every shard of a running node to a file, or to the standard output if the file is -.',
   details: [
-    'The backup holds every write acknowledged before it began. Writes continue, so each shard is captured at its own moment.',
-    'The file gets its final name only when it is complete. To create a new cluster from it, run synod restore.',
-    "To back up a stopped node, pass --directory. Add --until to stop before a position (slot) in a shard's log.",
-    'The log must still hold that slot. synod log inspect shows which slots it holds.',
+    '- The backup holds every write acknowledged before it began.',
+    '- The cluster keeps accepting writes, so the shards are captured at different moments.',
+    '- The file gets its final name only when it is complete. To create a new cluster from it, run synod restore.',
+    '- To back up a stopped node, pass --directory.',
+    "- To get an earlier state of a stopped node, add --until with a position (slot) in a shard's log. " +
+      'The log must still hold that slot. Run synod log inspect to see which slots it holds.',
   ],
   examples: ['synod backup nightly.synod', "synod backup - | ssh store 'cat > nightly.synod'"],
   flags: [

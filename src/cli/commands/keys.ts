@@ -48,7 +48,7 @@ const WATCH: CommandHelp = {
 };
 const LOCKS: CommandHelp = {
   usage: 'synod locks [flags]',
-  summary: 'Prints the locks, elections and scheduled jobs that are held, with their fencing tokens and waiters.',
+  summary: 'Prints the locks, elections and scheduled jobs that have a holder, with their fencing tokens and waiters.',
   examples: ['synod locks'],
   flags: CLIENT_FLAGS,
   exits,

@@ -158,8 +158,8 @@ function help(command: string, flags: readonly FlagSetting[]): number {
     [
       `synod log ${command} <directory>: ${COMMANDS[command]?.summary}`,
       '',
-      'Pass the directory of a cluster, node, replica or log. Nothing is written.\nExit codes: 0 healthy, 1 ' +
-        'unreadable, 2 invalid command line, 5 damage found.',
+      'Pass the directory of a cluster, node, replica or log. The command changes nothing.\nExit codes: 0 healthy, ' +
+        '1 unreadable, 2 invalid command line, 5 damage found.',
       '',
       ...exampleLines([`synod log ${command} node-1${command === 'dump' ? ' --shard 0 --limit 20' : ''}`]),
       '',

@@ -77,7 +77,7 @@ const REMOVE: Change = {
 };
 const REPLACE: Change = {
   usage: 'synod member replace <id> <id@host:port> [flags]',
-  summary: 'Replaces a node with a new one that was started with --join, in a single change.',
+  summary: 'Removes a node and adds a new one in a single change. Start the new node with --join first.',
   examples: ['synod member replace 2 4@10.0.0.4:7101'],
   flags: [WAIT, ...CLIENT_FLAGS],
   exits: EXITS,

@@ -11,17 +11,17 @@ const BYTES_FLAGS: readonly FlagSetting[] = [
 ];
 
 const RAW_REPLY =
-  'If the output is a pipe or a file, the reply is written as raw bytes.\n' +
-  'A machine from defineMachine begins its reply with a status byte, 0 for success. To drop that byte, pipe to tail -c +2.';
+  '- If you pipe or redirect the output, the reply is written as raw bytes.\n' +
+  '- A machine from defineMachine puts a status byte before its reply, 0 for success. Pipe to tail -c +2 to drop it.';
 
 const PROPOSE: CommandHelp = {
   usage: 'synod propose <key> [command] [flags]',
-  summary: "Sends a command to the machine of the key's shard and prints the reply.",
+  summary: "Sends a command to a routing key of your machine, and prints the machine's reply.",
   details: [
-    'If the command is omitted or is -, it is read from the standard input.',
+    '- If you omit the command or pass -, it is read from the standard input.',
     RAW_REPLY,
-    'Exit code 0 means that the machine replied, even if its reply is a rejection.',
-    'After exit code 4 the command may have been applied. Repeat it only if applying it twice is harmless.',
+    '- Exit code 0 means only that the machine replied. The reply may say that the machine refused the command.',
+    '- Exit code 4 means that the command may have been applied. Repeat it only if applying it twice is harmless.',
   ],
   examples: ['synod propose account-7 deposit:30', 'synod propose account-7 --hex 0100ff'],
   flags: BYTES_FLAGS,
@@ -29,8 +29,8 @@ const PROPOSE: CommandHelp = {
 };
 const READ: CommandHelp = {
   usage: 'synod read <key> [query] [flags]',
-  summary: "Sends a query to the machine of the key's shard and prints the reply.",
-  details: ['If the query is omitted or is -, it is read from the standard input.', RAW_REPLY],
+  summary: "Sends a query to a routing key of your machine, and prints the machine's reply.",
+  details: ['- If you omit the query or pass -, it is read from the standard input.', RAW_REPLY],
   examples: ['synod read account-7 balance --consistency stale'],
   flags: [CONSISTENCY_FLAG, ...BYTES_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],

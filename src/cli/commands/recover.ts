@@ -18,12 +18,13 @@ import { startOf, withShardProgress } from './restore.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod recover <directory> [--force-new-cluster] [flags]',
-  summary:
-    "Turns a stopped node into a new cluster. Without --force-new-cluster, only reports how current the node's data is.",
+  summary: 'Turns a stopped node into a new cluster. Use it only if a majority of the nodes is permanently lost.',
   details: [
-    'Use it only if a majority of the nodes is permanently lost. It refuses to run while a majority answers.',
-    "Writes that are missing from this node's directory are lost. If other nodes survive, pass --with to keep their writes too.",
-    'The old data is kept in a folder replaced-<time>. Revisions and fencing tokens continue above those of the old cluster.',
+    "- Without --force-new-cluster, the command changes nothing, and reports how current the node's data is.",
+    '- The command refuses to run while a majority of the old members answers.',
+    '- Writes that this node lacks are lost. To keep the writes of other surviving nodes too, pass --with.',
+    "- The node's old data is kept in a subfolder named replaced-<time>.",
+    "- The store's revisions and the locks' fencing tokens continue above the old cluster's, so that none repeats.",
   ],
   examples: ['synod recover node-1', 'synod recover node-1 --force-new-cluster'],
   flags: [

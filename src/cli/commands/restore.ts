@@ -44,9 +44,10 @@ const HELP: CommandHelp = {
   usage: 'synod restore <file> <directory> [flags]',
   summary: 'Creates the data directory of a new cluster from a backup. If the file is -, reads the standard input.',
   details: [
-    'The directory must be new or empty. Afterwards, a node with any id can start on it.',
-    'For a cluster of several nodes, restore the same backup with the same flags at each node.',
-    'Revisions and fencing tokens continue above those of the old cluster. Sessions of numbered commands are not restored.',
+    '- The directory must be new or empty. Afterwards, a node with any id can start on it.',
+    '- For a cluster of several nodes, restore the same backup with the same flags at each node.',
+    "- The store's revisions and the locks' fencing tokens continue above the old cluster's, so that none repeats.",
+    '- Sessions of numbered commands are not restored.',
   ],
   examples: ['synod restore nightly.synod new-1', 'synod restore nightly.synod new-1 --shards 8'],
   flags: FLAGS,

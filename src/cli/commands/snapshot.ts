@@ -64,22 +64,25 @@ export async function runSnapshot(args: readonly string[]): Promise<number> {
 const EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO];
 const FLAGS = [JSON_FLAG, HELP_FLAG];
 const DETAILS = [
-  "Pass the directory of a cluster, a node, a replica, or a replica's snapshots. Nothing is written.",
-  'If a snapshot is damaged, the replica starts from the previous one or fetches one from another replica.',
+  "- Pass the directory of a cluster, a node, a replica, or a replica's snapshots. The command changes nothing.",
+  '- A replica with a damaged snapshot starts from the previous one, or fetches a snapshot from another replica.',
 ];
 
 const INSPECT: CommandHelp = {
   usage: 'synod snapshot inspect <directory> [flags]',
-  summary:
-    'Lists the shard, log position (slot), size, age and state of every snapshot. Reads only the start of each file.',
-  details: DETAILS,
+  summary: 'Lists the snapshots in a directory, each with its shard, log position (slot), size and age.',
+  details: [
+    '- Each snapshot is marked as published (finished), not finished, or damaged.',
+    '- Only the start of each file is checked. To find damage in the rest, run synod snapshot verify.',
+    ...DETAILS,
+  ],
   examples: ['synod snapshot inspect node-1'],
   flags: FLAGS,
   exits: EXITS,
 };
 const VERIFY: CommandHelp = {
   usage: 'synod snapshot verify <directory> [flags]',
-  summary: 'Reads every finished snapshot in full, and verifies its checksums.',
+  summary: 'Checks for damage by reading every finished snapshot in full and verifying its checksums.',
   details: DETAILS,
   examples: ['synod snapshot verify node-1'],
   flags: FLAGS,
