@@ -23,7 +23,7 @@ const PROPOSE: CommandHelp = {
     '- Exit code 0 means only that the machine replied. The reply may say that the machine refused the command.',
     '- Exit code 4 means that the command may have been applied. Repeat it only if applying it twice is harmless.',
   ],
-  examples: ['synod propose account-7 deposit:30', 'synod propose account-7 --hex 0100ff'],
+  examples: [`synod propose account-7 '{"type":"deposit","amount":30}'`, 'synod propose account-7 --hex 0100ff'],
   flags: BYTES_FLAGS,
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_UNKNOWN],
 };
@@ -31,7 +31,7 @@ const READ: CommandHelp = {
   usage: 'synod read <key> [query] [flags]',
   summary: "Sends a query to a routing key of your machine, and prints the machine's reply.",
   details: ['- If you omit the query or pass -, it is read from the standard input.', RAW_REPLY],
-  examples: ['synod read account-7 balance --consistency stale'],
+  examples: ['synod read account-7 null --consistency stale'],
   flags: [CONSISTENCY_FLAG, ...BYTES_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
 };
