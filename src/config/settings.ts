@@ -143,15 +143,15 @@ export const SETTINGS: readonly Setting[] = [
     'maxPauseMs',
     undefined,
     integer(100, TIMER_MS_MAX),
-    'longest time for which reshard: rolling may pause calls, after which the old shards serve again; without this ' +
-      'setting, resharding gives up after 20 s without progress',
+    'how long rolling resharding may pause calls before it gives up and the old shards serve again; by default it ' +
+      'gives up after 20 s without progress; its short last step cannot be cancelled',
   ),
   both(
     'workers',
     'auto',
     wordOr(['per-group', 'auto'], integer(1, WORKERS_MAX)),
-    'worker threads per replica; auto chooses by the number of CPU cores and by the machine, but never more than ' +
-      'one per shard; to add workers to an existing cluster, also set reshard',
+    'worker threads per replica; auto depends on the CPU cores and the state machine, and gives at most one per ' +
+      'shard; to add workers to an existing cluster, give a number and set reshard',
   ),
   both('machine', 'kv', textOrUrl("'kv', 'counter', 'audit', or the path or URL of a module"), 'the state machine'),
   both('machineOptions', undefined, jsonObject(), 'settings for your own machine; must be equal on all nodes'),
@@ -233,8 +233,8 @@ export const SETTINGS: readonly Setting[] = [
     'memoryBytesMax',
     'auto',
     wordOr(['auto'], size(zeroOr(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX))),
-    'memory that the process may use; near this limit, commands that grow the state are rejected; auto is the ' +
-      "container's limit or the host's memory, and 0 means no limit",
+    'memory that the process may use; once the state has filled its share, commands that grow it are rejected; ' +
+      "auto is the container's limit or the host's memory, and 0 means no limit",
   ),
   both(
     'payloadBytesMax',
@@ -321,14 +321,14 @@ export const SETTINGS: readonly Setting[] = [
     'auto',
     wordOr(['auto'], integer(0, LEASE_MS_MAX)),
     'how long a leader may answer lease reads without asking its followers; auto is half the election timeout, and ' +
-      '0 turns leases off; must be equal on all nodes; before you lower it, stop all nodes for as long as the old ' +
+      '0 turns leases off; must be equal on all nodes; before you lower it, stop all nodes for at least the old ' +
       'value, so that the old leases expire',
   ),
   node(
     'readGrants',
     false,
     yesOrNo(),
-    'let followers answer gets with the consistency lease from their own memory; writes then wait for those followers',
+    "let followers answer a get with consistency 'lease' from their own memory; writes then wait for those followers",
   ),
   both(
     'clockDriftPpm',
@@ -393,7 +393,7 @@ export const SETTINGS: readonly Setting[] = [
     'preferredNodes',
     undefined,
     listOf(integer(1, NODE_ID_MAX)),
-    'ids of the nodes that should lead, over which the shards are spread in turn; must be equal on all nodes; by ' +
+    'ids of the nodes that should lead; they share the shards round-robin; must be equal on all nodes; by ' +
       'default one node leads all busy shards',
   ),
   both(

@@ -12,7 +12,8 @@ const BYTES_FLAGS: readonly FlagSetting[] = [
 
 const RAW_REPLY =
   '- If you pipe or redirect the output, the reply is written as raw bytes.\n' +
-  '- A machine from defineMachine puts a status byte before its reply, 0 for success. Pipe to tail -c +2 to drop it.';
+  '- A machine from defineMachine puts a status byte before its reply. Pipe to tail -c +2 to drop that byte.\n' +
+  '- The status byte is 0 for success, or 16 for success with the reply undefined.';
 
 const PROPOSE: CommandHelp = {
   usage: 'synod propose <key> [command] [flags]',

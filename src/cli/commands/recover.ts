@@ -21,10 +21,10 @@ const HELP: CommandHelp = {
   summary: 'Turns a stopped node into a new cluster. Use it only if a majority of the nodes is permanently lost.',
   details: [
     "- Without --force-new-cluster, the command changes nothing, and reports how current the node's data is.",
-    '- The command refuses to run while a majority of the old members answers.',
+    '- The command refuses to run if this node and the voting members that still answer form a majority.',
     '- Writes that this node lacks are lost. To keep the writes of other surviving nodes too, pass --with.',
     "- The node's old data is kept in a subfolder named replaced-<time>.",
-    "- The store's revisions and the locks' fencing tokens continue above the old cluster's, so that none repeats.",
+    "- The store's revisions and the locks' fencing tokens jump ahead. If the clock is correct, none repeats.",
   ],
   examples: ['synod recover node-1', 'synod recover node-1 --force-new-cluster'],
   flags: [

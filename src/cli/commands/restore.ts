@@ -46,7 +46,7 @@ const HELP: CommandHelp = {
   details: [
     '- The directory must be new or empty. Afterwards, a node with any id can start on it.',
     '- For a cluster of several nodes, restore the same backup with the same flags at each node.',
-    "- The store's revisions and the locks' fencing tokens continue above the old cluster's, so that none repeats.",
+    "- The store's revisions and the locks' fencing tokens jump ahead. If the clock is correct, none repeats.",
     '- Sessions of numbered commands are not restored.',
   ],
   examples: ['synod restore nightly.synod new-1', 'synod restore nightly.synod new-1 --shards 8'],
