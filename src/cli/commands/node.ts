@@ -11,7 +11,9 @@ import type { Logger, NodeConfig } from '../../config/types.ts';
 import { NODE_SETTINGS } from '../../config/validate.ts';
 import { servesOnWorker } from '../../coordinator/workers/thread-sharing.ts';
 import { describeOpened, type OpenedNode } from '../../engine/node-task.ts';
+import { directoryState } from '../../storage/datadir/directory-state.ts';
 import { isResharding } from '../../storage/datadir/node-generation.ts';
+import { readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import { exampleLines, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
@@ -43,15 +45,21 @@ export async function runNode(args: readonly string[]): Promise<number> {
   });
   // `openNode` does not resolve while the node waits to join or rejoin a cluster, or is being resharded. There is no
   // node to close yet, so a stop signal during that wait exits the process directly.
-  const mayReshard = config.reshard !== false || (config.directory !== undefined && isResharding(config.directory));
-  const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap) || mayReshard;
-  const wasStopped = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
+  const wasStopped = mayWait(config) && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
   if (wasStopped) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
   const node = await opening;
   console.log(isJson ? JSON.stringify(node.opened) : openedLine(node.opened));
   const signal = await stop;
   await node.close();
   return signal === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED;
+}
+
+/** A wait can follow from the settings, or continue from an earlier start that had other settings. */
+function mayWait({ join, lostReplicas, bootstrap, reshard, directory }: NodeConfig): boolean {
+  if (join || (lostReplicas === 'rejoin' && !bootstrap) || reshard !== false) return true;
+  if (directory === undefined) return false;
+  const stored = readNodeFile(directory);
+  return stored !== undefined && (directoryState(stored) === 'waiting' || isResharding(directory));
 }
 
 /**

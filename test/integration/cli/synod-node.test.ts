@@ -10,6 +10,7 @@ import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { type CliResult, runCli, startCli } from '../../support/run-cli.ts';
+import { until } from '../../support/until.ts';
 
 const test = suite('integration/cli/synod-node');
 const more = effort(test.skip, test);
@@ -103,6 +104,38 @@ test('a node does not start on an empty directory without bootstrap', async () =
   });
   assert.is(code, 1);
   assert.match(stderr, /ERR_SYNOD_DIRECTORY_MISMATCH: .*set --bootstrap if .* --lost-replicas rejoin/);
+});
+
+test('a node that waits to be added stops on a signal, also after a restart without --join', async () => {
+  const [first, second] = (await freePorts(2)).map((port, index) => `${index + 1}@127.0.0.1:${port}`);
+  writeFileSync(join(home, 'synod.yaml'), 'shards: 1\n');
+  await start(1, '--bootstrap', '--members', `${first}`);
+  const args = [
+    'node',
+    '--config',
+    'synod.yaml',
+    '--id',
+    '2',
+    '--directory',
+    'node-2',
+    '--members',
+    `${first},${second}`,
+  ];
+  for (const flags of [['--join'], []]) {
+    const child = startCli([...args, ...flags], { directory: home });
+    try {
+      let log = '';
+      child.stderr?.on('data', (chunk: Buffer) => {
+        log += chunk;
+      });
+      await until(() => log.includes('waiting to be added'));
+      child.kill('SIGTERM');
+      await until(() => child.exitCode !== null);
+      assert.is(child.exitCode, 0);
+    } finally {
+      child.kill('SIGKILL');
+    }
+  }
 });
 
 more('a killed node loses no acknowledged write and rejoins, and its probes report its state', async () => {
