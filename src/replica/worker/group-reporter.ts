@@ -246,7 +246,7 @@ export class GroupReporter {
     this.#hasGivenUp = true;
     const message =
       `This node is not catching up with the leader of shard ${groupId}, so readiness no longer waits for that, and its ` +
-      'calls may be slow. This host is too slow for the load.';
+      'calls may be slow. Either its disk is full, or this host is too slow for the load.';
     this.#post({ kind: 'warning', message });
   }
 
