@@ -27,7 +27,7 @@ export const CLIENT_FLAGS: readonly FlagSetting[] = [
     name: 'url',
     default: undefined,
     ...anyText(`comma-separated; default SYNOD_URL, or ${URL_DEFAULT}`),
-    doc: 'client.listen addresses of nodes; the next is tried only if the request was not executed',
+    doc: 'client.listen addresses of nodes; a write is sent to the next one only if it was not executed',
   },
   { name: 'timeout', default: TIMEOUT_MS_DEFAULT, ...integerIn(1, TIMEOUT_MS_MAX), doc: 'time limit in milliseconds' },
   {

@@ -60,8 +60,8 @@ const FLAGS: readonly FlagSetting[] = [
     default: undefined,
     ...integerIn(1, SESSION_INFLIGHT_MAX),
     doc:
-      `commands in flight, by default ${SESSION_INFLIGHT_MAX}, or ${CALLERS_MAX} with your machine; ` +
-      `use few to tune for latency; with more than ${CALLERS_MAX}, they are sent in batches`,
+      `number of concurrent commands, by default ${SESSION_INFLIGHT_MAX}, or ${CALLERS_MAX} with your machine; ` +
+      `choose a low number to tune for latency; above ${CALLERS_MAX}, the commands are sent in batches`,
   },
   { name: 'keys', default: KEYS_TRIED_MAX, ...integerIn(KEYS_MIN, KEYS_MAX), doc: 'expected number of keys' },
   {
