@@ -26,7 +26,7 @@ const ABOUT = [
   'synod accept <directory> [--without <ids>]',
   '',
   'Tells a node to stop waiting for members that will never return.',
-  '- A node waits if its data directory is new or was restored from a copy, because the others may hold newer writes.',
+  '- A node on a new or copied data directory waits to hear from all other voters, because they may hold newer writes.',
   '- Stop the waiting node, run this command on its directory, and start the node again.',
   '- The missing members are excluded from the cluster permanently, and writes that only they hold are lost.',
 ];

@@ -13,7 +13,7 @@ const BYTES_FLAGS: readonly FlagSetting[] = [
 const RAW_REPLY =
   '- If you pipe or redirect the output, the reply is written as raw bytes.\n' +
   '- A machine from defineMachine puts a status byte before its reply. Pipe to tail -c +2 to drop that byte.\n' +
-  '- The status byte is 0 for success, or 16 for success with the reply undefined.';
+  '- The status byte is 0 for success, or 16 if the machine returned undefined. Other values mean a refusal or error.';
 
 const PROPOSE: CommandHelp = {
   usage: 'synod propose <key> [command] [flags]',

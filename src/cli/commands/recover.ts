@@ -24,7 +24,8 @@ const HELP: CommandHelp = {
     '- The command refuses to run if this node and the voting members that still answer form a majority.',
     '- Writes that this node lacks are lost. To keep the writes of other surviving nodes too, pass --with.',
     "- The node's old data is kept in a subfolder named replaced-<time>.",
-    "- The store's revisions and the locks' fencing tokens jump ahead. If the clock is correct, none repeats.",
+    "- The numbers of the store's changes (revisions) and of lock holders (fencing tokens) must never repeat.",
+    "- Both therefore jump ahead to the current time in microseconds, so the host's clock must be correct.",
   ],
   examples: ['synod recover node-1', 'synod recover node-1 --force-new-cluster'],
   flags: [

@@ -46,8 +46,9 @@ const HELP: CommandHelp = {
   details: [
     '- The directory must be new or empty. Afterwards, a node with any id can start on it.',
     '- For a cluster of several nodes, restore the same backup with the same flags at each node.',
-    "- The store's revisions and the locks' fencing tokens jump ahead. If the clock is correct, none repeats.",
-    '- Sessions of numbered commands are not restored.',
+    "- The numbers of the store's changes (revisions) and of lock holders (fencing tokens) must never repeat.",
+    "- Both therefore jump ahead to the current time in microseconds, so the host's clock must be correct.",
+    '- If your program uses sessions (numbered streams of commands), it must open them again.',
   ],
   examples: ['synod restore nightly.synod new-1', 'synod restore nightly.synod new-1 --shards 8'],
   flags: FLAGS,

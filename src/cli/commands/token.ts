@@ -16,7 +16,7 @@ const OWNER_ONLY = 0o600;
 
 const HELP: CommandHelp = {
   usage: 'synod token <name> [flags]',
-  summary: 'Creates an access token for a client, and prints the line to add to the client.access file of the nodes.',
+  summary: "Creates an access token for a client, and prints a line for the nodes' file of roles (client.access).",
   details: ['The token itself is shown only this once. With --save, it is written to a file instead.'],
   examples: ['synod token billing --role write --save billing.token >> access.yaml'],
   flags: [

@@ -96,7 +96,8 @@ const HELP: CommandHelp = {
   usage: 'synod tune [flags]',
   summary: 'Tries different numbers of shards and workers on this host, and prints the settings to use.',
   details: [
-    'Run it on an idle host, from a folder on the disk that will hold the logs. It creates and then removes ./.synod-demo.',
+    'Run it on an idle host, from a folder on the disk that will hold the logs.',
+    'The trials write their data to ./.synod-demo, which is removed afterwards.',
     'It takes up to two minutes on a host with two cores, and up to four minutes with 64 cores.',
   ],
   examples: [
