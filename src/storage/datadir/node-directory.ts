@@ -120,7 +120,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   if (joined !== undefined) checkJoined(identity, joined);
   else if (!identity.bootstrap && identity.lostReplicas === 'refuse')
     throw refusedEmpty('A node with in-memory logs', identity.memberIds.length);
-  const isNew = identity.bootstrap || (joined !== undefined && joined.isBack === undefined);
+  const isNew = joined === undefined ? identity.bootstrap : joined.isBack === undefined;
   const peers = new Map<number, SeenPeer>();
   let members: MemberSet | undefined;
   let isUnverified = identity.bootstrap && joined === undefined;

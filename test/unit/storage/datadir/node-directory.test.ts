@@ -323,6 +323,19 @@ test('without a directory, only a bootstrap starts with votes (S4)', () => {
   assert.equal(directory.peer(1), { incarnation: 5, boots: 1, mark: 0, beat: 0 });
 });
 
+test('a node that the cluster knows has lost its state, with or without a directory and bootstrap (S4)', () => {
+  const { cluster, memberIds, shards } = BASE;
+  const joined = { clusterId: clusterIdOf(cluster, memberIds), memberIds, shards, isBack: 'founder' as const };
+  for (const bootstrap of [false, true]) {
+    const identity = { bootstrap, lostReplicas: 'rejoin' as const, joined };
+    for (const directory of [volatileNodeDirectory({ ...BASE, ...identity }), open(identity)]) {
+      assert.ok(directory.hasLostState && directory.isReplacement, `bootstrap: ${bootstrap}`);
+      directory.release();
+    }
+    rmSync(join(root, 'data'), { recursive: true });
+  }
+});
+
 test('once every log has recorded the loss, none is told to record it again', () => {
   const directory = open({ lostReplicas: 'rejoin' });
   directory.settle();
