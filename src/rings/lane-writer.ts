@@ -15,7 +15,8 @@
  *     the copy if it has changed. Both sides access ROUTE_CHANGE by read-modify-write (the reader adds 0). Either the
  *     reader comes later and sees the change, or the writer comes later and reuses no byte before the copy is done.
  *  2. The writer never overwrites what the current reader is copying. It frees a record only for a completion from the
- *     current route, and the worker calls `skipBelow` before it completes commands that an earlier leader took.
+ *     current route or just before a new route, and the worker calls `skipBelow` before it completes commands that an
+ *     earlier leader took.
  *
  * Records that no reader has taken can be withdrawn. LANE_TAKEN marks how far readers may have got, and LANE_WITHDRAWN
  * warns a reader that is about to take more. Records that were taken can be withdrawn only behind a fence: the session
@@ -408,7 +409,7 @@ export class LaneWriter {
   /**
    * Frees the ring space of the oldest `count` requests, which have been answered. Their replies must have come from
    * the replica that is currently selected to serve the lane, because that replica might otherwise still be reading
-   * them. Unanswered requests may be freed only after the record that ends the session, since nothing overwrites them.
+   * them. Unanswered requests may be freed only if a new route follows before the next claim.
    */
   free(count: number): void {
     assert(count >= 0, 'the number of records to free must not be negative');

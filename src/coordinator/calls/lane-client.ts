@@ -99,6 +99,8 @@ export class LaneClient {
   routedSerial = 0;
   /** Set once no caller waits for any command of this lane. `poll` then answers the requests for a review itself. */
   isAbandoned = false;
+  /** Returns false for a request whose call has failed without a reply, as after a timeout. */
+  isAwaited: (number: number) => boolean = always;
   readonly #consumers: RingConsumer[];
   readonly #doorbells: readonly Bell[];
   readonly #numbers = new Float64Array(3);
@@ -224,11 +226,22 @@ export class LaneClient {
   /** Makes `replica` serve this lane. Its worker then reads every request whose reply has not been polled yet. */
   route(replica: MemberIndex, serial: number): void {
     this.#dropRun();
+    if (this.isReads) this.#dropTimedOutQueries();
     this.#isMarked = false;
     this.routedTo = replica;
     this.routedSerial = serial;
     this.writer.route(replica, serial);
     this.ring();
+  }
+
+  /**
+   * Frees the oldest queries if their callers have given up. Otherwise, a query that has hung or crashed its worker would
+   * do the same to every later one. The route must change before their space is reused.
+   */
+  #dropTimedOutQueries(): void {
+    const { writer } = this;
+    while (writer.inFlight > 0 && !this.isAwaited(writer.oldestNumber)) writer.free(1);
+    this.#numbers[EXPECTED] = writer.oldestNumber;
   }
 
   /**
@@ -515,6 +528,10 @@ export class LaneClient {
 }
 
 function ignore(): void {}
+
+function always(): boolean {
+  return true;
+}
 
 function failTooLarge(bytes: number, payloadBytesMax: number): never {
   throw tooLarge(bytes, payloadBytesMax);

@@ -97,6 +97,11 @@ export class PendingCalls {
     return call;
   }
 
+  /** False if the call has been answered or has failed. */
+  has(number: number): boolean {
+    return this.#slots[2 * (number & this.#mask)] !== undefined;
+  }
+
   /** Counts the calls from number `first` to `last` that have already failed, or whose callers have left. */
   countGone(first: number, last: number): number {
     let count = 0;

@@ -113,6 +113,7 @@ export class Proposals {
   ) {
     this.lane = lane;
     lane.enableReviews();
+    lane.isAwaited = (number) => this.#pending.has(number);
     this.#timeoutMs = timeoutMs === 0 ? NEVER : timeoutMs;
     this.#queue = new WaitQueue(lane, queueMax, {
       enter: (call) => this.#enter(call),

@@ -2,18 +2,22 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
+import { FakeGroup } from './fake-group.ts';
 import {
   BIG,
   big,
   bytes,
   FITTING,
   jobEnd,
+  NO_TIMEOUT,
   open,
   passes,
   SMALL_LANE,
   settle,
   taken,
   turn,
+  WAITING_MAX,
   watch,
 } from './proposals-fixture.ts';
 
@@ -123,6 +127,37 @@ test('a reply that arrives after its timeout does not affect other calls', async
   await turn();
   assert.equal([gaveUp.outcome, other.outcome], ['ERR_SYNOD_OUTCOME_UNKNOWN', 'reply of 4']);
   assert.is(fixture.proposals.pending, 0);
+});
+
+test('the next worker does not run a query that has timed out, and answers the later ones', async () => {
+  const group = new FakeGroup();
+  const lane = group.lane('reads');
+  group.elect(0);
+  lane.route(0, group.serial);
+  const proposals = new Proposals(lane, NO_TIMEOUT, WAITING_MAX);
+  const ran: number[] = [];
+  const [first, next] = group.replicas;
+  next.machine.query = (query, reply) => {
+    ran.push(query.bytes[query.offset]);
+    reply.length = query.length;
+  };
+  const calls = [watch(proposals.propose(bytes(1), { timeout: 1 })), watch(proposals.propose(bytes(2, 2)))];
+  await jobEnd();
+  // The first worker takes both queries, and never answers.
+  const [tap] = first.taps;
+  assert.ok(tap.refresh(0, group.serial) && tap.reader.take(1 << 16) && tap.reader.confirm());
+  await passes(1);
+  proposals.poll();
+  group.elect(1);
+  lane.route(1, group.serial);
+  calls.push(watch(proposals.propose(bytes(3, 3, 3))));
+  await settle({ group, proposals, refusal: undefined });
+  assert.equal(ran, [2, 3]);
+  assert.equal(
+    calls.map(({ outcome }) => outcome),
+    ['ERR_SYNOD_TIMEOUT', 'reply of 2', 'reply of 3'],
+  );
+  assert.is(proposals.pending, 0);
 });
 
 test.run();
