@@ -183,6 +183,8 @@ export const SEND_BYTES_MAX = 1 << 20;
  * message, and includes TLS.
  */
 export const HANDSHAKE_MS_MAX = 5000;
+/** The time limit of a probe. With TLS it takes three round trips, and nodes may be 400 ms apart (docs/zones.md). */
+export const PROBE_MS_MAX = 1500;
 /**
  * The most connections from one IP address whose handshake is unfinished. The limit leaves room for two connections
  * (bulk data and control messages) from every member, even if all nodes run on one host.

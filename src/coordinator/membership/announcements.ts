@@ -7,7 +7,7 @@
  *
  * A node that could form a quorum from an outdated directory waits for such probes before it leads.
  */
-import { HOUSEKEEPING_MS_MAX, SILENT_MS_MAX } from '../../base/limits.ts';
+import { HOUSEKEEPING_MS_MAX, PROBE_MS_MAX, SILENT_MS_MAX } from '../../base/limits.ts';
 import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
 import type { EpochStatus } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
@@ -20,19 +20,17 @@ const PROBE_MS = 200;
  * probe timer. This constant is n.
  */
 const QUIET_ROUNDS = 5;
-/** How long a node waits for a peer to answer a probe, in milliseconds. */
-export const ANSWER_MS = 800;
 /**
  * In a cluster with only one or two voters, a node with a new data directory waits this many probe intervals before it
  * may lead. That gives its peers time to report a newer member set.
  */
 const FIRST_START_ROUNDS = 3;
 /**
- * A restarted node whose data directory may be outdated waits this many probe intervals (4 s) before it may lead, so
+ * A restarted node whose data directory may be outdated waits this many probe intervals (4.8 s) before it may lead, so
  * that a peer can report a newer member set. After a power cut, the peer needs that long to notice that its old link is
  * dead, let an earlier probe time out, and send a new probe.
  */
-const RESTART_ROUNDS = Math.ceil((SILENT_MS_MAX + HOUSEKEEPING_MS_MAX + ANSWER_MS) / PROBE_MS) + 3;
+const RESTART_ROUNDS = Math.ceil((SILENT_MS_MAX + HOUSEKEEPING_MS_MAX + PROBE_MS_MAX) / PROBE_MS) + 3;
 
 export interface AnnouncementPorts {
   id: number;

@@ -11,7 +11,7 @@ import { pendingChangeError, unloggedChangeError } from '../../api/pending-chang
 import type { LinkStatus, MemberStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { remembers } from '../../base/generation-stamp.ts';
-import { TIMER_MS_MAX } from '../../base/limits.ts';
+import { PROBE_MS_MAX, TIMER_MS_MAX } from '../../base/limits.ts';
 import type { MemberIndex } from '../../base/types.ts';
 import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
@@ -25,7 +25,7 @@ import type { TransportControl } from '../../transport/link/worker-protocol.ts';
 import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
-import { ANSWER_MS, Announcements } from './announcements.ts';
+import { Announcements } from './announcements.ts';
 import { type AboutCluster, hasTrustedSet, type ReshardNotice } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
@@ -163,7 +163,7 @@ export class MembershipChanges {
       isUp: (memberIndex) => host.isUp(memberIndex),
       probe: async (member, announces) => {
         const text = announces ? this.description : '';
-        const answer = await parts.probe({ ...member, nodeId: member.id }, ANSWER_MS, text).catch(() => undefined);
+        const answer = await parts.probe({ ...member, nodeId: member.id }, PROBE_MS_MAX, text).catch(() => undefined);
         return answer?.about ?? '';
       },
       exclusions: () => parts.exclusions?.exclusions ?? [],
@@ -186,7 +186,7 @@ export class MembershipChanges {
       own: () => this.#own,
       publish: () => this.#publishDescription(),
       probe: async ({ id, host, port }) => {
-        const answer = await parts.probe({ nodeId: id, host, port }, ANSWER_MS).catch(() => undefined);
+        const answer = await parts.probe({ nodeId: id, host, port }, PROBE_MS_MAX).catch(() => undefined);
         return answer === undefined || answer.about === ''
           ? undefined
           : (JSON.parse(answer.about) as AboutCluster).progress;
@@ -408,10 +408,10 @@ export class MembershipChanges {
    */
   #probe(target: Parameters<NodeMembersParts['probe']>[0]): Promise<ProbeResult> {
     const { probe } = this.#parts;
-    return probe(target, ANSWER_MS).catch(async (error: NoAnswer) => {
+    return probe(target, PROBE_MS_MAX).catch(async (error: NoAnswer) => {
       if (error.reason === 'slow') throw error;
       await delay(ASK_AGAIN_MS);
-      return await probe(target, ANSWER_MS);
+      return await probe(target, PROBE_MS_MAX);
     });
   }
 

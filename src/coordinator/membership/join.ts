@@ -10,6 +10,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
+import { PROBE_MS_MAX } from '../../base/limits.ts';
 import { checkMembers, formatMember, type NodeConfig } from '../../config/index.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
@@ -21,11 +22,10 @@ import { MEMBERS_TO_REJOIN, type OpenedNodeDirectory } from '../../storage/datad
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
 import { type NodeFile, readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import { checkDurability } from '../../storage/wal/open-device.ts';
-import { createProber, serveProbes } from '../../transport/connection/probe.ts';
+import { createProber, type NoAnswer, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { type AboutCluster, hasTrustedSet } from './description.ts';
 
-const ANSWER_MS = 1000;
 const ASK_AGAIN_MS = 200;
 /**
  * Once one member reports that a joining node has been added, the node waits at most this many further polls for the
@@ -161,16 +161,19 @@ function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: p
  */
 async function awaitMembers(config: NodeConfig, material: TlsCertificates | undefined): Promise<AboutCluster[]> {
   const deadline = performance.now() + config.startTimeoutMs;
+  const causes = new Map<number, string>();
   while (performance.now() < deadline) {
-    const answers = await probeMembers(config, material, NO_IDENTITY);
+    const answers = await probeMembers(config, material, NO_IDENTITY, causes);
     if (answers.length > 0) return answers;
     await delay(ASK_AGAIN_MS);
   }
-  const others = config.members.filter(({ id }) => id !== config.id).map(formatMember);
+  const others = config.members
+    .filter(({ id }) => id !== config.id)
+    .map((member) => `${formatMember(member)}: ${causes.get(member.id) ?? 'it knows no members yet'}`);
   throw new SynodError(
     'ERR_SYNOD_UNREACHABLE',
     `Node ${config.id} cannot ${config.join ? 'join' : 'rejoin'}, because no member answers at ` +
-      `${others.join(', ')}. Start one of them. Nothing was written.`,
+      `${others.join('; ')}. Start one of them, or remove that cause. Nothing was written.`,
   );
 }
 
@@ -228,11 +231,15 @@ function usedBefore(id: number): SynodError {
   );
 }
 
-/** Probes the other members and returns their answers, the latest generation and epoch first. */
+/**
+ * Probes the other members and returns their answers, the latest generation and epoch first. `causes` receives the
+ * reason for each failed probe, by node id.
+ */
 async function probeMembers(
   { id, shards, members, insecure }: NodeConfig,
   material: TlsCertificates | undefined,
   self: { clusterId: number; incarnation: number },
+  causes?: Map<number, string>,
 ): Promise<AboutCluster[]> {
   const probe = createProber(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });
   const others = members.filter((member) => member.id !== id).map((member) => ({ ...member, nodeId: member.id }));
@@ -240,9 +247,13 @@ async function probeMembers(
   let timer: NodeJS.Timeout | undefined;
   await new Promise((end) => {
     const probes = others.map(async (member, index) => {
-      texts[index] = (await probe(member, ANSWER_MS)).about;
+      causes?.delete(member.id);
+      const answer = await probe(member, PROBE_MS_MAX).catch(
+        (error: NoAnswer) => void causes?.set(member.id, error.message),
+      );
+      texts[index] = answer?.about ?? '';
       // Once a member has answered, the slow name of another must not hold up the start.
-      if (texts[index] !== '') timer ??= setTimeout(end, ANSWER_MS);
+      if (texts[index] !== '') timer ??= setTimeout(end, PROBE_MS_MAX);
     });
     void Promise.allSettled(probes).then(end);
   });

@@ -101,4 +101,15 @@ effort(test.skip, test)(
   }),
 );
 
+test(
+  'a standby can be added at the longest round trip, even with the handshakes of TLS',
+  play(1, async (operator, voters) => {
+    // A probe takes three one-way trips here. With TLS it takes three round trips of up to 400 ms.
+    operator.network.latency = () => 400;
+    const standby = await operator.offer();
+    await operator.change(voters[0], { voters, standbys: [standby] });
+    await operator.expectService(standby);
+  }),
+);
+
 test.run();

@@ -2,13 +2,12 @@
  * Exchanges the reports of resharding (agreement.ts) with the other members. It uses probes instead of links, because
  * the node's workers and transport are stopped during most steps.
  */
+import { PROBE_MS_MAX } from '../../../base/limits.ts';
 import { elsewhereIn, type NodeConfig } from '../../../config/index.ts';
 import { type AboutCluster, type ReshardNotice, succeeds } from '../../../coordinator/membership/description.ts';
 import { createProber, serveProbes } from '../../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../../transport/tls/certificates.ts';
 import type { Answer } from './agreement.ts';
-
-const ANSWER_MS = 1000;
 
 type Address = { id: number; host: string; port: number };
 
@@ -37,7 +36,7 @@ export class MemberExchange {
   async #ask(clusterId: number, member: Address): Promise<AboutCluster | undefined> {
     const probe = createProber(this.#material, this.#config.insecure, this.#identity(clusterId));
     try {
-      const answer = await probe({ ...member, nodeId: member.id }, ANSWER_MS);
+      const answer = await probe({ ...member, nodeId: member.id }, PROBE_MS_MAX);
       const about = JSON.parse(answer.about) as AboutCluster;
       const isRelated = about.clusterId === clusterId || succeeds(about, clusterId);
       return answer.hello.nodeId === member.id && isRelated ? about : undefined;

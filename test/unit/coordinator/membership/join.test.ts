@@ -45,7 +45,9 @@ test('if no member answers, a new node reports the addresses that it tried and o
   const open = (): never => {
     throw new Error('opened');
   };
-  assert.is(await codeOf(joinCluster(config(true), undefined, open)), 'ERR_SYNOD_UNREACHABLE');
+  const joining = joinCluster(config(true), undefined, open);
+  assert.is(await codeOf(joining), 'ERR_SYNOD_UNREACHABLE');
+  assert.match(await joining.then(String, String), /1@127\.0\.0\.1:1: .*ECONNREFUSED/, 'with the cause');
 });
 
 test('a node whose known members were all replaced finds the new ones through its settings', async () => {
