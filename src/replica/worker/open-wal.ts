@@ -81,7 +81,7 @@ export function* openHostedLog(
   if (isUnverified || isShort) for (const { replica } of drivers.values()) replica.recovery.unverified(isRolledBack);
   if (log.damage !== undefined) {
     const message =
-      `${damageText(log.damage)}. Replica ${data.memberIndex} keeps the records that it can use, and does not ` +
+      `${damageText(log.damage)}. The replica with this log keeps the records that it can use, and does not ` +
       'vote until it has recovered the rest from the other replicas. If most of them are damaged too, ' +
       'restore a backup, or run synod recover on a node, which may lose the commands after the damage. ' +
       'Put missing files back before a node starts, because a start records the loss, as this one has.';
