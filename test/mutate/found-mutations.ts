@@ -106,4 +106,32 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     'found: the checker reports a revision that accept issues again as a fork',
     ['sim/nodes/after-accept'],
   ),
+  m(
+    'storage/datadir/node-directory',
+    'joined === undefined ? identity.bootstrap : joined.isBack === undefined',
+    'identity.bootstrap || (joined !== undefined && joined.isBack === undefined)',
+    'found: with bootstrap, a restarted node with its log in memory votes as a new one',
+    ['unit/storage/datadir/node-directory.test'],
+  ),
+  m(
+    'coordinator/calls/lane-client',
+    'this.#dropTimedOutQueries();',
+    ';',
+    'found: every restarted worker runs a query that has timed out',
+    ['unit/coordinator/calls/proposals-time.test'],
+  ),
+  m(
+    'base/limits',
+    'PROBE_MS_MAX = 1500',
+    'PROBE_MS_MAX = 1000',
+    'found: a probe ends before a distant node can answer',
+    ['sim/nodes/zones'],
+  ),
+  m(
+    'cli/commands/node',
+    "directoryState(stored) === 'waiting' || ",
+    '',
+    'found: without --join, a node that waits to be added ignores SIGTERM',
+    ['integration/cli/synod-node'],
+  ),
 ];
