@@ -25,6 +25,12 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m('client/subscription', 'persistent()', '{}', 'load: a subscription abandons a slow answer', [
     'sim/nodes/subscriptions',
   ]),
+  m('client/remote/client', "batch.delivery === 'persistent'", 'false', 'load: the window refuses subscriptions', [
+    'sim/nodes/subscriptions',
+  ]),
+  m('client/store/change-feed', ', persistent()', '', 'load: a subscription starves before its first read', [
+    'sim/nodes/subscriptions',
+  ]),
   m(POOL, ' && !this.#isExtended', '', 'load: a long download delays the next failover', PROGRESS),
   m('client/remote/client', ' && !isFollowQuery(bytes)', '', 'load: subscriptions wait for the status', PROGRESS),
   m(LINK, 'reader.partialTag > 0', 'false', 'load: a slow download counts as silence', PROGRESS),

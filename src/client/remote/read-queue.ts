@@ -48,7 +48,7 @@ export class ReadQueue {
     const { target, mode, payloads } = batch;
     this.#inFlight += payloads.length;
     const [amount, sentAtMs] = [this.#inFlight, performance.now()];
-    const results = await this.#transport.read(target, mode, payloads, batch, batch.delivery === 'persistent');
+    const results = await this.#transport.read(target, mode, payloads, batch);
     this.#inFlight -= payloads.length;
     if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch);
     else this.#onFailure(batch, results[0] as SynodError, amount, sentAtMs);

@@ -110,30 +110,59 @@ for (const shards of [1, 5])
     },
   );
 
-test('subscriptions stay current although their answers together outlast the timeout on a narrow link', async () => {
+type Pages = MachineCalls<null, number, string> & SubscribeCall<number, string>;
+
+/** Follows the key `a` with answers of 10 kB at 1 Mbit/s, so 150 answers take 12 s. `counts` has the latest of each. */
+async function overNarrowLink(
+  subscriptions: number,
+  script: (operator: Operator, pages: Pages, counts: number[], hosts: Host[]) => Promise<void>,
+): Promise<void> {
   const machine = new URL('./page-machine.js', import.meta.url).href;
   await loadHostedMachine(machine);
   const run = async (operator: Operator): Promise<void> => {
     operator.around.hasEndpoints = true;
     const hosts = await startVoters(operator, 3);
     await using client = openClient({ url: hosts.map(({ url }) => url) });
-    const pages = client as unknown as MachineCalls<null, number, string> & SubscribeCall<number, string>;
-    // At 1 Mbit/s, 150 answers of 10 kB take 12 s.
+    const pages = client as unknown as Pages;
     operator.network.slowTo.set(operator.around.world.current.process.host, 125);
     const stop = new AbortController();
-    const counts = new Array(150).fill(-1);
+    const counts = new Array(subscriptions).fill(-1);
     const loops = counts.map(async (_, i) => {
       for await (const page of pages.subscribe('a', 10_000, { signal: stop.signal })) counts[i] = Number(page);
     });
-    for (const count of [0, 1]) {
-      await operator.until(`all subscriptions have ${count}`, () => counts.every((one) => one === count), 15_000);
-      assert.is(await pages.read('a', 0), `${count}`);
-      await pages.propose('a', null);
-    }
+    await script(operator, pages, counts, hosts);
     stop.abort();
     await Promise.all(loops);
   };
   await expectToPass(seedsFrom(1, effort(1, 4)), run, { shards: 1, workers: 1, machine });
-});
+}
+
+test('subscriptions stay current although their answers together outlast the timeout on a narrow link', () =>
+  overNarrowLink(150, async (operator, pages, counts) => {
+    for (const count of [0, 1, 2]) {
+      if (count > 0) await pages.propose('a', null);
+      await operator.until(`all subscriptions have ${count}`, () => counts.every((one) => one === count), 15_000);
+    }
+    // Each signal makes a batch of its own. The slow downloads must not have taught the window to refuse them.
+    const reads = Array.from({ length: 60 }, () => pages.read('a', 0, { signal: new AbortController().signal }));
+    assert.equal(await Promise.all(reads), new Array(60).fill('2'));
+  }));
+
+test('on a narrow link, every subscription gets its turn while the key keeps changing', () =>
+  overNarrowLink(300, async (operator, pages, counts, [host]) => {
+    const late = pages.subscribe('b', 0);
+    let first: unknown;
+    let before: number[] = [];
+    for (let second = 0; second < 90; second++) {
+      await host.execute(() => (host.node as unknown as Pages).propose('a', null));
+      await operator.around.world.sleep(1000);
+      if (second !== 30) continue;
+      before = [...counts];
+      void late.next().then(({ value }) => (first = value));
+    }
+    const starved = counts.filter((count, i) => count === before[i]);
+    assert.equal([starved.length, first], [0, '0']);
+    await late.return?.();
+  }));
 
 test.run();
