@@ -25,9 +25,16 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m('client/subscription', 'persistent()', '{}', 'load: a subscription abandons a slow answer', [
     'sim/nodes/subscriptions',
   ]),
-  m('client/remote/client', "batch.delivery === 'persistent'", 'false', 'load: the window refuses subscriptions', [
+  m('client/remote/client', "batch.delivery === 'persistent'", 'false', 'load: downloads get small reads refused', [
     'sim/nodes/subscriptions',
   ]),
+  m(
+    'client/remote/read-queue',
+    'else if (isPersistent(batch))',
+    'else if (false)',
+    'load: a subscription loses its turn',
+    ['sim/nodes/subscriptions'],
+  ),
   m('client/store/change-feed', ', persistent()', '', 'load: a subscription starves before its first read', [
     'sim/nodes/subscriptions',
   ]),

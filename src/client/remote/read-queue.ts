@@ -1,5 +1,8 @@
-/** Sends a client's reads of one shard and consistency level. Batches beyond the window wait in call order. */
-import { abortedUnsent, onLimit } from '../../api/deadline.ts';
+/**
+ * Sends a client's reads of one shard and consistency level. Batches beyond the window wait in call order. A persistent
+ * batch waits without a time limit, because its repeat would lose its turn. Its timeout begins when it is sent.
+ */
+import { abortedUnsent, type Limits, onLimit } from '../../api/deadline.ts';
 import type { SynodError } from '../../base/errors.ts';
 import type { Batch } from './batcher.ts';
 import { isServed, RequestWindow } from './request-window.ts';
@@ -8,6 +11,8 @@ import type { Result, Transport } from './transport.ts';
 /** The first and the smallest window, in queries. A few large answers per shard can fill a link. */
 const QUERIES_FIRST = 4096;
 const QUERIES_MIN = 1;
+
+const isPersistent = ({ delivery }: Batch): boolean => delivery === 'persistent';
 
 export class ReadQueue {
   readonly #transport: Transport;
@@ -29,6 +34,7 @@ export class ReadQueue {
     this.#window.offer(batch, batch.payloads.length);
     if (this.#waiting.size === 0 && this.#inFlight < this.#window.size) void this.#send(batch);
     else if (batch.signal?.aborted) this.#fail(batch, abortedUnsent());
+    else if (isPersistent(batch)) this.#waiting.set(batch, () => {});
     else {
       const late = (): SynodError => this.#window.refusalOf(batch);
       this.#waiting.set(
@@ -48,17 +54,18 @@ export class ReadQueue {
     const { target, mode, payloads } = batch;
     this.#inFlight += payloads.length;
     const [amount, sentAtMs] = [this.#inFlight, performance.now()];
-    const results = await this.#transport.read(target, mode, payloads, batch);
+    const limits = isPersistent(batch) ? { deadline: sentAtMs + batch.timeoutMs, signal: batch.signal } : batch;
+    const results = await this.#transport.read(target, mode, payloads, limits, isPersistent(batch));
     this.#inFlight -= payloads.length;
     if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch);
-    else this.#onFailure(batch, results[0] as SynodError, amount, sentAtMs);
+    else this.#onFailure(batch, limits, results[0] as SynodError, amount, sentAtMs);
     for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
     this.#advance();
   }
 
-  #onFailure(batch: Batch, error: SynodError, amount: number, sentAtMs: number): void {
+  #onFailure(batch: Batch, limits: Limits, error: SynodError, amount: number, sentAtMs: number): void {
     // A late answer still takes its time on the link, so the window must not be filled again.
-    if (this.#window.onFailure(error, sentAtMs, batch, batch)) this.#window.shrink(amount);
+    if (this.#window.onFailure(error, sentAtMs, limits, batch)) this.#window.shrink(amount);
     this.#window.noteAbort(batch, error, true);
   }
 
@@ -69,7 +76,8 @@ export class ReadQueue {
       const [batch, cancelGuard] = this.#oldest.next().value;
       cancelGuard();
       this.#waiting.delete(batch);
-      if (this.#window.isTooLate(batch, this.#inFlight)) this.#fail(batch, this.#window.refusalOf(batch));
+      const isTooLate = !isPersistent(batch) && this.#window.isTooLate(batch, this.#inFlight);
+      if (isTooLate) this.#fail(batch, this.#window.refusalOf(batch));
       else void this.#send(batch);
     }
     this.#oldest = undefined;

@@ -112,9 +112,10 @@ for (const shards of [1, 5])
 
 type Pages = MachineCalls<null, number, string> & SubscribeCall<number, string>;
 
-/** Follows the key `a` with answers of 10 kB at 1 Mbit/s, so 150 answers take 12 s. `counts` has the latest of each. */
+/** Follows the key `a` at 1 Mbit/s, where 150 answers of 10 kB take 12 s. `counts` has the latest answer of each. */
 async function overNarrowLink(
   subscriptions: number,
+  answerBytes: number,
   script: (operator: Operator, pages: Pages, counts: number[], hosts: Host[]) => Promise<void>,
 ): Promise<void> {
   const machine = new URL('./page-machine.js', import.meta.url).href;
@@ -128,7 +129,7 @@ async function overNarrowLink(
     const stop = new AbortController();
     const counts = new Array(subscriptions).fill(-1);
     const loops = counts.map(async (_, i) => {
-      for await (const page of pages.subscribe('a', 10_000, { signal: stop.signal })) counts[i] = Number(page);
+      for await (const page of pages.subscribe('a', answerBytes, { signal: stop.signal })) counts[i] = Number(page);
     });
     await script(operator, pages, counts, hosts);
     stop.abort();
@@ -138,7 +139,7 @@ async function overNarrowLink(
 }
 
 test('subscriptions stay current although their answers together outlast the timeout on a narrow link', () =>
-  overNarrowLink(150, async (operator, pages, counts) => {
+  overNarrowLink(150, 10_000, async (operator, pages, counts) => {
     for (const count of [0, 1, 2]) {
       if (count > 0) await pages.propose('a', null);
       await operator.until(`all subscriptions have ${count}`, () => counts.every((one) => one === count), 15_000);
@@ -149,7 +150,7 @@ test('subscriptions stay current although their answers together outlast the tim
   }));
 
 test('on a narrow link, every subscription gets its turn while the key keeps changing', () =>
-  overNarrowLink(300, async (operator, pages, counts, [host]) => {
+  overNarrowLink(300, 10_000, async (operator, pages, counts, [host]) => {
     const late = pages.subscribe('b', 0);
     let first: unknown;
     let before: number[] = [];
@@ -163,6 +164,21 @@ test('on a narrow link, every subscription gets its turn while the key keeps cha
     const starved = counts.filter((count, i) => count === before[i]);
     assert.equal([starved.length, first], [0, '0']);
     await late.return?.();
+  }));
+
+test("subscriptions with small answers leave room for the client's other calls on a saturated link", () =>
+  overNarrowLink(2000, 1000, async (operator, pages, _counts, [host]) => {
+    const calls: Promise<unknown>[] = [];
+    for (let second = 0; second < 40; second++) {
+      await host.execute(() => (host.node as unknown as Pages).propose('a', null));
+      await operator.around.world.sleep(1000);
+      // The first window is wide, so the first answers of all subscriptions are sent at once.
+      if (second >= 20) calls.push(Promise.all([pages.read('b', 0), pages.propose('b', null)]).catch(String));
+    }
+    assert.equal(
+      (await Promise.all(calls)).filter((result) => typeof result === 'string'),
+      [],
+    );
   }));
 
 test.run();
