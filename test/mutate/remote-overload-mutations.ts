@@ -35,7 +35,14 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'load: a subscription loses its turn',
     ['sim/nodes/subscriptions'],
   ),
-  m('client/store/change-feed', ', persistent()', '', 'load: a subscription starves before its first read', [
+  m(
+    'client/remote/read-queue',
+    'hasMissed && isPersistent',
+    'false && isPersistent',
+    'load: reads of ended subscriptions pile up',
+    ['unit/client/remote/read-queue'],
+  ),
+  m('client/store/change-feed', '? persistent()', '? undefined', 'load: a new subscription never gets its turn', [
     'sim/nodes/subscriptions',
   ]),
   m(POOL, ' && !this.#isExtended', '', 'load: a long download delays the next failover', PROGRESS),

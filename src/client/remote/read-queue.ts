@@ -1,8 +1,8 @@
 /**
  * Sends a client's reads of one shard and consistency level. Batches beyond the window wait in call order. A persistent
- * batch waits without a time limit, because its repeat would lose its turn. Its timeout begins when it is sent.
+ * batch waits for as long as the shard answers, because its repeat would lose its turn. Its timeout begins when it is sent.
  */
-import { abortedUnsent, type Limits, onLimit } from '../../api/deadline.ts';
+import { abortedUnsent, type Limits, onLimit, timedOutUnsent } from '../../api/deadline.ts';
 import type { SynodError } from '../../base/errors.ts';
 import type { Batch } from './batcher.ts';
 import { isServed, RequestWindow } from './request-window.ts';
@@ -65,8 +65,12 @@ export class ReadQueue {
 
   #onFailure(batch: Batch, limits: Limits, error: SynodError, amount: number, sentAtMs: number): void {
     // A late answer still takes its time on the link, so the window must not be filled again.
-    if (this.#window.onFailure(error, sentAtMs, limits, batch)) this.#window.shrink(amount);
+    const hasMissed = this.#window.onFailure(error, sentAtMs, limits, batch);
+    if (hasMissed) this.#window.shrink(amount);
     this.#window.noteAbort(batch, error, true);
+    // In an outage, nothing else would remove the reads of callers that have ended. The others repeat theirs.
+    if (hasMissed && isPersistent(batch) && !error.overloaded)
+      for (const waiting of [...this.#waiting.keys()]) this.#fail(waiting, timedOutUnsent());
   }
 
   #advance(): void {
