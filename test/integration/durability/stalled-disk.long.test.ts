@@ -12,7 +12,10 @@ import { until } from '../../support/until.ts';
 
 const test = suite('integration/durability/stalled-disk');
 
-/** A module for the engine's threads. While the file `stall` exists, writes to the WAL of node 1 block. */
+/**
+ * A module for the engine's threads. While the file `stall` exists, writes to the WAL of node 1 block. No flush thread
+ * starts, or on a busy host it would perform those writes instead of the node's thread.
+ */
 const stallWrites = (stall: string, stalled: string): string => `
   const fs = require('node:fs');
   const { openSync, writeSync } = fs;
@@ -29,6 +32,13 @@ const stallWrites = (stall: string, stalled: string): string => `
     }
     return writeSync(file, ...rest);
   };
+  const threads = require('node:worker_threads');
+  threads.Worker = new Proxy(threads.Worker, {
+    construct(target, args, newTarget) {
+      if (String(args[0]).includes('flush-worker')) throw new Error('no flush thread');
+      return Reflect.construct(target, args, newTarget);
+    },
+  });
   require('node:module').syncBuiltinESMExports();
 `;
 
