@@ -33,7 +33,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'else if (isPersistent(batch))',
     'else if (false)',
     'load: a subscription loses its turn',
-    ['sim/nodes/subscriptions'],
+    ['unit/client/remote/read-queue'],
   ),
   m(
     'client/remote/read-queue',

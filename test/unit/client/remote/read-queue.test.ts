@@ -1,5 +1,5 @@
 /** The reads of watches and subscriptions that wait for the window; `overload.test.ts` has the users' reads. */
-import { setImmediate as turn } from 'node:timers/promises';
+import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BYTES_RECEIVER } from '../../../../src/api/calls.ts';
@@ -28,6 +28,8 @@ async function afterFailure(error: SynodError): Promise<{ sent: number; failed: 
       batch.add(key, new Uint8Array(1), BYTES_RECEIVER, () => {});
     queue.add(batch);
   }
+  // Timers fire in order, so a time limit of the waiting batches would have ended them by now.
+  await delay(1);
   answers[0](new Array(FIRST_WINDOW).fill(error));
   await turn();
   return { sent: answers.length - 1, failed };
