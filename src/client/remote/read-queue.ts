@@ -68,7 +68,8 @@ export class ReadQueue {
     const hasMissed = this.#window.onFailure(error, sentAtMs, limits, batch);
     if (hasMissed) this.#window.shrink(amount);
     this.#window.noteAbort(batch, error, true);
-    // In an outage, nothing else would remove the reads of callers that have ended. The others repeat theirs.
+    // A late failure may be an outage, in which nothing else would remove the reads of callers that have ended.
+    // The other callers repeat their reads.
     if (hasMissed && isPersistent(batch) && !error.overloaded)
       for (const waiting of [...this.#waiting.keys()]) this.#fail(waiting, timedOutUnsent());
   }
