@@ -20,7 +20,7 @@ export const DEVICE_MUTATIONS: readonly Mutation[] = [
     'direct writes count as durable without O_DSYNC',
     CRASH,
   ),
-  native('log.cc', 'error = flush(file.fd);', ';', 'buffered writes count as durable without an fsync', CRASH),
+  native('log.cc', 'error = flush(file.fd);', 'error = 0;', 'buffered writes count as durable without an fsync', CRASH),
   native(
     'segment_files.cc',
     'if (error == 0) error = syncDirectory(directory_);',
