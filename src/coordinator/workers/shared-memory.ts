@@ -13,6 +13,7 @@ import { LOG_SEGMENT_BYTES, PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../
 import type { MemberIndex } from '../../base/types.ts';
 import { type CommonConfig, type MemoryPlan, planMemory } from '../../config/index.ts';
 import { alignedMemory } from '../../platform/memory/aligned-memory.ts';
+import { makeRoomForBuffers } from '../../platform/memory/gc-pressure.ts';
 import { type ImageMemory, makeImageMemory, makeVolatileControl } from '../../platform/memory/volatile-memory.ts';
 import { DOORBELL_WORDS, logEndIndexOf, SNAPSHOT_TURN_BYTES, WORKER_WORDS, workerWords } from '../../rings/layout.ts';
 import { MemoryGauge } from '../../rings/memory-gauge.ts';
@@ -178,6 +179,7 @@ function makeLogMemory(config: CommonConfig, logNumber: number, logs: number, ca
   const isVolatile = config.durability === 'memory';
   const chunks = isVolatile ? volatileChunks : cachedChunks;
   const imaged = isVolatile ? groupsOfLog(logNumber, logs, config.shards) : [];
+  makeRoomForBuffers(chunks * LOG_SEGMENT_BYTES);
   return {
     logNumber,
     chunks: Array.from({ length: chunks }, () => alignedMemory(LOG_SEGMENT_BYTES)),

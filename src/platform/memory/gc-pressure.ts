@@ -7,7 +7,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { assert } from '../../base/assert.ts';
-import { addressSpaceLimit, hasRoomForBuffers } from '../address-space.ts';
+import { addressSpaceLimit, checkRoomForBuffers, hasRoomForBuffers } from '../address-space.ts';
 
 /** A full garbage collection is forced once this many bytes have been reported to `countShared`. */
 const COLLECT_BYTES = 1 << 26;
@@ -78,6 +78,16 @@ export function collectGarbage(): void {
 export function freeDeadBuffers(): void {
   collectGarbage();
   collectGarbage();
+}
+
+/**
+ * Throws unless buffers of this size fit in the address space, if need be after a collection. Allocating until V8 refuses
+ * is no substitute: V8 collects garbage before it gives up, and aborts the process if that collection finds no room.
+ */
+export function makeRoomForBuffers(bytes: number): void {
+  if (hasRoomForBuffers(bytes, ADDRESS_SPACE)) return;
+  freeDeadBuffers();
+  checkRoomForBuffers(bytes, ADDRESS_SPACE);
 }
 
 /**

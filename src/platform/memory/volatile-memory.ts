@@ -8,6 +8,7 @@
  */
 import { IMAGE_BYTES_MAX, IMAGE_PLACES, IMAGE_RESERVE_BYTES } from '../../base/limits.ts';
 import { addressSpaceLimit, explainAllocation } from '../address-space.ts';
+import { makeRoomForBuffers } from './gc-pressure.ts';
 
 /**
  * The control block of an in-memory WAL contains a table that maps WAL segments to memory chunks. The table starts at
@@ -52,9 +53,10 @@ export function makeImageMemory(groups: number): ImageMemory {
  */
 function reserve(bytes: number): SharedArrayBuffer {
   try {
+    makeRoomForBuffers(bytes);
     return new SharedArrayBuffer(0, { maxByteLength: bytes });
   } catch (error) {
-    if (!(error instanceof RangeError) || bytes <= RESERVE_BYTES_MIN) throw explainAllocation(error);
+    if (bytes <= RESERVE_BYTES_MIN) throw explainAllocation(error);
     return reserve(Math.floor(bytes / 2));
   }
 }

@@ -48,6 +48,26 @@ onLinux('the default cluster and a test cluster open within 16 GiB of address sp
   assert.match(lines[2], /^ERR_SYNOD_CONFIG .*address space \(ulimit -v, which is 16384 MiB\)/);
 });
 
+// V8 aborts only if very little is left when an allocation fails, so these tests measure what was left at the worst moment.
+for (const [what, logMb] of [
+  ['a log', 'freeMb + 1024'],
+  ['the snapshots of a log', 'freeMb - 400'],
+])
+  onLinux(`the refusal of ${what} in memory does not exhaust the address space first`, () => {
+    const [refusal, peakKb] = run(
+      `ulimit -v ${16 * 2 ** 20}; exec "$0" "$1"`,
+      `import { readFileSync } from 'node:fs';
+       import { freeAddressSpace } from ${urlOf('platform/address-space')};
+       const open = (memoryLogBytes) => openCluster({ durability: 'memory', replicas: 1, shards: 1, memoryLogBytes });
+       const freeMb = 16 * Math.floor(freeAddressSpace() / 2 ** 24);
+       await open((${logMb}) * 2 ** 20).catch((e) => console.log(e.code, e.message));
+       console.log(/^VmPeak:\\s+(\\d+)/m.exec(readFileSync('/proc/self/status', 'latin1'))[1]);`,
+    );
+    assert.match(refusal, /^ERR_SYNOD_CONFIG Synod cannot reserve memory/);
+    const leftMb = 16 * 1024 - Number(peakKb) / 1024;
+    assert.ok(leftMb > 64, `only ${leftMb} MiB were left`);
+  });
+
 onLinux('threads that do not fit in the address space are refused, and the state is limited by what is left', () => {
   const lines = run(
     `ulimit -v ${4 * 2 ** 20}; exec "$0" "$1"`,
