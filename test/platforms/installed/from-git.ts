@@ -13,7 +13,11 @@ const INSTALL_MS_MAX = 15 * 60_000;
 
 const steps = new Steps();
 withFolder((folder) => {
-  const url = `git+${pathToFileURL(ROOT)}#${run(ROOT, 'git', 'rev-parse', 'HEAD').trim()}`;
+  // Yarn runs `git pull` in its clone, which fails unless the origin is on a branch.
+  const origin = join(folder, 'origin');
+  run(folder, 'git', 'clone', '--quiet', ROOT, origin);
+  run(origin, 'git', 'checkout', '--quiet', '-B', 'main');
+  const url = `git+${pathToFileURL(origin)}#${run(ROOT, 'git', 'rev-parse', 'HEAD').trim()}`;
   install(join(folder, 'tools'), 'pnpm@10.34.10', 'yarn@1.22.22');
   for (const manager of process.argv.length > 2 ? process.argv.slice(2) : ['npm', 'pnpm', 'yarn']) {
     steps.check(`${manager} installs the command and a library that runs the README's example`, () => {
