@@ -7,10 +7,7 @@ import { generateReports, ROOT, reportPath, storedReports } from './reports.ts';
 const RELEASE_WITHOUT_REPORTS = { commit: '9d2940ec', reportsAt: 'f2d1a220' };
 
 /** The differences from the last release that break no program, each with the reason. */
-const HARMLESS: Readonly<Record<string, string>> = {
-  'AnyEntry: type is a new required member': 'It belongs to a further alternative of a union that accepts any value.',
-  'Combination: boolean is gone': 'The type of `transactions` is now a type parameter, which is `boolean` by default.',
-};
+const HARMLESS: Readonly<Record<string, string>> = {};
 
 const git = (...args: string[]): string => execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' });
 

@@ -1,4 +1,4 @@
-/** These fixtures hold the formats of releases 0.7 to 0.10. They must never be regenerated (stored-formats-main.ts). */
+/** These fixtures hold the formats of releases 0.7 to 0.11. They must never be regenerated (stored-formats-main.ts). */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -16,7 +16,7 @@ const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 
 type Payments = Opened<Cluster | Node, UntypedMachine>;
 
-const test = suite('formats stored by releases 0.7 to 0.10');
+const test = suite('formats stored by releases 0.7 to 0.11');
 const more = effort(test.skip, test);
 
 type Check = (handle: Payments) => Promise<void>;
@@ -25,7 +25,7 @@ type Check = (handle: Payments) => Promise<void>;
 async function assertWhole(form: string, format: number, shards: number, check?: Check): Promise<void> {
   for (const commit of effort(['fd9428e6'], ['609ccd75', 'fd9428e6']))
     await assertWholeOf(commit, form, format, shards, check);
-  for (const commit of effort(['27dd90b7', '9d2940ec'], ['27dd90b7', '6128d894', '9d2940ec']))
+  for (const commit of effort(['27dd90b7', '39b2e097'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097']))
     await assertWholeOf(commit, form, format + 2, shards, check);
 }
 

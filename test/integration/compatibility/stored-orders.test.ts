@@ -1,4 +1,4 @@
-/** Releases 0.4 to 0.10 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
+/** Releases 0.4 to 0.11 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -24,7 +24,7 @@ const optionsFor = (folder: string, kind: Kind) => ({
 });
 
 const [RELEASE_04, RELEASE_05, RELEASE_06, RELEASE_07] = ['5b3e1354', '7886abf8', 'd1b3956e', 'fd9428e6'];
-const [RELEASE_09, RELEASE_010] = ['6128d894', '9d2940ec'];
+const [RELEASE_09, RELEASE_010, RELEASE_011] = ['6128d894', '9d2940ec', '39b2e097'];
 
 type Handle = Opened<Cluster | Node, UntypedMachine>;
 
@@ -81,11 +81,11 @@ async function openNodes(name: string, commit: string, change: object, check?: (
   }
 }
 
-const test = suite('data stored by releases 0.4 to 0.10');
+const test = suite('data stored by releases 0.4 to 0.11');
 const more = effort(test.skip, test);
 
 for (const end of ['closed', 'killed']) {
-  for (const commit of [RELEASE_04, RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010]) {
+  for (const commit of [RELEASE_04, RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010, RELEASE_011]) {
     more(
       `a cluster of ${commit} that was ${end} opens with its state, ids, timers, time zone and Redis databases`,
       async () => {
@@ -99,7 +99,7 @@ for (const end of ['closed', 'killed']) {
       },
     );
 
-    const story = commit === RELEASE_010 && end === 'killed' ? test : more;
+    const story = commit === RELEASE_011 && end === 'killed' ? test : more;
     story(`nodes of ${commit} that were ${end} open whole`, () => openNodes(`nodes-${end}`, commit, {}));
 
     more(`a backup of a node of ${commit} that was ${end} restores whole`, async () => {
@@ -113,7 +113,7 @@ for (const end of ['closed', 'killed']) {
   }
 }
 
-for (const commit of [RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010]) {
+for (const commit of [RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010, RELEASE_011]) {
   for (const end of ['closed', 'killed']) {
     more(`nodes of ${commit} that were resharded and then ${end} open whole, with their later writes`, () =>
       openNodes(`resharded-${end}`, commit, { shards: NEW_SHARDS }, async (node) => {

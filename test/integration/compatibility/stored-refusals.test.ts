@@ -1,4 +1,4 @@
-/** Releases 0.8 to 0.10 wrote these fixtures through stored-refusals-main.ts. They must never be regenerated. */
+/** Releases 0.8 to 0.11 wrote these fixtures through stored-refusals-main.ts. They must never be regenerated. */
 import { rejects } from 'node:assert';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { LOTS, ROUNDS, writeAuctions } from './stored-refusals.ts';
 
 const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 
-const test = suite('terms, refusals and the time of a restore stored by releases 0.8 to 0.10');
+const test = suite('terms, refusals and the time of a restore stored by releases 0.8 to 0.11');
 const more = effort(test.skip, test);
 
 function unpack({ root }: MachineModules, commit: string) {
@@ -34,7 +34,7 @@ async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>, round
   }
 }
 
-for (const commit of effort(['27dd90b7', '9d2940ec'], ['27dd90b7', '6128d894', '9d2940ec'])) {
+for (const commit of effort(['27dd90b7', '39b2e097'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097'])) {
   test(`a restored node of ${commit} continues the terms of its snapshots, and keeps its refusals and the time of the restore`, async () => {
     using scratch = new MachineModules();
     const options = { ...unpack(scratch, commit), directory: scratch.data };
