@@ -1,6 +1,6 @@
 /**
- * The bytes of `proposeAtomic` and `readAtomic`. The payload has no routing key, so a replica before
- * TRANSACTIONS_FROM rejects it without a change of state, and without using up its id.
+ * The bytes of `proposeAtomic` and `readAtomic`. The payload has no routing key, so a replica without
+ * transactions in its rules rejects it without a change of state, and without using up its id.
  *
  *   payload   0xfb 's' 'y' 'n' 't' 0 │ for each entry: its length, 4 bytes │ its extended payload (api/typed-protocol)
  *   reply     ATOMIC_DONE │ for each entry: its length, 4 bytes │ its reply

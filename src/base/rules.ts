@@ -2,12 +2,19 @@
  * The levels of the rules by which a shard applies its log. A release that changes applying, replies or stored records
  * adds a level. A leader logs it once every member has announced it, so all replicas change at the same slot, and older
  * logs replay unchanged.
+ *
+ * Transactions are logged in the same way, but belong to no level, because only some machines ask for them. Wherever
+ * `rules` are stored or sent, one number holds both: the level, plus 1 with transactions. Later levels are therefore odd.
+ *
+ *   level                  0   1   2   3   5   7 …
+ *   with transactions                  4   6   8 …
+ *
+ * `rules >= LEVEL` tests for a level. Everything else needs the functions below, because neither 4 nor 5 includes the other.
  */
 export const RULES_BEFORE_06 = 0;
 export const RULES_06 = 1;
 export const RULES_07 = 2;
 export const RULES_08 = 3;
-export const RULES_10 = 4;
 
 // What each level has changed.
 /** A store-backed machine can send messages and enqueue jobs. */
@@ -33,20 +40,37 @@ export const TERMS_FROM = RULES_08;
 /** Resharding takes the calendar only from the shards that have keys with a date. */
 export const DATED_CALENDAR_FROM = RULES_08;
 
-/** A command may hold the commands of several routing keys, and a handler may call other keys. */
-export const TRANSACTIONS_FROM = RULES_10;
-
-/**
- * The level that a cluster logs unless its machine has transactions. TRANSACTIONS_FROM is thus the replicated sign of
- * `transactions: true`. Replicas go by that sign, because the option can differ between them during a deployment.
- */
-export const DEFAULT_RULES = RULES_08;
-/** The highest level that this release can apply. */
-export const LATEST_RULES = RULES_10;
+/** The highest level that this release can apply. A cluster logs it once all members have announced it. */
+export const LATEST_LEVEL = RULES_08;
 /** The level that a peer must be able to apply. Its cluster need not have logged that level yet. */
 export const OLDEST_PEER_RULES = RULES_08;
+/** Includes everything that this release can apply. */
+export const LATEST_RULES = LATEST_LEVEL + 1;
+/** The lowest rules with transactions, which release 0.10 has added. */
+export const TRANSACTION_RULES = RULES_08 + 1;
 
-/** Names the release that introduced a level, for messages. */
-export function releaseOf(level: number): string {
-  return ['0.5', '0.6', '0.7', '0.8', '0.10'][level] ?? 'a later release';
+/**
+ * True if a command may hold the commands of several routing keys, and a handler may call other keys. Replicas go by
+ * this and never by the machine's option, which can differ between them during a deployment.
+ */
+export const allowsTransactions = (rules: number): boolean => rules >= TRANSACTION_RULES && (rules & 1) === 0;
+
+const levelIn = (rules: number): number => (allowsTransactions(rules) ? rules - 1 : rules);
+
+/** `level` must be RULES_08 or higher if `hasTransactions` is true. */
+export const rulesOf = (level: number, hasTransactions: boolean): number => (hasTransactions ? level + 1 : level);
+
+/** Returns the lowest rules that include both. */
+export const uniteRules = (one: number, other: number): number =>
+  rulesOf(Math.max(levelIn(one), levelIn(other)), allowsTransactions(one) || allowsTransactions(other));
+
+/** Returns the highest rules that both include. */
+export const commonRules = (one: number, other: number): number =>
+  rulesOf(Math.min(levelIn(one), levelIn(other)), allowsTransactions(one) && allowsTransactions(other));
+
+export const includesRules = (rules: number, wanted: number): boolean => uniteRules(rules, wanted) === rules;
+
+/** Names the release that introduced these rules, for messages. */
+export function releaseOf(rules: number): string {
+  return ['0.5', '0.6', '0.7', '0.8', '0.10'][rules] ?? 'a later release';
 }

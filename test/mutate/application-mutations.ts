@@ -99,8 +99,14 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
     ATOMIC,
   ),
   m(GATE, '.some(mayGrow)', '.every(mayGrow)', 'atomic call: one entry lets the others grow a full state', ATOMIC),
-  m(MACHINE, '>= TRANSACTIONS_FROM', '>= 0', 'atomic call: it is applied before its level', ATOMIC),
-  m(ROLLOUT, ': DEFAULT_RULES', ': rules', 'atomic call: the first node with the option closes the way back', LEVEL),
+  m(MACHINE, 'allowsTransactions(command.rules ?? 0)', 'true', 'atomic call: it is applied before its level', ATOMIC),
+  m(
+    ROLLOUT,
+    'wants === TRANSACTION_RULES',
+    'true',
+    'atomic call: the first node with the option closes the way back',
+    LEVEL,
+  ),
   m(ROLLOUT, '= this.#isEarlyTransaction(command)', '= false', 'atomic call: it does not wait for its level', LEVEL),
   m(
     'replica/worker/version-switcher',
@@ -111,8 +117,8 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     MACHINE,
-    '>= TRANSACTIONS_FROM',
-    '>= TRANSACTIONS_FROM && this.definition.transactions',
+    'allowsTransactions(command.rules ?? 0)',
+    'allowsTransactions(command.rules ?? 0) && this.definition.transactions',
     'atomic call: a replay needs the option',
     ATOMIC,
   ),

@@ -52,7 +52,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
   m('replica/worker/scheduler', 'this.#activeGroups.wakeDue();', '', 'a quiet shard logs no checkpoint', KEEPER_TESTS),
   m(
     'replica/worker/version-switcher',
-    ' && this.#raisedTo >= rules',
+    ' && includesRules(this.#raisedTo, rules)',
     '',
     'a leader raises the rules only once',
     KEEPER_TESTS,

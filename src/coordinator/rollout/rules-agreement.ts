@@ -1,25 +1,25 @@
 /**
- * Tracks the level of rules (base/rules) that the members support, and the level that the local shards have reached.
+ * Tracks the rules (base/rules) that the members support, and those that the local shards have reached.
  *
- *   all members connected with the level ─▶ leaders log it ─▶ a shard applies it ─▶ directory, later handshakes
+ *   all members connected with the rules ─▶ leaders log them ─▶ a shard applies them ─▶ directory, later handshakes
  */
-import { LATEST_RULES, OLDEST_PEER_RULES, RULES_06 } from '../../base/rules.ts';
+import { commonRules, LATEST_RULES, OLDEST_PEER_RULES, RULES_06, uniteRules } from '../../base/rules.ts';
 
 export class RulesAgreement {
-  /** The level that each member asked for at its last handshake, by node id. */
+  /** The rules that each member asked for at its last handshake, by node id. */
   readonly #supported = new Map<number, number>();
   readonly #down = new Set<number>();
   readonly #shards: number[];
   readonly #latest: number;
   #applied = RULES_06;
 
-  /** `latest` is the highest level that this node asks for. */
+  /** `latest` are the rules that this node asks for. */
   constructor(shards: number, latest = LATEST_RULES) {
     this.#latest = latest;
     this.#shards = new Array<number>(shards).fill(RULES_06);
   }
 
-  /** The level that every local shard has reached. A command that is sent now is applied at this level or a higher one. */
+  /** The rules that every local shard has reached. A command that is sent now is applied with at least these. */
   get applied(): number {
     return this.#applied;
   }
@@ -28,13 +28,13 @@ export class RulesAgreement {
     return this.#shards[shard];
   }
 
-  onApplied(shard: number, level: number): void {
-    this.#shards[shard] = Math.max(this.#shards[shard], level);
-    if (!this.#shards.includes(this.#applied)) this.#applied = Math.min(...this.#shards);
+  onApplied(shard: number, rules: number): void {
+    this.#shards[shard] = uniteRules(this.#shards[shard], rules);
+    if (!this.#shards.includes(this.#applied)) this.#applied = this.#shards.reduce(commonRules);
   }
 
-  onHandshake(nodeId: number, level: number): void {
-    this.#supported.set(nodeId, level);
+  onHandshake(nodeId: number, rules: number): void {
+    this.#supported.set(nodeId, rules);
     this.#down.delete(nodeId);
   }
 
@@ -44,11 +44,11 @@ export class RulesAgreement {
   }
 
   /**
-   * Returns the highest level that all support. A member that is down may be returning to the previous release. One below
+   * Returns the rules that all support. A member that is down may be returning to the previous release. One below
    * OLDEST_PEER_RULES does not count, because it cannot connect.
    */
   supportedBy(members: readonly number[]): number {
-    const levels = members.map((id) => (this.#down.has(id) ? 0 : (this.#supported.get(id) ?? 0)));
-    return Math.max(OLDEST_PEER_RULES, Math.min(this.#latest, ...levels));
+    const asked = members.map((id) => (this.#down.has(id) ? 0 : (this.#supported.get(id) ?? 0)));
+    return Math.max(OLDEST_PEER_RULES, asked.reduce(commonRules, this.#latest));
   }
 }

@@ -4,7 +4,7 @@
  * of any further command from any lane or node.
  */
 import { align } from '../../base/bits.ts';
-import { OLDEST_PEER_RULES, TERMS_FROM } from '../../base/rules.ts';
+import { includesRules, OLDEST_PEER_RULES, TERMS_FROM } from '../../base/rules.ts';
 import {
   BATCH_HEADER_BYTES,
   RECORD_ALIGNMENT,
@@ -50,7 +50,7 @@ export class VersionSwitcher {
   #isLevelDue(): boolean {
     const { applier } = this.#driver;
     const { rules = 0 } = this.agreement;
-    if (rules <= applier.version.rules || applier.isClosing) return false;
+    if (includesRules(applier.version.rules, rules) || applier.isClosing) return false;
     return rules <= OLDEST_PEER_RULES || this.#hasAgreedMembers();
   }
 
@@ -78,8 +78,8 @@ export class VersionSwitcher {
 
   /**
    * Does not wait for the slots of earlier leaders, because a second record of a level changes nothing. If an opening
-   * among them makes this record void, the shard has RULES_08 already. A higher level must not be lost in that way, so
-   * it follows in a second record, within this leader's own term.
+   * among them makes this record void, the shard has RULES_08 already. Further rules must not be lost in that way, so
+   * they follow in a second record, within this leader's own term.
    */
   #raiseLevel(time: TimeKeeper): boolean {
     const { state, quiescence } = this.#driver.replica;
@@ -87,7 +87,7 @@ export class VersionSwitcher {
     const hasTerms = this.#driver.applier.version.rules >= TERMS_FROM;
     const { rules: agreed = 0 } = this.agreement;
     const rules = hasTerms ? agreed : Math.min(agreed, TERMS_FROM);
-    if (this.#raisedIn === leadershipSerial && this.#raisedTo >= rules) return true;
+    if (this.#raisedIn === leadershipSerial && includesRules(this.#raisedTo, rules)) return true;
     if (hasTerms && !time.open(false)) return false;
     const { idleTicks } = quiescence;
     const text = Buffer.from(JSON.stringify(rulesRecord(rules)));

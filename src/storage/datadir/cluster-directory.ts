@@ -41,7 +41,7 @@ import { completeShape } from './stored-formats.ts';
 const FORMAT = 5;
 /** The format while resharded data is not yet installed in every replica. */
 const FORMAT_SWITCHING = 6;
-/** The same two once a machine with transactions has opened the directory, so that its logs may hold the rules of 0.10. */
+/** The same two once a machine with transactions has opened the directory, so that its logs may hold transactions. */
 const FORMAT_10 = 7;
 const FORMAT_10_SWITCHING = 8;
 /** These formats, and their equivalents up to release 0.6 and in release 0.7. */
@@ -59,7 +59,7 @@ export interface StoredConfig {
   workers: number;
   /** The limit that a new directory records as its default. */
   payloadBytesMax?: number;
-  /** True if the cluster will log the rules of 0.10. */
+  /** True if the cluster will log transactions. */
   hasTransactions?: boolean;
   /**
    * What to do if a replica's directory is missing: fail to start ('refuse'), or let the replica catch up from the

@@ -1,5 +1,5 @@
 /** The format numbers of `node.json`. A file has the lowest one that keeps out the releases that would misread it. */
-import { RULES_06, RULES_07, RULES_08, RULES_10 } from '../../base/rules.ts';
+import { allowsTransactions, RULES_06, RULES_07, RULES_08 } from '../../base/rules.ts';
 import type { NodeFile } from './stored-formats.ts';
 
 export const FORMAT_FIRST = 1;
@@ -13,7 +13,7 @@ const FORMAT_07_RESHARDING = 5;
 /** The cluster has logged the rules of 0.8. */
 const FORMAT_08 = 6;
 const FORMAT_08_RESHARDING = 7;
-/** The cluster has logged the rules of 0.10, which only a machine with transactions asks for. */
+/** The cluster has logged transactions, which release 0.10 has added. */
 export const FORMAT_10 = 8;
 const FORMAT_10_RESHARDING = 9;
 
@@ -27,7 +27,7 @@ export const RESHARDING_FORMATS: readonly number[] = [
 
 export function formatOf({ members, prepared, isInstalling, rules = RULES_06 }: NodeFile): number {
   const isResharding = prepared !== undefined || isInstalling === true;
-  if (rules >= RULES_10) return isResharding ? FORMAT_10_RESHARDING : FORMAT_10;
+  if (allowsTransactions(rules)) return isResharding ? FORMAT_10_RESHARDING : FORMAT_10;
   if (rules >= RULES_08) return isResharding ? FORMAT_08_RESHARDING : FORMAT_08;
   if (rules >= RULES_07) return isResharding ? FORMAT_07_RESHARDING : FORMAT_07;
   if (isResharding) return FORMAT_RESHARDING;

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { DEFAULT_RULES } from '../../../src/base/rules.ts';
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { type Client, kv, openClient } from '../../../src/client/index.ts';
 import { HttpClient } from '../../../src/client/remote/http-client.ts';
 import { sidecarPrefix } from '../../../src/machine/kv/protocol/layout.ts';
@@ -156,7 +156,7 @@ async function terminate(child: ChildProcess, signal: NodeJS.Signals = 'SIGTERM'
 
 async function hasLatestRules(program: string): Promise<boolean> {
   const rules = join(program, '../../base/rules.js');
-  return existsSync(rules) && (await import(pathToFileURL(rules).href)).LATEST_RULES >= DEFAULT_RULES;
+  return existsSync(rules) && (await import(pathToFileURL(rules).href)).LATEST_RULES >= LATEST_LEVEL;
 }
 
 /**

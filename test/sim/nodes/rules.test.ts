@@ -1,7 +1,7 @@
 /** Simulated nodes log the level of rules without a command, and keep earlier releases out of their directories. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DEFAULT_RULES } from '../../../src/base/rules.ts';
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { readNodeFile } from '../../../src/storage/datadir/stored-formats.ts';
 import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
@@ -12,7 +12,7 @@ import { seedsFrom } from './simulate.ts';
 
 const test = suite('sim node rules');
 
-const isRaised = ({ node }: Host): boolean => node?.rollout?.rules.applied === DEFAULT_RULES;
+const isRaised = ({ node }: Host): boolean => node?.rollout?.rules.applied === LATEST_LEVEL;
 
 test('idle shards reach the level, and keep it after a power cut from which one member does not return', async () => {
   const script = async (operator: Operator): Promise<void> => {

@@ -6,9 +6,11 @@
  *
  * Sessions are not carried over: a session belongs to a shard, not to a key, so its token is reported as expired.
  */
+
 import { freemem } from 'node:os';
 import { codecConflict, isSameMachine, machineLabel } from '../../../api/machine-identity.ts';
 import { crc32c, crc32cPair } from '../../../base/crc32c.ts';
+import { uniteRules } from '../../../base/rules.ts';
 import { sidecarPrefix } from '../../../machine/kv/protocol/layout.ts';
 import { isMark } from '../../../machine/kv/protocol/sidecar-mark.ts';
 import {
@@ -52,7 +54,7 @@ export class Repartition {
   #logTimeMs = 0;
   #commands = 0;
   #sessionSerial = 0;
-  /** The machine that the old heads name, and their highest level of rules. Every new shard continues with both. */
+  /** The machine that the old heads name, and all their rules. Every new shard continues with both. */
   #machine: StoredMachine | undefined;
   #rules = 0;
   /**
@@ -147,7 +149,7 @@ export class Repartition {
     const machine = machineOfImage(head);
     // Heads may differ in optional fields, such as whether the machine has read the time. The fullest one is kept.
     if (JSON.stringify(machine ?? 0).length > JSON.stringify(this.#machine ?? 0).length) this.#machine = machine;
-    this.#rules = Math.max(this.#rules, rulesOfImage(head));
+    this.#rules = uniteRules(this.#rules, rulesOfImage(head));
     this.#checkMachine(machine);
     return logTimeMs;
   }

@@ -6,7 +6,7 @@ import { REASONS } from '../../../../src/api/link-reasons.ts';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
 import { typedProtocol } from '../../../../src/api/typed-protocol.ts';
 import { AWAKE_AT_START } from '../../../../src/base/limits.ts';
-import { RULES_06, RULES_07, RULES_08, RULES_10 } from '../../../../src/base/rules.ts';
+import { RULES_06, RULES_07, RULES_08, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { prepareMachine } from '../../../../src/coordinator/rollout/machine-deployment.ts';
 import { MachineRollout } from '../../../../src/coordinator/rollout/machine-rollout.ts';
@@ -90,7 +90,7 @@ test('a later release is accepted until it has switched to its own rules', async
 });
 
 test('a later level is agreed only while all members are connected and support it', () => {
-  const latest = RULES_08 + 1;
+  const latest = RULES_08 + 2;
   const rules = new RulesAgreement(1, latest);
   const after = (step: () => void): number => {
     step();
@@ -100,7 +100,7 @@ test('a later level is agreed only while all members are connected and support i
     after(() => rules.onHandshake(1, latest)),
     after(() => rules.onHandshake(3, RULES_08)),
     after(() => rules.onLink(1, false)),
-    after(() => rules.onHandshake(3, latest + 1)),
+    after(() => rules.onHandshake(3, latest + 2)),
     after(() => rules.onLink(1, true)),
   ];
   assert.equal(levels, [RULES_08, RULES_08, RULES_08, RULES_08, latest]);
@@ -164,7 +164,7 @@ test('the level of transactions needs the option on every member, and a transact
   using modules = new MachineModules();
   const machine = modules.define("state: 'store', transactions: true, apply() {}, query() {}");
   const [{ rollout, setup, announced }, without] = [await rolloutOf({ machine }), await rolloutOf()];
-  for (const id of [1, 3]) without.rollout.onHandshake(id, { ...without.announced, wants: RULES_10 });
+  for (const id of [1, 3]) without.rollout.onHandshake(id, { ...without.announced, wants: TRANSACTION_RULES });
   rollout.onHandshake(1, announced);
   rollout.onHandshake(3, { ...announced, wants: undefined });
   assert.equal([setup.agreement.rules, without.setup.agreement.rules], [RULES_08, RULES_08]);
@@ -172,11 +172,11 @@ test('the level of transactions needs the option on every member, and a transact
   const waiting = hold(60_000);
   assert.match(`${await hold(1)?.catch(String)}`, /every member has connected/);
   rollout.onHandshake(3, announced);
-  assert.is(setup.agreement.rules, RULES_10);
-  rollout.onRules(0, RULES_10);
+  assert.is(setup.agreement.rules, TRANSACTION_RULES);
+  rollout.onRules(0, TRANSACTION_RULES);
   await waiting;
   assert.is(hold(1), undefined);
-  assert.match(refusal({ ...announced, activeRules: RULES_10 }, { rules: RULES_08 }), /rules of Synod 0.10/);
+  assert.match(refusal({ ...announced, activeRules: TRANSACTION_RULES }, { rules: RULES_08 }), /rules of Synod 0.10/);
 });
 
 test('a transaction keeps its place in call order at a node that enters a cluster with the level', async () => {
@@ -187,7 +187,7 @@ test('a transaction keeps its place in call order at a node that enters a cluste
   const waiting = hold(founder);
   assert.equal([hold(newcomer), waiting === undefined], [undefined, false]);
   for (const { rollout, announced } of [newcomer, founder])
-    rollout.onHandshake(1, { ...announced, activeRules: RULES_10 });
+    rollout.onHandshake(1, { ...announced, activeRules: TRANSACTION_RULES });
   await waiting;
   assert.equal([hold(newcomer), hold(founder)], [undefined, undefined]);
 });

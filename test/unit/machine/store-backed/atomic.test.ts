@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ATOMIC_REFUSED, FIRST_ENTRY_AT } from '../../../../src/api/atomic-protocol.ts';
 import { TypedReceiver } from '../../../../src/api/typed-protocol.ts';
-import { DEFAULT_RULES, TRANSACTIONS_FROM } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { checkedEntries, type Entry } from '../../../../src/client/atomic-calls.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
@@ -14,7 +14,7 @@ import { MessageShard, withSmallBacklog } from '../../../support/message-shards.
 
 const test = suite('machine/store-backed: transactions');
 
-function open(machine = bankWith(), { shards = 1, rules = TRANSACTIONS_FROM } = {}) {
+function open(machine = bankWith(), { shards = 1, rules = TRANSACTION_RULES } = {}) {
   const shard = new MessageShard(machine, 0, shards);
   shard.raiseRules(rules);
   const calls = atomicCallsTo(shard);
@@ -130,9 +130,9 @@ test('several shards refuse both calls', async () => {
 });
 
 test('applying depends on the level of rules, and not on the option', async () => {
-  const { shard, propose } = open(bankWith(), { rules: DEFAULT_RULES });
+  const { shard, propose } = open(bankWith(), { rules: LATEST_LEVEL });
   await rejects(propose(many(2), 'id'), { code: 'ERR_SYNOD_UPGRADING' });
-  shard.raiseRules(TRANSACTIONS_FROM);
+  shard.raiseRules(TRANSACTION_RULES);
   shard.restart(bankWith({ transactions: false }));
   assert.equal(await propose(many(2), 'id'), [1, 1]);
 });

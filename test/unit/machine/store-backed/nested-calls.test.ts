@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { structured } from '../../../../src/api/structured-codec.ts';
 import { TypedReceiver } from '../../../../src/api/typed-protocol.ts';
-import { DEFAULT_RULES, TRANSACTIONS_FROM } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
@@ -44,7 +44,7 @@ function define(apply: Handlers = {}, { query = {}, ...more }: Record<string, un
   return defineMachine(definition as never);
 }
 
-function open(machine: Any, { shards = 1, rules = TRANSACTIONS_FROM } = {}) {
+function open(machine: Any, { shards = 1, rules = TRANSACTION_RULES } = {}) {
   const shard = new MessageShard(machine, 0, shards);
   shard.raiseRules(rules);
   const data = (...keys: string[]) => keys.map((key) => shard.read(key, DATA));
@@ -349,7 +349,7 @@ test('a query reads other keys, also as an entry, and continues at its own', asy
 });
 
 test('without the option or with several shards, nothing reaches another key, and the id stays unused', async () => {
-  const lacking = open(define({}, { transactions: false }), { rules: DEFAULT_RULES });
+  const lacking = open(define({}, { transactions: false }), { rules: LATEST_LEVEL });
   for (const { shard, data, withId } of [lacking, open(define(), { shards: 2 })]) {
     await rejects(withId('a', via(['b'], ADD)), {
       code: 'ERR_SYNOD_UPGRADING',
@@ -362,10 +362,10 @@ test('without the option or with several shards, nothing reaches another key, an
 });
 
 test('the logged level allows a call, so replicas with and without the option agree', async () => {
-  const replicas = [true, false].map((transactions) => open(define({}, { transactions }), { rules: DEFAULT_RULES }));
+  const replicas = [true, false].map((transactions) => open(define({}, { transactions }), { rules: LATEST_LEVEL }));
   for (const { shard, atomic } of replicas) {
     throws(() => shard.propose('a', via(['b'], ADD)), { code: 'ERR_SYNOD_UPGRADING' });
-    shard.raiseRules(TRANSACTIONS_FROM);
+    shard.raiseRules(TRANSACTION_RULES);
     assert.equal(await atomic.propose([['a', via(['b'], ADD)]], {}), [1]);
   }
   assert.is(replicas[0].shard.applier.digest, replicas[1].shard.applier.digest);
@@ -380,7 +380,7 @@ test('a timer that calls too early stays pending with its value, and another one
     if (n === 0 && state.get('rang 5') === undefined) throw refusal('NO');
     call('b', { ...ADD, n });
   };
-  const { shard, data } = open(define({ begin }, { onTimer }), { rules: DEFAULT_RULES });
+  const { shard, data } = open(define({ begin }, { onTimer }), { rules: LATEST_LEVEL });
   const wait = (): void => {
     shard.logTimeMs += 1000;
     shard.apply();
@@ -388,7 +388,7 @@ test('a timer that calls too early stays pending with its value, and another one
   shard.propose('a', { type: 'begin' });
   for (const _ of [1, 2]) wait();
   assert.equal(data('a', 'b'), [{}, {}]);
-  shard.raiseRules(TRANSACTIONS_FROM);
+  shard.raiseRules(TRANSACTION_RULES);
   for (const _ of [1, 2]) wait();
   assert.equal(data('a', 'b'), [{ 'rang 5': true }, { n: 5 }]);
 });

@@ -1,7 +1,7 @@
 /** The order in which a leader logs the levels of rules. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_06, TERMS_FROM, TRANSACTIONS_FROM } from '../../../../src/base/rules.ts';
+import { RULES_06, TERMS_FROM, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { VersionSwitcher } from '../../../../src/replica/worker/version-switcher.ts';
 
 const test = suite('replica/worker/version-switcher');
@@ -18,7 +18,7 @@ test('a level above that of terms waits for the opening, because a record withou
   };
   const log = { stage: () => 0, stagedBytes, stagedWords: new Int32Array(stagedBytes.buffer) };
   const switcher = new VersionSwitcher(driver as never, log as never, {
-    agreement: { isAgreed: false, rules: TRANSACTIONS_FROM },
+    agreement: { isAgreed: false, rules: TRANSACTION_RULES },
   });
   const turn = (isOpen: boolean): number[] => {
     switcher.admitsCommands({ tag: 0, open: () => isOpen } as never);
@@ -26,7 +26,7 @@ test('a level above that of terms waits for the opening, because a record withou
   };
   assert.equal([turn(false), turn(false)], [[TERMS_FROM], []]);
   version.rules = TERMS_FROM;
-  assert.equal([turn(false), turn(true), turn(true)], [[], [TRANSACTIONS_FROM], []]);
+  assert.equal([turn(false), turn(true), turn(true)], [[], [TRANSACTION_RULES], []]);
 });
 
 test.run();
