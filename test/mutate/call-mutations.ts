@@ -68,14 +68,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
     QUERIES,
     BANK,
   ),
-  m(
-    INDEXES,
-    'this.#running.readSet?.addPrefix(',
-    'void (',
-    'nested call: a subscription misses an index',
-    QUERIES,
-    BANK,
-  ),
+  m(INDEXES, 'readSet?.addRange(', 'void (', 'nested call: a subscription misses an index', QUERIES, BANK),
   m(
     'client/subscription',
     'keys.map(rangeOfTag)',

@@ -37,7 +37,8 @@ const HEADER_WORDS = ENTRY_HEADER_BYTES / 4;
  * history.
  */
 const MARK_WORDS = 1 << 10;
-const MARKS = 2 * (WORDS_MAX / MARK_WORDS);
+
+const marksFor = (words: number): Float64Array => new Float64Array(2 * (words / MARK_WORDS));
 
 export class KvHistory {
   #words: Int32Array = new Int32Array(WORDS_MIN);
@@ -48,8 +49,8 @@ export class KvHistory {
    * A sparse index into the history: entry i says that a change with revision `#revisions[i]` starts at position
    * `#positions[i]`. Both arrays are circular, and the valid entries are those from `#firstMark` up to `#marks`.
    */
-  readonly #positions = new Float64Array(MARKS);
-  readonly #revisions = new Float64Array(MARKS);
+  #positions = marksFor(WORDS_MIN);
+  #revisions = marksFor(WORDS_MIN);
   #firstMark = 0;
   #marks = 0;
   /** Scratch space for a contiguous copy of a key, because a key in the ring may wrap around its end. */
@@ -117,9 +118,10 @@ export class KvHistory {
   }
 
   #mark(revision: number): void {
-    if (this.#marks > this.#firstMark && this.#tail - this.#positions[(this.#marks - 1) % MARKS] < MARK_WORDS) return;
-    this.#positions[this.#marks % MARKS] = this.#tail;
-    this.#revisions[this.#marks % MARKS] = revision;
+    const mask = this.#positions.length - 1;
+    if (this.#marks > this.#firstMark && this.#tail - this.#positions[(this.#marks - 1) & mask] < MARK_WORDS) return;
+    this.#positions[this.#marks & mask] = this.#tail;
+    this.#revisions[this.#marks & mask] = revision;
     this.#marks += 1;
   }
 
@@ -127,19 +129,38 @@ export class KvHistory {
   #reserve(count: number): void {
     assert(count <= this.#wordsMax, 'a change must fit in the history');
     while (this.#tail - this.#head + count > this.#wordsMax) this.#forget();
-    while (this.#tail - this.#head + count > this.#mask + 1) {
-      // reason: the buffer doubles at most twelve times in a machine's lifetime
-      const grown = new Int32Array(2 * (this.#mask + 1));
-      for (let at = this.#head; at < this.#tail; at++) grown[at & (grown.length - 1)] = this.#words[at & this.#mask];
-      this.#words = grown;
-      this.#mask = grown.length - 1;
+    while (this.#tail - this.#head + count > this.#mask + 1) this.#resize(2 * (this.#mask + 1));
+  }
+
+  #resize(size: number): void {
+    // reason: the buffer doubles at most twelve times until `forgetThrough` shrinks it
+    const words = new Int32Array(size);
+    const positions = marksFor(size);
+    const revisions = marksFor(size);
+    for (let at = this.#head; at < this.#tail; at++) words[at & (size - 1)] = this.#words[at & this.#mask];
+    for (let mark = this.#firstMark; mark < this.#marks; mark++) {
+      positions[mark & (positions.length - 1)] = this.#positions[mark & (this.#positions.length - 1)];
+      revisions[mark & (positions.length - 1)] = this.#revisions[mark & (this.#positions.length - 1)];
     }
+    this.#words = words;
+    this.#mask = size - 1;
+    this.#positions = positions;
+    this.#revisions = revisions;
+  }
+
+  /** Drops the changes up to `revision`, and frees the memory that the others leave unused. */
+  forgetThrough(revision: number): void {
+    while (this.#head < this.#tail && this.#revisionAt(this.#head) <= revision) this.#forget();
+    let size = this.#mask + 1;
+    while (size > WORDS_MIN && 4 * (this.#tail - this.#head) < size) size /= 2;
+    if (size <= this.#mask) this.#resize(size);
   }
 
   #forget(): void {
     this.floor = this.#revisionAt(this.#head);
     this.#head += this.#sizeAt(this.#head);
-    while (this.#firstMark < this.#marks && this.#positions[this.#firstMark % MARKS] < this.#head) this.#firstMark += 1;
+    const mask = this.#positions.length - 1;
+    while (this.#firstMark < this.#marks && this.#positions[this.#firstMark & mask] < this.#head) this.#firstMark += 1;
   }
 
   #revisionAt(position: number): number {
@@ -155,14 +176,15 @@ export class KvHistory {
 
   /** Returns the position in the history of the first change whose revision is greater than `after`. */
   #seek(after: number): number {
+    const mask = this.#positions.length - 1;
     let low = this.#firstMark;
     let high = this.#marks;
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
-      if (this.#revisions[middle % MARKS] <= after) low = middle + 1;
+      if (this.#revisions[middle & mask] <= after) low = middle + 1;
       else high = middle;
     }
-    let at = low > this.#firstMark ? this.#positions[(low - 1) % MARKS] : this.#head;
+    let at = low > this.#firstMark ? this.#positions[(low - 1) & mask] : this.#head;
     while (at < this.#tail && this.#revisionAt(at) <= after) at += this.#sizeAt(at);
     return at;
   }
