@@ -2,16 +2,25 @@
 const tabs = new BroadcastChannel('shop');
 const view = {};
 const publish = (update) => tabs.postMessage(Object.assign(view, update));
+// A connection can die without an error. The server sends four events a second.
+const SILENCE_MS = 5000;
 
 function connect() {
   const events = new EventSource('/events');
-  events.onmessage = ({ data }) => publish({ ...JSON.parse(data), isOffline: false });
-  // An EventSource would give up after an HTTP error, such as a proxy's 502.
-  events.onerror = () => {
+  const reconnect = () => {
+    clearTimeout(silence);
     events.close();
     publish({ isOffline: true });
     setTimeout(connect, 1000);
   };
+  let silence = setTimeout(reconnect, SILENCE_MS);
+  events.onmessage = ({ data }) => {
+    clearTimeout(silence);
+    silence = setTimeout(reconnect, SILENCE_MS);
+    publish({ ...JSON.parse(data), isOffline: false });
+  };
+  // An EventSource would give up after an HTTP error, such as a proxy's 502.
+  events.onerror = reconnect;
 }
 
 connect();

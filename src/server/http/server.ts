@@ -272,6 +272,8 @@ export class HttpServer {
     // client that stops reading the response.
     const { socket } = request;
     this.#responses.set(socket, response);
+    // A caller that keeps its connection busy would otherwise delay `close`, which would then cut off a request.
+    if (!this.#server.listening) response.setHeader('connection', 'close');
     socket.setTimeout(0);
     response.once('prefinish', () => socket.setTimeout(REQUEST_MS_MAX));
     const exchange = new HttpExchange(request, response, this.#budget);

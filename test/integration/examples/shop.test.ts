@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { checkReconnection } from '../../support/event-page.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const EXAMPLE = join(ROOT, 'src/docs/example');
@@ -43,6 +44,16 @@ test("the shop's rules compile and pass their own tests", () => {
   } finally {
     rmSync(home, { recursive: true, force: true });
   }
+});
+
+test("the shop's page reports a failed or silent stream, and reconnects", () => {
+  let isOffline = false;
+  class BroadcastChannel {
+    postMessage(view: { isOffline: boolean }) {
+      ({ isOffline } = view);
+    }
+  }
+  checkReconnection(read('stream.js'), { BroadcastChannel, self: {} }, () => isOffline);
 });
 
 test.run();

@@ -56,6 +56,7 @@ async function withShops(script: string, count: number, use: (shops: Shops) => P
   const context = await browser.newContext({ viewport: DESKTOP });
   context.on('weberror', (error) => pageErrors.push(error.error()));
   let main: number | undefined;
+  let streamed: Promise<string> | undefined;
   try {
     let started = 0;
     for await (const line of createInterface(child.stdout)) {
@@ -68,11 +69,17 @@ async function withShops(script: string, count: number, use: (shops: Shops) => P
     assert.equal(started, count);
     const pages = await Promise.all(Array.from({ length: count }, () => context.newPage()));
     for (const [i, page] of pages.entries()) await page.goto(`http://127.0.0.1:${PORT + i}`);
+    const events = await fetch(`http://127.0.0.1:${PORT}/events`);
+    assert.equal(events.headers.get('x-accel-buffering'), 'no');
+    if (count === 1) streamed = events.text();
+    else await events.body?.cancel();
     await use({ pages, toggle: (id) => child.stdin.write(`${id}\n`) });
   } finally {
     if (main !== undefined) process.kill(main, 'SIGTERM');
   }
   assert.deepEqual(await exited, [0, null], 'the shops close although their pages are open');
+  // Some proxies pass on the end of a stream, but not its abort, at which this would reject.
+  await streamed;
   await context.close();
 }
 

@@ -42,23 +42,22 @@ app.setErrorHandler((error, _request, reply) => {
   return reply.code(mayRetry ? 503 : 409).send({ code: error.machineCode, message: error.message });
 });
 
-const streams = new Set<ServerResponse>();
+const streams = new Map<ServerResponse, { return(): unknown }>();
 const send = (stream: ServerResponse, update: object) =>
   new Promise((resolve) => stream.write(`data: ${JSON.stringify(update)}\n\n`, resolve));
 
 app.get('/events', async (_request, reply) => {
-  const stream = reply.hijack().raw.writeHead(200, { 'content-type': 'text/event-stream' });
+  const headers = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no', connection: 'close' };
+  const stream = reply.hijack().raw.writeHead(200, headers);
   const pages = shop.subscribe('page', null);
-  streams.add(stream);
-  stream.on('close', () => {
-    streams.delete(stream);
-    void pages.return();
-  });
+  streams.set(stream, pages);
+  stream.on('close', () => void pages.return());
   try {
     // The loop waits for each write, so a slow browser skips to the newest page.
     for await (const page of pages) await send(stream, { page });
   } finally {
-    stream.destroy();
+    streams.delete(stream);
+    stream.end();
   }
 });
 
@@ -66,7 +65,7 @@ app.get('/events', async (_request, reply) => {
 setInterval(() => {
   const status = shop.status();
   const cluster = 'id' in status ? { node: status.id, leader: status.shards[0].leader } : { node: 1, leader: 1 };
-  for (const stream of streams) if (!stream.writableNeedDrain) void send(stream, { cluster });
+  for (const stream of streams.keys()) if (!stream.writableNeedDrain) void send(stream, { cluster });
 }, 250);
 
 const signaled = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
@@ -74,7 +73,7 @@ const url = await app.listen({ port: Number(env.PORT ?? 3000), host: env.HOST ??
 console.log(`The shop is at ${url} (process ${process.pid}).`);
 
 await signaled;
-for (const stream of streams) stream.destroy();
+for (const pages of streams.values()) pages.return();
 setTimeout(() => app.server.closeAllConnections(), options.timeoutMs + 1000);
 await app.close();
 await shop.close();
