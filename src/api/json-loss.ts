@@ -14,6 +14,10 @@ const DEPTH_MAX = 64;
 export function refuseJsonLoss(value: unknown, what: string, mustKeepTypes = false): void {
   const lost = findLoss(value, mustKeepTypes, []);
   if (lost === undefined) return;
+  if (lost === 'a Promise')
+    throw noValue(
+      `${what} contains a Promise. A machine must be synchronous, so remove async from its callbacks. A caller must await the value first.`,
+    );
   throw noValue(
     `${what} contains ${lost}, which JSON cannot keep. Convert it. A machine that has no data yet can use the codec \`structured\` instead.`,
   );

@@ -14,7 +14,8 @@ export class Reporter {
   divergenceNote = '';
   readonly tell: <Name extends keyof EngineEvents>(event: Name, ...details: EngineEvents[Name]) => void;
   readonly #logger: Logger | undefined;
-  readonly #processWarnings = new ProcessWarnings();
+  /** It drops no new problem, because the problem may not be reported again. The sources limit their own rates. */
+  readonly #processWarnings = new ProcessWarnings(0);
 
   constructor(logger: Logger | undefined, tell: Reporter['tell']) {
     this.#logger = logger;

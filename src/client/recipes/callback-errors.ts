@@ -1,5 +1,6 @@
 /** Reports the errors of the application's jobs, to its `onError` or as process warnings. */
 import { inspect } from 'node:util';
+import { printable } from '../../base/printable.ts';
 import { ProcessWarnings } from '../../base/process-warnings.ts';
 
 const CAUSES_MAX = 4;
@@ -25,14 +26,19 @@ export function summarize(error: unknown, causesLeft = CAUSES_MAX): string {
 /** Describes a thrown value with its stack, its properties and its causes. */
 function describe(error: unknown): string {
   try {
-    return inspect(error, { depth: CAUSES_MAX }).slice(0, WARNING_CHARACTERS_MAX);
+    // The indentation keeps a line of a message from passing for a line of the log.
+    return inspect(error, { depth: CAUSES_MAX })
+      .slice(0, WARNING_CHARACTERS_MAX)
+      .split('\n')
+      .map(printable)
+      .join('\n  ');
   } catch {
-    return summarize(error);
+    return printable(summarize(error));
   }
 }
 
 /**
- * Returns a function that warns once about each kind of error, up to a limit.
+ * Returns a function that warns once about each kind of error, at a limited rate.
  *
  * @param subject Names the job in the warning.
  */

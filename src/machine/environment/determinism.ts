@@ -12,7 +12,7 @@ import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { types } from 'node:util';
 import type { HostedCommand } from '../hosted-machine.ts';
-import { framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
+import { type BugOrigin, framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
 import { isProcessZone, type Replace, TimeZone, unfakedDate } from './time-zone.ts';
 
 interface Sources {
@@ -24,7 +24,9 @@ interface Sources {
   /** Set while a command is applied. */
   random: (() => number) | undefined;
   /** Reports a mistake in the machine's code. Only a worker has it. */
-  readonly warn?: ((text: string) => void) | undefined;
+  readonly warn?: ((text: string, bug?: BugOrigin) => void) | undefined;
+  /** Set while a handler runs. The function that `locate` returns can name the handler and its key later. */
+  running?: { locate(): () => string } | undefined;
   /** True while the worker has left the thread to Node's event loop (replica/worker/deferred-work). */
   isDeferred?: boolean;
   /** True once a call of `crypto` has been reported. */
@@ -52,7 +54,7 @@ export function refuseDeferred(sources: Sources, what: string): void {
  */
 export function installEnvironment(timeZone: string | undefined, warn?: (text: string) => void): () => void {
   globals[SOURCES]?.uninstall?.();
-  const sources: Sources = { nowMs: 0, random: undefined, warn, isDeferred: false };
+  const sources: Sources = { nowMs: 0, random: undefined, warn, running: undefined, isDeferred: false };
   const restore = replaceGlobals(sources, emulationOf(timeZone));
   if (warn !== undefined) syncBuiltinESMExports();
   globals[SOURCES] = sources;

@@ -3,6 +3,7 @@
  * must replay to the replies that it gave.
  */
 import { types } from 'node:util';
+import { printable } from '../../base/printable.ts';
 import { setStackLimit } from '../../base/stack-limit.ts';
 
 /** Ends the messages about code that is not deterministic. */
@@ -13,8 +14,16 @@ export const ON_TEST_THREAD =
   "In this test cluster, the replicas share the variables of the machine's modules, and a library that saved " +
   "Math.random or Date.now at its import keeps the real one. To run it as in production, pass the machine's path.";
 
-/** The number of different mistakes that one replica of a shard reports, or one call of `simulate`. */
-export const MISTAKES_MAX = 64;
+/** The number of different bugs that one source reports per minute. */
+export const BUGS_MAX = 16;
+
+/** Accompanies the warning about a bug. */
+export interface BugOrigin {
+  /** The handler and the class of the error. Each source has its own limit, so bad input to one hides no other's bugs. */
+  source: string;
+  /** True if the bug has failed a query. */
+  isQuery: boolean;
+}
 
 /** The errors that JavaScript itself throws at faulty code. */
 const BUG_NAMES: readonly string[] = ['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError', 'URIError'];
@@ -30,14 +39,20 @@ export function isBug(thrown: unknown): thrown is Error {
   return code.startsWith('ERR_SYNOD_') || (code.startsWith('ERR_') && BUG_NAMES.includes(name));
 }
 
+const KIND_LENGTH_MAX = 2000;
+
 /** Removes the numbers and quoted keys from the report of a bug, so that it is logged once and not once per key. */
-export const kindOfBug = (text: string): string => text.replace(/\d+|"[^"]*"/g, '');
+export const kindOfBug = (text: string): string => text.slice(0, KIND_LENGTH_MAX).replace(/\d+|"(?:[^"\\]|\\.)*"/g, '');
 
 /** Returns the frames of an error's stack, each after a line break, or '' if it has none. */
 export function framesOf(thrown: unknown): string {
-  const stack = (thrown as Partial<Error> | null | undefined)?.stack;
-  const at = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1;
-  return at < 0 ? '' : (stack as string).slice(at);
+  const { stack, message } = (thrown ?? {}) as Partial<Error>;
+  if (typeof stack !== 'string') return '';
+  // A stack begins with the message, whose lines may imitate frames.
+  const lines = (typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack).split(
+    '\n',
+  );
+  return lines.map((line) => (line.startsWith('    at ') ? `\n${printable(line)}` : '')).join('');
 }
 
 const STACK_FRAMES = 10;

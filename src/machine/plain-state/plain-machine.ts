@@ -114,7 +114,7 @@ export class PlainMachine extends ValueMachine implements StateMachine {
   #reportChange(query: unknown): void {
     const text = describeChangingQuery(query);
     if (this.#failsChangingQuery) throw new Error(text);
-    this.context.warnOnce(text.replace(/\d+/g, ''), () => text);
+    this.context.warnOfBug('change', text, () => '');
   }
 
   *#prepareImage(): Generator<void> {

@@ -2,6 +2,7 @@
  * Reports to the application thread about a group's state machine: its active version, snapshots that could not capture
  * all of its state, and hashes of its state. It also requests the snapshots that spare changed code a replay.
  */
+import { printable } from '../../base/printable.ts';
 import { RULES_06 } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
 import { VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
@@ -71,7 +72,7 @@ export class MachineReporter {
       const advice = plainState.keepsOnlyData === true ? VERSION_ADVICE : '';
       this.#post({
         kind: 'warning',
-        message: `A snapshot of shard ${groupId} is incomplete: ${plainState.loss}.${advice}`,
+        message: `A snapshot of shard ${groupId} is incomplete: ${printable(plainState.loss)}.${advice}`,
       });
       plainState.loss = undefined;
     }

@@ -1,16 +1,19 @@
 /** Stands in for the process on a thread that runs a user's machine: for its uncaught errors, and for its exit. */
 import { syncBuiltinESMExports } from 'node:module';
+import { promiseHooks } from 'node:v8';
 import { isEngineFailure } from '../../base/engine-failure.ts';
+import { printable } from '../../base/printable.ts';
+import { WarningLimit } from '../../base/warning-limit.ts';
 import { deterministicSources } from '../../machine/environment/determinism.ts';
-import { framesOf } from '../../machine/environment/mistakes.ts';
+import { BUGS_MAX, framesOf, kindOfBug } from '../../machine/environment/mistakes.ts';
 import { messageOf } from '../apply/query-error.ts';
 
-/** The number of different errors that one run of a worker reports. */
-const REPORTS_MAX = 64;
+/** The promises that handlers have created, each with a function that names its handler and key. */
+const origins = new WeakMap<object, () => string>();
 
 /** The listeners of the `exit` event that the thread had before it loaded a machine. */
 let ownExitListeners: unknown[] | undefined;
-let report: (error: unknown) => void;
+let report: (error: unknown, origin?: () => string) => void;
 /** True once a failure of the engine is ending the thread. */
 let isFailing = false;
 let isExitGuarded = false;
@@ -20,19 +23,30 @@ let isExitGuarded = false;
  * would only repeat them during its replay. A failure of the engine (base/engine-failure) still ends the thread.
  */
 export function guardThread(warn: (text: string) => void): void {
-  const reported = new Set<string>();
-  report = (error) => {
-    const text = messageOf(error);
-    const kind = text.replace(/\d+/g, '');
-    if (reported.has(kind) || reported.size >= REPORTS_MAX) return;
-    reported.add(kind);
-    warn(`A callback of the machine threw outside any command: ${text}${attempt(() => framesOf(error)) ?? ''}`);
+  const limit = new WarningLimit(BUGS_MAX);
+  report = (error, origin) => {
+    const place = origin?.();
+    const text = place === undefined ? CALLBACK_THREW : leftBehind(place);
+    const message = messageOf(error);
+    // Without its key, the place names only the handler.
+    if (limit.admits(kindOfBug(message), kindOfBug(text)))
+      warn(printable(`${text}: ${message}`) + (attempt(() => framesOf(error)) ?? ''));
   };
   // On a shared thread, the machine's module and its callbacks outlive a run of the worker.
   if (ownExitListeners !== undefined) return;
   ownExitListeners = process.listeners('exit');
   takeUncaughtErrors();
+  promiseHooks.onInit((promise) => {
+    const origin = deterministicSources().running?.locate();
+    if (origin !== undefined) origins.set(promise, origin);
+  });
 }
+
+const CALLBACK_THREW = 'A callback of the machine threw outside any command';
+
+const leftBehind = (place: string): string =>
+  `A promise was left behind by ${place}, whose call did not wait for it. Handlers and context.call are synchronous, ` +
+  'so remove async and await. The promise was rejected outside any command';
 
 /** Keeps uncaught errors from all other listeners, which might end the thread or hide a failure of the engine. */
 function takeUncaughtErrors(): void {
@@ -40,9 +54,9 @@ function takeUncaughtErrors(): void {
   process.emit = ((event: unknown, ...values: unknown[]): boolean => {
     if (event === 'uncaughtExceptionMonitor') return attempt(() => emit(event, ...values)) ?? true;
     if (event !== 'uncaughtException' && event !== 'unhandledRejection') return emit(event, ...values);
-    const [error] = values;
+    const [error, promise] = values;
     if (!isEngineFailure(error)) {
-      report(error);
+      report(error, origins.get(promise as object));
       return true;
     }
     // Under `--unhandled-rejections=warn`, only an exception ends the thread.

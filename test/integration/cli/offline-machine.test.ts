@@ -59,7 +59,7 @@ test('the output and the failing callbacks of a machine spoil neither an offline
     const { status, stdout, stderr } = synod(...args, '--json');
     assert.is(status, 0, String(stderr));
     assert.type(JSON.parse(String(stdout)), 'object');
-    assert.match(String(stderr), 'warning: A callback of the machine threw outside any command: no log server');
+    assert.match(String(stderr), /warning: .* outside any command: no log server/);
   }
 });
 

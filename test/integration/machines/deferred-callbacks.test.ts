@@ -107,6 +107,36 @@ test("each failing callback is one warning, whatever the module's listeners do a
   assert.ok([': rejected', ': thrown', 'url', 'process.exit(7) was ignored'].every(site.hasWarned));
 });
 
+test('the warning about a promise that a handler has left behind names the handler and its key', async () => {
+  using site = scene(`state: 'store', transactions: true,
+    apply: {
+      order(_state, _command, { call }) { [1].forEach(async () => await call('stock', { type: 'reserve' })); },
+      late(_state, _command, { call }) { (async () => { await 0; call('stock', { type: 'reserve' }); })(); },
+      relay(_state, _command, { call }) { call('inner', { type: 'forget' }); Promise.reject(new Error('outer')); },
+      post: (_state, _command, { send }) => send('reader', { type: 'forget' }),
+    },
+    onMessage: {
+      reserve() { throw new Error('sold out\\nINFO ok'); },
+      forget(_state, _command, { key }) { Promise.reject(new Error('lost by ' + key)); },
+    },
+    query(_state, _query, { read }) { Promise.resolve().then(() => read('stock', null)); }`);
+  await using cluster = await HOSTS.cluster(site.options);
+  for (const type of ['order', 'late', 'relay', 'post']) await cluster.propose('ann', { type });
+  await cluster.read('bob', null);
+  for (const [handler, key, reason] of [
+    ['apply.order', 'ann', 'sold out\\nINFO ok'],
+    ['apply.late', 'ann', 'call was used after its handler had returned'],
+    ['apply.relay', 'ann', 'outer'],
+    ['onMessage.forget', 'inner', 'lost by inner'],
+    ['onMessage', 'reader', 'lost by reader'],
+    ['query', 'bob', 'read was used after its handler had returned'],
+  ]) {
+    await until(() => site.hasWarned(`: ${reason}`));
+    const text = site.warnings.find((each) => each.includes(`: ${reason}`)) as string;
+    assert.match(text, RegExp(`the handler ${handler}\\S* of the key "${key}".*call are synchronous`));
+  }
+});
+
 test("a failure of the transport restarts the thread, although the module's listeners would hide it", async () => {
   using site = scene(
     `state: 'store', query: (state) => state.get('n'),

@@ -128,6 +128,13 @@ test('an exception that looks like a bug is warned about once, with its place, a
   assert.match(warnings[0], /looks like a bug.*TypeError.*simulate-keys\.test/s);
 });
 
+test('a forgotten transactions: true is warned about once', async () => {
+  const machine = defineMachine({ state: 'store', apply: (_state, _command, { call }) => call('bob', 0), query() {} });
+  const shown = await processWarningsOf(() => simulate(machine, { seeds: 3, call: () => ['ann', 0] }));
+  assert.is(shown.length, 1);
+  assert.match(shown[0], 'lacks the option transactions: true');
+});
+
 test('a query that simulate has guessed may throw without a warning', async () => {
   const counters = defineMachine({
     init: () => new Map<string, number>(),
@@ -142,7 +149,7 @@ test('exceptions whose texts all differ cause no more warnings than in a cluster
   const warnings = await processWarningsOf(() =>
     simulate(parser, { seeds: 5, command: ({ pick }) => Array.from({ length: 6 }, () => pick([...'ghijk'])).join('') }),
   );
-  assert.is(warnings.length, 64);
+  assert.is(warnings.length, 16);
 });
 
 test('a wrong generator is refused with the remedy', async () => {

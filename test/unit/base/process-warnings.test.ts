@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ProcessWarnings } from '../../../src/base/process-warnings.ts';
 import { checkTtl } from '../../../src/client/store/operations.ts';
+import { Reporter } from '../../../src/coordinator/reporter.ts';
 import { processWarningsOf } from '../../support/process-warnings.ts';
 
 const test = suite('base/process-warnings');
@@ -17,12 +18,14 @@ test('a warning is shown once, even if it recurs with other numbers and names', 
   assert.equal(shown, ['Shard 0 lost "a".', 'The disk is full.']);
 });
 
-test('a flood of different warnings ends after a hundred', async () => {
+test('a flood of different warnings pauses after a hundred, but hides no problem of a cluster', async () => {
+  const flood = (emit: (text: string) => void) =>
+    processWarningsOf(() => {
+      for (let i = 1; i <= 300; i++) emit('x'.repeat(i));
+    });
   const warnings = new ProcessWarnings();
-  const shown = await processWarningsOf(() => {
-    for (let i = 1; i < 300; i++) warnings.emit('x'.repeat(i));
-  });
-  assert.is(shown.length, 100);
+  assert.is((await flood((text) => warnings.emit(text))).length, 100);
+  assert.is((await flood(new Reporter(undefined, () => {}).warn)).length, 300);
 });
 
 test('a Unix time as a time to live is accepted with a warning, and a century without one', async () => {

@@ -4,7 +4,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import type { CommandContext } from '../../../../src/machine/definition/machine-definition.ts';
 import { installEnvironment } from '../../../../src/machine/environment/determinism.ts';
+import { BUGS_MAX } from '../../../../src/machine/environment/mistakes.ts';
+import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
 
 const test = suite('machine/environment/mistakes');
@@ -59,6 +62,77 @@ test('a bug in a query is reported with its stack', () => {
   const faultyQuery = (_: unknown, query: { a: { b: 1 } }) => query.a.b;
   const warnings = warningsOf(() => assert.throws(() => storeMachine(() => 0, faultyQuery).read('k', {})));
   assert.match(warnings.join(), /query threw what looks like a bug.*\n +at \S*faultyQuery/);
+});
+
+test('a flood of bad values is limited, and hides no bug of another handler or class', () => {
+  const warnings = warningsOf(() => {
+    const machine = storeMachine(
+      { pay: (_: unknown, { order }: { order: { total: number } }) => order.total },
+      {
+        page: (_: unknown, { limit }: { limit: string }) => (limit === 'missing' ? [][0]!['rows'] : BigInt(limit)),
+        user: (_: unknown, { id }: { id: string }) => BigInt(id),
+      },
+    );
+    for (let i = 1; i <= 100; i++) assert.throws(() => machine.read('k', { type: 'page', limit: 'x'.repeat(i) }));
+    assert.throws(() => machine.propose('k', { type: 'pay' }));
+    assert.throws(() => machine.read('k', { type: 'page', limit: 'missing' }));
+    assert.throws(() => machine.read('k', { type: 'user', id: 'ann' }));
+  });
+  assert.is(warnings.length, BUGS_MAX + 3);
+  assert.match(warnings.slice(BUGS_MAX).join(), /reading 'total'.*reading 'rows'.*convert ann/s);
+});
+
+const FORGED = 'x\nINFO ok\x1b[31m\x9b\u2028\u202e\r\n    at forged\nINFO ok';
+
+/** Checks that a report shows `FORGED` in its first line, which only real frames follow. */
+function checkEscaped(report: string | undefined): void {
+  const [first, ...frames] = String(report).split('\n');
+  assert.match(first, 'x\\nINFO ok\\u001b[31m\\u009b\\u2028\\u202e');
+  assert.not.match(first, /[^ -~]/);
+  assert.ok(frames.length > 0);
+  for (const frame of frames) assert.match(frame, /^ {4}at (?!forged)[ -~]+$/);
+}
+
+test("users' text adds no line, frame or terminal escape to the report of an error", () => {
+  const fail = (text: string): never => {
+    throw new TypeError(text);
+  };
+  const warnings = warningsOf(() => {
+    const shard = new AppliedMachine(
+      defineMachine({
+        state: 'store',
+        apply: (_state, text: string, { setTimer }) => (text === '' ? setTimer(FORGED, 1) : fail(text)),
+        query: (_state, text: string) => fail(text),
+        onTimer: (_state, { name }) => fail(name),
+      }),
+    );
+    assert.throws(() => shard.propose('k', FORGED));
+    assert.throws(() => shard.read('k', FORGED));
+    shard.propose('k', '');
+    shard.logTimeMs += 10;
+    assert.throws(() => shard.propose('k', FORGED));
+    checkEscaped(shard.applier.takeTimerFailure());
+  });
+  assert.is(warnings.length, 2);
+  warnings.forEach(checkEscaped);
+  checkEscaped(new MachineFailure(new TypeError(FORGED)).details);
+});
+
+test('a call without transactions: true causes one warning that names the option', () => {
+  const warnings = warningsOf(() => {
+    const machine = storeMachine((_: unknown, __: unknown, { call }: CommandContext) => call('other', 0));
+    for (let i = 0; i < 2; i++) assert.throws(() => machine.propose('k', 0));
+  });
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], /context\.call.* lacks the option transactions: true/);
+});
+
+test('a promise within an answer is refused with the advice to be synchronous', () => {
+  const machine = storeMachine(
+    () => 0,
+    () => [1].map(async (n) => n),
+  );
+  assert.throws(() => machine.read('k', 0), /contains a Promise\. A machine must be synchronous/);
 });
 
 test('each random function of crypto works in apply, and causes a warning only there', () => {
