@@ -1,0 +1,71 @@
+/** Mistakes in the subscriptions that follow ranges of indexes, and in the queue of their queries. */
+import { type Mutation, m } from './mutation.ts';
+
+const QUERY = 'machine/indexes/query-indexes';
+const INDEXES = 'machine/indexes/indexes';
+const HISTORY = 'machine/indexes/entry-history';
+const TREE = 'machine/indexes/entry-tree';
+const CHANGES = 'client/store/entry-changes';
+const RUNS = 'client/query-runs';
+const NODES = ['sim/nodes/live-queries'];
+const UNIT = ['unit/machine/indexes/entry-history'];
+const QUEUE = ['unit/client/query-runs'];
+
+export const LIVE_MUTATIONS: readonly Mutation[] = [
+  m(QUERY, 'entries.length === request.limit', 'entries.length === 1', 'live: a range ends at its first entry', NODES),
+  m(QUERY, 'entries.length === request.limit', 'false', 'live: a full page follows its whole range', NODES),
+  m(QUERY, 'length + 1).fill(0, length)', 'length)', 'live: a page misses its last entry', NODES),
+  m(
+    'machine/store-backed/read-set',
+    'encode([[...this.#keys], prefixes,',
+    'encode([[], prefixes,',
+    'live: a page misses the keys that it joins',
+    NODES,
+  ),
+  m(TREE, 'this.onEntry?.(words, at);', '', 'live: the old entry is not recorded', NODES),
+  m(TREE, 'this.onEntry?.(record, 0);', '', 'live: the new entry is not recorded', NODES),
+  m(HISTORY, ' || readNumbers(id, 1)[0] !== this.id', '', 'live: any history vouches for an answer', NODES),
+  m(
+    INDEXES,
+    "index.clear('building');\n        this.#endHistory();",
+    "index.clear('building');",
+    'live: a history outlasts a snapshot',
+    NODES,
+  ),
+  m(
+    INDEXES,
+    "'building');\n        this.#endHistory();\n        if (!isSuspended)",
+    "'building');\n        if (!isSuspended)",
+    'live: a history outlasts a dropped index',
+    UNIT,
+  ),
+  m(HISTORY, '< this.#changes.floor', '< 0', 'live: a gap in the history is ignored', UNIT),
+  m(HISTORY, 'this.#changes.floor > this.usedAt', 'false', 'live: a history that nobody reads goes on', UNIT),
+  m(HISTORY, 'this.#changes.forgetThrough(this.#periodRevision);', '', 'live: a quiet history grows', UNIT),
+  m('replica/worker/store-meter', 'user?.indexes?.historyBytes ?? 0', '0', 'live: the history is not counted', UNIT),
+  m(
+    CHANGES,
+    'const pages = [await read(place)];',
+    'return read(place); const pages = [];',
+    'live: a cursor from one history is used in the other',
+    NODES,
+  ),
+  m(CHANGES, 'if (isPassing(error))', 'if (error !== UNKNOWN)', 'live: a node of 0.11 ends a subscription', NODES),
+  m(RUNS, 'this.#waiting.get(id) ?? this.#add(id, read)', 'this.#add({}, read)', 'live: no run is shared', NODES),
+  m(
+    RUNS,
+    'const run = this.#waiting.get(id) ?? this.#add(id, read);',
+    `const known = (this.open ??= new Map()).get(id);
+     const run = known?.callers > 0 ? known : this.#add(id, read);
+     const close = () => this.open.get(id) === run && this.open.delete(id);
+     this.open.set(id, run);
+     run.answer.then(close, close);`,
+    'live: a query joins a run that was sent',
+    NODES,
+  ),
+  m(RUNS, 'isRemote ? Number', 'true ? Number', 'live: subscriptions starve at a node', NODES),
+  m(RUNS, 'isRemote ? Number', 'false ? Number', 'live: a distant client waits for its window', NODES),
+  m(RUNS, 'run.askedAt < this.#answered', 'false', 'live: each window costs a round trip between nodes', NODES),
+  m(RUNS, 'run.askedAt < this.#answered', 'this.#answered > 0', 'live: an earlier answer confirms a run', QUEUE),
+  m(RUNS, 'if (!isConfirmed)', '', 'live: a local read confirms a run', QUEUE),
+];

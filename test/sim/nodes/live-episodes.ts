@@ -1,0 +1,207 @@
+/** Random pages and writes, and the events during which no page may miss a write. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Prng } from '../../../src/base/prng.ts';
+import { leaveBehind } from './atomic-faults.ts';
+import type { Line, Step, Write } from './live-machine.ts';
+import type { Pages, Shop } from './live-pages.ts';
+import { probe } from './live-probe.ts';
+import type { Operator } from './operator.ts';
+import { leaderFirst, shardAt } from './scene.ts';
+
+export const liveMachine = (query: string): string => new URL(`./live-machine.js?${query}`, import.meta.url).href;
+export const mine = (user: string): Step[] => [{ index: 'byUser', parts: [user], options: { limit: 20 } }];
+
+const USERS = ['a', 'ab', 'b', 'é}', ''];
+const ORDERS = 10;
+const NUMBERS = 8;
+const PAGES_PER_PLACE = 8;
+
+function randomStep(prng: Prng): Step {
+  if (prng.chance(0.05)) return { note: `order:${prng.range(0, ORDERS)}` };
+  const index = prng.pick(['byUser', 'byN'] as const);
+  const parts = index === 'byUser' ? [prng.pick(USERS)] : [];
+  const bounds = { ...(prng.chance(0.3) && { from: prng.range(0, NUMBERS) }), to: prng.range(0, 2 * NUMBERS) };
+  if (prng.chance(0.25)) return { index, parts, options: bounds, isCount: true };
+  const page = { limit: prng.pick([1, 1, 2, 3, 9]), offset: prng.pick([0, 0, 1, 3]), reverse: prng.chance(0.5) };
+  return { index, parts, options: { ...bounds, ...page }, joins: prng.chance(0.3) };
+}
+
+function randomWrite(prng: Prng): [string, Write] {
+  const id = prng.range(0, ORDERS);
+  const [key, name, text] = [`order:${id}`, `line/${prng.range(0, 2)}`, prng.range(0, 1000)];
+  if (prng.chance(0.15)) return [key, { name: 'note', value: text }];
+  if (prng.chance(0.15)) return [key, { name }];
+  // A value often keeps its place, and changes only its text.
+  const place = prng.chance(0.5)
+    ? { user: USERS[id % USERS.length], n: id % NUMBERS }
+    : { user: prng.pick(USERS), n: prng.range(0, NUMBERS), isHidden: prng.chance(0.15) };
+  return [key, { name, value: { ...place, text } }];
+}
+
+export class LiveScene {
+  readonly operator: Operator;
+  readonly pages: Pages;
+  /** A client that is linked to one node at a time, and one whose HTTP requests each reach any node. */
+  readonly clients: { linked: Shop; balanced: Shop };
+
+  constructor(pages: Pages, clients: LiveScene['clients']) {
+    this.operator = pages.operator;
+    this.pages = pages;
+    this.clients = clients;
+  }
+
+  async begin(): Promise<void> {
+    const { operator, pages } = this;
+    await this.write(3 * ORDERS);
+    for (const place of [...operator.voters, ...Object.values(this.clients)])
+      for (let i = 0; i < PAGES_PER_PLACE; i++) pages.open(place, [randomStep(operator.prng)]);
+    await pages.expectCurrent();
+  }
+
+  write(count: number): Promise<unknown> {
+    return Promise.all(Array.from({ length: count }, () => this.pages.write(...randomWrite(this.operator.prng))));
+  }
+
+  /** In each round a page is replaced, some loops are busy, and a few writes are made. */
+  async rounds(count: number): Promise<void> {
+    const { pages } = this;
+    const { prng } = this.operator;
+    for (let round = 0; round < count; round++) {
+      const [closed, twin] = [prng.pick(pages.all), prng.pick(pages.all)];
+      await pages.close(closed);
+      if (prng.chance(0.3)) pages.open(twin.place, twin.steps);
+      else pages.open(closed.place, [randomStep(prng), randomStep(prng)].slice(prng.range(0, 2)));
+      for (const page of pages.all) page.busyMs = prng.chance(0.1) ? prng.range(1, 60) : 0;
+      await this.write(prng.pick([1, 1, 2, 5]));
+      await pages.expectCurrent();
+    }
+  }
+
+  /** Restarts one node after the other with other code. */
+  async deploy(machine: string, between: () => Promise<unknown>): Promise<void> {
+    const { operator } = this;
+    for (const host of operator.shuffled(operator.voters)) {
+      await operator.stop([host]);
+      host.machine = machine;
+      await operator.ready();
+      await between();
+    }
+  }
+}
+
+export type LiveEpisode = (scene: LiveScene) => Promise<void>;
+
+const expiry: LiveEpisode = async ({ operator, pages }) => {
+  for (const [n, user] of USERS.entries())
+    await pages.write(`order:${n}`, { name: 'line/brief', value: { user, n }, ttlMs: 1500 });
+  await pages.expectCurrent();
+  await operator.around.world.sleep(2000);
+};
+
+const failover: LiveEpisode = async (scene) => {
+  const { operator } = scene;
+  const [leader] = leaderFirst(operator.voters);
+  await Promise.all([scene.write(3), operator.idle(10).then(() => leader.stop('power cut'))]);
+  await scene.write(1);
+  await scene.pages.expectCurrent(scene.pages.all.filter(({ place }) => place !== leader));
+};
+
+/** The node builds its indexes again, while its subscriptions stay open. */
+const workerCrash: LiveEpisode = async (scene) => {
+  const host = scene.operator.prng.pick(scene.operator.voters);
+  await host.execute(() => host.crashWorker());
+  await scene.write(3);
+};
+
+/** A node is cut off and keeps its subscriptions. No write follows, so only a snapshot brings them the changes. */
+const receivedSnapshot: LiveEpisode = async (scene) => {
+  const { operator } = scene;
+  const { world } = operator.around;
+  const attempt = async (): Promise<boolean> => {
+    const [absent, ...others] = operator.shuffled(operator.voters);
+    const { installed } = shardAt(absent).snapshot;
+    operator.network.isolated.add(absent.id);
+    await scene.write(ORDERS);
+    const missed = await leaveBehind(operator, others);
+    operator.network.isolated.clear();
+    await operator.until('the node has caught up', () => shardAt(absent).appliedWatermark > missed);
+    // The status counts a snapshot a little after its slots.
+    await world.sleep(200);
+    if (shardAt(absent).snapshot.installed > installed) return true;
+    await world.sleep(5000);
+    return false;
+  };
+  await operator.until('a snapshot is installed', attempt, 120_000);
+};
+
+/** All nodes drop their indexes, as for a lack of memory, and build them again. */
+const droppedIndex: LiveEpisode = async (scene) => {
+  const { pages, operator } = scene;
+  const suspend = (isSuspended: boolean): void => {
+    for (const indexes of probe.indexes.flat())
+      for (const i of indexes.all.keys()) indexes.setSuspended(i, isSuspended);
+  };
+  pages.mayLackIndex = true;
+  suspend(true);
+  if (operator.prng.chance(0.5)) await scene.write(3);
+  await operator.idle(300);
+  suspend(false);
+  await scene.write(5);
+  await pages.expectCurrent();
+  pages.mayLackIndex = false;
+};
+
+/** The nodes return to release 0.11, and are upgraded again. */
+const returnAndUpgrade: LiveEpisode = async (scene) => {
+  const { machine } = scene.operator.voters[0];
+  for (const code of [`${machine}&old`, machine]) await scene.deploy(code, () => scene.rounds(1));
+};
+
+/** No write precedes the migration, so the clients' pages still have ranges in which version 2 has no entries. */
+const migration: LiveEpisode = async (scene) => {
+  const { operator, pages } = scene;
+  await scene.deploy(liveMachine('version=2'), () => pages.expectCurrent());
+  await operator.until('version 2 is active', () =>
+    operator.voters.every(({ node }) => node?.status().machine?.activeVersion === 2),
+  );
+};
+
+/**
+ * One command changes more entries than a page of changes holds, and the last of them concerns a page. The balancer may
+ * send the query for the rest to a node that has another history.
+ */
+const largeCommands: LiveEpisode = async ({ pages, clients }) => {
+  const page = pages.open(clients.balanced, mine('last'));
+  // These widen the ranges that the client asks for.
+  const others = Array.from({ length: 70 }, (_, i) => pages.open(clients.balanced, mine(`a${i}`)));
+  for (let n = 0; n < 8; n++) {
+    await pages.expectCurrent([page, ...others]);
+    const bulk: Line = { user: `bulk${'k'.repeat(400)}`, n, isHidden: true };
+    await pages.write('order:bulk', { name: 'line/z', value: { user: 'last', n, isHidden: true }, count: 400, bulk });
+  }
+  await pages.expectCurrent([page]);
+  for (const one of [page, ...others]) await pages.close(one);
+};
+
+/** A long answer is still on its way to one page when a write is acknowledged and an equal page opens. */
+const lateTwin: LiveEpisode = async ({ operator, pages, clients }) => {
+  const { world } = operator.around;
+  const steps: Step[] = [{ note: 'order:twin' }, { padding: 40_000 }];
+  const { runs } = probe;
+  // The balancer runs on the clients' host, so its sockets are slow too.
+  operator.network.slowTo.set(world.current.process.host, 40);
+  const first = pages.open(clients.balanced, steps);
+  await operator.until('the query has run', () => probe.runs > runs);
+  const value = operator.prng.range(0, 1e6);
+  await pages.write('order:twin', { name: 'note', value });
+  await using twin = clients.balanced.subscribe('page:1', steps);
+  const answer = (await twin.next()).value as unknown[];
+  if (!isDeepStrictEqual(answer[0], value)) world.fail('a first answer lacks an acknowledged write');
+  operator.network.slowTo.clear();
+  await pages.close(first);
+};
+
+export const LIVE_EPISODES: Readonly<Record<string, LiveEpisode>> = {
+  ...{ expiry, failover, workerCrash, receivedSnapshot, droppedIndex },
+  ...{ returnAndUpgrade, migration, largeCommands, lateTwin },
+};

@@ -1,0 +1,94 @@
+/** The queue of the queries of a handle's subscriptions. */
+import { rejects } from 'node:assert/strict';
+import { setImmediate as turn } from 'node:timers/promises';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { QueryRuns, RUNS_IN_FLIGHT_MAX } from '../../../src/client/query-runs.ts';
+
+const test = suite('client/query-runs');
+const OPEN = new AbortController().signal;
+
+function open(isRemote = false) {
+  const runs = new QueryRuns<unknown>({ host: {} as never, isRemote });
+  const sent: { id: string; isConfirmed: boolean; resolve(answer: unknown): void; reject(error: Error): void }[] = [];
+  const ask = (id: string, signal = OPEN) =>
+    runs.ask(
+      id,
+      (isConfirmed) => new Promise((resolve, reject) => sent.push({ id, isConfirmed, resolve, reject })),
+      signal,
+    );
+  const fill = (count = RUNS_IN_FLIGHT_MAX) => Array.from({ length: count }, (_, i) => ask(`${i}`));
+  return { sent, ask, fill };
+}
+
+/** The queue sends in the turn after an answer has arrived. */
+const settle = () => turn().then(() => turn());
+
+test('equal queries share a run that waits, and never one that was sent', async () => {
+  const { sent, ask } = open();
+  const early = [ask('a'), ask('a')];
+  await settle();
+  const late = ask('a');
+  await settle();
+  for (const [i, { resolve }] of sent.entries()) resolve(i);
+  assert.equal(await Promise.all([...early, late]), [0, 0, 1]);
+});
+
+test('runs beyond the window wait in order, and a failed one is not repeated', async () => {
+  const { sent, ask, fill } = open();
+  const [first] = fill();
+  for (const id of ['x', 'y', 'z']) void ask(id);
+  await settle();
+  assert.is(sent.length, RUNS_IN_FLIGHT_MAX);
+  sent[0].reject(new Error('failed'));
+  sent[1].resolve(1);
+  await rejects(first, /failed/);
+  await settle();
+  assert.equal(
+    sent.slice(RUNS_IN_FLIGHT_MAX).map(({ id }) => id),
+    ['x', 'y'],
+  );
+});
+
+test('a remote client has no window here', async () => {
+  const { sent, fill } = open(true);
+  fill(1000);
+  await settle();
+  assert.is(sent.length, 1000);
+});
+
+test('a run is dropped only if all its callers have left', async () => {
+  const { sent, ask } = open();
+  const stop = new AbortController();
+  const left = [ask('alone', stop.signal), ask('shared', stop.signal)];
+  const kept = ask('shared');
+  stop.abort();
+  await Promise.all(left.map((one) => rejects(one, { code: 'ERR_SYNOD_ABORTED' })));
+  await settle();
+  for (const { id, resolve } of sent) resolve(id);
+  assert.equal([sent.length, await kept], [1, 'shared']);
+});
+
+test('only the answer to a linearizable run that was sent after the last caller came confirms a run', async () => {
+  const { sent, ask, fill } = open();
+  const [first] = fill();
+  for (const id of ['after a failure', 'early', 'joined', 'early too']) void ask(id);
+  await settle();
+  void ask('joined');
+  sent[0].reject(new Error('failed'));
+  await rejects(first);
+  await settle();
+  void ask('late');
+  sent[1].resolve(1);
+  await settle();
+  // This run was confirmed, so its answer may be older than the call of 'late'.
+  sent[RUNS_IN_FLIGHT_MAX + 1].resolve(1);
+  for (const at of [2, 3]) sent[at].resolve(1);
+  await settle();
+  assert.equal(
+    sent.slice(RUNS_IN_FLIGHT_MAX).map(({ id, isConfirmed }) => `${id} ${isConfirmed}`),
+    ['after a failure false', 'early true', 'joined false', 'early too true', 'late false'],
+  );
+});
+
+test.run();
