@@ -56,6 +56,7 @@ async function main(files: string[]): Promise<void> {
     const queue: UvuRun[] = [];
     uvu.UVU_QUEUE[fileIndex] = queue;
     try {
+      if (readFile(file, 'utf8').includes('fast-check')) await prepareProperties(file);
       await import(pathToFileURL(file).href);
     } catch (error) {
       fail('the file does not load', error);
@@ -68,6 +69,12 @@ async function main(files: string[]): Promise<void> {
     }
   }
   emit({ kind: 'end' });
+}
+
+/** Only the files that use fast-check pay for loading it. */
+async function prepareProperties(file: string): Promise<void> {
+  const { configureProperties } = await import('./support/property-settings.ts');
+  console.log(configureProperties(file.split(`${sep}test${sep}`).at(-1) as string));
 }
 
 /** Emits an event after each test. uvu has no hook for all suites, so this watches for the mark that it prints. */
