@@ -22,6 +22,8 @@ const TICKS_MAX = 1_000_000_000;
 const JOBS_MAX = 256;
 const MINUTES_MAX = 1_000_000;
 const EXPLAIN_MS = 120_000;
+/** A job that reports no result for this long per tick is in an endless loop. */
+const SILENCE_MS_PER_TICK = 100;
 /** Each job should use one core, so its garbage collector is limited to a single thread. */
 const JOB_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=32', '--initial-old-space-size=1024'];
 
@@ -73,10 +75,10 @@ await runCommand('npm run verify -- swarm --', FLAGS, async (values) => {
     failed.push(run.seed);
     if (!given.isJson) console.log(`VIOLATION seed ${run.seed}: ${run.violation}\n${replayOf(run.seed, given)}`);
   };
-  await Promise.all(shares.map((share) => runJob({ ...share, ...taskOf(given) }, onRun, sum)));
+  await Promise.all(shares.map((share) => runJob({ ...share, ...taskOf(given) }, given, onRun, sum)));
   const seconds = (performance.now() - started) / 1000;
   const covered = { first: given.from, step: 1, count: Math.min(given.coverageSeeds, given.seeds) };
-  if (covered.count > 0) await runJob({ ...covered, ...taskOf(given), coverage: 1 }, () => {}, sum);
+  if (covered.count > 0) await runJob({ ...covered, ...taskOf(given), coverage: 1 }, given, () => {}, sum);
   report(given, sum, seconds, failed);
 });
 
@@ -100,18 +102,29 @@ function taskOf(given: Arguments): Omit<JobTask, 'first' | 'step' | 'count'> {
   return { milliseconds, ticks, replicas, clients, groups, changes, grants, notices, coverage: 0 };
 }
 
-function runJob(task: JobTask, onRun: (run: JobReport) => void, sum: SwarmSum): Promise<void> {
+function runJob(task: JobTask, given: Arguments, onRun: (run: JobReport) => void, sum: SwarmSum): Promise<void> {
   const entry = fileURLToPath(new URL('./swarm-job.js', import.meta.url));
   const child = fork(entry, [JSON.stringify({ ...task, milliseconds: String(task.milliseconds) })], {
     env: { ...process.env, SYNOD_CONTRACTS: '1' },
     execArgv: JOB_FLAGS,
   });
+  const silenceMs = Math.min(SILENCE_MS_PER_TICK * Math.max(task.ticks, 6000), 2 ** 31 - 1);
+  const watchdog = setTimeout(() => child.kill('SIGKILL'), silenceMs);
+  let seed = task.first;
   return new Promise((resolve, reject) => {
     child.on('message', (message: JobReport | CoverageReport) => {
+      watchdog.refresh();
       if ('coverage' in message) sum.coverage.push(...message.coverage);
-      else onRun(message);
+      else {
+        seed = message.seed + task.step;
+        onRun(message);
+      }
     });
-    child.on('exit', (code) => (code === 0 ? resolve() : reject(new Error(`a job ended with ${code}`))));
+    child.on('close', (code, signal) => {
+      clearTimeout(watchdog);
+      if (code === 0) resolve();
+      else reject(new Error(`Seed ${seed} has ended its process with ${signal ?? code}.\n${replayOf(seed, given)}`));
+    });
   });
 }
 
