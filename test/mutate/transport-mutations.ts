@@ -51,6 +51,9 @@ export const TRANSPORT_MUTATIONS: readonly Mutation[] = [
     'the highest boot counter of a peer is not remembered (S13)',
     ['transport/link/manager'],
   ),
+  m('transport/channel/direct-write', ' || stream.writableLength > 0', '', 'a direct write overtakes buffered bytes', [
+    'transport/channel/direct-write',
+  ]),
   m(
     'transport/connection/handshake',
     'this.line.isNode(hello.nodeId)',

@@ -1,6 +1,6 @@
 /** Writes to a socket's descriptor mix with those of its stream. */
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { suite } from 'uvu';
@@ -13,12 +13,26 @@ test('a stream without a descriptor takes nothing', () => {
   assert.is(writeDirectly(new PassThrough(), new Uint8Array(8), 8), 0);
 });
 
-test('the bytes keep their order when the kernel fills up, and a closed socket takes none', async () => {
+async function connectPair(): Promise<[Socket, Socket]> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
   const [[peer]] = await Promise.all([once(server, 'connection'), once(socket, 'connect')]);
   server.close();
+  return [socket, peer];
+}
+
+test('no bytes overtake those that the stream still holds, although the kernel has room', async () => {
+  const [socket, peer] = await connectPair();
+  socket.cork();
+  socket.write('first ');
+  const second = Buffer.from('second');
+  socket.end(second.subarray(writeDirectly(socket, second, second.length)));
+  assert.is(String(await buffer(peer)), 'first second');
+});
+
+test('the bytes keep their order when the kernel fills up, and a closed socket takes none', async () => {
+  const [socket, peer] = await connectPair();
   const chunks: Buffer[] = [];
   let direct = 0;
   while (socket.writableLength < 100_000) {
