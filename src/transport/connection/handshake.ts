@@ -26,6 +26,7 @@ import {
 } from './hello.ts';
 import { MachineExchange } from './machine-block.ts';
 import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
+import { decodeProbe, type ProbeRequest } from './probe-request.ts';
 
 /**
  * The size of the magic number that starts a hello (handshake message). The magic number is checked as soon as it
@@ -35,8 +36,6 @@ const MAGIC_BYTES = 4;
 /** How long a connection stays open so that the peer can read a rejection or the response to a probe. */
 const LINGER_MS = 500;
 const ANNOUNCEMENT_BYTES_MAX = 1 << 16;
-/** A probe belongs to no stream, so this value of its `lane` marks a sign of life (worker/stand-in.ts). */
-export const SIGN_OF_LIFE_LANE = 1;
 
 /**
  * What the dialing node puts in its first hello (handshake message): the id of the node that it wants to reach, the
@@ -62,6 +61,8 @@ export interface HandshakePorts {
    * claimed, or 0 if it sent no hello.
    */
   onFailed(failure: HandshakeFailure): void;
+  /** Called in place of `onDone` when the peer was an authenticated probe. The connection then closes by itself. */
+  onProbed?(): void;
   /** Returns the description of the cluster that this node sends in response to a probe. */
   about?(): string;
   /** Called when an authenticated node sends a description of its cluster, which may be another, along with a probe. */
@@ -156,8 +157,9 @@ export class Handshake {
   /** Checks the peer's first hello. */
   #validateHello(hello: Hello): void {
     this.#peer = hello;
-    if (hello.isProbe === true && this.#dialled === undefined) {
-      this.#answer(hello);
+    const probe = this.#dialled === undefined ? decodeProbe(hello) : undefined;
+    if (probe !== undefined) {
+      this.#answerProbe(hello, probe);
       return;
     }
     if (this.#ports.answersOnly === true) {
@@ -201,20 +203,20 @@ export class Handshake {
     return { ...expected, beat: reported !== undefined && reported.mark === expected.mark ? reported.beat : 0 };
   }
 
-  /**
-   * Answers a probe with this node's identity and its description of the cluster, and then closes the connection. This
-   * close is not logged as a rejection.
-   */
-  #answer(hello: Hello): void {
-    const { lane, linkNumber, nodeId, clusterId } = hello;
+  /** Answers a probe with this node's identity and its description of the cluster, and then closes the connection. */
+  #answerProbe(hello: Hello, { isSignOfLife, announcementBytes }: ProbeRequest): void {
+    const { nodeId, clusterId } = hello;
     const { stream } = this.line;
     const isKnown = this.line.isNode(nodeId);
-    this.#fail(isKnown ? 'stopping' : 'certificate', `the certificate does not name node ${nodeId}`, false);
-    if (isKnown && clusterId === this.#ports.self.clusterId && lane === SIGN_OF_LIFE_LANE)
-      this.#ports.onSignOfLife?.(hello);
-    // The sender may have another cluster id because its cluster has replaced this node's, as by resharding.
-    if (isKnown) this.#readAnnouncement(nodeId, linkNumber);
-    stream.write(this.#hello(2, nodeId, lane, linkNumber, 'stopping'));
+    if (isKnown) {
+      this.#detach();
+      this.#ports.onProbed?.();
+      if (isSignOfLife && clusterId === this.#ports.self.clusterId) this.#ports.onSignOfLife?.(hello);
+      // The sender may have another cluster id because its cluster has replaced this node's, as by resharding.
+      this.#readAnnouncement(nodeId, announcementBytes);
+    } else this.#fail('certificate', `the certificate does not name node ${nodeId}`, false);
+    // On the wire, the answer is a refusal, because no link follows.
+    this.#send(2, nodeId, hello.lane, hello.linkNumber, 'stopping');
     stream.end(isKnown ? (this.#ports.about?.() ?? '') : '');
     const timer = setTimeout(() => stream.destroy(), LINGER_MS);
     stream.once('close', () => clearTimeout(timer));

@@ -12,9 +12,10 @@ import { resolveName } from '../../api/name-lookup.ts';
 import { HANDSHAKE_MS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { type Dial, makeDial, type Target } from './dialer.ts';
-import { Handshake, SIGN_OF_LIFE_LANE } from './handshake.ts';
+import { Handshake } from './handshake.ts';
 import { decodeHello, encodeHello, HELLO_BYTES, type Hello, type Identity } from './hello.ts';
 import { Listener } from './listener.ts';
+import { encodeProbe } from './probe-request.ts';
 
 const ANSWER_BYTES_MAX = 1 << 16;
 
@@ -51,7 +52,7 @@ export async function serveProbes(
     onLine: (line, release) =>
       void new Handshake(line, {
         ...{ self, about, answersOnly: true, expect: () => undefined },
-        ...{ onDone: release, onFailed: release },
+        ...{ onDone: release, onProbed: release, onFailed: release },
       }),
   });
   const { port } = await listener.listen(listen.host, listen.port);
@@ -72,28 +73,26 @@ export function createProber(
     const { addresses, error } = isIP(target.host) === 0 ? await resolveName(target.host) : {};
     if (error !== undefined) throw new NoAnswer('unreachable', `the lookup of ${target.host} failed with ${error}`);
     if (material !== undefined) await material.refresh();
-    return await probeNode(dial, { ...target, addresses }, self, withinMs, announcement);
+    return await probeNode(dial, { ...target, addresses }, self, withinMs, { announcement });
   };
 }
 
 /** Tells a peer that this node is running, although its link is silent. To earlier releases it is an ordinary probe. */
 export function sendSignOfLife(dial: Dial, target: Target, self: Identity, withinMs: number): void {
   // reason: a peer that cannot be reached times the link out, which is correct.
-  probeNode(dial, target, self, withinMs, '', SIGN_OF_LIFE_LANE).catch(() => {});
+  probeNode(dial, target, self, withinMs, { isSignOfLife: true }).catch(() => {});
 }
 
 /**
  * Asks one node for its identity and its description of the cluster. Resolves to the response, or rejects with
- * NoAnswer. `announcement` is optional text that is sent after the hello. A probe establishes no link, so the hello's
- * link number field is reused for the announcement's length in bytes.
+ * NoAnswer. `announcement` is optional text that is sent after the hello.
  */
 export function probeNode(
   dial: Dial,
   target: Target,
   self: Identity,
   withinMs: number,
-  announcement = '',
-  lane = 0,
+  { announcement = '', isSignOfLife = false } = {},
 ): Promise<ProbeResult> {
   return new Promise((resolve, reject) => {
     let end = (): void => {};
@@ -126,9 +125,10 @@ export function probeNode(
           clearTimeout(timer);
           resolve({ hello, about: bytes.subarray(HELLO_BYTES).toString() });
         });
-        const request = { ...self, step: 1, lane, linkNumber: 0, receiverId: target.nodeId, refusal: undefined };
         const body = Buffer.from(announcement);
-        stream.write(Buffer.concat([encodeHello({ ...request, linkNumber: body.length, isProbe: true }), body]));
+        const request = encodeProbe({ isSignOfLife, announcementBytes: body.length });
+        const hello = encodeHello({ ...self, ...request, step: 1, receiverId: target.nodeId, refusal: undefined });
+        stream.write(Buffer.concat([hello, body]));
       },
     });
   });

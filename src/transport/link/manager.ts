@@ -209,6 +209,7 @@ export class LinkManager {
       about: () => this.#ports.about?.() ?? '',
       onAnnouncement: (nodeId, text) => this.#ports.reports.onAnnouncement?.(nodeId, text),
       onSignOfLife: (hello) => this.#onSignOfLife(hello),
+      onProbed: over,
       onDone: (done, hello) => {
         over();
         this.#onAccepted(done, hello);

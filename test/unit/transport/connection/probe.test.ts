@@ -4,6 +4,7 @@ import { createServer } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { createProber, NoAnswer, serveProbes } from '../../../../src/transport/connection/probe.ts';
+import { decodeProbe, encodeProbe } from '../../../../src/transport/connection/probe-request.ts';
 import { TlsCertificates } from '../../../../src/transport/tls/certificates.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 
@@ -19,6 +20,21 @@ test('a waiting node reports its identity, even to members of another cluster', 
   const { hello, about } = await ask({ nodeId: 4, host: HERE.host, port: waiting.port });
   waiting.close();
   assert.equal([hello.nodeId, hello.incarnation, hello.clusterId, hello.shards, about], [4, 99, 7, 2, '']);
+});
+
+test('a probe uses the fields of a hello as earlier releases do', () => {
+  for (const [request, fields] of [
+    [
+      { isSignOfLife: true, announcementBytes: 0 },
+      { isProbe: true, lane: 1, linkNumber: 0 },
+    ],
+    [
+      { isSignOfLife: false, announcementBytes: 30 },
+      { isProbe: true, lane: 0, linkNumber: 30 },
+    ],
+  ] as const)
+    assert.equal([encodeProbe(request), decodeProbe(fields)], [fields, request]);
+  assert.is(decodeProbe({ lane: 1, linkNumber: 30 }), undefined);
 });
 
 test('a missing node is distinguished from a different node', async () => {
