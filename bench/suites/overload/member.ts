@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeOptions } from '../../../src/index.ts';
 import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
+import { openEmbeddedNode } from '../../loads/embedded-node.ts';
 import { serveTasks } from '../../loads/instance-process.ts';
-import type { Build } from '../calls/setup.ts';
 
 export type Call = 'command' | 'query' | 'put';
 
@@ -57,7 +57,7 @@ interface Handle {
 }
 
 async function open(plan: MemberPlan): Promise<{ handle: Handle; call(timeout: number): Promise<unknown> }> {
-  const { dist, index, ports, clientPorts, directory, options } = plan;
+  const { dist, index, ports, clientPorts, options } = plan;
   let count = 0;
   const key = (): string => `user-${index}-${count++ % KEYS}`;
   if (index === ports.length) {
@@ -65,19 +65,12 @@ async function open(plan: MemberPlan): Promise<{ handle: Handle; call(timeout: n
     const handle: Handle = openClient({ url: clientPorts.map((port) => `http://${HOST}:${port}`) });
     return { handle, call: (timeout) => handle.propose(key(), {}, { timeout, id: `${count}` }) };
   }
-  const { kv, openNode }: Build = await import(new URL('src/index.js', dist).href);
-  const node = await openNode({
-    id: index + 1,
-    members: ports.map((port, at) => `${at + 1}@${HOST}:${port}`),
+  const { build, node } = await openEmbeddedNode(dist, plan, {
     client: { listen: `${HOST}:${clientPorts[index]}` },
-    bootstrap: true,
-    transport: 'tcp',
-    ...(options.durability !== 'memory' && { directory }),
     ...options,
     machine: plan.call === 'put' ? 'kv' : costlyMachine(plan),
   });
-  await node.ready(READY_MS_MAX);
-  const [handle, store, value] = [node as unknown as Handle, kv(node), 'v'.repeat(plan.valueBytes)];
+  const [handle, store, value] = [node as unknown as Handle, build.kv(node), 'v'.repeat(plan.valueBytes)];
   const calls = {
     command: (timeout: number) => handle.propose(key(), {}, { timeout }),
     query: (timeout: number) => handle.read(key(), {}, { timeout }),

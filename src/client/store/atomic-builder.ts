@@ -1,4 +1,5 @@
 /** Several operations of a typed store as one command: `store.atomic().check(…).put(…).commit()`. */
+import { binaryText } from '../../base/binary-text.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type AtomicAnswer, type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { encodeAtomic, type Item, isReadOnly, item } from '../../machine/kv/protocol/encode.ts';
@@ -7,7 +8,7 @@ import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../../machine/kv/protocol/s
 import { checkOptions, invalid } from './check-options.ts';
 import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
-import { type AnyKey, binaryText, ownKey } from './keyspace.ts';
+import { type AnyKey, ownKey } from './keyspace.ts';
 import { limitOptions } from './kv-calls.ts';
 import { checkAddend, checkOf, checkTtl, decodeValue, notANumber, putOf } from './operations.ts';
 import type { Entry, Expected, GuardOptions, Named, PutOptions } from './types.ts';

@@ -11,6 +11,7 @@ import { isUtf8 } from 'node:buffer';
 import { copyBytes } from '../../api/calls.ts';
 import { type Routing, tagOf } from '../../api/routing.ts';
 import type { Field } from '../../api/staging-buffer.ts';
+import { binaryText } from '../../base/binary-text.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
@@ -140,10 +141,7 @@ export function keyAfter(key: Uint8Array): Uint8Array {
   return next;
 }
 
-/** Returns a string with one character per byte. Such strings sort as their keys do, and can index a map. */
-export function binaryText(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
-}
+export { binaryText };
 
 /** Returns the stored form of a key, as a string if that is certain to be valid. Throws for an invalid key. */
 export function fieldOfKey(keys: Keyspace, key: AnyKey): Field {

@@ -6,13 +6,15 @@
  * A remote client would then download other keys' values. It therefore reads only the keys first, and then the values
  * of those that it watches. It also leaves out the gaps between its watches in which it has seen other keys change.
  */
+
 import { persistent } from '../../api/calls.ts';
 import type { ReadOptions } from '../../api/options.ts';
+import { binaryText } from '../../base/binary-text.ts';
 import type { ChangesAnswer, FilteredChange } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { comparePlaces, type FeedCursor, follows } from './cursor.ts';
-import { binaryText, type KeyRange, keyAfter } from './keyspace.ts';
+import { type KeyRange, keyAfter } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import type { RangeIndex } from './range-index.ts';
 

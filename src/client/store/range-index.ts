@@ -2,7 +2,8 @@
  * Finds the values whose key ranges contain a key, in logarithmic time. It is a treap of the distinct ranges, in which
  * each node also knows the highest upper bound below it. Keys are compared in the form of `binaryText`.
  */
-import { binaryText, type KeyRange } from './keyspace.ts';
+import { binaryText } from '../../base/binary-text.ts';
+import type { KeyRange } from './keyspace.ts';
 
 /** A key range with its bounds as strings. */
 export interface IndexedRange extends KeyRange {

@@ -13,10 +13,12 @@
  * answer. The snapshot thus lies within the call, and an attempt waits for one confirmation. A local read also fetches
  * the key's date. If that has passed, the read is repeated as a linearizable one, which waits for the key's expiry.
  */
+
 import { type Decode, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
 import type { CallOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
+import { binaryText } from '../../base/binary-text.ts';
 import { align, fromWords, wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
@@ -25,7 +27,7 @@ import { readInspection } from '../../machine/kv/protocol/decode.ts';
 import { CHECK_REVISION, ITEM_GET, ITEM_INSPECT, ITEM_RESULT_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { KV_MALFORMED, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
 import type { Attempts } from './attempts.ts';
-import { binaryText, keyAfter } from './keyspace.ts';
+import { keyAfter } from './keyspace.ts';
 import { type KvCalls, localRead } from './kv-calls.ts';
 import { itemOf } from './operations.ts';
 import { fieldAt } from './value-fields.ts';

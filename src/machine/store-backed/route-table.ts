@@ -2,18 +2,15 @@
  * The routing keys that one transaction has visited, in the order of their first visits. While a nested call runs, it also
  * logs how to undo each write, so that a throw discards exactly the writes of that call.
  */
+
 import { readUtf8 } from '../../api/calls.ts';
+import { binaryText } from '../../base/binary-text.ts';
 import { type Content, RouteWrites, type Write } from './route-writes.ts';
 
 /** Up to this many routing keys are searched linearly. With more, a `Map` is built. */
 const SEARCHED_ROUTES_MAX = 16;
 /** The objects of this many routing keys are kept for the next transaction. */
 const KEPT_ROUTES_MAX = 128;
-
-/** A key need not be valid UTF-8, so its text would not identify it. */
-function idOf(bytes: Uint8Array, from: number, to: number): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1', from, to);
-}
 
 export class RouteTable {
   /** The first `count` belong to the transaction. */
@@ -48,7 +45,7 @@ export class RouteTable {
       return this.#add();
     }
     this.#index ??= new Map(routes.slice(0, count).map((route) => [idOfRoute(route), route]));
-    const id = idOf(bytes, from, to);
+    const id = binaryText(bytes, from, to);
     let route = this.#index.get(id);
     if (route === undefined) this.#index.set(id, (route = this.#add()));
     return route;
@@ -106,4 +103,4 @@ export class RouteTable {
   }
 }
 
-const idOfRoute = ({ bytes, at, length }: RouteWrites): string => idOf(bytes, at, at + length);
+const idOfRoute = ({ bytes, at, length }: RouteWrites): string => binaryText(bytes, at, at + length);

@@ -2,6 +2,7 @@
  * Lists the stored entries of a store-backed machine, without those that a pending write hides. It remembers each run
  * of hidden keys that it has crossed, so a command that alternates `list` and `delete` does not read that run again.
  */
+import { binaryText } from '../../base/binary-text.ts';
 import { align } from '../../base/bits.ts';
 import { encodeRange } from '../kv/protocol/encode.ts';
 import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../kv/protocol/layout.ts';
@@ -19,8 +20,6 @@ export interface RangeRequest {
 
 const PAGE_ENTRIES_MAX = 1 << 20;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
-/** A key need not be valid UTF-8, so its name would not identify it. */
-const idOf = (key: Uint8Array): string => String.fromCharCode.apply(undefined, key as unknown as number[]);
 
 /** An instance is valid only while the stored keys do not change and no hidden name becomes visible again. */
 export class StoredRange {
@@ -82,7 +81,7 @@ export class StoredRange {
   #extendRun(run: Uint8Array[], reverse: boolean): Uint8Array {
     for (;;) {
       const last = run[run.length - 1];
-      const next = this.#skips?.[Number(reverse)].get(idOf(last));
+      const next = this.#skips?.[Number(reverse)].get(binaryText(last));
       if (next === undefined) return last;
       run.push(next);
     }
@@ -94,7 +93,7 @@ export class StoredRange {
     const last = this.#extendRun(run, reverse);
     run.pop();
     this.#skips ??= [new Map(), new Map()];
-    for (const key of run) this.#skips[Number(reverse)].set(idOf(key), last);
+    for (const key of run) this.#skips[Number(reverse)].set(binaryText(key), last);
     run.length = 0;
   }
 }
