@@ -1,6 +1,6 @@
 /** Applies the file of `--config` to the benchmark's settings. A flag takes precedence over the file. */
 
-import { checkShardCount, hasTransactions } from '../../src/api/transactions-option.ts';
+import { checkShardCount, needsOneShard } from '../../src/api/transactions-option.ts';
 import { readMeasuredConfig } from '../../src/cli/load/measured-config.ts';
 import { validateOptions } from '../../src/config/validate.ts';
 import { definitionOf } from '../../src/machine/hosting/load.ts';
@@ -33,9 +33,9 @@ export async function withConfig(flags: Settings): Promise<{ settings: Settings;
   return { settings: await withMachineShards(settings), unused };
 }
 
-/** A machine with transactions gets one shard. The case that runs a machine reports if it cannot be loaded. */
+/** A machine with `transactions: true` gets one shard. The case that runs a machine reports if it cannot be loaded. */
 async function withMachineShards(settings: Settings): Promise<Settings> {
   const definition = await definitionOf(settings.machine).catch(() => undefined);
   if (settings.given.includes('shards')) checkShardCount(definition, settings.shards);
-  return hasTransactions(definition) ? { ...settings, shards: 1 } : settings;
+  return needsOneShard(definition) ? { ...settings, shards: 1 } : settings;
 }

@@ -129,6 +129,8 @@ export interface Routing {
    * prefix that distinguishes it from the user machine's commands.
    */
   readonly isKvBeside?: boolean;
+  /** Present if the machine has `transactions: 'partitioned'`. */
+  readonly isPartitioned?: true;
 }
 
 /**

@@ -11,7 +11,7 @@ import { ONCE_ID_BYTES } from '../machine/kv/protocol/layout.ts';
 import { sha256Prefix } from '../machine/kv/protocol/sha256.ts';
 
 export const IDS_KEPT_MS_DEFAULT = 86_400_000;
-/** The key by which transactions are sent, and which owns all their ids. No command of a store-backed machine has it. */
+/** Without partitions, this key routes transactions and owns all their ids. No command of a store-backed machine has it. */
 export const ATOMIC_KEY = '}';
 
 const staging = new StagingBuffer();

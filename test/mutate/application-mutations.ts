@@ -91,13 +91,7 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
     ATOMIC,
   ),
   m(MACHINE, 'reply.isRetryable = true;', '', 'atomic call: an early one uses up its id', ATOMIC),
-  m(
-    GATE,
-    'this.#admitOne(entry, isCommand, ONLY_SHARD)',
-    'entry',
-    'atomic call: remote entries bypass the schema',
-    ATOMIC,
-  ),
+  m(GATE, 'this.#admitOne(entry, isCommand, to)', 'entry', 'atomic call: remote entries bypass the schema', ATOMIC),
   m(GATE, '.some(mayGrow)', '.every(mayGrow)', 'atomic call: one entry lets the others grow a full state', ATOMIC),
   m(MACHINE, 'allowsTransactions(command.rules ?? 0)', 'true', 'atomic call: it is applied before its level', ATOMIC),
   m(

@@ -13,7 +13,7 @@ import {
   refusedBy,
   yieldLoop,
 } from '../../../src/cli/load/drive.ts';
-import { acceptedPrefix } from '../../../src/cli/load/user-commands.ts';
+import { acceptedKeys, type KeyAt } from '../../../src/cli/load/user-commands.ts';
 import type { Cluster, Store } from '../../../src/index.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { Context } from '../../harness/harness.ts';
@@ -111,11 +111,11 @@ function skewedMix(store: Store, { keys, seed }: Settings): Round {
 async function machineLoads(handle: Handle, settings: Settings): Promise<(load: Load) => Round> {
   const commandAt = await commandsOf(settings);
   const keys = keysOf(settings.keys).all;
-  const first = (kind: string): Promise<unknown> => handle.propose(kind + keys[0], commandAt(0) as Uint8Array);
-  const prefix = await acceptedPrefix(settings.machine, first).catch((error) =>
+  const first = (tried: KeyAt): Promise<unknown> => handle.propose(tried(keys[0], 0), commandAt(0) as Uint8Array);
+  const keyAt = await acceptedKeys(settings.machine, first).catch((error) =>
     Promise.reject(firstCommandError(settings, error)),
   );
-  const entries = keys.map((key, n) => [prefix + key, commandAt(n) as Uint8Array] as const);
+  const entries = keys.map((key, n) => [keyAt(key, n), commandAt(n) as Uint8Array] as const);
   const at = (n: number): (typeof entries)[number] => entries[(n * 7919) % entries.length];
   const propose: Call = (n) => handle.propose(at(n)[0], at(n)[1]);
   const proposeOnce: Call = (n) => handle.propose(at(n)[0], at(n)[1], { id: randomUUID() });

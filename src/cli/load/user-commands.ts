@@ -1,11 +1,14 @@
 /** Turns the flag `--command` of `synod tune` and of the benchmarks into commands for a user's state machine. */
 
 import { kindsOf, prefixesOf } from '../../api/kinds.ts';
+import { isPartitioned } from '../../api/partitions.ts';
 import { UNKNOWN_TYPE } from '../../machine/definition/typed-replies.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';
 import { FlagError } from '../args/flags.ts';
 
 export const EXAMPLE_COMMAND = '{"from":"cash","to":"account-$n","amount":1}';
+/** The keys of a partitioned machine are spread over this many partitions, so that the shards get similar loads. */
+const PARTITIONS = 1024;
 
 /** Makes the command for the routing key with the number `n`. */
 export type CommandAt = (n: number) => unknown;
@@ -29,16 +32,22 @@ export function jsonCommands(command: string): CommandAt {
   return (n) => JSON.parse(textAt(command, n));
 }
 
+/** Makes the routing key with the number `n` from a plain name. */
+export type KeyAt = (name: string, n: number) => string;
+
 /**
- * Makes the first call with each prefix of the machine's kinds, and returns the first that succeeds. That is '' for a
- * machine without kinds. If none succeeds, it throws the error of a kind that has a handler, if any has.
+ * Makes the first call with each prefix of the machine's kinds, and returns the keys of the first that succeeds. If none
+ * succeeds, it throws the error of a kind that has a handler, if any has.
  */
-export async function acceptedPrefix(machine: string, call: (prefix: string) => Promise<unknown>): Promise<string> {
+export async function acceptedKeys(machine: string, call: (keyAt: KeyAt) => Promise<unknown>): Promise<KeyAt> {
+  const definition = (await definitionOf(machine)) ?? {};
+  const hasPartitions = isPartitioned(definition);
   let failure: unknown;
-  for (const prefix of prefixesOf(kindsOf((await definitionOf(machine)) ?? {}))) {
+  for (const prefix of prefixesOf(kindsOf(definition))) {
+    const keyAt: KeyAt = (name, n) => (hasPartitions ? `{p${n % PARTITIONS}}${prefix}${name}` : prefix + name);
     try {
-      await call(prefix);
-      return prefix;
+      await call(keyAt);
+      return keyAt;
     } catch (error) {
       if (failure === undefined || !String(error).includes(UNKNOWN_TYPE)) failure = error;
     }

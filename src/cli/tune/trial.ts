@@ -6,7 +6,7 @@ import { Histogram } from '../../base/histogram.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../index.ts';
 import { FlagError } from '../args/flags.ts';
 import { KEY_BYTES, keyName } from '../load/key-table.ts';
-import { acceptedPrefix, type CommandAt, commandError } from '../load/user-commands.ts';
+import { acceptedKeys, type CommandAt, commandError, type KeyAt } from '../load/user-commands.ts';
 import type { Layout } from './search.ts';
 import { KEY_MEMORY_BYTES } from './sizing.ts';
 
@@ -89,14 +89,14 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
 type Call = (n: number) => Promise<unknown>;
 
 async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands, options }: Load): Promise<Call> {
-  let prefix = '';
+  let keyAt: KeyAt = (name) => name;
   const size = batchSize(inFlight);
   const over = <Value>(
     valueAt: (n: number) => Value,
     one: (key: string, value: Value) => Promise<unknown>,
     many: (entries: [string, Value][]) => Promise<unknown>,
   ): Call => {
-    const entries = Array.from({ length: keys }, (_, n): [string, Value] => [prefix + keyName(n), valueAt(n)]);
+    const entries = Array.from({ length: keys }, (_, n): [string, Value] => [keyAt(keyName(n), n), valueAt(n)]);
     if (size === 1) return (n) => one(entries[n % keys][0], entries[n % keys][1]);
     const batches = Array.from({ length: Math.ceil(keys / size) }, (_, batch) =>
       Array.from({ length: size }, (_, n) => entries[(batch * size + n) % keys]),
@@ -112,8 +112,8 @@ async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands, op
     );
   }
   const commandAt = commands.at as (n: number) => Uint8Array;
-  const first = (kind: string): Promise<unknown> => cluster.propose(kind + keyName(0), commandAt(0));
-  prefix = await acceptedPrefix(String(options.machine), first).catch((error) => {
+  const first = (tried: KeyAt): Promise<unknown> => cluster.propose(tried(keyName(0), 0), commandAt(0));
+  keyAt = await acceptedKeys(String(options.machine), first).catch((error) => {
     throw commandError(commands.text, error);
   });
   return over(

@@ -11,8 +11,12 @@ import { KV_MACHINES } from '../../api/state-machine.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { type CommonConfig, planLayout, requestedWorkers } from '../../config/index.ts';
 
-export function routingOf({ shards, machine }: Pick<CommonConfig, 'shards' | 'machine'>, byTag: boolean): Routing {
-  return { shards, byTag, isKvBeside: !KV_MACHINES.includes(machine) };
+export function routingOf(
+  { shards, machine }: Pick<CommonConfig, 'shards' | 'machine'>,
+  byTag: boolean,
+  isPartitioned = false,
+): Routing {
+  return { shards, byTag, isKvBeside: !KV_MACHINES.includes(machine), ...(isPartitioned && { isPartitioned }) };
 }
 
 /**

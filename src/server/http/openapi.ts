@@ -15,7 +15,7 @@ const number = (name: string, description: string, isRequired = false) => ({
 const header = (name: string, description: string) => ({ ...text(name, description), in: 'header' });
 
 const KEY = { name: 'key', in: 'path', required: true, description: 'Percent-encoded.', schema: { type: 'string' } };
-const ROUTED = text('key', 'Selects the shard.', true);
+const ROUTED = text('key', 'The routing key, which selects the shard. With partitions, it is `{partition}key`.', true);
 const TIMEOUT = number('timeout', 'Milliseconds that the caller waits.');
 const CONSISTENCY = {
   ...text('consistency', 'The consistency level of the read.'),
@@ -133,7 +133,10 @@ export const OPENAPI = {
     }),
     '/metrics': get('getMetrics', 'Read the metrics', [], { 200: content('Prometheus text.', 'text/plain', STRING) }),
     '/routing': get('getRouting', 'Read how keys map to shards', [], {
-      200: json('The routing.', object({ shards: INTEGER, byTag: BOOLEAN }, { isKvBeside: BOOLEAN })),
+      200: json(
+        'The routing.',
+        object({ shards: INTEGER, byTag: BOOLEAN }, { isKvBeside: BOOLEAN, isPartitioned: BOOLEAN }),
+      ),
     }),
     '/openapi.json': get('getOpenApi', 'Read this description', [], { 200: json('The description.', ANY_OBJECT) }),
     '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT, REPEATED], {

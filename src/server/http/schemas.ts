@@ -71,14 +71,17 @@ const STATUS_SCHEMAS = {
       }),
     ),
   }),
-  MachineStatus: object({
-    name: orNull(STRING),
-    kind: words('plain', 'store', 'raw'),
-    codec: orNull(STRING),
-    isInstalled: BOOLEAN,
-    ...each('version activeVersion', INTEGER),
-    members: arrayOf(object({ id: INTEGER, version: orNull(INTEGER) })),
-  }),
+  MachineStatus: object(
+    {
+      name: orNull(STRING),
+      kind: words('plain', 'store', 'raw'),
+      codec: orNull(STRING),
+      isInstalled: BOOLEAN,
+      ...each('version activeVersion', INTEGER),
+      members: arrayOf(object({ id: INTEGER, version: orNull(INTEGER) })),
+    },
+    { isPartitioned: BOOLEAN },
+  ),
   LinkStatus: object({
     state: words('down', 'connecting', 'up'),
     transport: words('tcp', 'tls', 'shm', 'rdma', 'none'),

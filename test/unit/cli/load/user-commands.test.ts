@@ -1,7 +1,7 @@
 /** The choice of the kind that receives the `--command` of a measurement. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { acceptedPrefix } from '../../../../src/cli/load/user-commands.ts';
+import { acceptedKeys, type KeyAt } from '../../../../src/cli/load/user-commands.ts';
 import { UNKNOWN_TYPE } from '../../../../src/machine/definition/typed-replies.ts';
 
 const MACHINE = new URL('../../../sim/nodes/indexed-machine.js?version=1', import.meta.url).href;
@@ -9,8 +9,8 @@ const test = suite('cli/load/user-commands');
 
 test('if every kind refuses the command, the error is that of the kind with its handler', async () => {
   for (const owner of ['order:', 'customer:']) {
-    const refuse = (prefix: string) => Promise.reject(new Error(prefix === owner ? 'No price' : UNKNOWN_TYPE));
-    assert.is(await acceptedPrefix(MACHINE, refuse).catch(({ message }) => message), 'No price');
+    const refuse = (keyAt: KeyAt) => Promise.reject(new Error(keyAt('', 0) === owner ? 'No price' : UNKNOWN_TYPE));
+    assert.is(await acceptedKeys(MACHINE, refuse).catch(({ message }) => message), 'No price');
   }
 });
 
