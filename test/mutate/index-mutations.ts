@@ -3,6 +3,8 @@ import { type Mutation, m } from './mutation.ts';
 
 const INDEXES = 'machine/indexes/indexes';
 const READER = 'machine/indexes/range-reader';
+const TREE = 'machine/indexes/entry-tree';
+const STORE = 'machine/store-backed/store-machine';
 const REQUEST = 'machine/kv/protocol/index-request';
 const CLIENT = ['unit/client/index-reader'];
 const BUILDER = 'replica/worker/index-builder';
@@ -20,7 +22,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   ),
   m(INDEXES, '?.collect() === false', '?.collect() === 0', 'index: a gap in the history is ignored', UNIT),
   m(INDEXES, 'SCANNED_PER_CHANGE = 2', 'SCANNED_PER_CHANGE = 0', 'index: writes outrun a build', UNIT),
-  m(INDEXES, '? count + BULK_WRITES', '? count', 'index: a mass expiry overruns the history', UNIT),
+  m(INDEXES, '? WRITES_PER_COLLECTION', '? count + BULK_WRITES', 'index: a mass expiry overruns the history', UNIT),
   m(INDEXES, "index.clear('building')", "index.state = 'building'", 'index: entries outlive a snapshot', UNIT),
   m(READER, 'return total > 0 &&', 'return false &&', 'index: a count includes expired values', UNIT),
   m(READER, 'store, count, logTimeMs)', 'store, count, 0)', 'index: a batch includes expired values', UNIT),
@@ -39,8 +41,13 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
     'index: 0.10 ignores an offset',
     CLIENT,
   ),
-  m('replica/apply/applier', 'this.#user?.indexes?.collect();', '', 'index: a migration goes unnoticed', UNIT),
-  m('machine/indexes/entry-tree', 'branch.count -= right.count;', '', 'index: a split counts entries twice', PROPERTY),
+  m(INDEXES, 'this.#changes?.add(stored.words, 0, stored.length)', '', 'index: a migration goes unnoticed', UNIT),
+  m(INDEXES, '.bytes > MIGRATED_BYTES_MAX', '.bytes < 0', 'index: a migration queues keys without a limit', UNIT),
+  m(STORE, 'this.indexes?.beginMigration();', '', 'index: a migration queues the keys of other values', UNIT),
+  m('machine/kv-port', 'count = request.words[2];', 'count = 0;', 'index: a migration overruns the history', UNIT),
+  m('machine/kv/history', '=== OPENING_BRACE', '!== 0', 'index: keys without a tag cause a build', UNIT),
+  m('machine/kv/history', '=== OPENING_BRACE', '=== 0', 'index: lost keys with a tag go unnoticed', UNIT),
+  m(TREE, 'branch.count -= right.count;', '', 'index: a split counts entries twice', PROPERTY),
   m(
     'machine/indexes/record',
     'hasSameKey(words, at, record) {',
@@ -57,9 +64,25 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   ),
   m(BUILDER, 'other.pending - one.pending ||', '', 'index: a new one displaces a recorded one', WORKERS),
   m('replica/worker/index-meter', 'sizes.get(name) ?? 0', '0', 'index: a restart frees its memory', WORKERS),
-  m('machine/kv-port', 'this.listener.onWrites?.(count);', '', 'index: messages overrun the history', UNIT),
+  m(
+    'machine/kv-port',
+    'count = this.target.words[(this.#start >> 2) + 2];',
+    'count = 0;',
+    'index: messages overrun the history',
+    UNIT,
+  ),
   m(INDEXES, 'this.#changes?.addTouched(bytes, from, to);', '', 'index: a count misses a touched expiry', UNIT),
-  m(READER, 'this.#entries.expiring > 0 &&', '', 'index: a count waits for other keys', UNIT),
+  m(READER, 'return hasExpired &&', 'return hasExpired ||', 'index: a count waits for other keys', UNIT),
+  m(
+    READER,
+    'isReverse ? first + total - offset : first',
+    '0 * first - offset',
+    'index: an offset checks no entry',
+    UNIT,
+  ),
+  m(TREE, 'leaf.noteDue(due);', '', 'index: a shortened expiry goes unnoticed', UNIT),
+  m(TREE, 'due: branch.due', 'due: NEVER_DUE', 'index: a split forgets the expiry', PROPERTY),
+  m('machine/kv-port', 'Math.max(0, expiry)', 'Math.abs(expiry)', 'index: a date passes for a log time', UNIT),
   m(BUILDER, 'lacksRoom ? 1', 'lacksRoom ? SLACK', 'index: a further attempt exceeds the limit', WORKERS),
   m('replica/worker/index-meter', 'gauge.fitsPending', 'true', 'index: a new one fills the state', WORKERS),
   m(

@@ -7,7 +7,16 @@ import type { IndexDefinition, IndexPart } from '../../src/api/typed-kinds.ts';
 import { encodeUtf8 } from '../../src/base/utf8.ts';
 import { EntryTree } from '../../src/machine/indexes/entry-tree.ts';
 import type { Leaf } from '../../src/machine/indexes/leaf.ts';
-import { draft, entryByte, entryLength, HASH_WORD, makeRecord, packRecord } from '../../src/machine/indexes/record.ts';
+import {
+  draft,
+  entryByte,
+  entryLength,
+  HASH_WORD,
+  makeRecord,
+  NEVER_DUE,
+  packRecord,
+  setDueTime,
+} from '../../src/machine/indexes/record.ts';
 import { item } from '../../src/machine/kv/protocol/encode.ts';
 import { loadNative } from '../../src/platform/addon/binding.ts';
 import { BindingScope } from '../../src/platform/addon/scoped-binding.ts';
@@ -154,6 +163,7 @@ test('a tree equals a sorted map while it grows and shrinks, even if keys share 
     fc.constantFrom(-1, 0x300001ff),
     (sweeps, hashMask) => {
       const [tree, model, record] = [new EntryTree(), new Map<number, string>(), makeRecord()];
+      const dues = new Map<string, number>();
       const recordOf = (entry: string): Int32Array => {
         draft.set(Buffer.from(entry, 'latin1'));
         packRecord(record, Math.max(0, entry.indexOf('{')), entry.length);
@@ -168,7 +178,10 @@ test('a tree equals a sorted map while it grows and shrinks, even if keys share 
       ]) {
         for (let key = from; key < from + count; key++) {
           const entry = `\x05${String((key * factor) % 9973).padEnd((key * 37) % width, '\xe9')}\0\0{${key}`;
-          tree[factor === 0 ? 'delete' : 'set'](recordOf(entry));
+          recordOf(entry);
+          dues.set(entry, (key + count) % 3 === 0 ? NEVER_DUE : (key * 31 + from) % 500);
+          if (dues.get(entry) !== NEVER_DUE) setDueTime(record, 0, dues.get(entry) as number);
+          tree[factor === 0 ? 'delete' : 'set'](record);
           if (factor === 0) model.delete(key);
           else model.set(key, entry);
         }
@@ -188,6 +201,14 @@ test('a tree equals a sorted map while it grows and shrinks, even if keys share 
           }
         }
         same([rank, tree.count], [model.size, model.size]);
+        for (let first = 0; first < sorted.length; first += 7) {
+          const end = first + 1 + (first % 5) ** 4;
+          const least = Math.min(...sorted.slice(first, end).map((entry) => dues.get(entry) as number));
+          same(
+            [tree.hasDue(first, end, least - 1), least === NEVER_DUE || tree.hasDue(first, end, least)],
+            [false, true],
+          );
+        }
       }
       same([tree.bytes, tree.leafOf(recordOf('')).next?.id], [0, undefined]);
     },

@@ -51,7 +51,7 @@ void KvRange::changes(const int32_t* words, Reply* reply) {
   head(reply, 0, false, kPageHeaderBytes);
   const bool isFiltered = (words[0] & 0xff) == kChangesOp;
   const KvHistory& history = records_.history.sourceOf(isFiltered ? words[0] >> 8 : 0, after, records_.revision);
-  if (after < history.floor) reply->words[0] = kNotFound;
+  if (!history.reaches(after, words[1])) reply->words[0] = kNotFound;
   else if (isFiltered) history.readFiltered(words, reply);
   else history.read(after, words[1], reply);
   writeNumber(reply->words + 2, records_.revision);

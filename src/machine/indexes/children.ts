@@ -3,7 +3,7 @@
  * a search seldom visits a child.
  * @hot
  */
-import { compareRecords, HEAD_WORDS, recordWords } from './record.ts';
+import { compareRecords, entryWords, HEAD_WORDS } from './record.ts';
 
 const PREFIX_WORDS = 8;
 
@@ -14,7 +14,7 @@ export class Children<Child extends { readonly low: Int32Array }> {
   /** Returns the last child whose `low` does not follow `record`. */
   find(record: Int32Array): Child {
     const prefixes = this.#prefixes;
-    const count = Math.min(PREFIX_WORDS, recordWords(record, 0) - HEAD_WORDS);
+    const count = Math.min(PREFIX_WORDS, entryWords(record, 0));
     let low = 0;
     for (let high = this.all.length - 1; low < high; ) {
       const middle = (low + high + 1) >> 1;
@@ -41,8 +41,7 @@ export class Children<Child extends { readonly low: Int32Array }> {
     }
     const { low } = child;
     this.#prefixes.copyWithin(at + PREFIX_WORDS, at, end);
-    for (let i = 0; i < PREFIX_WORDS; i++)
-      this.#prefixes[at + i] = HEAD_WORDS + i < low.length ? low[HEAD_WORDS + i] : 0;
+    for (let i = 0; i < PREFIX_WORDS; i++) this.#prefixes[at + i] = i < entryWords(low, 0) ? low[HEAD_WORDS + i] : 0;
     this.all.splice(position, 0, child);
   }
 

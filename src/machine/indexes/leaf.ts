@@ -6,7 +6,7 @@
  * @hot
  */
 import type { Children } from './children.ts';
-import { compareRecords, HASH_WORD, hasSameKey, recordWords } from './record.ts';
+import { compareRecords, dueTimeOf, HASH_WORD, hasSameKey, NEVER_DUE, recordWords } from './record.ts';
 
 /** A page holds at least three of the longest records. */
 export const PAGE_WORDS = 1024;
@@ -17,6 +17,8 @@ const scratch = new Int32Array(PAGE_WORDS);
 export interface Branch {
   low: Int32Array;
   count: number;
+  /** A lower bound of the leaves' `due`. */
+  due: number;
   readonly leaves: Children<Leaf>;
 }
 
@@ -31,6 +33,8 @@ export class Leaf {
   count = 0;
   /** The size of the slots and of their records. */
   usedWords = 0;
+  /** A lower bound of the entries' due times. Only `hasDue` raises it, so that a removal need not visit the others. */
+  due = NEVER_DUE;
   #recordsAt = PAGE_WORDS;
   /** This many leading slots are in order. */
   #sorted = 0;
@@ -99,6 +103,27 @@ export class Leaf {
     this.usedWords += size + 1;
     this.count += 1;
     this.branch.count += 1;
+    this.noteDue(dueTimeOf(source, from));
+  }
+
+  noteDue(due: number): void {
+    if (due >= this.due) return;
+    this.due = due;
+    if (due < this.branch.due) this.branch.due = due;
+  }
+
+  /** True if an entry with a rank in `[first, end)` is due at the time `now`. The ranks may lie outside the leaf. */
+  hasDue(first: number, end: number, now: number): boolean {
+    if (this.due > now || end <= 0 || first >= this.count) return false;
+    if (first > 0 || end < this.count) this.sort();
+    let least = NEVER_DUE;
+    for (let slot = 0; slot < this.count; slot++) {
+      const due = dueTimeOf(this.words, this.positionOf(slot));
+      if (due <= now && slot >= first && slot < end) return true;
+      if (due < least) least = due;
+    }
+    this.due = least;
+    return false;
   }
 
   remove(slot: number): void {

@@ -16,7 +16,7 @@ import type { KeyRange } from '../kv/protocol/message-format.ts';
 import type { KeyBuffer, KvPort } from '../kv-port.ts';
 import type { EntryTree } from './entry-tree.ts';
 import type { Leaf } from './leaf.ts';
-import { draft, makeRecord, packRecord } from './record.ts';
+import { draft, makeRecord, packRecord, toDueTime } from './record.ts';
 import { BATCH_ENTRIES, ValueBatch } from './value-batch.ts';
 
 /** The result of a count or a walk that must wait for the removal of expired values. */
@@ -69,8 +69,9 @@ export class RangeReader {
 
   /** Returns the number of entries in a range, or EXPIRING. */
   count({ from, to }: KeyRange, logTimeMs: number): number {
-    const total = Math.max(0, this.#rank(to) - this.#rank(from));
-    return total > 0 && this.#mayHaveExpired(logTimeMs) ? EXPIRING : total;
+    const first = this.#rank(from);
+    const total = Math.max(0, this.#rank(to) - first);
+    return total > 0 && this.#mayHaveExpired(first, total, logTimeMs) ? EXPIRING : total;
   }
 
   /**
@@ -82,7 +83,8 @@ export class RangeReader {
     const total = Math.max(0, this.#rank(to) - first);
     const wanted = Math.min(limit, total - offset);
     if (wanted <= 0) return total;
-    if (offset > 0 && this.#mayHaveExpired(logTimeMs)) return EXPIRING;
+    const firstSkipped = isReverse ? first + total - offset : first;
+    if (offset > 0 && this.#mayHaveExpired(firstSkipped, offset, logTimeMs)) return EXPIRING;
     const store = this.#store;
     let { leaf, slot } = this.#entries.select(first + (isReverse ? total - 1 - offset : offset));
     for (let left = wanted; left > 0; left -= BATCH_ENTRIES) {
@@ -125,8 +127,10 @@ export class RangeReader {
     return this.#entries.rank(bound);
   }
 
-  #mayHaveExpired(logTimeMs: number): boolean {
-    return this.#entries.expiring > 0 && (this.#store.kv.dueMs?.() as number) <= logTimeMs;
+  /** Checks the values of `count` entries, from the rank `first` on. */
+  #mayHaveExpired(first: number, count: number, logTimeMs: number): boolean {
+    const hasExpired = (this.#store.kv.dueMs?.() as number) <= logTimeMs;
+    return hasExpired && this.#entries.hasDue(first, first + count, toDueTime(logTimeMs));
   }
 }
 

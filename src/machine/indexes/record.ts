@@ -1,7 +1,10 @@
 /**
  * An entry of an index in memory. It is packed into big-endian words, so that entries compare a word at a time.
  *
- *   record   length in bytes + (offset of the stored key << 16) + EXPIRES │ hash of the stored key │ the zero-padded entry
+ *   record   length in bytes + (offset of the stored key << 16) + EXPIRES │ hash of the stored key │ the zero-padded entry │
+ *            with EXPIRES, the due time
+ *
+ * A due time is a log time in units of DUE_UNIT_MS, before which the value does not expire.
  * @hot
  */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
@@ -9,12 +12,28 @@ import { KEY_BYTES_MAX } from '../../base/limits.ts';
 export const HASH_WORD = 1;
 export const HEAD_WORDS = 2;
 /** Set in the first word if the value has an expiry. */
-export const EXPIRES = 1 << 30;
+const EXPIRES = 1 << 30;
+const DUE_UNIT_MS = 1024;
+/** The due time of a value without an expiry. It is a small integer in V8. */
+export const NEVER_DUE = 2 ** 30 - 1;
 
-export const makeRecord = (): Int32Array => new Int32Array(HEAD_WORDS + KEY_BYTES_MAX / 4);
+export const makeRecord = (): Int32Array => new Int32Array(HEAD_WORDS + KEY_BYTES_MAX / 4 + 1);
 export const entryLength = (words: Int32Array, at: number): number => words[at] & 0xffff;
 export const keyOffset = (words: Int32Array, at: number): number => (words[at] & ~EXPIRES) >> 16;
-export const recordWords = (words: Int32Array, at: number): number => HEAD_WORDS + ((entryLength(words, at) + 3) >> 2);
+export const entryWords = (words: Int32Array, at: number): number => (entryLength(words, at) + 3) >> 2;
+export const recordWords = (words: Int32Array, at: number): number =>
+  HEAD_WORDS + entryWords(words, at) + (words[at] >> 30);
+
+export const toDueTime = (logTimeMs: number): number => Math.min(Math.floor(logTimeMs / DUE_UNIT_MS), NEVER_DUE - 1);
+
+export function dueTimeOf(words: Int32Array, at: number): number {
+  return (words[at] & EXPIRES) === 0 ? NEVER_DUE : words[at + HEAD_WORDS + entryWords(words, at)];
+}
+
+export function setDueTime(words: Int32Array, at: number, due: number): void {
+  words[at] |= EXPIRES;
+  words[at + HEAD_WORDS + entryWords(words, at)] = due;
+}
 
 export function entryByte(words: Int32Array, at: number, offset: number): number {
   return (words[at + HEAD_WORDS + (offset >> 2)] >> (24 - 8 * (offset & 3))) & 0xff;

@@ -6,6 +6,7 @@
  *
  * A few large values fill the ring, but subscriptions need only keys. From their first query on, a replica therefore keeps
  * a second history without values. It is not replicated state: no snapshot has it, and only such queries read it.
+ * They ask only for keys with a hash tag, so the second history can answer them although it has dropped other keys.
  *
  *   words   … | dropped | change | change | change |      positions only grow; the index is the position modulo the capacity
  *                       head                       tail
@@ -30,6 +31,7 @@ const WORDS_MAX = HISTORY_BYTES_MAX / 4;
 /** It holds about 25,000 changes with keys of usual length. */
 const KEY_WORDS_MAX = WORDS_MAX / 4;
 const KEY_FLAGS = RANGE_KEYS | CHANGES_FROM_KEYS;
+const OPENING_BRACE = 0x7b;
 const WORDS_MIN = 1 << 10;
 const HEADER_WORDS = ENTRY_HEADER_BYTES / 4;
 /**
@@ -57,11 +59,15 @@ export class KvHistory {
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
   /** The revision of the newest change that is no longer in the history. All later changes are available. */
   floor: number;
+  /** The same for the keys that begin with a brace. */
+  #taggedFloor: number;
+  #isKeysOnly = false;
   readonly #wordsMax: number;
   #keysOnly: KvHistory | undefined;
 
   constructor(floor: number, wordsMax = WORDS_MAX) {
     this.floor = floor;
+    this.#taggedFloor = floor;
     this.#wordsMax = wordsMax;
   }
 
@@ -73,7 +79,13 @@ export class KvHistory {
   sourceOf(flags: number, after: number, revision: number): KvHistory {
     if ((flags & KEY_FLAGS) !== KEY_FLAGS) return this;
     this.#keysOnly ??= new KvHistory(revision, KEY_WORDS_MAX); // reason: at most once in a machine's lifetime
+    this.#keysOnly.#isKeysOnly = true;
     return after < this.floor ? this.#keysOnly : this;
+  }
+
+  /** True if a query can continue at this position. `skip` counts the changes of all keys, so none may be missing. */
+  reaches(after: number, skip: number): boolean {
+    return after >= (this.#isKeysOnly && skip === 0 ? this.#taggedFloor : this.floor);
   }
 
   get bytes(): number {
@@ -158,6 +170,8 @@ export class KvHistory {
 
   #forget(): void {
     this.floor = this.#revisionAt(this.#head);
+    if ((this.#words[(this.#head + HEADER_WORDS) & this.#mask] & 0xff) === OPENING_BRACE)
+      this.#taggedFloor = this.floor;
     this.#head += this.#sizeAt(this.#head);
     const mask = this.#positions.length - 1;
     while (this.#firstMark < this.#marks && this.#positions[this.#firstMark & mask] < this.#head) this.#firstMark += 1;

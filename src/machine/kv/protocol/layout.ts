@@ -265,6 +265,7 @@ export const KV_REPLY_EVICTED = 10;
 export const KV_EXPIRED = 11;
 
 export const RANGE_KEYS = 8;
+/** The ranges of a query with this flag must hold only keys that begin with a brace (machine/kv/history). */
 export const CHANGES_FROM_KEYS = 16;
 
 /**

@@ -9,10 +9,11 @@ import type { StoreState } from '../../../../src/machine/definition/store-state.
 import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
-import { encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
+import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
 import { KV_VERSION_REQUIRED } from '../../../../src/machine/kv/protocol/layout.ts';
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import { encodeRun } from '../../../../src/machine/kv/protocol/run.ts';
 import { KvPort } from '../../../../src/machine/kv-port.ts';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
@@ -22,6 +23,7 @@ import { forKv, IndexedReplica, kvCommand, type Row, times } from '../../../supp
 const test = suite('machine/indexes');
 const { binding } = loadNative('auto');
 const ALL = { all: { of: 'v*', by: (value: number) => [value] } };
+const DAY_MS = 86_400_000;
 /** A few thousand changes under such routing keys overrun the history. */
 const longKey = (n: number): string => String(n).padEnd(900, 'k');
 
@@ -60,7 +62,7 @@ test('a slow by pauses its slot, and runs after its commands', () => {
 test('a slot that deletes or expires more than the history holds causes no rebuild', () => {
   for (const way of ['clear', 'expire']) {
     const replica = new IndexedReplica(ALL).build();
-    for (let i = 0; i < 18; i++) replica.fill(longKey(i).slice(0, 300), 1000, { ttlMs: 50 });
+    for (let i = 0; i < 18; i++) replica.fill(longKey(i).slice(0, way === 'clear' ? 300 : 900), 1000, { ttlMs: 50 });
     if (way === 'expire') replica.logTimeMs += 50;
     const clear = kvCommand(item.clear(encodeUtf8('{'), encodeUtf8('|')));
     replica.apply(...times(18, () => (way === 'clear' ? clear : replica.command('a', [{ name: 'w', value: 1 }]))));
@@ -90,13 +92,19 @@ test('the messages and timers of one command cause no rebuild', () => {
   }
 });
 
-test('a count waits for expiry only while a value of its index has one, however it got it', () => {
+test('a count waits for expiry only while a value of its index may have expired, however it got its expiry', () => {
   const key = encodeUtf8('{b}v0');
   const ways: [Uint8Array[], number][] = [
     [[], 1],
     [[kvCommand(item.touch(key, 60))], -WAITING],
     [[kvCommand(item.put(key, encodeUtf8('0'), 60))], -WAITING],
     [[kvCommand(item.touch(key, 60)), kvCommand(item.touch(key, 0))], 1],
+    [[kvCommand(item.touch(key, DAY_MS))], 1],
+    [[kvCommand(item.touch(key, 2 ** 50))], 1],
+    [[kvCommand(item.touch(key, 60)), kvCommand(item.touch(key, DAY_MS))], 1],
+    [[kvCommand(item.touch(key, DAY_MS)), kvCommand(item.touch(key, 60))], -WAITING],
+    // The calendar jumps past the key's date.
+    [[kvCommand(item.clock(1), item.touch(key, calendar(DAY_MS))), kvCommand(item.clock(DAY_MS - 55))], -WAITING],
   ];
   for (const [[commands, count], addon] of ways.flatMap((way) =>
     [undefined, binding].map((one) => [way, one] as const),
@@ -113,6 +121,22 @@ test('a count waits for expiry only while a value of its index has one, however 
   }
 });
 
+test('a count and an offset wait only for the entries that they cover', () => {
+  const replica = new IndexedReplica({ all: { of: 'v*', by: (value, { key }) => [key, value] } }).build();
+  replica.fill('a', 300, { ttlMs: DAY_MS }).fill('b', 2500, { ttlMs: 50 }).fill('c', 300);
+  replica.logTimeMs += 50;
+  replica.apply();
+  assert.equal(
+    ['a', 'b', 'c'].map((key) => replica.count('all', [key])),
+    [300, -WAITING, 300],
+  );
+  const reader = replica.indexes.reader('all') as RangeReader;
+  const all = { from: new Uint8Array(0), to: Uint8Array.of(0xfe), limit: 1 };
+  const waits = (offset: number, isReverse: boolean) =>
+    reader.walk({ ...all, offset, isReverse }, replica.logTimeMs, () => true) === EXPIRING;
+  assert.equal([waits(299, false), waits(299, true), waits(800, false), waits(800, true)], [false, false, true, true]);
+});
+
 test('an index is incomplete until the values that it leaves out are corrected', () => {
   const replica = new IndexedReplica(ALL).build().fill('a', 2, { value: {} });
   const seen = [[{ name: 'v0', value: 1 }], [{ name: 'v1' }]].map((writes) => {
@@ -122,7 +146,7 @@ test('an index is incomplete until the values that it leaves out are corrected',
   assert.equal(seen, [true, false]);
 });
 
-test('a gap in the history starts a rebuild', () => {
+test('a migration of many indexed values starts a rebuild', () => {
   const replica = new IndexedReplica(ALL).build();
   for (let i = 0; i < 5000; i += 50)
     replica.apply(...times(50, (n) => replica.command(longKey(i + n), [{ name: 'v', value: 0 }])));
@@ -130,6 +154,39 @@ test('a gap in the history starts a rebuild', () => {
   assert.equal([replica.indexes.isBuilding, replica.count('all')], [true, -WAITING]);
   assert.match(replica.indexes.takeCause() ?? '', 'its indexes again, because a migration');
   assert.equal([replica.build().count('all', [2]), replica.count('all')], [5000, 5000]);
+});
+
+test('a migration of other values causes no build and no wait, and its few indexed values are followed', () => {
+  for (const addon of [undefined, binding])
+    for (const of of ['w', 'w*']) {
+      const replica = new IndexedReplica({ all: { of, by: (value) => [value] } }, addon).build();
+      for (let i = 0; i < 5000; i += 50)
+        replica.apply(...times(50, (n) => replica.command(longKey(i + n), [{ name: 'x', value: 0 }])));
+      replica.propose('a', [{ name: 'w', value: 0 }]);
+      replica.switchTo(2);
+      assert.equal([replica.indexes.takeCause(), replica.count('all')], [undefined, 1]);
+    }
+  const replica = new IndexedReplica(ALL).build().fill('a', 1).fill('b', 1);
+  let passed = 0;
+  replica.indexes.all[0].entries.onEntry = () => passed++;
+  replica.switchTo(2);
+  assert.equal([replica.indexes.isBuilding, passed], [false, 0]);
+  assert.equal([replica.build().count('all', [2]), passed], [2, 2]);
+});
+
+test('a command that overruns the history causes a rebuild only if keys with a hash tag are lost', () => {
+  for (const addon of [undefined, binding])
+    for (const first of ['c', '{']) {
+      const replica = new IndexedReplica(ALL, addon).build().fill('a', 1);
+      const put = (n: number) => item.put(encodeUtf8(`${first}${longKey(n)}}v`), encodeUtf8('0'), 50);
+      for (let i = 0; i < 7000; i += 250) replica.apply(kvCommand(...times(250, (n) => put(i + n))));
+      replica.logTimeMs += 50;
+      // Each command of a run removes a thousand expired keys.
+      const header = { client: new Uint8Array(16), slot: 0, number: 1, deadlineMs: replica.logTimeMs + 1000 };
+      const commands = times(6, () => encodeAtomic([], [item.delete(encodeUtf8('other'))]));
+      replica.apply(forKv(encodeRun(header, commands)));
+      assert.equal([replica.count('all'), replica.build().count('all')], [first === 'c' ? 1 : -WAITING, 1]);
+    }
 });
 
 test('no entry outlives a restored snapshot', () => {

@@ -67,8 +67,15 @@ for (const [name, addon, run] of [
   run(`the ${name} machine keeps 1 MiB of keys`, () => {
     const { put, keysAfter } = openStore(addon);
     const { revision } = keysAfter(0);
-    for (let n = 0; n < 1100; n++) put('k'.repeat(1008), LARGE.subarray(0, 4096));
+    for (let n = 0; n < 1100; n++) put('{'.repeat(1008), LARGE.subarray(0, 4096));
     assert.equal([keysAfter(revision + 75).status, keysAfter(revision + 76).status], [KV_NOT_FOUND, KV_OK]);
+  });
+
+  run(`keys without a hash tag leave no gap in the ${name} machine, unless a query skips changes`, () => {
+    const { put, keysAfter } = openStore(addon);
+    const { revision } = keysAfter(0);
+    for (let n = 0; n < 1100; n++) put('k'.repeat(1008), LARGE.subarray(0, 4096));
+    assert.equal([keysAfter(revision).status, keysAfter(revision, 1).status], [KV_OK, KV_NOT_FOUND]);
   });
 }
 
