@@ -85,7 +85,7 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   m(CONTEXT, 'this.#isContinued = true;', '', 'atomic call: all entries draw the same numbers', ATOMIC),
   m(
     CALLS,
-    'this.#receiver, ATOMIC_KEY, entries',
+    'this.#receiver, this.#routeOf(entries), entries',
     'this.#receiver, entries[0]?.[0] ?? ATOMIC_KEY, entries',
     'atomic call: the first key owns the id',
     ATOMIC,

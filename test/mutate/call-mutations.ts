@@ -32,7 +32,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   m(NESTED, 'this.#callers.lastIndexOf(key, depth) >= 0', 'false', 'nested call: a running handler is called', RULES),
   m(NESTED, 'lastIndexOf(key, depth)', 'lastIndexOf(key)', 'nested call: an ended handler counts as running', RULES),
   m(NESTED, 'depth < CALL_DEPTH_MAX', 'depth <= CALL_DEPTH_MAX', 'nested call: the depth is one too great', RULES),
-  m(NESTED, 'this.#host.shards === 1 &&', '', 'nested call: it reaches a key of another shard', RULES),
+  m(NESTED, ' && this.#host.shards === 1', '', 'nested call: it reaches a key of another shard', RULES),
   m(
     NESTED,
     'allowsTransactions(outer.rules ?? 0)',

@@ -16,7 +16,8 @@ export function routingOf(
   byTag: boolean,
   isPartitioned = false,
 ): Routing {
-  return { shards, byTag, isKvBeside: !KV_MACHINES.includes(machine), ...(isPartitioned && { isPartitioned }) };
+  const isKvBeside = !KV_MACHINES.includes(machine);
+  return isPartitioned ? { shards, byTag, isKvBeside, isPartitioned } : { shards, byTag, isKvBeside };
 }
 
 /**
