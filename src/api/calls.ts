@@ -25,6 +25,8 @@ export interface Receiver<Context> {
    * late, and fails with ERR_SYNOD_ABORTED unless it was applied.
    */
   isGone?(context: Context): boolean;
+  /** @internal Called while a worker runs the query (api/running-query). True means that the call must not time out yet. */
+  onRunning?(): boolean;
 }
 
 /** Sends commands and queries to the shard of `key`. The caller may reuse the payload as soon as a method returns. */
@@ -83,6 +85,7 @@ export const urgent = (options?: CallOptions): CallOptions => ({ ...options, ...
 /**
  * The internal option of a read that is repeated until it succeeds, as for a watch or a subscription. A remote client
  * awaits it beyond the timeout while answers arrive, because a repeat would only queue behind the abandoned answer.
+ * No handle times it out while a worker is running it, because a repeat would block another worker.
  */
 const PERSISTENT = Symbol.for('synod.persistent');
 

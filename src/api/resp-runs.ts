@@ -11,8 +11,10 @@
  *   last, once every executed request is answered       ─▶  closing 0    ALL_ANSWERED
  *   unrequested, while a request is arriving            ─▶  receiving    the tag of the last complete request, empty
  *   unrequested, while a run waits for a busy shard     ─▶  waiting tag  empty
+ *   unrequested, while a worker runs one of its queries ─▶  running tag  the record's index, in decimal
  *
- * The last two show that a slow node is making progress. They are optional, because a client skips unknown kinds.
+ * `receiving` and `waiting` show that a slow node is making progress, and `running` that a query must not be sent to
+ * another node. They are optional, because a client skips unknown kinds.
  *
  *   push      >3 CRLF +kind CRLF :tag CRLF $length CRLF body CRLF
  *   record    length as 32 bits, little-endian, then the bytes. In a reply, the top bit marks a WireError as JSON.
@@ -88,7 +90,7 @@ export const NOTICE_MS = 100;
 /** After a `waiting` push, the next one may be later by this fraction of the time that the run has waited. */
 export const NOTICE_BACKOFF = 1 / 2;
 
-const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing', 'receiving', 'waiting'] as const;
+const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing', 'receiving', 'waiting', 'running'] as const;
 export type PushKind = (typeof PUSH_KINDS)[number];
 
 /**

@@ -435,7 +435,7 @@ export class LaneReader {
     return false;
   }
 
-  private isRouteUnchanged(): boolean {
+  isRouteUnchanged(): boolean {
     return Atomics.add(this.words, LANE_ROUTE_CHANGE_WORD, 0) === this.adoptedChange;
   }
 }

@@ -66,7 +66,9 @@ import {
   TYPE_CLOSE_SESSION,
   TYPE_OPEN_SESSION,
   TYPE_PADDING,
+  TYPE_QUERY,
   TYPE_RESUME_SESSION,
+  TYPE_SKIPPED_QUERY,
 } from './layout.ts';
 import { dataCapacity, ringMemory } from './ring.ts';
 
@@ -420,6 +422,16 @@ export class LaneWriter {
     if (left > 0) this.oldest = this.ends[(this.numbers[OLDEST] - 1) & (SESSION_INFLIGHT_MAX - 1)];
     this.words[LANE_FREED_WORD] = this.oldest;
     storeNumber(this.words, LANE_OLDEST_WORD, this.numbers[OLDEST]);
+  }
+
+  /** Makes the next route's worker skip the queries in flight that `isSkipped` selects. The lane must be unrouted. */
+  skipQueries(isSkipped: (number: number) => boolean): void {
+    let number = this.oldestNumber;
+    for (let at = this.oldest; at !== this.tail; at = this.afterRecord(at), number++) {
+      const word = this.wordOf(this.pastPadding(at)) + 1;
+      if (this.words[word] >>> RECORD_TYPE_SHIFT !== TYPE_QUERY || !isSkipped(number)) continue;
+      this.words[word] = (TYPE_SKIPPED_QUERY << RECORD_TYPE_SHIFT) | (this.words[word] & COMMAND_NUMBER_HIGH_MASK);
+    }
   }
 
   private freeOldest(): void {

@@ -15,6 +15,7 @@ export const LINE_WORDS = LINE_BYTES / 4;
  * SPSC ring (rings/ring): control block, then `capacity` bytes of records.
  *
  *   0    TAIL      producer: all bytes before it are published
+ *        QUERY     producer of a completion ring: the query that it is running (rings/query-mark)
  *   128  HEAD      consumer: all bytes before it may be overwritten
  *   256  DATA      capacity bytes
  *
@@ -24,6 +25,7 @@ export const LINE_WORDS = LINE_BYTES / 4;
  *   4  TYPE   type << 24 | 24 bits of the record's own
  */
 export const RING_TAIL_WORD = 0;
+export const RING_QUERY_WORD = 1;
 export const RING_HEAD_WORD = LINE_WORDS;
 export const RING_DATA_BYTES = 2 * LINE_BYTES;
 export const RECORD_SIZE_WORD = 0;
@@ -45,6 +47,8 @@ export const TYPE_REPLIES = 6;
 export const TYPE_FRAME = 7;
 export const TYPE_ROUTE = 8;
 export const TYPE_RESUME_SESSION = 9;
+/** A query that its client has cancelled in the lane. */
+export const TYPE_SKIPPED_QUERY = 10;
 /** A record that switches a user-defined state machine to another version (replica/apply/machine-version). */
 export const TYPE_SWITCH = 16;
 
@@ -224,6 +228,10 @@ export const REPLY_TOO_LARGE = 6;
 export const REPLY_NO_SPACE = 7;
 /** The query found a key whose date has passed, and the group has not logged the calendar that would remove it. */
 export const REPLY_NO_CALENDAR = 8;
+/** The lane has moved to another replica, which did not run the query: its caller had left, or the old one was running it. */
+export const REPLY_QUERY_SKIPPED = 9;
+/** The worker ended while it was running the query. The lane's client finds that out itself. */
+export const REPLY_QUERY_CRASHED = 10;
 
 /*
  * A doorbell is one word on its own line: 0 = awake, 1 = asleep. The sleeper stores 1, checks its sources again, and

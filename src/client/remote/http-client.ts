@@ -9,8 +9,11 @@ import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../../api/cluster-id
 import { socketLookup } from '../../api/name-lookup.ts';
 import { type WireDetails, withWireDetails } from '../../api/refusals.ts';
 import { REFUSED_CERTIFICATE_HEADER } from '../../api/refused-certificate.ts';
+import { readError } from '../../api/resp-runs.ts';
+import { ANSWERED, FAILED, RUNNING_TYPE, STILL_RUNNING } from '../../api/running-query.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
 import { ClusterGuard } from './cluster-guard.ts';
+import { asNodeFailure } from './link.ts';
 import { SLOW_BYTES_PER_MS } from './link-monitor.ts';
 import { type Cancellation, HandshakeError, NodePool, type PoolNode, type PoolRequest } from './node-pool.ts';
 import { ClientCertificates, type ClientTls, handshakeFailure, isAlert } from './tls-options.ts';
@@ -40,6 +43,8 @@ export interface HttpRequest extends Omit<PoolRequest<unknown>, 'send'> {
   path: string;
   parameters?: Parameters;
   body?: Uint8Array;
+  /** The position of a query in its batch, for `Cancellation.onRunning`. */
+  position?: number;
   /** If true, the call's remaining time is sent to the node in the `timeout` parameter. */
   passesTimeout?: boolean;
   /**
@@ -199,7 +204,7 @@ export class HttpClient {
 
   #exchange<T>(
     node: PoolNode,
-    { method, kind, path, parameters = {}, body, passesTimeout, upgrade, isBackground }: HttpRequest,
+    { method, kind, path, parameters = {}, body, passesTimeout, upgrade, isBackground, position = 0 }: HttpRequest,
     signal: Cancellation,
     remainingMs: number,
     take: (response: IncomingMessage, signal: Cancellation) => Promise<T>,
@@ -213,6 +218,7 @@ export class HttpClient {
       const headers = {
         [CLUSTER_HEADER]: this.guard.header,
         ...(method === 'POST' ? { 'content-type': BINARY, 'content-length': body?.length ?? 0 } : {}),
+        ...(path === '/read' && { accept: `${BINARY}, ${RUNNING_TYPE}` }),
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
         ...(upgrade && { connection: 'upgrade', upgrade: upgrade.protocol }),
       };
@@ -238,6 +244,12 @@ export class HttpClient {
         if (refusal !== undefined) {
           reject(refusal);
           request.destroy();
+          return;
+        }
+        if (response.headers['content-type'] === RUNNING_TYPE) {
+          const settle = (result: Uint8Array | SynodError): void =>
+            result instanceof Uint8Array ? resolve(result as T) : reject(result);
+          collectWithNotices(response, () => signal.onRunning?.(position)).then(settle, () => reject(broken()));
           return;
         }
         const taken =
@@ -283,7 +295,7 @@ async function* readOn(response: IncomingMessage): AsyncGenerator<Uint8Array> {
   }
 }
 
-async function collect(response: IncomingMessage, signal?: Cancellation): Promise<Uint8Array> {
+async function collect(response: IncomingMessage, signal?: Pick<Cancellation, 'onProgress'>): Promise<Uint8Array> {
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
@@ -293,6 +305,16 @@ async function collect(response: IncomingMessage, signal?: Cancellation): Promis
     signal?.onProgress?.();
   }
   return Buffer.concat(chunks);
+}
+
+/** Reads the response to a query that the node has reported as running (api/running-query.ts). */
+async function collectWithNotices(response: IncomingMessage, onRunning: () => void): Promise<Uint8Array | SynodError> {
+  onRunning();
+  const body = await collect(response, { onProgress: onRunning });
+  const at = body.findIndex((byte) => byte !== STILL_RUNNING);
+  if (body[at] === ANSWERED) return body.subarray(at + 1);
+  if (body[at] !== FAILED) throw new Error('the answer is missing');
+  return asNodeFailure(readError(Buffer.from(body.subarray(at + 1))));
 }
 
 function failureOf(

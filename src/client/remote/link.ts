@@ -175,6 +175,7 @@ export class RespLink {
     const pending = this.#pending.get(tag);
     if (kind === 'receiving') this.#noteProgress(tag + 1);
     else if (kind === 'waiting') pending?.signal?.onProgress?.(NOTICE_BACKOFF * (performance.now() - pending.sentAtMs));
+    else if (kind === 'running') pending?.signal?.onRunning?.(Number(body.toString()));
     // Any other push with tag 0 announces that the node is shutting down or that the client's access token was revoked.
     // The node then closes the connection.
     else if (tag === 0) this.#onClosing(kind === 'closing' && body.toString() === ALL_ANSWERED);

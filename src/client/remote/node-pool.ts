@@ -35,20 +35,13 @@ export interface Cancellation {
   removeEventListener(type: 'abort', listener: () => void): void;
   /** Reports that the attempt is advancing, and that no further sign of that is due for `quietMs`. */
   onProgress?(quietMs?: number): void;
+  /** Reports that the node is running the request's query at this position. */
+  onRunning?(position: number): void;
 }
 
-class Attempt implements Cancellation {
+export class Canceller implements Cancellation {
   aborted = false;
-  /** The time from which the node counts as silent, if it has shown progress. */
-  silentFromMs = Number.NEGATIVE_INFINITY;
-  /** The last time at which its data, or that of an earlier request, crossed the link. */
-  movedAtMs = Number.NEGATIVE_INFINITY;
   readonly #listeners = new Set<() => void>();
-
-  onProgress(quietMs = 0): void {
-    this.silentFromMs = performance.now() + quietMs;
-    if (quietMs === 0) this.movedAtMs = this.silentFromMs;
-  }
 
   addEventListener(_type: 'abort', listener: () => void): void {
     this.#listeners.add(listener);
@@ -61,6 +54,23 @@ class Attempt implements Cancellation {
   abort(): void {
     this.aborted = true;
     for (const listener of this.#listeners) listener();
+  }
+}
+
+class Attempt extends Canceller {
+  /** The time from which the node counts as silent, if it has shown progress. */
+  silentFromMs = Number.NEGATIVE_INFINITY;
+  /** The last time at which its data, or that of an earlier request, crossed the link. */
+  movedAtMs = Number.NEGATIVE_INFINITY;
+
+  onProgress(quietMs = 0): void {
+    this.silentFromMs = performance.now() + quietMs;
+    if (quietMs === 0) this.movedAtMs = this.silentFromMs;
+  }
+
+  /** A copy of a slow query would block a second node. */
+  onRunning(): void {
+    this.onProgress(TIMEOUT_MS_MAX);
   }
 }
 
@@ -88,6 +98,15 @@ export class DuplicateConnection extends SynodError {
 
   constructor(url: URL) {
     super('ERR_SYNOD_UNREACHABLE', `No other node answers at ${url.origin}.`);
+  }
+}
+
+/** A node cannot answer this request yet, but serves others. It keeps its rank, and each other node is asked once. */
+export class NotReady extends SynodError {
+  readonly isNotReady = true;
+
+  constructor(url: URL) {
+    super('ERR_SYNOD_TIMEOUT', `An index is not ready at ${url.origin}. Try again.`);
   }
 }
 
@@ -229,6 +248,7 @@ class PoolCall<T> {
   #retryMs = RETRY_MS_MIN;
   #lastError: SynodError | undefined;
   #unknown: SynodError | undefined;
+  #notReady: SynodError | undefined;
   #isSettled = false;
   /** True once a persistent request has outlived its deadline. It then makes no further attempt. */
   #isExtended = false;
@@ -311,6 +331,7 @@ class PoolCall<T> {
     const isLastPass = this.#request.isSinglePass || this.#hasOnlyLastingErrors;
     if (this.#isExtended) this.#awaitDeadline();
     else if (node !== undefined) this.#attempt(node);
+    else if (this.#notReady !== undefined) this.end(this.#notReady);
     else if (isLastPass && this.#attempts.size === 0) this.#giveUp();
     else if (isLastPass || this.#failed.size === 0) this.#awaitDeadline();
     else this.#pause();
@@ -376,6 +397,12 @@ class PoolCall<T> {
   #onError(node: PoolNode, error: SynodError): void {
     if (this.#isSettled) return;
     this.#attempts.delete(node);
+    if ('isNotReady' in error) {
+      this.#notReady = error;
+      this.#failed.add(node);
+      this.#next();
+      return;
+    }
     if (error.code === 'ERR_SYNOD_REPLY_EVICTED') {
       // ERR_SYNOD_REPLY_EVICTED proves that the write was applied, so report it even if an earlier attempt ended with
       // an unknown outcome.
@@ -429,7 +456,8 @@ function specificity(error: SynodError): number {
   return 'isOtherCluster' in error ? 1 : 0;
 }
 
-const clientClosed = (): SynodError => new SynodError('ERR_SYNOD_CLOSED', 'The client is closed. Open a new one.');
+export const clientClosed = (): SynodError =>
+  new SynodError('ERR_SYNOD_CLOSED', 'The client is closed. Open a new one.');
 
 function outcomeUnknown(nodes: string, cause: SynodError): SynodError {
   const message = `The command was sent to ${nodes} and may or may not take effect: the call ended with ${cause.code} before the answer.`;

@@ -4,6 +4,7 @@
  */
 import { abortedUnsent, type Limits, onLimit, timedOutUnsent } from '../../api/deadline.ts';
 import type { SynodError } from '../../base/errors.ts';
+import { isPromise } from '../../base/promises.ts';
 import type { Batch } from './batcher.ts';
 import { isServed, RequestWindow } from './request-window.ts';
 import type { Result, Transport } from './transport.ts';
@@ -57,9 +58,14 @@ export class ReadQueue {
     const limits = isPersistent(batch) ? { deadline: sentAtMs + batch.timeoutMs, signal: batch.signal } : batch;
     const results = await this.#transport.read(target, mode, payloads, limits, isPersistent(batch));
     this.#inFlight -= payloads.length;
-    if (isServed(results[0])) this.#window.onAnswer(amount, sentAtMs, batch);
-    else this.#onFailure(batch, limits, results[0] as SynodError, amount, sentAtMs);
-    for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
+    // A query that a node is still running has left the window, and says nothing about the capacity.
+    const first = results.find((result): result is Result => !isPromise(result));
+    if (first !== undefined && isServed(first)) this.#window.onAnswer(amount, sentAtMs, batch);
+    else if (first !== undefined) this.#onFailure(batch, limits, first as SynodError, amount, sentAtMs);
+    for (const [i, result] of results.entries()) {
+      if (isPromise(result)) void result.then((late) => this.#settle(batch, i, late));
+      else this.#settle(batch, i, result);
+    }
     this.#advance();
   }
 

@@ -67,6 +67,10 @@ export class AbortableCall implements Receiver<unknown> {
     return this.#signal.aborted || this.#receiver.isGone?.(this.#context) === true;
   }
 
+  onRunning(): boolean {
+    return !this.#signal.aborted && this.#receiver.onRunning?.() === true;
+  }
+
   /** Stops listening for an abort of this call. Returns false if the call has already settled. */
   #unsubscribe(): boolean {
     const { calls, listener } = this.#subscription;

@@ -8,7 +8,9 @@ import {
   REPLY_EVICTED,
   REPLY_NO_CALENDAR,
   REPLY_NO_SPACE,
+  REPLY_QUERY_CRASHED,
   REPLY_QUERY_FAILED,
+  REPLY_QUERY_SKIPPED,
   REPLY_SESSION_EXPIRED,
   REPLY_TOO_LARGE,
 } from '../../rings/layout.ts';
@@ -157,6 +159,14 @@ export function replyError(
       );
     case REPLY_QUERY_FAILED:
       return queryFailure(bytes, offset, length);
+    case REPLY_QUERY_SKIPPED:
+      return new SynodError('ERR_SYNOD_TIMEOUT', 'The query was interrupted by a change of the leader. Try again.');
+    case REPLY_QUERY_CRASHED:
+      return new SynodError(
+        'ERR_SYNOD_MACHINE_FAILED',
+        'The worker thread crashed or was restarted while it ran this query, so the query is not repeated. Check it for ' +
+          "an endless loop or a large use of memory, and see the node's log.",
+      );
     default:
       return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}. Please report this.`);
   }

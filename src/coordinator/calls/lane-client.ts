@@ -17,6 +17,8 @@
  *
  * The commands before the fence keep their replies, and no copy of the others can be applied any more. The owner of the
  * lane submits those again whose callers still wait. A fence is an ordinary RESUME_SESSION record.
+ *
+ * A new route repeats the unanswered queries, except one that the old worker was running (left-query.ts).
  * @hot
  */
 import { tooLarge } from '../../api/command-size.ts';
@@ -53,8 +55,10 @@ import {
   TYPE_QUERY,
   TYPE_ROUTE,
 } from '../../rings/layout.ts';
+import { markedQuery } from '../../rings/query-mark.ts';
 import { RingConsumer } from '../../rings/ring.ts';
 import { processMs } from '../../rings/stage-times.ts';
+import { LeftQuery } from './left-query.ts';
 
 /**
  * Receives one reply, `bytes[offset, offset + length)`. The bytes are valid only during the call.
@@ -101,6 +105,15 @@ export class LaneClient {
   isAbandoned = false;
   /** Returns false for a request whose call has failed without a reply, as after a timeout. */
   isAwaited: (number: number) => boolean = always;
+  /** Returns true for a request whose caller has left, even if its call has yet to fail. */
+  isGone: (number: number) => boolean = never;
+  /** Takes over the call of a query that stays with the previous replica. The lane reports it as skipped. */
+  onLeft: (query: LeftQuery) => void = ignore;
+  /** Returns a number that identifies the current run of a replica's worker, or 0 while it is down. */
+  workerRunOf: (replica: MemberIndex) => number = zero;
+  #routedRun = 0;
+  /** By replica, the last query that was left there. */
+  readonly #left: (LeftQuery | undefined)[] = [];
   readonly #consumers: RingConsumer[];
   readonly #doorbells: readonly Bell[];
   readonly #numbers = new Float64Array(3);
@@ -226,7 +239,9 @@ export class LaneClient {
   /** Makes `replica` serve this lane. Its worker then reads every request whose reply has not been polled yet. */
   route(replica: MemberIndex, serial: number): void {
     this.#dropRun();
+    this.#leaveQueries();
     if (this.isReads) this.#dropTimedOutQueries();
+    this.#routedRun = this.workerRunOf(replica);
     this.#isMarked = false;
     this.routedTo = replica;
     this.routedSerial = serial;
@@ -234,10 +249,27 @@ export class LaneClient {
     this.ring();
   }
 
-  /**
-   * Frees the oldest queries if their callers have given up. Otherwise, a query that has hung or crashed its worker would
-   * do the same to every later one. The route must change before their space is reused.
-   */
+  /** The request number of the query of a user's machine that the lane's worker is running, or 0. */
+  get runningQuery(): number {
+    if (this.routedTo < 0) return 0;
+    return markedQuery(this.#consumers[this.routedTo].words, this.writer.oldestNumber, this.writer.inFlight);
+  }
+
+  /** Keeps the running query from the next worker, which it could block or crash too. Abandoned ones are skipped as well. */
+  #leaveQueries(): void {
+    if (!this.isReads || this.writer.inFlight === 0) return;
+    this.writer.unroute();
+    const running = this.runningQuery;
+    this.writer.skipQueries((number) => number === running || this.isGone(number)); // reason: only at a new route
+    const replica = this.routedTo;
+    if (running === 0 || this.#left[replica]?.check() === false) return;
+    const run = this.#routedRun;
+    const query = new LeftQuery(running, this.rings[replica], () => this.workerRunOf(replica) !== run); // reason: as above
+    this.#left[replica] = query;
+    this.onLeft(query);
+  }
+
+  /** Frees the oldest queries if their calls have failed. The route must change before their space is reused. */
   #dropTimedOutQueries(): void {
     const { writer } = this;
     while (writer.inFlight > 0 && !this.isAwaited(writer.oldestNumber)) writer.free(1);
@@ -325,6 +357,7 @@ export class LaneClient {
   unroute(): void {
     if (this.routedTo < 0) return;
     this.#dropRun();
+    this.#leaveQueries();
     this.#isMarked = false;
     this.routedTo = -1;
     this.routedSerial = 0;
@@ -378,6 +411,8 @@ export class LaneClient {
    */
   #nextRun(): boolean {
     if (this.routedTo < 0) return false;
+    // The answer to a query that was left here precedes the marker.
+    if (!this.#isMarked && this.#left[this.routedTo]?.check() === false) return false;
     const consumer = this.#consumers[this.routedTo] as RingConsumer;
     for (let at = consumer.next(); at >= 0; at = consumer.next()) {
       this.#runRing = this.routedTo;
@@ -531,6 +566,14 @@ function ignore(): void {}
 
 function always(): boolean {
   return true;
+}
+
+function never(): boolean {
+  return false;
+}
+
+function zero(): number {
+  return 0;
 }
 
 function failTooLarge(bytes: number, payloadBytesMax: number): never {

@@ -102,6 +102,17 @@ export class PendingCalls {
     return this.#slots[2 * (number & this.#mask)] !== undefined;
   }
 
+  deadlineOf(number: number): number {
+    return this.#deadlines[number & this.#mask];
+  }
+
+  /** Tells a call that its query is running. If its receiver takes such notices, it does not time out before `untilMs`. */
+  noteRunning(number: number, untilMs: number): void {
+    const index = number & this.#mask;
+    const receiver = this.#slots[2 * index] as Receiver<unknown> | undefined;
+    if (receiver?.onRunning?.() === true) this.#deadlines[index] = Math.max(this.#deadlines[index], untilMs);
+  }
+
   /** Counts the calls from number `first` to `last` that have already failed, or whose callers have left. */
   countGone(first: number, last: number): number {
     let count = 0;

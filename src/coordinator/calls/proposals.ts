@@ -20,6 +20,7 @@ import { AbortableCall } from './abortable-call.ts';
 import { aborted, broken, expired, replyError, sessionsFull, unknownAfterSending } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
 import { DEFAULT_DEADLINE, failAll, PendingCalls } from './pending-calls.ts';
+import { observed, RunningQueries } from './running-queries.ts';
 import { validateCallOptions, validatePayload } from './validate.ts';
 import { type QueuedCall, WaitQueue } from './wait-queue.ts';
 
@@ -65,6 +66,7 @@ export class Proposals {
   onRefused: (count: number, bottleneck: number) => void = () => {};
   readonly #pending = new PendingCalls();
   readonly #queue: WaitQueue;
+  readonly #running: RunningQueries;
   #nextDeadline = NEVER;
   /** The earliest time at which the calls in the lane are next checked for a near deadline. */
   #nextCheck = 0;
@@ -114,6 +116,8 @@ export class Proposals {
     this.lane = lane;
     lane.enableReviews();
     lane.isAwaited = (number) => this.#pending.has(number);
+    lane.isGone = (number) => this.#pending.countGone(number, number) > 0;
+    this.#running = new RunningQueries(lane, this.#pending);
     this.#timeoutMs = timeoutMs === 0 ? NEVER : timeoutMs;
     this.#queue = new WaitQueue(lane, queueMax, {
       enter: (call) => this.#enter(call),
@@ -145,7 +149,8 @@ export class Proposals {
 
   /** The number of calls that may still get a reply. */
   get pending(): number {
-    return this.isOver || this.#isParked ? 0 : this.lane.inFlight + this.#claimed + this.#queue.size;
+    if (this.isOver || this.#isParked) return 0;
+    return this.lane.inFlight + this.#claimed + this.#queue.size + this.#running.leftCount;
   }
 
   /** True if a new call would have to wait for the worker's window. */
@@ -199,8 +204,8 @@ export class Proposals {
     const timeout = options?.timeout ?? undefined;
     const signal = options?.signal ?? undefined;
     const deadline = timeout === undefined ? DEFAULT_DEADLINE : this.#deadlineIn(timeout);
-    const target =
-      signal === undefined ? receiver : new AbortableCall(receiver, context, signal, timeout, this.#onAbort);
+    const inner = this.lane.isReads ? observed(receiver, options) : receiver;
+    const target = signal === undefined ? inner : new AbortableCall(inner, context, signal, timeout, this.#onAbort);
     this.#use();
     const mayOvertake = isUrgent(options);
     if (mayOvertake) this.#meter();
@@ -287,6 +292,7 @@ export class Proposals {
     const work = this.lane.poll(this.#onCompleted, POLL_LIMIT);
     if (this.lane.endStatus !== 0 && this.#failure === undefined) this.#end();
     if (this.lane.inFlight + this.#queue.size > 0) this.#checkTime(work);
+    if (this.#running.leftCount > 0) this.#queue.failUnanswered(this.#running.pollLeft(performance.now()));
     if (this.lane.isFenced || this.lane.isReviewDue) this.#review();
     const isQuiet = work === 0 && this.lane.inFlight > 0;
     const served = isQuiet || this.#queue.size > 0 ? this.#serveQueue() : 0;
@@ -350,6 +356,7 @@ export class Proposals {
   #checkTime(answers: number): void {
     const { load, size, isMetered } = this.#queue;
     load.observe(answers, size > 0 || this.lane.writer.isWindowFull);
+    if (this.lane.isReads) this.#running.observe(load.now);
     if (!isMetered && (load.guess.isKnown || load.now + load.marginMs >= this.#nextDeadline)) this.#meterIfLate();
     if (load.now >= this.#nextDeadline) this.#expire(load.now);
   }
@@ -399,6 +406,7 @@ export class Proposals {
     this.lane.isAbandoned = true;
     this.#nextDeadline = NEVER;
     failAll(this.#pending.removeExpired(this.lane.writer.oldestNumber, NEVER), published);
+    failAll(this.#running.takeLeft(), published);
     failAll(this.#queue.takeAll(), later);
   }
 }

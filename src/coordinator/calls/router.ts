@@ -154,6 +154,10 @@ export class Router {
   addLane(lane: LaneClient): void {
     const view = this.#groups[lane.shard];
     view.lanes.push(lane);
+    lane.workerRunOf = (replica) => {
+      const { isUp, epoch } = this.#host.slot(replica, lane.shard);
+      return isUp ? epoch : 0;
+    };
     if (view.server >= 0) lane.route(view.server, view.serial);
   }
 

@@ -25,6 +25,8 @@ export class QueryRunner {
   /** The length and the status of the last answer. */
   length = 0;
   status = REPLY_OK;
+  /** True if queries may run a user's code, which can take any time or end the thread. */
+  readonly hasUserCode: boolean;
   readonly #machine: HostedMachine;
   readonly #state: QueriedState;
   readonly #logTime: Float64Array;
@@ -33,6 +35,7 @@ export class QueryRunner {
 
   /** `logTime[0]` is the group's current log time. */
   constructor(machine: HostedMachine, state: QueriedState, logTime: Float64Array, memory: ReplyMemory) {
+    this.hasUserCode = machine.user !== undefined;
     this.#machine = machine;
     this.#state = state;
     this.#logTime = logTime;

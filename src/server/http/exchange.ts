@@ -168,6 +168,12 @@ export class HttpExchange {
    * @throws {SynodError} `ERR_SYNOD_FULL` if the result is large, and clients have left too much unread.
    */
   answerRead(type: string, content: Uint8Array, headers?: Record<string, string>): void {
+    this.reserveFor(content);
+    this.answer(200, type, content, headers);
+  }
+
+  /** Counts the result of a read as unread until the response has ended. It throws as `answerRead` does. */
+  reserveFor(content: Uint8Array): void {
     if (content.length > SMALL_BODY_BYTES && this.#budget !== undefined && !this.signal.aborted) {
       const { signal } = this;
       const free = this.#budget.claimResponse(content.length);
@@ -180,7 +186,6 @@ export class HttpExchange {
       signal.addEventListener('abort', onEnd);
       this.#response.on('close', onEnd);
     }
-    this.answer(200, type, content, headers);
   }
 
   text(name: string): string {

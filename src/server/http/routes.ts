@@ -23,6 +23,7 @@ import { URGENT } from '../../api/calls.ts';
 import { limitsOf, optionsWithin } from '../../api/deadline.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
+import { type ObservedReadOptions, ON_RUNNING } from '../../api/running-query.ts';
 import type { ReplicaStatus } from '../../api/status.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -39,6 +40,7 @@ import type { RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { KV_PATH, knownRouting, serveKey } from './kv-routes.ts';
 import { OPENAPI } from './openapi.ts';
+import { answerWithNotices, takesNotices } from './running-response.ts';
 import { closeSession, openSession, proposeInSession } from './session-routes.ts';
 import { respondWithRevisions, watchKeys } from './watch-routes.ts';
 
@@ -203,7 +205,9 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   const query = admit(context.target, key, body, false);
   checkKey(context, key, query);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
-  exchange.answerRead(BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(asTimeout));
+  const ask = (given: ObservedReadOptions) => KvCalls.of(context.target).readFor(key, query, given).catch(asTimeout);
+  if (!takesNotices(exchange)) exchange.answerRead(BINARY, await ask(options));
+  else await answerWithNotices(exchange, BINARY, (onRunning) => ask({ ...options, [ON_RUNNING]: onRunning }));
 }
 
 /** During resharding, a payload waits before it is checked against the shard count. Resolves with the time that is left. */

@@ -2,10 +2,9 @@
  * Collects the replies to one SYNOD.RUN request, which is a batch of commands or queries (called records). The replies
  * go into a single buffer, which is sent to the client as one RESP push message (api/resp-runs.ts).
  */
-import { wireDetailsOf } from '../../api/refusals.ts';
-import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES, type WireError } from '../../api/resp-runs.ts';
-import { hasOwnRetryable, SynodError } from '../../base/errors.ts';
-import { AccessDenied } from '../rejections.ts';
+import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../api/resp-runs.ts';
+import { SynodError } from '../../base/errors.ts';
+import { encodeError } from '../wire-error.ts';
 
 /**
  * The bytes reserved at the start of the buffer for the message header. The header is written last, because it contains
@@ -13,7 +12,6 @@ import { AccessDenied } from '../rejections.ts';
  */
 const HEAD_BYTES = 48;
 const INITIAL_RECORD_BYTES = 96;
-const MESSAGE_LENGTH_MAX = 1000;
 /**
  * Up to this many bytes, a loop copies faster than `TypedArray.set`, which requires allocating a view of the source.
  */
@@ -90,17 +88,6 @@ export class RunReplies {
     this.#buffer[this.#at + 1] = 10;
     return this.#buffer.subarray(HEAD_BYTES - head.length, this.#at + 2);
   }
-}
-
-/** Encodes any error as the JSON object `{ code, message }` that the `synod/client` library expects. */
-export function encodeError(error: unknown): Buffer {
-  const code = error instanceof SynodError || error instanceof AccessDenied ? error.code : 'ERR_SYNOD_INVARIANT';
-  const message = (error instanceof Error ? error.message : String(error)).slice(0, MESSAGE_LENGTH_MAX);
-  const retryable = error instanceof SynodError && error.retryable && hasOwnRetryable(error.code);
-  const details = error instanceof SynodError && wireDetailsOf(error);
-  return Buffer.from(
-    JSON.stringify({ code, message, ...(retryable && { retryable }), ...details } satisfies WireError),
-  );
 }
 
 /**

@@ -9,7 +9,7 @@ import { RULES_07, RULES_08 } from '../../../src/base/rules.ts';
 import { replyError } from '../../../src/coordinator/calls/errors.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { refusal as exported } from '../../../src/machine/definition/refusal.ts';
-import { encodeError } from '../../../src/server/resp/run-replies.ts';
+import { encodeError } from '../../../src/server/wire-error.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 
 const test = suite('api/refusals');

@@ -267,6 +267,24 @@ test('with a lease no round is needed, and the lease is checked again after the 
   assert.equal(words(consumer), [3]);
 });
 
+test("a user's query that outlasts the lease runs once, but needs the lease before it starts (S21)", () => {
+  const { driver, queue, consumer, ask } = makeKind(LANE_READS_LEASE);
+  Object.assign(driver.applier.queries, { hasUserCode: true });
+  driver.replica.holdsLease = true;
+  const { machine } = driver;
+  const query = machine.query.bind(machine);
+  machine.query = (...given) => {
+    driver.lasts = false;
+    query(...given);
+  };
+  ask(1);
+  queue.work();
+  assert.equal([driver.rounds, words(consumer)], [0, [1]]);
+  ask(2);
+  queue.work();
+  assert.equal([driver.rounds, words(consumer)], [1, []]);
+});
+
 test('on a full disk, queries are answered if possible, and rejected if they would wait for space', () => {
   const { driver, queue, log, consumer, ask } = make();
   const answers = (): number[][] => takeCompletions(consumer).replies.map(({ number, status }) => [number, status]);
