@@ -5,7 +5,7 @@
 
 import { plural } from '../../base/plural.ts';
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
-import { damageText } from '../../storage/wal/recovery.ts';
+import { COPY_AGAIN, damageText } from '../../storage/wal/recovery.ts';
 import { exampleLines } from '../args/client-flags.ts';
 import { type CommandTable, dispatch } from '../args/dispatch.ts';
 import { EXIT_NO, EXIT_OK } from '../args/exit-codes.ts';
@@ -44,6 +44,7 @@ const DUMP_FLAGS: readonly FlagSetting[] = [
 
 /** The advice for a damaged WAL, which this command does not repair. */
 const REPAIR =
+  `${COPY_AGAIN} ` +
   'If you have an intact copy, restore the file before this replica starts, because a start records the loss. ' +
   'Otherwise start the replica if there are three or more voters: it fetches the missing data from the others. ' +
   'With fewer, replace it.';
@@ -77,7 +78,8 @@ async function runVerify(args: readonly string[]): Promise<number> {
   return inspectAll('verify', args, (log) => {
     const { directory, records, segments } = log;
     const fault = findFault(log);
-    if (segments.length === 0) console.log(`${directory}: no segments: the log is new, or its files were deleted`);
+    if (segments.length === 0 && fault === undefined)
+      console.log(`${directory}: no segments: the log is new, or its files were deleted`);
     else if (fault === undefined)
       console.log(`${directory}: healthy, ${plural(records, 'record')} in ${plural(segments.length, 'segment')}`);
     else console.log(`${fault.text}\n${fault.advice}`);
@@ -137,6 +139,7 @@ function overviewOf(log: LogInspection): string[] {
   const counted = Object.entries(kinds).map(([kind, count]) => `${count} ${kind}`);
   return [
     `${log.directory}: ${owner}, incarnation ${log.incarnation}`,
+    ...log.leftovers.map((file) => `  ${file}  left over from before the log's start, and ignored`),
     ...segments.map((segment) => {
       const { file, bytes, incarnation, generation, cut, isForgotten, hasHeader } = segment;
       const header = hasHeader ? `incarnation ${incarnation}, generation ${generation}, cut ${cut}` : 'no header';

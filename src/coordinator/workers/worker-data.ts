@@ -1,8 +1,10 @@
 /** Builds the startup data of each worker. It is built again for every restart. */
+
 import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
 import type { CommonConfig } from '../../config/index.ts';
 import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
+import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
 import type { MachineDeployment } from '../rollout/machine-deployment.ts';
@@ -128,11 +130,12 @@ export class WorkerDataFactory {
 
   #log(replica: number, { logNumber, ...memory }: LogMemory, lanesOf: LanesOf): HostedLog {
     const { nodeIds, hosted, logs } = this.topology;
+    const directory = this.directories.logDirectory(replica, logNumber);
     return {
       log: {
         ...memory,
         logNumber,
-        directory: this.directories.logDirectory(replica, logNumber),
+        directory,
         durability: this.config.durability,
         clusterId: this.directories.clusterId,
         nodeId: nodeIds[hosted[replica]],
@@ -140,7 +143,7 @@ export class WorkerDataFactory {
         isUnverified: this.directories.isUnverified(replica),
         isRolledBack: this.directories.isRolledBack?.(replica) === true,
         beginsWithSnapshots: this.directories.beginsWithSnapshots === true,
-        end: this.directories.endOf(replica, logNumber),
+        expected: directory === '' ? {} : readExpectedLog(directory),
       },
       groups: groupsOfLog(logNumber, logs, this.config.shards).map((groupId) => ({
         groupId,

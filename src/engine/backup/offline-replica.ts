@@ -6,6 +6,8 @@
  *
  * Votes beyond the chosen slots are applied too, because each may have been acknowledged. If the copies of several
  * members are given, each such slot gets the vote with the highest ballot, as it would from a new leader (I7).
+ *
+ * If a log has a gap that a shard's newest snapshot covers, the shard continues with the records after the gap.
  */
 
 import { join } from 'node:path';
@@ -31,15 +33,22 @@ import { LogChain } from '../../replica/group/log-chain.ts';
 import { type Checkpoint, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
 import { ReplayCheck } from '../../replica/worker/replay-check.ts';
+import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import { checkFirstSnapshot, nodeBeginsWithSnapshots } from '../../storage/datadir/missing-files.ts';
 import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
-import { readLogEnds } from '../../storage/datadir/stamp-file.ts';
 import { listSnapshots, openSnapshotFile, snapshotPath } from '../../storage/snapshot/file-store.ts';
-import { type Crc, readSnapshot, readSnapshotChain, snapshotChecksum } from '../../storage/snapshot/format.ts';
+import {
+  type Crc,
+  readSnapshot,
+  readSnapshotChain,
+  readSnapshotName,
+  snapshotChecksum,
+} from '../../storage/snapshot/format.ts';
 import { provesRejoin } from '../../storage/wal/lost-state.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
 import type { RecordVisitor } from '../../storage/wal/segment-scan.ts';
+import { forEachStretch } from '../../storage/wal/stretches.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
 
@@ -103,6 +112,15 @@ function bestHolder(copies: readonly ShardRecords[], slot: Slot): ShardRecords |
     highest = ballot;
   }
   return best;
+}
+
+/** True if `later` continues the snapshot at `snapshot` with every slot that `known` reaches, and knows more. */
+function reachesFurther(later: ShardRecords, known: ShardRecords, snapshot: Slot): boolean {
+  const [own, other] = [later.replica.state, known.replica.state];
+  if (own.configuration.epoch < other.configuration.epoch || own.commitWatermark < other.commitWatermark) return false;
+  const needed = Math.max(own.commitWatermark, other.window.nextSlot);
+  if (snapshot < own.truncationPoint || !later.index.holds(snapshot, needed)) return false;
+  return own.commitWatermark > other.commitWatermark || own.window.nextSlot > other.window.nextSlot;
 }
 
 const lossText = (path: string, shards: readonly GroupId[]): string =>
@@ -171,18 +189,42 @@ export class OfflineReplica {
       if (provesRejoin(record)) unrepaired.delete(record.group);
       recoverRecord(this.#of(record.group), record);
     };
-    const expected = { end: readLogEnds(directory)[logNumber], groups };
+    const expected = readExpectedLog(path);
     const { damage } = recoverWal(log, identity, this.#checksum(), visit, onLoss, undefined, undefined, expected);
     // After a truncation, only the marks record a loss.
     const lost = groups.filter((group) => unrepaired.has(group) || this.#of(group).replica.state.voting === 'lost');
     if (damage !== undefined) this.damages.push(damageText(damage));
     else if (lost.length > 0) this.damages.push(lossText(path, lost));
-    for (const { groupId, replica, chain, index } of here) {
-      const { truncationPoint, commitWatermark } = replica.state;
-      chain.restart(index.startOf(truncationPoint, commitWatermark));
-      chain.extend(commitWatermark);
-      const newest = listSnapshots(this.#snapshots(groupId)).at(-1) ?? 0;
-      replica.recovery.commit(newest);
+    for (const records of here) this.#finish(records);
+    if (damage === undefined && lost.length === 0) return;
+    forEachStretch(log, identity, this.#checksum(), (visitStretch) => {
+      const found = new Map(groups.map((group) => [group, this.#recordsOf(group, log)]));
+      visitStretch((record) => recoverRecord(found.get(record.group) as ShardRecords, record));
+      for (const [group, records] of found) {
+        const snapshot = this.#finish(records);
+        if (reachesFurther(records, this.#of(group), snapshot)) this.#shards[group] = records;
+      }
+    });
+  }
+
+  /** Completes a shard's records with its newest snapshot, and returns that snapshot's watermark. */
+  #finish({ groupId, replica, chain, index }: ShardRecords): Slot {
+    const { truncationPoint, commitWatermark } = replica.state;
+    chain.restart(index.startOf(truncationPoint, commitWatermark));
+    chain.extend(commitWatermark);
+    const newest = listSnapshots(this.#snapshots(groupId)).findLast((slot) => !this.#isForeign(groupId, slot)) ?? 0;
+    replica.recovery.commit(newest);
+    return newest;
+  }
+
+  /** A copy over an earlier copy may have left snapshots from before a resharding or recovery. */
+  #isForeign(group: GroupId, watermark: Slot): boolean {
+    const source = openSnapshotFile(snapshotPath(this.#snapshots(group), watermark));
+    try {
+      const name = readSnapshotName(source);
+      return name !== undefined && name.clusterId !== this.home.clusterId;
+    } finally {
+      source.close();
     }
   }
 

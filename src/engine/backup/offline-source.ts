@@ -10,6 +10,7 @@ import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { lockOfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
+import { COPY_AGAIN } from '../../storage/wal/recovery.ts';
 import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { encodeImage } from '../capture/snapshot-file.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
@@ -42,7 +43,7 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
     if (damage !== undefined)
       throw new SynodError(
         'ERR_SYNOD_LOG_DAMAGED',
-        `${damage}. Use the directory of another node, or an intact copy of this one. If there is none, synod recover keeps what is left.`,
+        `${damage}. ${COPY_AGAIN} Use the directory of another node, or an intact copy of this one. If there is none, synod recover keeps what is left.`,
       );
     const channels = new MessageChannels();
     yield* takeBackup(stoppedSource(member, options.until ?? new Map(), channels), options);

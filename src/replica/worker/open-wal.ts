@@ -19,8 +19,9 @@ import { MemoryChunks } from '../../storage/wal/memory-chunks.ts';
 import { MemoryWal, recoverVolatileLog } from '../../storage/wal/memory-wal.ts';
 import { openWal } from '../../storage/wal/open.ts';
 import { type OpenedDevice, openDevice } from '../../storage/wal/open-device.ts';
-import type { LogDamage } from '../../storage/wal/recovery.ts';
-import { damageText } from '../../storage/wal/recovery.ts';
+import type { Expected, LogDamage } from '../../storage/wal/recovery.ts';
+import { COPY_AGAIN, damageText } from '../../storage/wal/recovery.ts';
+import { removeForeignSpares } from '../../storage/wal/segment-pool.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
 import { StartReserve } from '../../storage/wal/start-reserve.ts';
 import type { RecoveredRecord, Wal, WalDevice } from '../../storage/wal/wal.ts';
@@ -67,6 +68,7 @@ export function* openHostedLog(
   post: (message: WorkerMessage) => void,
 ): Generator<void, OpenedLog> {
   const { durability, directory, chunks } = hosted.log;
+  if (directory !== '') removeForeignSpares(directory);
   const opened = openDevice({ durability, directory, chunks, block: data.block, index, binding });
   const isFirst = data.laneReplica === 0 && hosted.log.logNumber === 0;
   if (opened.warning !== undefined && isFirst) post({ kind: 'warning', message: opened.warning });
@@ -76,15 +78,15 @@ export function* openHostedLog(
   const drivers = new Map<GroupId, GroupDriver>();
   for (const group of hosted.groups) drivers.set(group.groupId, builder.makeDriver(group));
   const log = recover(data, hosted, opened, binding, builder, drivers);
-  const { isUnverified, isRolledBack = false, end = 0 } = hosted.log;
-  const isShort = log.damage === undefined && log.endPosition < end;
+  const { isUnverified, isRolledBack = false, expected } = hosted.log;
+  const isShort = log.damage === undefined && log.endPosition < (expected?.end ?? 0);
   if (isUnverified || isShort) for (const { replica } of drivers.values()) replica.recovery.unverified(isRolledBack);
   if (log.damage !== undefined) {
     const message =
       `${damageText(log.damage)}. The replica with this log keeps the records that it can use, and does not ` +
       'vote until it has recovered the rest from the other replicas. If most of them are damaged too, ' +
       'restore a backup, or run synod recover on a node, which may lose the commands after the damage. ' +
-      'Put missing files back before a node starts, because a start records the loss, as this one has.';
+      `Put missing files back before a node starts, because a start records the loss, as this one has. ${COPY_AGAIN}`;
     post({ kind: 'warning', message });
   }
   const groups = yield* builder.makeHosts(hosted, drivers, log.log);
@@ -130,7 +132,7 @@ function recover(
       groupIds: new Set(groups.map(({ groupId }) => groupId)),
       mayRejoin: data.memberCount >= REJOIN_MEMBERS_MIN,
       hasLostState: log.hasLostState,
-      end: log.end,
+      expected: log.expected,
       // One of two voters cannot rejoin, but can catch up from an older copy of its whole WAL.
       mayBeShort: data.memberCount === 2,
     },
@@ -193,9 +195,8 @@ export interface WorkerLogOptions {
   mayRejoin: boolean;
   /** True if this replica's data directory is known to have been lost or rolled back to an older copy. */
   hasLostState: boolean;
-  /** The position at which the WAL ended at a clean shutdown, if that is known. */
-  end?: number | undefined;
-  /** True if the caller treats a WAL that ends before `end` as a copy. Otherwise it is damaged (rule T18). */
+  expected?: Expected | undefined;
+  /** True if the caller treats a WAL that ends before `expected.end` as a copy. Otherwise it is damaged (rule T18). */
   mayBeShort?: boolean;
 }
 
@@ -266,7 +267,7 @@ function openDurable(
   if (options.hasLostState) extent.clear();
   const { log, recovery } = openWal({
     extent,
-    expected: { end: mayBeShort ? 0 : options.end, groups: options.groupIds },
+    expected: { groups: options.groupIds, ...options.expected, ...(mayBeShort && { end: 0 }) },
     device: options.device,
     reader: new FileSegmentReader(options.directory),
     reserve: new StartReserve(options.directory),

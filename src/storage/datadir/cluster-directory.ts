@@ -32,7 +32,7 @@ import { installStage, removeStages } from './generation-switch.ts';
 import { type HeldDirectory, lockDirectory } from './lock.ts';
 import { checkFirstSnapshot, checkLogFiles } from './missing-files.ts';
 import type { ReplicaDirectories } from './replica-directories.ts';
-import { forgetRestored, readRestored, shareState, wasRestored } from './restored-directory.ts';
+import { checkRestoredFile, forgetRestored, readRestored, shareState, wasRestored } from './restored-directory.ts';
 import { type Origin, REPLICA_STAMP, StampStore, timeOf } from './stamp-file.ts';
 import { readCounted, writeCounted } from './start-count.ts';
 import { completeShape } from './stored-formats.ts';
@@ -157,7 +157,6 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
       snapshotDirectory: (replica) => join(config.directory, `replica-${replica}`, 'snapshots'),
       hasLostState: (replica) => identities[replica]?.isForgotten === true,
       isUnverified: (replica) => stamps[replica]?.isUnverified === true,
-      endOf: (replica, log) => stamps[replica]?.endOf(log) ?? 0,
       trust: (replica) => stamps[replica]?.settle(),
       warnings,
       settle: (short = []) => {
@@ -282,6 +281,8 @@ function completeSwitch(directory: string, switching: ClusterFile): ClusterFile 
 function readOrMakeCluster(config: StoredConfig): ClusterFile {
   const cluster = readCluster(config.directory);
   if (cluster === undefined) return makeCluster(config, join(config.directory, 'cluster.json'));
+  // A first start that was interrupted may have left `restored.json` until after a resharding.
+  if (cluster.generation === undefined) checkRestoredFile(config.directory, cluster.clusterId);
   if (cluster.shards !== config.shards) {
     throw mismatch(
       `${config.directory} was made with ${plural(cluster.shards, 'shard')}, not ${config.shards}: open it with shards ${cluster.shards}. To change the count, ${reshardAdvice(`shards: ${config.shards}`)}.`,

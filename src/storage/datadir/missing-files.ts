@@ -8,10 +8,11 @@ import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
 import { listSnapshots } from '../snapshot/file-store.ts';
 import { findMissingSegment } from '../wal/missing-segment.ts';
+import { COPY_AGAIN } from '../wal/recovery.ts';
 import { FileSegmentReader } from '../wal/segment-reader.ts';
 import { baseBefore, findShortfall } from '../wal/shortfall.ts';
+import { readExpectedLog } from './expected-log.ts';
 import { wasRestored } from './restored-directory.ts';
-import { readLogEnds } from './stamp-file.ts';
 import { readNodeJson } from './stored-formats.ts';
 
 /** True if the node has built its shards in a resharding, or is the member that supplies a restored state. */
@@ -37,26 +38,24 @@ export function checkFirstSnapshot(snapshots: string, shard: GroupId): void {
 export function checkLogFiles(dataDirs: readonly string[], logs: number): void {
   // Each of two replicas has every acknowledged command.
   const tolerated = dataDirs.length === 2 ? 1 : Math.floor((dataDirs.length - 1) / 2);
-  const ends = dataDirs.map(readLogEnds);
   for (let log = 0; log < logs; log++) {
-    const short = dataDirs.flatMap(
-      (dataDir, replica) => findShortSegment(join(dataDir, `log-${log}`), ends[replica][log] ?? 0) ?? [],
-    );
+    const short = dataDirs.flatMap((dataDir) => findShortSegment(join(dataDir, `log-${log}`)) ?? []);
     if (short.length <= tolerated) continue;
     throw new SynodError(
       'ERR_SYNOD_LOG_DAMAGED',
-      `Acknowledged commands may be lost, because these files are missing or were shortened: ${short.join(', ')}. Nothing was changed. Put them back, or restore a copy or a backup into an empty directory.`,
+      `Acknowledged commands may be lost, because these files are missing or were shortened: ${short.join(', ')}. Nothing was changed. Put them back, or restore a copy or a backup into an empty directory. ${COPY_AGAIN}`,
     );
   }
 }
 
-function findShortSegment(directory: string, closedAt: number): string | undefined {
+function findShortSegment(directory: string): string | undefined {
   if (!existsSync(directory)) return undefined;
+  const { end: closedAt = 0, identity } = readExpectedLog(directory);
   const reader = new FileSegmentReader(directory);
   try {
     const end = Math.max(reader.extent(), closedAt);
     const isShort = findShortfall(reader, reader.list().at(-1), end) !== undefined;
-    return isShort ? reader.nameOf(baseBefore(end)) : findMissingSegment(reader);
+    return isShort ? reader.nameOf(baseBefore(end)) : findMissingSegment(reader, identity);
   } finally {
     reader.close();
   }

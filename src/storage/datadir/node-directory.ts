@@ -40,7 +40,13 @@ import {
   SNAPSHOTS,
   UNSEEN,
 } from './node-metadata.ts';
-import { forgetRestored, matchesRestoredCluster, restoredNode, undoMistakenStart } from './restored-directory.ts';
+import {
+  checkRestoredFile,
+  forgetRestored,
+  matchesRestoredCluster,
+  restoredNode,
+  undoMistakenStart,
+} from './restored-directory.ts';
 import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
 import type { NodeFile, SeenPeer } from './stored-formats.ts';
@@ -89,6 +95,7 @@ export function openNodeDirectory(asked: NodeIdentity, taken?: HeldDirectory): O
     const path = join(identity.directory, 'node.json');
     undoMistakenStart(identity);
     const former = existsSync(path) ? checked(identity, path) : adopted(identity);
+    if (former !== undefined) checkRestoredFile(identity.directory, former.clusterId);
     const restored = former === undefined ? restoredNode(identity) : undefined;
     const restoredFile = restored && { ...restored, format: FORMAT_FIRST, incarnation: mintIncarnation() };
     const stored = former ?? restoredFile ?? firstStart(identity, path);
@@ -177,7 +184,6 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     recordPeerCounter: () => {},
     renew: async () => false,
     markRolledBack: () => {},
-    endOf: () => 0,
     settle: () => {},
     lock: undefined,
     release: () => {

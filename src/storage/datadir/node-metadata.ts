@@ -149,11 +149,6 @@ export interface OpenedNodeDirectory {
    */
   markRolledBack(reported: GenerationStamp, by: number, isVerified: boolean): void;
   /**
-   * Returns the end position that a WAL had at the last clean shutdown, or 0 if unknown. A WAL that ends earlier was
-   * rolled back (rule T18).
-   */
-  endOf(log: number): number;
-  /**
    * Completes startup. Call it once all WALs are open and have recorded any loss of state. `short` is not empty if a
    * WAL ends earlier than it did at the last clean shutdown (rule T18).
    */
@@ -419,10 +414,6 @@ export class NodeMetadata implements OpenedNodeDirectory {
     this.#file.boots = Math.max(this.#file.boots, reported.start) + 1;
     this.#store.write(this.#file);
     this.#stamp.learn(reported, this.#file.boots);
-  }
-
-  endOf(log: number): number {
-    return this.#stamp.endOf(log);
   }
 
   settle(short: readonly number[] = []): void {

@@ -35,11 +35,6 @@ export interface ReplicaDirectories {
    */
   isRolledBack?(replica: number): boolean;
   /**
-   * Returns the end position that a WAL had at the last clean shutdown, or 0 if unknown. A WAL that ends earlier was
-   * rolled back (rule T18).
-   */
-  endOf(replica: number, log: number): number;
-  /**
    * Records that the replica's directory is no longer suspected of being stale. Call it once each of the replica's
    * groups has caught up with its peers.
    */
@@ -63,7 +58,6 @@ export function replicaOfNode(directory: OpenedNodeDirectory): ReplicaDirectorie
     hasLostState: () => directory.hasLostState,
     isUnverified: () => directory.isUnverified,
     isRolledBack: () => directory.isRolledBack,
-    endOf: (_replica, log) => directory.endOf(log),
     trust: () => directory.markVerified(),
     lock: directory.lock,
   };

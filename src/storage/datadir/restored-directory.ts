@@ -14,6 +14,7 @@ import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } f
 import { join } from 'node:path';
 import { plural } from '../../base/plural.ts';
 import { syncDirectory, syncFile } from '../../platform/sync-path.ts';
+import { COPY_AGAIN } from '../wal/recovery.ts';
 import { makeDirectory, mismatch, readJson, writeDurably } from './files.ts';
 import type { NodeIdentity } from './node-metadata.ts';
 import { hasEverySnapshot, hasSpareState, putStateBack } from './spare-state.ts';
@@ -82,6 +83,21 @@ export function readRestored(directory: string, shards: number): RestoredDirecto
   throw mismatch(
     `${directory} was restored with ${plural(dataDir.shards, 'shard')}, not ${shards}: open it with shards ${dataDir.shards}, or restore the backup again with --shards ${shards}.`,
   );
+}
+
+/**
+ * Checks a directory that has been started as cluster `clusterId` for a `restored.json` that a copy has added. The file
+ * of an earlier copy is deleted, or a node would set its snapshots aside. The file of a later restore or recovery makes
+ * this throw ERR_SYNOD_DIRECTORY_MISMATCH, or the start would serve the earlier cluster's data.
+ */
+export function checkRestoredFile(directory: string, clusterId: number): void {
+  if (!isRestored(directory)) return;
+  const idIn = (name: string): number => readJson<RestoredDirectory>(join(directory, name)).clusterId;
+  if (existsSync(join(directory, ORIGIN)) && idIn(ORIGIN) === idIn(FILE)) rmSync(join(directory, FILE));
+  else if (idIn(FILE) !== clusterId)
+    throw mismatch(
+      `${directory} holds both a restored or recovered state and the files of another cluster. ${COPY_AGAIN}`,
+    );
 }
 
 /** Returns the node identity that a restored directory gets at its first start. */

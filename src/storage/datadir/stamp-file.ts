@@ -148,11 +148,6 @@ export class StampStore {
     return this.#file.isInDoubt && this.#file.hasForgotten === true;
   }
 
-  /** Returns the end position that WAL number `log` had at the last clean shutdown, or 0 if unknown. */
-  endOf(log: number): number {
-    return this.#file.ends?.[log] ?? 0;
-  }
-
   /**
    * Records the result of comparing the WALs with their end positions at the last clean shutdown. If a WAL is now
    * shorter (`isShort`), it was rolled back, and the directory is marked as unverified (rule T18). Otherwise the stored

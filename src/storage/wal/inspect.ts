@@ -15,6 +15,7 @@ import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { ballotNode, ballotRound } from '../../paxos/ballot.ts';
 import { bytesOfValue } from '../../paxos/message.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
+import { readExpectedLog, readLogCount } from '../datadir/expected-log.ts';
 import {
   KIND_EPOCH_MARK,
   KIND_FLOOR,
@@ -77,6 +78,8 @@ export interface LogInspection {
   identity: LogIdentity | undefined;
   incarnation: number;
   segments: SegmentInspection[];
+  /** The files before the WAL's start, which the next start ignores and removes. */
+  leftovers: string[];
   records: number;
   /** The total size of the device writes that hold the records, including their headers. */
   bytes: number;
@@ -119,12 +122,8 @@ export interface DumpedRecord {
 export function findLogs(directory: string): string[] {
   const names = namesIn(directory);
   if (names.some((name) => name.endsWith('.seg'))) return [directory];
-  const logs = numbered(names, 'log-').map((name) => join(directory, name));
   const replicas = numbered(names, 'replica-').map((name) => join(directory, name));
-  const inReplicas = replicas.flatMap((dataDir) =>
-    numbered(namesIn(dataDir), 'log-').map((name) => join(dataDir, name)),
-  );
-  const found = [...logs, ...inReplicas];
+  const found = [directory, ...replicas].flatMap(logsOf);
   if (found.length > 0) return found;
   throw new SynodError(
     'ERR_SYNOD_DIRECTORY',
@@ -132,18 +131,27 @@ export function findLogs(directory: string): string[] {
   );
 }
 
-/** Reads the whole WAL as recovery would, and calls `onRecord` for each record that recovery would accept. */
+/** A start ignores the folders of WALs that a resharding has removed, and misses those that were deleted. */
+function logsOf(dataDir: string): string[] {
+  const count = readLogCount(dataDir);
+  const names =
+    count === undefined ? numbered(namesIn(dataDir), 'log-') : Array.from({ length: count }, (_, log) => `log-${log}`);
+  return names.map((name) => join(dataDir, name));
+}
+
+/** Reads the whole WAL as a start would, and calls `onRecord` for each record that recovery would accept. */
 export function inspectLog(directory: string, onRecord: (record: DumpedRecord) => void = () => {}): LogInspection {
   const { binding } = loadNative('auto');
   const checksum = binding === undefined ? softwareChecksum : new NativeChecksum(binding);
   const reader = new FileSegmentReader(directory);
+  const expected = readExpectedLog(directory);
   const segments = readSegments(reader, checksum);
   const owner = segments.findLast(({ identity }) => identity !== undefined)?.identity;
   const groups = new GroupTracker();
   const kinds: Record<string, number> = {};
   const report = recoverWal(
     reader,
-    owner ?? { clusterId: 0, nodeId: 0, logNumber: 0 },
+    expected.identity ?? owner ?? { clusterId: 0, nodeId: 0, logNumber: 0 },
     checksum,
     (record) => {
       const kind = KIND_NAMES[record.kind] ?? `kind ${record.kind}`;
@@ -152,12 +160,17 @@ export function inspectLog(directory: string, onRecord: (record: DumpedRecord) =
       onRecord(dumped(record, kind, reader));
     },
     () => groups.forget(),
+    undefined,
+    undefined,
+    expected,
   );
+  const files = segments.map(({ inspection }) => inspection);
   return {
     directory,
     identity: owner,
     incarnation: report.lastIncarnation,
-    segments: segments.map(({ inspection }) => inspection),
+    segments: files.filter(({ base }) => !report.leftovers.includes(base)),
+    leftovers: report.leftovers.map((base) => reader.nameOf(base)),
     records: report.records,
     bytes: report.bytes,
     kinds,

@@ -7,17 +7,18 @@ import { align } from '../../base/bits.ts';
 import { softwareChecksum } from '../../base/crc32c.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
+import type { LogIdentity } from './headers.ts';
 import { recoverWal } from './recovery.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import { SegmentScan } from './segment-scan.ts';
 
 /** Returns the name of the missing segment that recovery would report, if there is one. */
-export function findMissingSegment(reader: SegmentReader): string | undefined {
+export function findMissingSegment(reader: SegmentReader, owner?: LogIdentity): string | undefined {
   const bases = reader.list();
   const scan = new SegmentScan(reader, softwareChecksum);
   const hasGap = bases.some((base, index) => base !== bases[0] + index * LOG_SEGMENT_BYTES);
   if (!hasGap && !mayLackBeginning(scan, bases)) return undefined;
-  const identity = bases.map((base) => scan.headerOf(base)).findLast(Boolean);
+  const identity = owner ?? bases.map((base) => scan.headerOf(base)).findLast(Boolean);
   if (identity === undefined) return undefined;
   const { damage } = recoverWal(reader, identity, softwareChecksum, () => {});
   return damage === undefined || bases.includes(damage.position - damage.offset) ? undefined : damage.segment;

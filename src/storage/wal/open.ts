@@ -12,6 +12,7 @@ import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { ExtentFile } from './extent.ts';
 import type { LogIdentity } from './headers.ts';
 import {
+  COPY_AGAIN,
   damageText,
   type Expected,
   type LogDamage,
@@ -101,6 +102,7 @@ export function openWal(options: OpenLogOptions): OpenedLog {
   // The new segment header durably records where the old records end, so no recovery will read past that point. Release
   // the unused space after it; otherwise every restart would waste most of a segment.
   if (!hasLostState) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
+  if (!hasLostState) for (const base of recovery.leftovers) device.retireSegment(base);
   options.reserve?.keep();
   return { log, recovery };
 }
@@ -108,8 +110,8 @@ export function openWal(options: OpenLogOptions): OpenedLog {
 export function damageError(damage: LogDamage): SynodError {
   return new SynodError(
     'ERR_SYNOD_LOG_DAMAGED',
-    `${damageText(damage)}. The log was left unchanged. Restore the file if you have an intact copy; otherwise ` +
-      'replace this replica. If the others are no majority, restore a copy or a backup into an empty directory, or run ' +
+    `${damageText(damage)}. The log was left unchanged. ${COPY_AGAIN} Restore the file if you have an intact copy; ` +
+      'otherwise replace this replica. If the others are no majority, restore a copy or a backup into an empty directory, or run ' +
       'synod recover on a node.',
   );
 }

@@ -16,7 +16,8 @@
  * Segments that are missing at either end leave no gap (rule T18). The newest are noticed by the recorded extent, and by
  * `Expected.end`. The oldest are noticed by the start that the last valid submission records, which is durable before a
  * truncation removes anything. Releases up to 0.10 record no start, and always write before they truncate. If one of
- * them wrote last, only `Expected.groups` can show that the beginning is missing.
+ * them wrote last, only `Expected.groups` can show that the beginning is missing. Segments before the start are not part
+ * of the WAL (leftovers.ts).
  *
  * An unreadable block is damage if a submission could start there, because that submission may have been acknowledged.
  * Elsewhere in the unused part of a segment it never held data, and is ignored.
@@ -29,6 +30,7 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { LOG_FORMAT_VERSION } from './format.ts';
 import type { LogIdentity, SegmentHeader } from './headers.ts';
+import { findStart } from './leftovers.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import { type RecordVisitor, SegmentScan, type SubmissionView } from './segment-scan.ts';
 import { baseBefore, findShortfall, MISSING, SHORTENED } from './shortfall.ts';
@@ -48,8 +50,12 @@ export interface RecoveryReport {
   /** The number of records passed to the visitor, and the total size of the valid device writes that hold them. */
   records: number;
   bytes: number;
-  /** The number of segment files that were found. */
+  /** The number of the WAL's segment files. */
   segments: number;
+  /** The segments before the WAL's start that were ignored. The caller may retire them, like `unusedTails`. */
+  leftovers: LogPosition[];
+  /** Where the WAL must begin, according to the last valid submission. A recorded loss of state voids it. */
+  start: LogPosition | undefined;
   /** The position at which the valid WAL ends, called the cut. All recovered records are before it. */
   endPosition: LogPosition;
   /** The start position of the oldest segment, or `nextBase` if there is no segment. */
@@ -92,7 +98,9 @@ export interface Expected {
   /** The position at which the WAL ended at a clean shutdown. */
   end?: LogPosition | undefined;
   /** The groups of the WAL. Each appends a record before any segment is retired (rule S14). */
-  groups?: Iterable<GroupId>;
+  groups?: readonly GroupId[] | ReadonlySet<GroupId>;
+  /** True if the WAL must have a segment. */
+  wasOpened?: boolean;
 }
 
 /** Called periodically with the bytes scanned so far and an upper bound on the total. */
@@ -114,8 +122,28 @@ export function recoverWal(
   lent?: SharedArrayBuffer,
   expected: Expected = {},
 ): RecoveryReport {
-  return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run(expected);
+  const ignore = (): void => {};
+  const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), (start) =>
+    new Recovery(reader, identity, checksum, ignore, ignore, ignore, lent).run(expected, start),
+  );
+  return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run(expected, from);
 }
+
+/** Like `recoverWal`, but reads only the segments in [from, end), as if they were the whole WAL. */
+export function recoverRange(
+  reader: SegmentReader,
+  identity: LogIdentity,
+  checksum: Checksum,
+  visitor: RecordVisitor,
+  from: LogPosition,
+  end: LogPosition,
+): RecoveryReport {
+  const ignore = (): void => {};
+  return new Recovery(reader, identity, checksum, visitor, ignore, ignore, undefined).run({}, from, end);
+}
+
+/** The first remedy for a directory whose files do not belong together. */
+export const COPY_AGAIN = 'If this directory is a copy, copy the original again into an empty directory.';
 
 const UNREADABLE = 'the disk returned a read error';
 
@@ -160,7 +188,7 @@ class Recovery {
   #lastSlot = -1;
   /** The expected groups that have had no record yet. A recorded loss of state excuses them all. */
   #unseen = new Set<GroupId>();
-  /** Where the WAL must begin, according to the last valid submission. A recorded loss of state voids it. */
+  /** See `RecoveryReport.start`. */
   #start: LogPosition | undefined;
 
   constructor(
@@ -181,6 +209,8 @@ class Recovery {
       records: 0,
       bytes: 0,
       segments: 0,
+      leftovers: [],
+      start: undefined,
       endPosition: 0,
       firstBase: 0,
       nextBase: 0,
@@ -192,12 +222,15 @@ class Recovery {
     };
   }
 
-  run({ end = 0, groups }: Expected): RecoveryReport {
+  /** Reads the segments that begin in [from, below). */
+  run({ end = 0, groups, wasOpened }: Expected, from: LogPosition, below = Number.POSITIVE_INFINITY): RecoveryReport {
     const report = this.#report;
     this.#unseen = new Set(groups);
     // The extent is read first, because a tool may inspect a WAL that is growing.
     const extent = this.#reader.extent?.() ?? 0;
-    const segments = this.#readHeaders();
+    const bases = this.#reader.list();
+    const segments = this.#readHeaders(bases.filter((base) => base >= from && base < below));
+    report.leftovers = bases.filter((base) => base < from);
     report.segments = segments.length;
     const lastLive = segments.findLastIndex((segment) => segment.header !== undefined);
     if (lastLive >= 0) this.#walkIncarnations(segments.slice(0, lastLive + 1));
@@ -210,6 +243,7 @@ class Recovery {
     this.#checkExtent(segments[lastLive], segments[lastLive - 1], extent);
     if (report.endPosition < end)
       this.#damage(Math.max(report.endPosition, baseBefore(end)), `the log reached position ${end} when it was closed`);
+    if (wasOpened === true && segments.length === 0) this.#damage(0, 'the log was in use, but has no file');
     if (report.damage !== undefined) report.endPosition = Math.min(report.endPosition, report.damage.position);
     // The records after a missing beginning are intact, so they stay before the cut.
     else this.#checkBeginning(segments);
@@ -217,6 +251,7 @@ class Recovery {
       const newest = Math.max(segments.at(-1)?.base ?? 0, baseBefore(Math.max(extent, end)));
       report.nextBase = newest + LOG_SEGMENT_BYTES;
     }
+    report.start = this.#start;
     report.firstBase = segments[0]?.base ?? report.nextBase;
     if (report.damage === undefined) report.unusedTails = this.#findUnusedTails(segments);
     this.#scan.close();
@@ -271,8 +306,8 @@ class Recovery {
     return tails;
   }
 
-  #readHeaders(): Segment[] {
-    return this.#reader.list().map((base) => {
+  #readHeaders(bases: readonly LogPosition[]): Segment[] {
+    return bases.map((base) => {
       this.#total += this.#reader.sizeOf(base);
       const header = this.#scan.headerOf(base);
       if (header !== undefined) this.#checkIdentity(base, header);
@@ -298,7 +333,7 @@ class Recovery {
     throw new SynodError(
       'ERR_SYNOD_DIRECTORY_MISMATCH',
       `${name} belongs to cluster ${header.clusterId}, node ${header.nodeId}, log ${header.logNumber}, not to ` +
-        `cluster ${clusterId}, node ${nodeId}, log ${logNumber}. Give each replica its own directory.`,
+        `cluster ${clusterId}, node ${nodeId}, log ${logNumber}. Give each replica its own directory. ${COPY_AGAIN}`,
     );
   }
 

@@ -7,6 +7,7 @@
  * A recycled file is not erased. Every old header in it is bound to its former WAL position, so recovery cannot mistake
  * the old contents for new data (rule S11).
  */
+import { readdirSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../base/limits.ts';
@@ -122,6 +123,24 @@ export class SegmentPool {
       if (isWhole && this.#hasRoom()) this.#paths.push(path);
       else this.#fs.unlinkSync(path);
     }
+  }
+}
+
+/**
+ * Deletes the recycled files that this WAL cannot have retired, because they are not older than its oldest segment. A copy
+ * over an earlier copy leaves them. Their contents could pass for writes once the WAL reaches that position, and their
+ * names are needed again. Call it before a device adopts them.
+ */
+export function removeForeignSpares(directory: string): void {
+  try {
+    const names = readdirSync(directory).sort();
+    const oldest = names.find((name) => /^[0-9a-f]{16}\.seg$/.test(name)) ?? '';
+    for (const name of names) {
+      const digits = /^spare-([0-9a-f]{16})\.tmp$/.exec(name)?.[1];
+      if (digits !== undefined && `${digits}.seg` >= oldest) rmSync(join(directory, name));
+    }
+  } catch {
+    // reason: the device reports a directory that it cannot read or change.
   }
 }
 

@@ -127,12 +127,19 @@ export class SegmentScan {
    * no valid submission header is there.
    */
   submissionAt(offset: number): SubmissionView | undefined {
+    const view = this.uncheckedAt(offset);
+    if (view !== undefined) view.isWhole = this.#areRecordsWhole(view);
+    return view;
+  }
+
+  /** Like `submissionAt`, but checks only the header, and leaves `isWhole` false. */
+  uncheckedAt(offset: number): SubmissionView | undefined {
     assert(offset % LOG_BLOCK_BYTES === 0, 'a submission must start at a block boundary');
     if (!this.#ensure(offset + layout.SUBMISSION_HEADER_BYTES)) return undefined;
     const index = offset >> 2;
     if (!isSubmissionHeaderValid(this.#words, index, this.base + offset)) return undefined;
     const start = this.#words[index + layout.SUBMISSION_START_WORD] >>> 0;
-    const view: SubmissionView = {
+    return {
       offset,
       size: this.#words[index + layout.SUBMISSION_SIZE_WORD],
       serial: readPair(this.#words, index + layout.SUBMISSION_SERIAL_WORD),
@@ -142,8 +149,6 @@ export class SegmentScan {
       start: start === 0 ? undefined : (start - 1) * LOG_SEGMENT_BYTES,
       isWhole: false,
     };
-    view.isWhole = this.#areRecordsWhole(view);
-    return view;
   }
 
   /**

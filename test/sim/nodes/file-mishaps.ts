@@ -1,7 +1,7 @@
 /** The ways in which one file of a stopped data directory can be lost or damaged. */
 import { type Disk, SimFile } from './disk.ts';
 
-function contentsOf(file: SimFile): Buffer {
+export function contentsOf(file: SimFile): Buffer {
   const bytes = Buffer.alloc(Math.min(file.contents.size, 4096 * file.contents.pages.length));
   file.read(bytes, 0);
   return bytes;

@@ -8,8 +8,9 @@ import { renameSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
-import { type Cluster, kv, type Node, openCluster } from '../../../src/index.ts';
+import { kv, type Node, openCluster } from '../../../src/index.ts';
 import { effort } from '../../support/effort.ts';
+import { ClusterHost } from './cluster-host.ts';
 import { expectToPass } from './expect.ts';
 import { filesBelow, inflict, MISHAPS, type Mishap } from './file-mishaps.ts';
 import { DIRECTORY, Host } from './host.ts';
@@ -21,31 +22,6 @@ const STRIDE = effort(47, 1);
 /** The tags make a wrong routing rule visible. */
 const KEYS = ['a', 'd', 'e', '{a}1', '{d}2', '{e}3'];
 const REFUSALS = /^ERR_SYNOD_(DIRECTORY|DIRECTORY_MISMATCH|LOG_DAMAGED|SNAPSHOT_DAMAGED)$/;
-
-/** Runs an in-process cluster in place of a node. */
-class ClusterHost extends Host {
-  replicas = 1;
-
-  protected override async open(): Promise<Node> {
-    const { transport: _transport, ...settings } = this.around.settings;
-    const { shards, reshard } = this.commandLine;
-    const warn = (_fields: object, text: string): void => {
-      this.around.trace(`  ${text}`);
-      this.onLog?.(text);
-    };
-    const logger = { debug: () => {}, info: () => {}, warn, error: warn };
-    const cluster: Cluster = await openCluster({
-      ...settings,
-      shards,
-      reshard,
-      logger,
-      directory: DIRECTORY,
-      replicas: this.replicas,
-    });
-    const status = cluster.status.bind(cluster);
-    return Object.assign(cluster, { status: () => ({ ...status(), id: this.id }) }) as unknown as Node;
-  }
-}
 
 class Deployment {
   readonly hosts: Host[];

@@ -24,7 +24,6 @@ const make = (topology: Partial<Topology>): WorkerDataFactory =>
       logDirectory: (replica, log) => `${replica}/${log}`,
       snapshotDirectory: (replica) => `${replica}`,
       isUnverified: () => false,
-      endOf: () => 0,
       trust: () => {},
       hasLostState: (replica) => replica === 1,
       lock: undefined,

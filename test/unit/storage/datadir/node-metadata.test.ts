@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert';
 import { remembers } from '../../../../src/base/generation-stamp.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import type { OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
+import { readLogEnds } from '../../../../src/storage/datadir/stamp-file.ts';
 
 const test = suite('storage/datadir/node-metadata');
 let root = '';
@@ -84,7 +85,7 @@ test('a rolled-back node starts above the stamp that peers reported, and stays m
 test('logs that end before the position recorded at close make the directory unverified, even after a crash', () => {
   open().release([8192, 4096]);
   const directory = open();
-  assert.equal([directory.endOf(0), directory.endOf(1), directory.isUnverified], [8192, 4096, false]);
+  assert.equal([readLogEnds(directory.dataDir as string), directory.isUnverified], [[8192, 4096], false]);
   directory.settle([0]);
   assert.ok(directory.isUnverified);
   assert.match(directory.unverifiedReason, /logs of node 2 are older/);
@@ -94,7 +95,7 @@ test('logs that end before the position recorded at close make the directory unv
   again.markVerified();
   again.release();
   const sound = open();
-  assert.is(sound.endOf(0), 0);
+  assert.equal(readLogEnds(sound.dataDir as string), []);
   sound.release();
 });
 

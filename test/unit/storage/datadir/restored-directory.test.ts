@@ -1,5 +1,5 @@
 /** A restored directory becomes that of any node, or of a cluster in one process, once. */
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -50,6 +50,23 @@ test('a start with the wrong members deletes nothing, and the node can still sta
   openNodeDirectory(asked(root, { id: 5, memberIds: [5] })).release();
   assert.ok(existsSync(join(root, IMAGE)));
 });
+
+test('a restored.json that an earlier copy has left does not make a member set its snapshots aside', ({ root }) => {
+  openNodeDirectory(asked(root, { id: 5 })).release();
+  renameSync(join(root, 'spare-snapshots'), join(root, 'snapshots'));
+  writeRestored(root, HOME);
+  openNodeDirectory(asked(root, { id: 5 })).release();
+  assert.equal([existsSync(join(root, IMAGE)), readRestored(root, 2)], [true, undefined]);
+});
+
+for (const kind of ['node', 'cluster'])
+  test(`a restored directory that was copied over another ${kind}'s is refused`, ({ root }) => {
+    const options = { directory: root, replicas: 1, shards: 2, workers: 1, lostReplicas: 'refuse' as const };
+    const open = () => (kind === 'node' ? openNodeDirectory(asked(root)) : openDirectory(options));
+    open().release();
+    writeRestored(root, { ...HOME, clusterId: 100 });
+    assert.throws(open, /files of another cluster.*again into an empty directory/);
+  });
 
 test('every replica of an in-process cluster gets the restored state', ({ root }) => {
   const options = { directory: root, replicas: 3, shards: 2, workers: 1, lostReplicas: 'refuse' as const };

@@ -163,14 +163,14 @@ test('the end at a clean shutdown protects a log without an extent', () => {
   run(1);
   const { end } = run(1);
   for (const path of [extentFile(), segment(1)]) rmSync(path);
-  assert.throws(() => run(0, { end }), /01\.seg .*when it was closed/);
+  assert.throws(() => run(0, { expected: { end } }), /01\.seg .*when it was closed/);
 });
 
 test('a log that is known to be lost starts a new extent', () => {
   run(1);
   const { end } = run(1);
   for (const number of [0, 1]) rmSync(segment(number));
-  run(1, { hasLostState: true, end });
+  run(1, { hasLostState: true, expected: { end } });
   assert.is(run(0).records, 1);
 });
 
@@ -179,10 +179,10 @@ test('one of two voters accepts an older copy of its log, but no missing segment
   const earlier = extentFile();
   const { end } = run(1);
   rmSync(segment(1));
-  assert.throws(() => run(0, { mayBeShort: true, end }), /is missing/);
+  assert.throws(() => run(0, { mayBeShort: true, expected: { end } }), /is missing/);
   renameSync(extentFile(), earlier);
   truncateSync(segment(0), FIRST_STEP_BYTES);
-  assert.is(run(0, { mayBeShort: true, end }).records, 1);
+  assert.is(run(0, { mayBeShort: true, expected: { end } }).records, 1);
 });
 
 test('offline tools read a segment that was put back after its loss was recorded', () => {

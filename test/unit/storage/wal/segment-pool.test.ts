@@ -7,7 +7,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../../../src/base/limits.ts';
 import { syncDirectory } from '../../../../src/platform/sync-path.ts';
-import { type FileCalls, keepHeadroom, SegmentPool } from '../../../../src/storage/wal/segment-pool.ts';
+import {
+  type FileCalls,
+  keepHeadroom,
+  removeForeignSpares,
+  SegmentPool,
+} from '../../../../src/storage/wal/segment-pool.ts';
 import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
 
 const test = suite<{ directory: string }>('storage/wal/segment-pool');
@@ -111,6 +116,15 @@ test('a segment may not take the last sixteenth of a small volume, or the last 3
     assert.not.throws(allocate(total, least));
     assert.throws(allocate(total, least - 1), /ENOSPC/);
   }
+});
+
+test('spares that are not older than the oldest segment come from another copy, and are deleted', ({ directory }) => {
+  const digits = (number: number): string => String(number).padStart(16, '0');
+  const own = [`${digits(3)}.seg`, `${digits(5)}.seg`, `spare-${digits(2)}.tmp`, 'spare-filled.tmp'];
+  for (const name of [...own, `spare-${digits(3)}.tmp`, `spare-${digits(7)}.tmp`])
+    writeFileSync(join(directory, name), '');
+  removeForeignSpares(directory);
+  assert.equal(readdirSync(directory).sort(), own);
 });
 
 test.run();

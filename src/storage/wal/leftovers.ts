@@ -1,0 +1,66 @@
+/**
+ * Finds the segments that a WAL has given up, but whose files exist (rule T18). A copy over an earlier copy leaves them,
+ * and so does a crash during a truncation.
+ *
+ *   0  1 (outdated)     │ 5  6  7        the newest write records the start 5
+ *   leftovers           │ the WAL
+ *
+ * A start is recorded no earlier than the hard state that replaces the older segments, and that hard state is after the
+ * start. A gap after the start is therefore still found. Releases up to 0.10 record no start, so if one of them wrote
+ * last, every segment counts.
+ */
+import { align } from '../../base/bits.ts';
+import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
+import type { LogPosition } from '../../base/types.ts';
+import type { SegmentScan, SubmissionView } from './segment-scan.ts';
+
+/** The result of a recovery that has ignored the segments before some position. */
+export interface Trial {
+  damage: object | undefined;
+  endPosition: LogPosition;
+  /** The start that the last valid write records. */
+  start: LogPosition | undefined;
+}
+
+/**
+ * Returns the position from which recovery must read. Older segments are ignored only if the WAL would otherwise be
+ * damaged or shorter, because an intact history may still replace a missing snapshot in a forced recovery.
+ */
+export function findStart(
+  scan: SegmentScan,
+  bases: readonly LogPosition[],
+  readFrom: (start: LogPosition) => Trial,
+): LogPosition {
+  const stated = bases.length > 1 ? findNewestWrite(scan, bases)?.start : undefined;
+  scan.close();
+  if (stated === undefined || stated <= bases[0]) return 0;
+  const own = readFrom(stated);
+  // If the newest write is torn or follows a lost one, the start that it records has never taken effect.
+  for (const earlier of new Set([0, own.start ?? 0])) {
+    if (earlier >= stated) continue;
+    const { damage, endPosition } = readFrom(earlier);
+    if (damage === undefined && (own.damage !== undefined || endPosition >= own.endPosition)) return earlier;
+  }
+  return stated;
+}
+
+/** Returns the header of the newest write that no later incarnation has cut off. */
+function findNewestWrite(scan: SegmentScan, bases: readonly LogPosition[]): SubmissionView | undefined {
+  let cut = Number.POSITIVE_INFINITY;
+  let newer: { incarnation: number; cut: LogPosition } | undefined;
+  for (const base of bases.toReversed()) {
+    const header = scan.headerOf(base);
+    if (header?.base !== base) continue;
+    if (newer !== undefined && newer.incarnation > header.incarnation) cut = Math.min(cut, newer.cut);
+    newer = header;
+    scan.load(base);
+    let newest: SubmissionView | undefined;
+    for (let offset = LOG_BLOCK_BYTES; base + offset < cut; offset += align(newest.size, LOG_BLOCK_BYTES)) {
+      const view = scan.uncheckedAt(offset);
+      if (view?.incarnation !== header.incarnation) break;
+      newest = view;
+    }
+    if (newest !== undefined) return newest;
+  }
+  return undefined;
+}
