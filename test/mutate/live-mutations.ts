@@ -17,8 +17,8 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
   m(QUERY, 'length + 1).fill(0, length)', 'length)', 'live: a page misses its last entry', NODES),
   m(
     'machine/store-backed/read-set',
-    'encode([[...this.#keys], prefixes,',
-    'encode([[], prefixes,',
+    'encode([stored([...this.#keys]),',
+    'encode([[],',
     'live: a page misses the keys that it joins',
     NODES,
   ),

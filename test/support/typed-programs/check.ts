@@ -11,12 +11,19 @@ import { installTarball } from '../tarball.ts';
 import { CALLS } from './calls.ts';
 import { EARLIER } from './earlier.ts';
 import { FORMS } from './forms.ts';
+import { PARTITIONS } from './partitions.ts';
 import { SHOP } from './shop.ts';
 
 const TYPES = fileURLToPath(new URL('../../../../node_modules/@types', import.meta.url));
 const FLAGS =
   '--strict --declaration --emitDeclarationOnly --skipLibCheck --target esnext --module nodenext --types node';
-const PROGRAMS = { 'shop.mts': SHOP, 'calls.mts': CALLS, 'earlier.mts': EARLIER, 'forms.mts': FORMS };
+const PROGRAMS = {
+  'shop.mts': SHOP,
+  'calls.mts': CALLS,
+  'earlier.mts': EARLIER,
+  'forms.mts': FORMS,
+  'partitions.mts': PARTITIONS,
+};
 
 /** `exactly<T>()(value)` compiles only if the value has the type `T`, and not a wider or narrower one or any. */
 const EXACTLY = `type Same<A, B> = 0 extends 1 & (A | B) ? (0 extends 1 & A ? (0 extends 1 & B ? true : false) : false) : [A, B] extends [B, A] ? true : false;

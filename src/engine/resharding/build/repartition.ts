@@ -8,7 +8,7 @@
  */
 
 import { freemem } from 'node:os';
-import { codecConflict, isSameMachine, machineLabel } from '../../../api/machine-identity.ts';
+import { codecConflict, isSameMachine, machineLabel, partitionConflict } from '../../../api/machine-identity.ts';
 import { crc32c, crc32cPair } from '../../../base/crc32c.ts';
 import { uniteRules } from '../../../base/rules.ts';
 import { sidecarPrefix } from '../../../machine/kv/protocol/layout.ts';
@@ -169,6 +169,8 @@ export class Repartition {
           : `the data belongs to ${machineLabel(stored)}, but the machine option (--machine) is 'kv'. Name the module of the machine that wrote it.`,
       );
     }
+    const otherOption = code && stored && partitionConflict(stored, code);
+    if (otherOption !== undefined) throw cannotReshard(`${otherOption}.`);
     // The code's version must equal the data's version only for a machine that exports its own state with
     // `exportByKey`. A machine that keeps its state in the kv store can migrate its keys after the new cluster has
     // started.
