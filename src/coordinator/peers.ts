@@ -239,7 +239,7 @@ export class Peers implements StampedNode {
   }
 
   sendAt(memberIndex: number, message: PeerMessage): void {
-    this.#transport.post({ kind: 'news', memberIndex, bytes: encodePeerMessage(message) });
+    this.#transport.post({ kind: 'appMessage', memberIndex, bytes: encodePeerMessage(message) });
   }
 
   announceMachine(machine: AnnouncedMachine): void {
@@ -270,21 +270,21 @@ export class Peers implements StampedNode {
     else if (message.kind === 'warning' || message.kind === 'refused') this.warn(message.message);
     else if (message.kind === 'link') this.#onLink(message);
     else if (message.kind === 'credentials') this.credentials = message.status;
-    else if (message.kind === 'told') this.#onHandshake(message);
+    else if (message.kind === 'hello') this.#onHandshake(message);
     else if (message.kind === 'machine') this.#onMachine(message.nodeId, message.machine);
     else if (message.kind === 'announced') members.onAnnouncement(message.nodeId, message.text);
-    else if (message.kind === 'wentBack') this.#onRollback(message);
-    else if (message.kind === 'givenUp') stamps.onGivenUp(message);
-    else if (message.kind === 'news') {
+    else if (message.kind === 'rollbackDetected') this.#onRollback(message);
+    else if (message.kind === 'excluded') stamps.onGivenUp(message);
+    else if (message.kind === 'appMessage') {
       const { memberIndex, bytes } = message;
       deliverPeerMessage(this.handlers, { id: this.#idOf(memberIndex), memberIndex }, bytes);
-    } else if (message.kind === 'seen') {
+    } else if (message.kind === 'storeIdentity') {
       stamps.onSeen(message);
       members.refresh();
     }
   }
 
-  #onHandshake(message: Extract<TransportMessage, { kind: 'told' }>): void {
+  #onHandshake(message: Extract<TransportMessage, { kind: 'hello' }>): void {
     const { memberIndex, keys, isVerified } = message;
     this.stamps.onHello(message);
     this.members.onHello(memberIndex, isVerified);
@@ -297,7 +297,7 @@ export class Peers implements StampedNode {
     this.#host.rollout?.onHandshake(nodeId, machine);
   }
 
-  #onRollback(message: Extract<TransportMessage, { kind: 'wentBack' }>): void {
+  #onRollback(message: Extract<TransportMessage, { kind: 'rollbackDetected' }>): void {
     const { stamps, members } = this;
     if (!members.hasLedAlone) void stamps.onRollbackDetected(message);
     else {

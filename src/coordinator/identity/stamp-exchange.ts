@@ -3,10 +3,10 @@
  * stamp changes as a node runs, so peers that remember it can detect a rolled-back disk. The node's own stamp is
  * durable before a peer sees it, and a peer's stamp is durable before the link to that peer carries frames.
  *
- *   'seen' ─────▶ store ─▶ 'kept': the link proceeds
- *   'wentBack' ─▶ store the rollback ─▶ restart the group workers ─▶ 'stamps': links are allowed again
- *   'told' ─────▶ update the exclusions ─▶ 'stamps': excluded members are refused
- *   'givenUp' ──▶ the directory no longer opens
+ *   'storeIdentity' ────▶ store ─▶ 'identityStored': the link proceeds
+ *   'rollbackDetected' ─▶ store the rollback ─▶ restart the group workers ─▶ 'stamps': links are allowed again
+ *   'hello' ────────────▶ update the exclusions ─▶ 'stamps': excluded members are refused
+ *   'excluded' ─────────▶ the directory no longer opens
  */
 import { ExcludedMembers, givenUpText, type KnownMembers } from '../../storage/datadir/excluded-members.ts';
 import { type Exclusion, isAbandoned } from '../../storage/datadir/exclusion.ts';
@@ -158,7 +158,7 @@ export class StampExchange {
    * Stores a peer's generation stamp, so that a later rollback of the peer's disk is detected. If the write fails, the
    * link proceeds anyway, because a full disk must not partition the cluster.
    */
-  onSeen({ memberIndex, incarnation, bootCounter, mark, beat }: TransportMessageOf<'seen'>): void {
+  onSeen({ memberIndex, incarnation, bootCounter, mark, beat }: TransportMessageOf<'storeIdentity'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     if (id === 0) return;
     const known = this.#directory.peer(id);
@@ -167,11 +167,11 @@ export class StampExchange {
       if (isKnown) this.#directory.recordPeerCounter(id, beat);
       else this.#directory.notePeer(id, { incarnation, boots: bootCounter, mark, beat });
     });
-    this.#node.tellTransport({ kind: 'kept', memberIndex, mark });
+    this.#node.tellTransport({ kind: 'identityStored', memberIndex, mark });
   }
 
   /** Handles a successful handshake with a member, by updating this node's records of excluded members. */
-  onHello({ memberIndex }: TransportMessageOf<'told'>): void {
+  onHello({ memberIndex }: TransportMessageOf<'hello'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     if (this.#excludedMembers?.isPending === true && !this.#described.has(id)) {
       this.#deferredHandshakes.add(id);
@@ -213,7 +213,7 @@ export class StampExchange {
     excluded?.meet(id);
   }
 
-  onGivenUp({ memberIndex }: TransportMessageOf<'givenUp'>): void {
+  onGivenUp({ memberIndex }: TransportMessageOf<'excluded'>): void {
     if (!this.#isShutOut) this.#shutOut(this.#nodeIds[memberIndex] ?? 0);
   }
 
@@ -244,7 +244,11 @@ export class StampExchange {
     }
   }
 
-  async onRollbackDetected({ memberIndex, reported, isVerified }: TransportMessageOf<'wentBack'>): Promise<void> {
+  async onRollbackDetected({
+    memberIndex,
+    reported,
+    isVerified,
+  }: TransportMessageOf<'rollbackDetected'>): Promise<void> {
     const id = this.#nodeIds[memberIndex] ?? 0;
     try {
       this.#directory.markRolledBack(reported, id, isVerified);

@@ -136,7 +136,7 @@ test('a restarted node gets a new connection, and no earlier frame arrives on it
     (again as TestNode).arrivals.map(({ mark }) => mark),
     [1000],
   );
-  assert.ok(a.messages.some((message) => message.kind === 'seen' && message.bootCounter === 2));
+  assert.ok(a.messages.some((message) => message.kind === 'storeIdentity' && message.bootCounter === 2));
 });
 
 test('a node runs without the addon', async () => {

@@ -57,7 +57,7 @@ test('a new node is ready once it has learned how the others route keys, and ann
       codeThrown(() => node.lane('{a}b')),
       'ERR_SYNOD_NO_LEADER',
     );
-    fromTransport({ kind: 'told', memberIndex: 0, isVerified: true, keys: 'tag' });
+    fromTransport({ kind: 'hello', memberIndex: 0, isVerified: true, keys: 'tag' });
     await node.ready();
     assert.equal(transported, [{ kind: 'keys', keys: 'tag' }]);
     assert.equal(await node.routing, { shards: 2, byTag: true });

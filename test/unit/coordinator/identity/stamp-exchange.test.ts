@@ -12,7 +12,7 @@ import type { TransportControl } from '../../../../src/transport/link/worker-pro
 
 const test = suite('coordinator/identity/stamp-exchange');
 
-const SEEN = { kind: 'seen', memberIndex: 1, incarnation: 5, bootCounter: 3, mark: 9, beat: 0 } as const;
+const SEEN = { kind: 'storeIdentity', memberIndex: 1, incarnation: 5, bootCounter: 3, mark: 9, beat: 0 } as const;
 
 function setUp(failure = '', dataDir?: string) {
   const calls: string[] = [];
@@ -53,20 +53,20 @@ test('the new start of a peer is stored before its link proceeds, but a renewal 
   const { stamps, calls } = setUp();
   stamps.onSeen(SEEN);
   stamps.onSeen({ ...SEEN, beat: 4 });
-  assert.equal(calls, ['note 2', 'kept', 'beat 2 4', 'kept']);
+  assert.equal(calls, ['note 2', 'identityStored', 'beat 2 4', 'identityStored']);
 });
 
 test('a failure to store a stamp is logged, and does not block the link', () => {
   const { stamps, calls } = setUp('no space');
   stamps.onSeen(SEEN);
   const warning = 'warn Could not record the generation stamp of node 2 on disk: Error: no space';
-  assert.equal(calls, ['note 2', warning, 'kept']);
+  assert.equal(calls, ['note 2', warning, 'identityStored']);
 });
 
 test('a rollback is recorded, then all workers restart, and then links are allowed again', async () => {
   const { stamps, calls } = setUp();
   await stamps.onRollbackDetected({
-    kind: 'wentBack',
+    kind: 'rollbackDetected',
     memberIndex: 0,
     reported: { start: 3, mark: 1, beat: 0 },
     isVerified: true,
@@ -78,7 +78,7 @@ test('a rollback is recorded, then all workers restart, and then links are allow
 test('the node stays disconnected if the rollback cannot be recorded', async () => {
   const { stamps, calls } = setUp('no space');
   await stamps.onRollbackDetected({
-    kind: 'wentBack',
+    kind: 'rollbackDetected',
     memberIndex: 0,
     reported: { start: 3, mark: 1, beat: 0 },
     isVerified: true,
@@ -90,7 +90,7 @@ test('the node stays disconnected if the rollback cannot be recorded', async () 
 test('an excluded node logs that, and no later transport worker connects it', () => {
   const { stamps, calls } = setUp();
   assert.not(stamps.own.isShutOut);
-  stamps.onGivenUp({ kind: 'givenUp', memberIndex: 1 });
+  stamps.onGivenUp({ kind: 'excluded', memberIndex: 1 });
   assert.match(calls.join(), /is excluded from the cluster: node 2 went on without this node/);
   assert.ok(stamps.own.isShutOut);
 });
@@ -101,7 +101,7 @@ test('after accept, a handshake counts once the peer has described the members',
   new ExcludedMembers(dataDir, 11).awaitPeers(node, [2, 3]);
   const { stamps, calls } = setUp('', dataDir);
   try {
-    stamps.onHello({ kind: 'told', memberIndex: 1, level: 3, incarnation: 22 } as never);
+    stamps.onHello({ kind: 'hello', memberIndex: 1, level: 3, incarnation: 22 } as never);
     stamps.excludeAbsent([1, 2, 3], () => true);
     assert.equal(stamps.exclusions, []);
     stamps.onExclusions(2, [], { voters: [1, 2, 3], others: [2, 3].map((id) => ({ id, incarnation: 11 * id })) });

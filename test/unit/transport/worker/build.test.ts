@@ -58,14 +58,14 @@ test('a node announces its key routing rule to the others', async () => {
   const second = await buildTransport(two, () => {});
   assert.ok(second.ready.kind === 'ready');
   first.links.readdress(1, '127.0.0.1', second.ready.port);
-  const heard = (): TransportMessage | undefined => told.find(({ kind }) => kind === 'told');
+  const heard = (): TransportMessage | undefined => told.find(({ kind }) => kind === 'hello');
   await until(() => {
     first.links.housekeep(performance.now());
     return heard() !== undefined;
   });
   assert.equal(
     { ...heard(), incarnation: 0 },
-    { kind: 'told', memberIndex: 1, keys: 'tag', incarnation: 0, isVerified: true },
+    { kind: 'hello', memberIndex: 1, keys: 'tag', incarnation: 0, isVerified: true },
   );
   for (const { built, data } of [
     { built: first, data: one },
