@@ -11,6 +11,5 @@ export function nameOfHandler(definition: AnyDefinition, handler: unknown): stri
     const entry = isTable(given) ? Object.entries(given as object).find(([, each]) => each === handler) : undefined;
     if (entry !== undefined) return `${option}.${entry[0]}`;
   }
-  // The store-backed machine wraps the handlers of messages.
-  return 'onMessage';
+  return '(unknown)';
 }

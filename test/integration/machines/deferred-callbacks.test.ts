@@ -128,12 +128,12 @@ test('the warning about a promise that a handler has left behind names the handl
     ['apply.late', 'ann', 'call was used after its handler had returned'],
     ['apply.relay', 'ann', 'outer'],
     ['onMessage.forget', 'inner', 'lost by inner'],
-    ['onMessage', 'reader', 'lost by reader'],
+    ['onMessage.forget', 'reader', 'lost by reader'],
     ['query', 'bob', 'read was used after its handler had returned'],
   ]) {
     await until(() => site.hasWarned(`: ${reason}`));
     const text = site.warnings.find((each) => each.includes(`: ${reason}`)) as string;
-    assert.match(text, RegExp(`the handler ${handler}\\S* of the key "${key}".*call are synchronous`));
+    assert.match(text, RegExp(`the handler ${handler} of the key "${key}".*call are synchronous`));
   }
 });
 
