@@ -141,8 +141,6 @@ export function keyAfter(key: Uint8Array): Uint8Array {
   return next;
 }
 
-export { binaryText };
-
 /** Returns the stored form of a key, as a string if that is certain to be valid. Throws for an invalid key. */
 export function fieldOfKey(keys: Keyspace, key: AnyKey): Field {
   const name = keys.asText?.(key);
