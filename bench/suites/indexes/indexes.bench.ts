@@ -6,6 +6,8 @@
  *   index-reads    a page and a count, also with ten times the orders, beside SQLite
  *   index-pages    a page with 64 callers and the bytes that it allocates, beside `--base` and SQLite with JSON values
  *   index-offset   the last page of a million entries in one shard, against the first; the target is at most 2
+ *   index-live     a write to one of 500 and of 5,000 live pages: its queries, CPU time and time to the answer
+ *   index-beside   a write that concerns none of 1 and of 5,000 live pages, against one without pages
  *   index-build    a build in one shard, also with ten times the orders, beside SQLite; the memory of an entry
  */
 import { json } from '../../../src/api/codecs.ts';
@@ -23,7 +25,9 @@ import { compareCpuTimes, type Loads, type Pair } from '../../harness/cpu-rounds
 import type { Settings } from '../../harness/flags.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
+import { median } from '../../harness/statistics.ts';
 import { versionsOf } from '../calls/setup.ts';
+import { openLivePages } from './live-pages.ts';
 import {
   BATCH,
   CREATE_INDEX,
@@ -40,12 +44,13 @@ import {
 
 const BUILD_ROUNDS = 4;
 const OFFSET_ENTRIES = 1_000_000;
+const LIVE_PAGES = 5000;
 const CALLERS = 64;
 const PAGES_PER_CALLER = 16;
 
 export function indexesCases(): BenchCase[] {
   // The memory of `offset` is freed late, which would distort what `build` measures.
-  return Object.entries({ writes, reads, pages, build, offset }).map(([name, run]) => ({
+  return Object.entries({ writes, reads, pages, live, beside, build, offset }).map(([name, run]) => ({
     suite: 'indexes',
     name: `index-${name}`,
     times: 9,
@@ -136,6 +141,38 @@ async function pages({ settings }: Context): Promise<Figures> {
     figures[`${name}WorkerBytes`] = worker;
   }
   return figures;
+}
+
+const livePagesOf = ({ smoke }: Settings): number => (smoke ? 100 : LIVE_PAGES);
+
+async function live({ settings }: Context): Promise<Figures> {
+  const [own] = await versionsOf(settings);
+  await using few = await openLivePages(own, livePagesOf(settings) / 10);
+  await using many = await openLivePages(own, livePagesOf(settings));
+  const before = [await few.queries(), await many.queries()];
+  const figures = await compareCpu({ few: few.changeOne, many: many.changeOne }, [['many', 'few']], settings);
+  for (const [at, [name, { answerMs, queries }]] of Object.entries({ few, many }).entries()) {
+    figures[`${name}QueriesPerWrite`] = ((await queries()) - before[at]) / answerMs.length;
+    figures[`${name}AnswerMs`] = median(answerMs.sort((one, other) => one - other));
+  }
+  return figures;
+}
+
+async function beside({ settings }: Context): Promise<Figures> {
+  const [own] = await versionsOf(settings);
+  await using none = await openLivePages(own, 0, countOf(settings));
+  await using one = await openLivePages(own, 1, countOf(settings));
+  await using many = await openLivePages(own, livePagesOf(settings), countOf(settings));
+  const before = await many.queries();
+  const figures = await compareCpu(
+    { none: none.changeOthers, one: one.changeOthers, many: many.changeOthers },
+    [
+      ['one', 'none'],
+      ['many', 'none'],
+    ],
+    settings,
+  );
+  return { ...figures, queries: (await many.queries()) - before };
 }
 
 async function offset({ settings }: Context): Promise<Figures> {
