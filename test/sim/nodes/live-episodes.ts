@@ -1,7 +1,6 @@
 /** Random pages and writes, and the events during which no page may miss a write. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../src/base/prng.ts';
-import { leaveBehind } from './atomic-faults.ts';
 import type { Line, Step, Write } from './live-machine.ts';
 import type { Pages, Shop } from './live-pages.ts';
 import { probe } from './live-probe.ts';
@@ -14,7 +13,6 @@ export const mine = (user: string): Step[] => [{ index: 'byUser', parts: [user],
 const USERS = ['a', 'ab', 'b', 'é}', ''];
 const ORDERS = 10;
 const NUMBERS = 8;
-const PAGES_PER_PLACE = 8;
 
 function randomStep(prng: Prng): Step {
   if (prng.chance(0.05)) return { note: `order:${prng.range(0, ORDERS)}` };
@@ -50,11 +48,11 @@ export class LiveScene {
     this.clients = clients;
   }
 
-  async begin(): Promise<void> {
+  async begin(pagesPerPlace: number): Promise<void> {
     const { operator, pages } = this;
     await this.write(3 * ORDERS);
     for (const place of [...operator.voters, ...Object.values(this.clients)])
-      for (let i = 0; i < PAGES_PER_PLACE; i++) pages.open(place, [randomStep(operator.prng)]);
+      for (let i = 0; i < pagesPerPlace; i++) pages.open(place, [randomStep(operator.prng)]);
     await pages.expectCurrent();
   }
 
@@ -121,8 +119,15 @@ const receivedSnapshot: LiveEpisode = async (scene) => {
     const [absent, ...others] = operator.shuffled(operator.voters);
     const { installed } = shardAt(absent).snapshot;
     operator.network.isolated.add(absent.id);
+    await scene.write(1);
+    const missed = Math.max(...others.map((host) => shardAt(host).commitWatermark));
     await scene.write(ORDERS);
-    const missed = await leaveBehind(operator, others);
+    await operator.until('the others have later snapshots', async () => {
+      for (const host of others) await host.execute(() => host.node?.snapshot(0));
+      return others.every((host) => shardAt(host).snapshot.watermark > missed);
+    });
+    // They keep their logs for a member that they have heard from recently.
+    await world.sleep(2000);
     operator.network.isolated.clear();
     await operator.until('the node has caught up', () => shardAt(absent).appliedWatermark > missed);
     // The status counts a snapshot a little after its slots.

@@ -1,6 +1,7 @@
 /**
  * Orders with two indexes, and pages whose queries are lists of steps. In the module's URL, `version=2` changes every value
  * in a migration and gives the entries of `byUser` another first part. With `old`, a node answers as release 0.11 does.
+ * With `partitioned`, the machine has partitions.
  */
 import type { MachineOptions } from '../../../src/api/state-machine.ts';
 import { FOLLOWED_HEADER_BYTES, isFollowQuery, readFollowed } from '../../../src/api/subscription-protocol.ts';
@@ -77,7 +78,8 @@ const page = defineMachine({
   },
 });
 
-const shop = combineMachines({ name: 'shop', version, transactions: true, kinds: { 'order:': order, 'page:': page } });
+const transactions = parameters.has('partitioned') ? 'partitioned' : true;
+const shop = combineMachines({ name: 'shop', version, transactions, kinds: { 'order:': order, 'page:': page } });
 
 /** Release 0.11 refuses the query for entries, and reports only keys and prefixes. */
 function answerAsOld(machine: StoreMachine): void {

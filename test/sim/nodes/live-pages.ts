@@ -102,13 +102,16 @@ export class Pages implements AsyncDisposable {
   readonly all: Page[] = [];
   /** While this is true, a subscription may end because its index was dropped. */
   mayLackIndex = false;
+  /** What precedes all routing keys: a partition in braces, or nothing. */
+  readonly partition: string;
 
-  constructor(operator: Operator) {
+  constructor(operator: Operator, partition = '') {
+    this.partition = partition;
     this.operator = operator;
   }
 
   open(place: Host | Shop, steps: Step[], key = 'page:1'): Page {
-    const page = new Page(this, place, steps, key);
+    const page = new Page(this, place, steps, this.partition + key);
     this.all.push(page);
     return page;
   }
@@ -135,7 +138,7 @@ export class Pages implements AsyncDisposable {
   }
 
   write(key: string, write: Write): Promise<unknown> {
-    return this.call('a write is applied', (shop) => shop.propose(key, write, { timeout: 2000 }));
+    return this.call('a write is applied', (shop) => shop.propose(this.partition + key, write, { timeout: 2000 }));
   }
 
   /** Requires that each last answer comes to equal a fresh read. Nothing is written, so no write can hide a missed one. */
@@ -143,7 +146,9 @@ export class Pages implements AsyncDisposable {
     const { world, trace } = this.operator.around;
     const steps = pages.flatMap((page) => page.steps);
     const outdated = async (): Promise<string | undefined> => {
-      const fresh = await this.call('a read is answered', (shop) => shop.read(FRESH, steps, { timeout: 2000 }));
+      const fresh = await this.call('a read is answered', (shop) =>
+        shop.read(this.partition + FRESH, steps, { timeout: 2000 }),
+      );
       const wanted = pages.map((page) => fresh.splice(0, page.steps.length));
       const at = pages.findIndex((page, i) => !isDeepStrictEqual(page.last, wanted[i]));
       return pages[at] && `${pages[at]} has ${JSON.stringify(pages[at].last)}, not ${JSON.stringify(wanted[at])}`;

@@ -10,7 +10,7 @@ import type { Host } from './host.ts';
 import { LIVE_EPISODES, LiveScene, liveMachine, mine } from './live-episodes.ts';
 import { openBalancer, type Page, Pages, type Shop, shopAt } from './live-pages.ts';
 import { FRESH, probe } from './live-probe.ts';
-import type { Operator } from './operator.ts';
+import { idsOf, type Operator } from './operator.ts';
 import { leaderFirst, startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
@@ -45,7 +45,7 @@ scripted(
   'no page misses a write, whatever happens to the index or the node',
   async (scene) => {
     const { operator, pages } = scene;
-    await scene.begin();
+    await scene.begin(8);
     await scene.rounds(20);
     for (const names = Object.keys(LIVE_EPISODES); names.length > 0; ) {
       const [name] = names.splice(operator.prng.range(0, names.length), 1);
@@ -58,6 +58,30 @@ scripted(
   },
   effort(1, 12),
 );
+
+for (const shards of [1, 3])
+  scripted(
+    `no page misses a write through a change from 2 to ${shards} shards`,
+    async ({ operator, clients }, hosts) => {
+      const scenes = ['{a}', '{d}', '{e}'].map((partition) => new LiveScene(new Pages(operator, partition), clients));
+      const inEach = (work: (scene: LiveScene) => Promise<unknown>) => Promise.all(scenes.map(work));
+      const isDone = ({ node }: Host) => node?.status().shards.length === shards && node.status().reshard === undefined;
+      for (const host of hosts) {
+        // The pages of the first two nodes stay open through the change.
+        if (host === hosts[2]) await inEach((scene) => scene.begin(3).then(() => scene.rounds(1)));
+        await operator.ready();
+        await operator.stop([host]);
+        host.start({ members: idsOf(hosts), shards, reshard: 'rolling' });
+      }
+      // The other partitions stay idle, so their pages are waiting when the shards change.
+      await operator.until('all have the new count', () => scenes[0].write(1).then(() => hosts.every(isDone)));
+      await inEach((scene) => scene.pages.expectCurrent());
+      for (const scene of scenes) await scene.rounds(4);
+      await inEach(async ({ pages }) => pages[Symbol.asyncDispose]());
+    },
+    effort(1, 6),
+    { machine: liveMachine('version=1&partitioned'), shards: 2 },
+  );
 
 /** Returns the number of queries that the pages run because of `action`. */
 async function runsOf({ operator, pages }: LiveScene, action: () => Promise<unknown>): Promise<number> {
