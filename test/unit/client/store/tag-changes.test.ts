@@ -1,7 +1,9 @@
-/** The filter that drops other tags' changes from a page before it is decoded. */
+/** The filters that drop the changes of other tags and entries from a page before it is decoded. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KEY_BYTES_MAX } from '../../../../src/base/limits.ts';
+import { EntryFilter } from '../../../../src/client/store/entry-filter.ts';
+import { indexedRange } from '../../../../src/client/store/range-index.ts';
 import { rangeOfTag, rangeOfTagPrefix, TagFilter } from '../../../../src/client/store/tag-changes.ts';
 import { readChanges } from '../../../../src/machine/kv/protocol/decode.ts';
 import { CHANGE_PUT, PAGE_HEADER_BYTES } from '../../../../src/machine/kv/protocol/layout.ts';
@@ -42,6 +44,22 @@ test('a page keeps the last change below each counted prefix', () => {
   assert.equal(kept(), ['{user:1}a', '{task:2}a', '{user:2}a', '{last}x']);
   for (const prefix of ['user:', 'task:']) tags.count(rangeOfTagPrefix(prefix), -1);
   assert.equal(kept(), ['{user:1}a', '{task:2}a', '{last}x']);
+});
+
+test('a page of entries keeps those that begin as both bounds of a counted range do', () => {
+  const page = pageOf(['a', 'ann', 'ann1', 'anna', 'bo', 'bob2', 'bob9', 'cy', 'last']);
+  const filter = new EntryFilter();
+  const count = (from: string, to: string, change: number) =>
+    filter.count(indexedRange({ from: Buffer.from(from), to: Buffer.from(to) }), change);
+  const kept = () => filter.decode(page, 0, page.length).changes.map(({ key }) => Buffer.from(key).toString());
+  for (const _ of [1, 2]) count('ann', 'ann5', 1);
+  count('bob1', 'bob3', 1);
+  assert.equal(kept(), ['ann', 'ann1', 'anna', 'bob2', 'bob9', 'last']);
+  count('ann', 'ann5', -1);
+  count('bob1', 'bob3', -1);
+  assert.equal(kept(), ['ann', 'ann1', 'anna', 'last']);
+  count('b', 'd', 1);
+  assert.equal(filter.decode(page, 0, page.length), readChanges(page));
 });
 
 test('the range of the longest routing key has valid bounds', () => {
