@@ -50,6 +50,9 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     'live: a cursor from one history is used in the other',
     NODES,
   ),
+  m('client/store/entry-filter', 'lengths[i] <= keyLength', 'lengths[i] < keyLength', 'live: an entry is dropped', [
+    'unit/client/store/tag-changes',
+  ]),
   m(CHANGES, 'if (isPassing(error))', 'if (error !== UNKNOWN)', 'live: a node of 0.11 ends a subscription', NODES),
   m(RUNS, 'this.#waiting.get(id) ?? this.#add(id, read)', 'this.#add({}, read)', 'live: no run is shared', NODES),
   m(
