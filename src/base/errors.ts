@@ -160,6 +160,12 @@ export class SynodError extends Error {
   }
 }
 
+// The bundler renames a class that refers to itself, and an uncaught error prints that name.
+Object.defineProperty(SynodError, 'name', { value: 'SynodError' });
+
+/** Ends the message of an error that only a bug in Synod can cause. */
+export const PLEASE_REPORT = 'Please report this with the release of Synod, this message and the logs of all nodes.';
+
 /** Marks one error as retryable although its code is not. */
 export function asRetryable(error: SynodError): SynodError {
   return Object.assign(error, { retryable: true });
@@ -197,7 +203,7 @@ export function environmentProblem(globals: Globals): string | undefined {
   globals.clearTimeout(timer);
   // In a browser, setTimeout returns a number.
   if (globals.TextEncoder !== undefined && typeof timer === 'object') return undefined;
-  return "Synod needs a Node.js environment, but this one imitates a browser: set testEnvironment: 'node' (Jest) or environment: 'node' (Vitest).";
+  return "Synod needs a Node.js environment, but this one is or imitates a browser. In tests, set testEnvironment: 'node' (Jest) or environment: 'node' (Vitest). A web page cannot call Synod itself, and needs a server that does.";
 }
 
 const problem = environmentProblem(globalThis);

@@ -7,7 +7,7 @@
  * A member keeps its index (`place`) in all epochs, because indexes identify the bits of member masks and the ends of
  * links. A new member gets a free index, so two consecutive epochs never give one index to different nodes.
  */
-import { SynodError } from '../base/errors.ts';
+import { PLEASE_REPORT, SynodError } from '../base/errors.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 
 export interface MemberEntry {
@@ -147,10 +147,7 @@ export function decodeMembers(bytes: Uint8Array): MemberSet {
     // Invalid JSON leaves `set` undefined, which fails the `isMemberSet` check and throws there.
   }
   if (isMemberSet(set)) return set;
-  throw new SynodError(
-    'ERR_SYNOD_INVARIANT',
-    'The stored member list of an epoch is invalid. Please report this as a bug.',
-  );
+  throw new SynodError('ERR_SYNOD_INVARIANT', `The stored member list of an epoch is invalid. ${PLEASE_REPORT}`);
 }
 
 export function isMemberSet(value: unknown): value is MemberSet {

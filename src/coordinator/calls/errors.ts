@@ -1,7 +1,7 @@
 /** The errors with which a handle rejects calls. */
 import { refusedForOverload } from '../../api/overload.ts';
 import { readRefusal } from '../../api/refusals.ts';
-import { asOverloaded, SynodError } from '../../base/errors.ts';
+import { asOverloaded, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
 import {
   BOTTLENECK_DISK,
   BOTTLENECK_MACHINE,
@@ -168,7 +168,7 @@ export function replyError(
           "an endless loop or a large use of memory, and see the node's log.",
       );
     default:
-      return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}. Please report this.`);
+      return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}. ${PLEASE_REPORT}`);
   }
 }
 
@@ -212,7 +212,7 @@ export function unknownAfterSending(what: string, cause?: SynodError): SynodErro
 export function broken(error: unknown): SynodError {
   return new SynodError(
     'ERR_SYNOD_INVARIANT',
-    `The session stopped on an internal error, and commands in flight may or may not take effect. Please report this: ${error}`,
+    `The session stopped on an internal error, and commands in flight may or may not take effect. ${PLEASE_REPORT} The error was: ${error}`,
     { cause: error },
   );
 }

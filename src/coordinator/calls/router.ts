@@ -9,7 +9,7 @@
 import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/replica-faults.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { popcount } from '../../base/bits.ts';
-import { asRetryable, SynodError } from '../../base/errors.ts';
+import { asRetryable, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
@@ -469,8 +469,7 @@ export function describeError(
     case GROUP_ERROR_INVARIANT:
       return new SynodError(
         'ERR_SYNOD_INVARIANT',
-        `An internal invariant failed (${where}), and the replica stopped to protect its state. Please report ` +
-          'this.',
+        `An internal invariant failed (${where}), and the replica stopped to protect its state. ${PLEASE_REPORT}`,
       );
     default:
       return new SynodError('ERR_SYNOD_INVARIANT', `Unknown error ${status.error} (${where}).`);

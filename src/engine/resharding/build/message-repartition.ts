@@ -6,8 +6,10 @@
  *
  * Each old shard is captured at its own moment, so the relays must have stopped before the barrier.
  */
+
 import { groupOfKey, tagOf } from '../../../api/routing.ts';
 import { align } from '../../../base/bits.ts';
+import { PLEASE_REPORT } from '../../../base/errors.ts';
 import { IMAGE_RECORD_BYTES } from '../../../machine/kv/protocol/layout.ts';
 import {
   channelKey,
@@ -60,7 +62,7 @@ export class MessageRepartition {
     const { kind, key, value } = entry;
     if (kind !== RESERVED_MESSAGE && kind !== RESERVED_FAILED && kind !== RESERVED_DEFERRED) return;
     const message = readMessage(value);
-    if (message === undefined) throw cannotReshard(`shard ${shard} holds a malformed message. Please report this.`);
+    if (message === undefined) throw cannotReshard(`shard ${shard} holds a malformed message. ${PLEASE_REPORT}`);
     if (kind === RESERVED_DEFERRED) this.#deferred.push({ shard: shardOfKey(key), key: messageKey(shard, 0), message });
     else (kind === RESERVED_MESSAGE ? this.#sent : this.#failed).push({ shard, key, message });
   }
