@@ -105,6 +105,7 @@ export async function restoreAll({ operator, clients }: Stage, backup: Backup, s
     await operator.stop(operator.members);
     await around.world.sleep(10);
     around.settings.shards = shards;
+    if (shards !== backup.shards) operator.count('restore with another shard count');
     const hosts = Array.from({ length: prng.pick([1, 1, 2, 3]) }, () => operator.newHost({ members: [] }));
     for (const host of hosts) {
       host.backup = backup.file;

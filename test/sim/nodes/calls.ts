@@ -11,6 +11,7 @@ import type { Expected, Store } from '../../../src/client/store/types.ts';
 import { appendByTransaction, appendByUpdate } from '../../support/append-history.ts';
 import { type BankCommand, WALLET } from './bank.ts';
 import type { LedgerCommand } from './ledger.ts';
+import { callTenant, type TenantCall } from './tenant-calls.ts';
 
 export const CALL_MS = 1000;
 /** The time to live of locks, leases and claims. */
@@ -43,6 +44,7 @@ export interface Call {
   count?: number;
   command?: LedgerCommand | BankCommand;
   isRaw?: boolean;
+  tenant?: TenantCall;
 }
 
 /** Either the result of a call, or its error. A batch that failed has the outcomes of its entries. */
@@ -63,7 +65,7 @@ interface MachineHandle {
 
 interface Context
   extends Required<Pick<Call, 'keys' | 'values'>>,
-    Pick<Call, 'after' | 'count' | 'command' | 'isRaw' | 'reusesBuffer'> {
+    Pick<Call, 'after' | 'count' | 'command' | 'isRaw' | 'reusesBuffer' | 'tenant'> {
   handle: Handle;
   store: Store;
   key: string;
@@ -212,6 +214,7 @@ const CALLS = {
   wallet: (context: Context) => callMachine('read', WALLET, context),
   propose: (context: Context) => callMachine('propose', context.command, context),
   read: (context: Context) => callMachine('read', context.key, context),
+  tenant: ({ handle, tenant, options }: Context) => callTenant(handle, tenant as TenantCall, options),
 };
 
 function failure(error: unknown): Outcome {

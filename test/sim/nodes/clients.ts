@@ -78,7 +78,7 @@ export class Clients {
   }
 
   async #send(endpoint: Endpoint, calls: readonly Call[]): Promise<Outcome[]> {
-    if (endpoint === 'remote') return this.coverage.during('remote client', () => perform(this.#client(), calls));
+    if (endpoint === 'remote') return this.coverage.during('remote client', () => perform(this.remote, calls));
     if (endpoint.node === undefined) return calls.map(() => ({ code: 'ERR_SYNOD_CLOSED' }));
     return endpoint
       .execute(() => endpoint.perform(calls))
@@ -88,7 +88,8 @@ export class Clients {
       });
   }
 
-  #client(): Client {
+  /** The remote client. It is closed and replaced once the members have changed. */
+  get remote(): Client {
     const url = this.operator.members.map((host) => host.url).join();
     if (this.#remote?.url !== url) this.closeRemote();
     this.#remote ??= { url, client: openClient({ url, timeout: CALL_MS }) };

@@ -3,9 +3,11 @@
  * one file stands for a whole line of releases.
  *
  * Every reply is the complete state of one account, so a client can check it without knowing the other clients' calls.
- * The store-backed kind also has the wallets of `bank.ts`.
+ * The store-backed kind also has the wallets of `bank.ts`. The partitioned kind has each account in a partition of its
+ * own, beside the tenants of `tenants.ts`.
  */
 import type { Command, MachineModule, Reply, StateMachine } from '../../../src/api/state-machine.ts';
+import { combineMachines } from '../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { ApplyContext, Timer } from '../../../src/machine/definition/machine-definition.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';
@@ -21,6 +23,7 @@ import {
   walletOf,
 } from './bank.ts';
 import { type Account, type LedgerCommand, MIGRATION_FAILURE, releaseOf, VERSIONS } from './ledger.ts';
+import { tenantKinds } from './tenant-kinds.ts';
 import { work } from './work.ts';
 
 const release = releaseOf(import.meta.url);
@@ -59,10 +62,11 @@ function migrated(account: Account, from: number, to: number): Account {
 
 /**
  * Even versions have one function per step. Odd ones have a single `migrate`, which like most programs runs up to its
- * own version and not to `context.version`.
+ * own version and not to `context.version`. A kind of a combined machine cannot have that.
  */
 function migrationOptions<State, Result>(convert: (state: State, from: number, to: number) => Result) {
-  if (version % 2 === 1) return { migrate: (state: State, from: number) => convert(state, from, version) };
+  if (version % 2 === 1 && release.kind !== 'partitioned')
+    return { migrate: (state: State, from: number) => convert(state, from, version) };
   const steps = VERSIONS.slice(1, version).map((to) => [to, (state: State) => convert(state, to - 1, to)] as const);
   return { migrations: Object.fromEntries(steps) };
 }
@@ -159,7 +163,15 @@ function raw(): StateMachine {
   };
 }
 
-const KINDS = { store: storeBacked, plain, raw: (): MachineModule => ({ createMachine: raw }) };
+const partitioned = () =>
+  combineMachines({
+    name,
+    version,
+    transactions: 'partitioned',
+    kinds: { account: storeBacked(), ...tenantKinds(version) },
+  });
+
+const KINDS = { store: storeBacked, plain, partitioned, raw: (): MachineModule => ({ createMachine: raw }) };
 
 // biome-ignore lint/style/noDefaultExport: reason: Synod loads a machine from the default export
 export default KINDS[release.kind]();

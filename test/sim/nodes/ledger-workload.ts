@@ -67,8 +67,10 @@ export class LedgerWorkload implements Workload {
   ): Promise<boolean> {
     const { timeline, machine, around } = this.#clients.operator;
     const command = { key, value: `c${++this.#values}`, ...extra };
+    const { kind } = releaseOf(machine);
+    const keys = [kind === 'partitioned' ? `{${key}}account` : key];
     const call: Call = {
-      ...{ name: isWrite ? 'propose' : 'read', keys: [key], command, isRaw: releaseOf(machine).kind === 'raw' },
+      ...{ name: isWrite ? 'propose' : 'read', keys, command, isRaw: kind === 'raw' },
       reusesBuffer: this.#clients.features.has('reused buffers'),
       ...(hasId && { options: { id: command.value } }),
     };

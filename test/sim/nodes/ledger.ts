@@ -1,6 +1,6 @@
 /** The releases, commands and replies of the simulator's user machine, which is in `ledger-machine.ts`. */
 
-export const MACHINE_KINDS = ['store', 'plain', 'raw'] as const;
+export const MACHINE_KINDS = ['store', 'plain', 'raw', 'partitioned'] as const;
 export const VERSIONS = [1, 2, 3, 4, 5];
 const DEFECTS = ['none', 'failing migration', 'changed rules', 'changed state'] as const;
 

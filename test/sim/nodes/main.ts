@@ -44,6 +44,7 @@ const FLAGS = [
   list('only', 'the episodes to draw from', (name) => Object.hasOwn(STORY_EPISODES, name)),
   flag('notices', 'three voters with forced vote notices in every story'),
   flag('costs', 'a user machine whose calls take time in every story'),
+  flag('partitions', 'a machine with partitions in every story'),
   flag('processes', 'run on real processes'),
   flag('first', 'stop at the first violation'),
   flag('trace', "print the operator's steps and the nodes' logs"),
@@ -72,12 +73,13 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   const only = (values['only'] as string | undefined)?.split(',');
   const notices = values['notices'] === true;
   const costs = values['costs'] === true;
+  const partitions = values['partitions'] === true;
   const shards = values['shards'] as number | undefined;
-  const options = { episodes, shards, only, notices, costs, without: omitted };
+  const options = { episodes, shards, only, notices, costs, partitions, without: omitted };
   const totals = new Totals();
   const failures: NodesResult[] = [];
   const printReplay = (seed: number, without: readonly string[]): void => {
-    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${costs ? ' --costs' : ''}${shards ? ` --shards ${shards}` : ''}${isReal ? ' --processes' : ''}`;
+    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${costs ? ' --costs' : ''}${partitions ? ' --partitions' : ''}${shards ? ` --shards ${shards}` : ''}${isReal ? ' --processes' : ''}`;
     console.log(
       `  replay: npm run verify -- nodes --from ${seed} --seeds 1${episodes ? ` --episodes ${episodes}` : ''}${flags} --trace`,
     );
@@ -121,6 +123,7 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
     only === undefined &&
     !notices &&
     !costs &&
+    !partitions &&
     missingPairs.length > 0;
   if (lacksPairs) console.log(`These pairs never overlapped: ${missingPairs.join('; ')}`);
   if (mislistedPairs.length > 0) console.log(`These pairs are not impossible: ${mislistedPairs.join('; ')}`);

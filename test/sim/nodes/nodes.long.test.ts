@@ -31,8 +31,9 @@ for (const [seeds, only] of SELECTED)
 
 test('random stories pass every oracle, and use nearly every feature', async () => {
   const results = await expectToPass(seedsFrom(1, 16));
-  const unused = FEATURES.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
-  assert.ok(unused.length < FEATURES.length / 5, `unused: ${unused}`);
+  const expected = FEATURES.filter((name) => name !== 'partitioned machine');
+  const unused = expected.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
+  assert.ok(unused.length < expected.length / 5, `unused: ${unused}`);
   for (const what of ['values', 'states', 'restored copies'])
     assert.ok(results.filter(({ counts }) => counts[`compared ${what}`] > 0).length > results.length / 2, what);
 });

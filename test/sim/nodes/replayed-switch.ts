@@ -23,7 +23,7 @@ export function codeOfReplayedSwitch(error: SynodError, directory: string, machi
   if (error.code !== 'ERR_SYNOD_REPLAY_DIFFERS' || !machine.includes('ledger-machine')) return undefined;
   const release = releaseOf(machine);
   // Only these releases have such a `migrate`.
-  if (release.kind === 'raw' || release.version % 2 === 0) return undefined;
+  if (release.kind === 'raw' || release.kind === 'partitioned' || release.version % 2 === 0) return undefined;
   const { version } = JSON.parse(readFileSync(join(directory, 'machine.json'), 'utf8'));
   const shard = /of shard (\d+)/.exec(error.message)?.[1];
   const stored = versionOfNewestSnapshot(join(directory, SNAPSHOTS, `group-${shard}`));

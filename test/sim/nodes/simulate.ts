@@ -34,6 +34,10 @@ export interface NodesResult {
   pairs: Record<string, number>;
 }
 
+/** The share of the stories that have partitions. Tests select lower seeds for their stories, so those have none. */
+const PARTITIONS_SHARE = 0.15;
+const PARTITIONS_FROM_SEED = 5000;
+
 export type Script = (operator: Operator) => Promise<void>;
 
 /** Ticks are long, because idle ticks would take most of the time. The timeouts are those of production. */
@@ -108,7 +112,11 @@ export class Run {
   async play(script: Script | StoryOptions, checkEnd?: Script): Promise<NodesResult> {
     const { operator } = this;
     const { world, history } = operator.around;
-    const story = new Story(new Prng(this.#seed).fork('story'), typeof script === 'function' ? {} : script);
+    const options = typeof script === 'function' ? {} : script;
+    const isDrawn =
+      this.#seed >= PARTITIONS_FROM_SEED && new Prng(this.#seed).fork('partitions').chance(PARTITIONS_SHARE);
+    const partitions = options.partitions === true || isDrawn;
+    const story = new Story(new Prng(this.#seed).fork('story'), { ...options, partitions });
     this.story = story;
     if (typeof script !== 'function' && script.shards !== undefined) operator.around.settings.shards = script.shards;
     await world.run(() =>

@@ -31,6 +31,8 @@ export const EPISODES_MAX = Math.max(...LENGTHS) + 1;
 /** The share of the episodes that another one overlaps, and the time within which that begins. */
 const OVERLAP_SHARE = 0.3;
 const OVERLAP_MS = 1200;
+/** Tenants work for this long before the first episode, so that it meets data, ids and timers in each partition. */
+const TENANTS_LEAD_MS = 1500;
 
 /** The features that a story may use, each with the share of the stories that do. */
 const SHARES: Readonly<Record<string, number>> = {
@@ -156,7 +158,7 @@ export interface StoryOptions {
   shards?: number | undefined;
   /** By default, the seed draws the number. */
   episodes?: number | undefined;
-  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants`, `notices` and `costs`. */
+  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants`, `notices`, `costs` and `partitions`. */
   without?: readonly string[];
   /** The episodes to draw from, whenever one of them is possible. */
   only?: readonly string[] | undefined;
@@ -164,11 +166,13 @@ export interface StoryOptions {
   notices?: boolean;
   /** If true, the story begins with a user machine, whose calls take time. */
   costs?: boolean;
+  /** If true, the story's machine has partitions, and its tenants also use a remote client. */
+  partitions?: boolean;
 }
 
 /** True if `StoryOptions.without` can name `part`. */
 export const isPart = (part: string): boolean =>
-  /^(\d+|overlaps|machine|messages|standbys|workers|grants|notices|costs)$/.test(part) ||
+  /^(\d+|overlaps|machine|messages|standbys|workers|grants|notices|costs|partitions)$/.test(part) ||
   Object.hasOwn(SHARES, part) ||
   Object.hasOwn(STORY_EPISODES, part);
 
@@ -192,11 +196,13 @@ export class Story {
   readonly #only: readonly string[];
   readonly #forcesNotices: boolean;
   readonly #forcesCosts: boolean;
+  readonly #hasPartitions: boolean;
 
   constructor(prng: Prng, options: StoryOptions) {
     const { episodes = prng.fork('length').pick(LENGTHS), without = [], only = [], notices = false } = options;
     this.#forcesNotices = notices;
     this.#forcesCosts = options.costs === true;
+    this.#hasPartitions = options.partitions === true;
     this.#only = only;
     this.#prng = prng;
     this.#episodes = episodes;
@@ -228,8 +234,11 @@ export class Story {
     const drawn = Object.keys(SHARES).filter((name) => prng.chance(SHARES[name]) && this.#uses(name));
     const features = new Set(['store', 'machine calls', ...drawn, ...(this.#uses('messages') ? ['messages'] : [])]);
     const [voters, standbys] = prng.pick(SHAPES.filter(([count]) => count === 3 || !this.#forcesNotices));
-    const drawnKind = prng.pick<Release['kind'] | undefined>([undefined, undefined, 'store', ...MACHINE_KINDS]);
-    const kind = this.#forcesCosts ? (drawnKind ?? 'store') : drawnKind;
+    const drawnKind = prng.pick<Release['kind'] | undefined>([undefined, undefined, 'store', 'store', 'plain', 'raw']);
+    const hasPartitions = this.#hasPartitions && !this.#without.includes('machine') && this.#uses('partitions');
+    const kind = hasPartitions ? 'partitioned' : this.#forcesCosts ? (drawnKind ?? 'store') : drawnKind;
+    if (hasPartitions) features.add('partitions');
+    if (hasPartitions && !features.has('remote client') && this.#uses('remote client')) features.add('remote client');
     const isStoreLate = prng.chance(0.4);
     if (kind !== undefined && this.#uses('machine')) {
       operator.machine = urlOf({ kind, version: 1, defect: 'none' });
@@ -269,6 +278,7 @@ export class Story {
     await takeBackup(stage);
     around.callInstead = undefined;
     workloads.start();
+    if (hasPartitions) await around.world.sleep(TENANTS_LEAD_MS);
     return stage;
   }
 

@@ -16,6 +16,7 @@ import { LedgerWorkload } from './ledger-workload.ts';
 import { NoticeWorkload } from './notice-workload.ts';
 import { LargeValues, LeaseWorkload, LockWorkload, MassExpiry, QueueWorkload, StaleReads } from './recipe-workloads.ts';
 import { StoreWorkload } from './store-workload.ts';
+import { TenantWorkload } from './tenant-workload.ts';
 import type { Loss } from './timeline.ts';
 
 /** The longest pauses between two rounds of a workload, and between two disturbances of one kind, in milliseconds. */
@@ -85,6 +86,7 @@ export class Workloads {
       notices: new NoticeWorkload(clients),
       costs: new CostWorkload(clients, prng.fork('costs'), this.ledger),
       'stale reads': new StaleReads(clients),
+      ...(clients.features.has('partitions') && { partitions: new TenantWorkload(clients, prng.fork('tenants')) }),
     };
     this.#all = Object.keys(byFeature).flatMap((name) => (clients.features.has(name) ? [byFeature[name]] : []));
     clients.operator.timeline.listeners.push((loss) => {
@@ -95,7 +97,10 @@ export class Workloads {
   start(): void {
     const { features, coverage, operator } = this.#clients;
     for (const workload of this.#all)
-      this.#repeat(workload instanceof StoreWorkload ? THINK_MS / 3 : THINK_MS, () => workload.round());
+      this.#repeat(
+        workload instanceof StoreWorkload || workload instanceof TenantWorkload ? THINK_MS / 3 : THINK_MS,
+        () => workload.round(),
+      );
     for (const name of Object.keys(DISTURBANCES).filter((one) => features.has(one)))
       this.#repeat(operator.allow(CALM_MS), () => this.#disturb(name));
     if (features.has('connection resets'))

@@ -1,0 +1,95 @@
+/** Mistakes that let one partition reach another, or make a result depend on the shard count. */
+import { type Mutation, m } from './mutation.ts';
+
+const KEYS = 'api/partitions';
+const ATOMIC = 'client/atomic-calls';
+const QUERY = 'machine/indexes/query-indexes';
+const MACHINE = 'machine/store-backed/store-machine';
+const STORIES = ['sim/nodes/tenants'];
+
+const mutation = (file: string, find: string, replace: string, why: string): Mutation =>
+  m(file, find, replace, `tenants: ${why}`, STORIES);
+
+export const PARTITION_MUTATIONS: readonly Mutation[] = [
+  mutation(
+    'api/typed-protocol',
+    'hasPartitions ? checkedWholeKey(key) :',
+    "hasPartitions ? '{a}' + localKeyOf(checkedWholeKey(key)) :",
+    'a payload loses its partition',
+  ),
+  mutation(KEYS, 'if (isWholeKey(key))', 'if (isWholeKey(key) || /^[^{]/.test(key))', 'a key needs no partition'),
+  mutation(KEYS, ' && !/\\p{Surrogate}/u.test(key)', '', 'a partition may have a lone surrogate'),
+  mutation(
+    'machine/store-backed/nested-calls',
+    "!(key.includes('{') || key.includes('}'))",
+    'true',
+    'a call takes a key with braces',
+  ),
+  mutation(
+    ATOMIC,
+    'if (!entry[0].startsWith(partition))',
+    'if (false)',
+    'a caller sends a transaction across partitions',
+  ),
+  mutation(
+    QUERY,
+    '? [partition, ...parts] : parts',
+    "? ['a', ...parts] : parts",
+    "a query reads another partition's index",
+  ),
+  mutation(QUERY, "undefined : 'local'", "undefined : 'whole'", "a query's index yields whole keys"),
+  mutation(
+    'machine/indexes/shard-index',
+    'writeParts(draft, 0, [partition], room)',
+    'writeParts(draft, 0, [partition.normalize()], room)',
+    'two partitions share their index entries',
+  ),
+  mutation(
+    'client/index-reader',
+    "isPartitioned && 'whole'",
+    "isPartitioned && 'local'",
+    "a handle's index yields local keys",
+  ),
+  mutation(
+    'client/index-reader',
+    '[routeOfPartition(first.value)]',
+    'keysOfShards(routing).slice(0, 1)',
+    "a handle's index asks the wrong shard",
+  ),
+  mutation(
+    'client/machine-call',
+    'protocol.isPartitioned ? key : tagOrNone(key)',
+    'tagOrNone(key)',
+    "a command's id belongs to its partition",
+  ),
+  mutation(
+    'client/machine-call',
+    'protocol.isPartitioned ? key : tagOrNone(key)',
+    'protocol.isPartitioned ? key.slice(partitionOf(key).length) || key : tagOrNone(key)',
+    "a command's id belongs to its local key",
+  ),
+  mutation(
+    ATOMIC,
+    '? partitionOf(entries[0][0]) :',
+    '? entries[0][0] :',
+    "a transaction's id belongs to its first key",
+  ),
+  mutation(
+    'client/machine-call',
+    'routeHashOf(key)',
+    'routeHashOf(key.slice(partitionOf(key).length) || "k")',
+    'resharding separates an id from its partition',
+  ),
+  mutation(
+    MACHINE,
+    'seenFrom(readUtf8(bytes, toAt, extraAt), sender)',
+    'seenFrom(sender, sender)',
+    'a foreign sender seems to be local',
+  ),
+  mutation(
+    MACHINE,
+    'readSet.appendTo(reply, this.context.partition)',
+    "readSet.appendTo(reply, this.context.partition && 'a')",
+    'a subscription follows another partition',
+  ),
+];
