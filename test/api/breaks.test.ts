@@ -117,6 +117,28 @@ test('a member that is new and required, or no longer optional, is a break', () 
     assert.equal(breaksOf('declarations', from, to), [`${line} is a new required member`]);
 });
 
+test('a new required parameter is a break, unless an overload does without it', () => {
+  const declared = (text: string) => ({ ...RELEASED, declarations: `${RELEASED.declarations}${text}\n` });
+  const exports = 'synod: value f\n';
+  const breaksBetween = (before: string, after: string): string[] =>
+    findBreaks({ ...declared(before), exports }, { ...declared(after), exports });
+  const OLD = 'a: Map<string, Set<number>>, { b }: { b: (x: 1, y: 2) => void; }';
+  for (const [form, name] of [
+    ['function f<T extends (x: 1) => Set<Set<1>>>(#): void;', 'f'],
+    ['const f: <T>(#) => void;', 'f'],
+    ['class f {\n    constructor(#);\n}', 'f: constructor'],
+    ['interface f {\n    g<T>(#): void;\n}', 'f: g'],
+    ['interface f {\n    g?: (#) => void;\n}', 'f: g'],
+  ]) {
+    const change = (from: string, to: string) => breaksBetween(form.replace('#', from), form.replace('#', to));
+    for (const from of [OLD, `${OLD}, c?: Link`])
+      assert.equal(change(from, `${OLD}, c: Link`), [`${name} has a new required parameter`], form);
+    for (const to of [`${OLD}, c?: Link`, `${OLD}, ...c: Link[]`, `this: Link, ${OLD}`])
+      assert.equal(change(OLD, to), [], form);
+  }
+  assert.equal(breaksBetween('function f(): void;', 'function f(a: Link): void;\nfunction f(): void;'), []);
+});
+
 test('a narrowed or changed type, and a member that may now be absent, are breaks', () => {
   for (const [from, to, line] of [
     ['ca: string;', "ca: 'system';", 'Options: string is gone'],

@@ -1,7 +1,7 @@
 /**
  * Finds the differences between two sets of reports that can break a program. Members are found by following the types
  * from each export, so an unexported type may be renamed or split. A member's type must keep its literals and built-in
- * types, but is not evaluated. Neither the number of parameters nor that of overloads is compared.
+ * types, but is not evaluated. A function must not need more arguments than its shortest overload did.
  */
 import type { Reports } from './reports.ts';
 import { type Declaration, type Member, parseDeclarations, type Shape } from './shapes.ts';
@@ -36,17 +36,23 @@ export function parseExports(report: string): Map<string, { isValue: boolean; de
   );
 }
 
+/** Returns a break for each line of an earlier report that the later one lacks. */
+export function missingLines(released: string, current: string): string[] {
+  const after = new Set(current.split('\n'));
+  const isKept = (line: string): boolean => after.has(line) || after.has(line.replace(' (required)', ''));
+  return released
+    .split('\n')
+    .filter((line) => !isKept(line))
+    .map((line) => `${line} is gone or has changed`);
+}
+
 function surfaceBreaks(released: string, current: string): string[] {
   const [before, after] = [released, current].map((report) => new Set(report.split('\n')));
-  const isKept = (line: string): boolean => after.has(line) || after.has(line.replace(' (required)', ''));
   const routeOf = (line: string): string => line.split(' ', 3).join(' ');
   const routes = new Set([...before].map(routeOf));
   const isNewDemand = (line: string): boolean =>
     line.includes(' (required)') && !before.has(line) && routes.has(routeOf(line));
-  return [
-    ...[...before].filter((line) => !isKept(line)).map((line) => `${line} is gone or has changed`),
-    ...[...after].filter(isNewDemand).map((line) => `${line} is new`),
-  ];
+  return [...missingLines(released, current), ...[...after].filter(isNewDemand).map((line) => `${line} is new`)];
 }
 
 class Comparison {
@@ -62,7 +68,14 @@ class Comparison {
   }
 
   compareDeclarations(earlier: string, later: string): void {
-    this.#compare(this.#before.get(earlier) ?? [], this.#after.get(later) ?? []);
+    const [was, is] = [this.#before.get(earlier) ?? [], this.#after.get(later) ?? []];
+    this.#compareArity(earlier, was, is);
+    this.#compare(was, is);
+  }
+
+  #compareArity(name: string, was: readonly Shape[], is: readonly Shape[]): void {
+    const [before, after] = [was, is].map((shapes) => Math.min(...shapes.map(({ arity }) => arity ?? Infinity)));
+    if (after > before && after < Infinity) this.breaks.add(`${name} has a new required parameter`);
   }
 
   #compare(was: readonly Shape[], is: readonly Shape[]): void {
@@ -70,6 +83,7 @@ class Comparison {
     const [before, after] = [membersOf(was, this.#before), membersOf(is, this.#after)];
     for (const [name, members] of before) {
       const kept = after.get(name);
+      this.#compareArity(`${members[0].owner}: ${name}`, members, kept ?? []);
       if (kept === undefined) this.breaks.add(`${members[0].owner}: ${name} is gone`);
       else if (hasRequired(before, name) && !hasRequired(after, name))
         this.breaks.add(`${members[0].owner}: ${name} has become optional`);

@@ -15,14 +15,15 @@ export type Reports = Record<(typeof REPORT_NAMES)[number], string>;
 /** The path is relative to the repository. */
 export const reportPath = (name: string): string => `test/api/${name}.txt`;
 
+export const textOfReport = (lines: string[]): string => `${[HEADER, '', ...lines].join('\n').trimEnd()}\n`;
+
 /** `root` has the `package.json` and the built declarations. */
 export async function generateReports(root = ROOT): Promise<Reports> {
   const declarations = new Declarations(entryPoints(root));
-  const textOf = (lines: string[]): string => `${[HEADER, '', ...lines].join('\n').trimEnd()}\n`;
   return {
-    exports: textOf(declarations.exports()),
-    declarations: textOf(declarations.texts()),
-    surface: textOf(await listSurface()),
+    exports: textOfReport(declarations.exports()),
+    declarations: textOfReport(declarations.texts()),
+    surface: textOfReport(await listSurface()),
   };
 }
 

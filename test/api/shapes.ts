@@ -11,6 +11,8 @@ export interface Shape {
   members: Member[];
   /** The names outside its object types, some of which refer to declarations. */
   references: string[];
+  /** The number of arguments that a call needs, if this is a function. */
+  arity?: number | undefined;
 }
 
 export interface Member extends Shape {
@@ -41,8 +43,9 @@ export function parseDeclarations(report: string): Map<string, Declaration[]> {
     if (head === undefined) throw new Error(`The report has an unknown declaration: ${text}`);
     const tokens = [...jsTokens(text.slice(head.length))].map(({ value }) => value).filter((value) => value.trim());
     const locals = typeParameters(tokens);
-    const { members, references } = (kind === 'function' ? parseFunction : parseShape)(tokens, name, locals);
-    declarations.set(name, [...(declarations.get(name) ?? []), { kind, members, references }]);
+    const shape = (kind === 'function' ? parseFunction : parseShape)(tokens, name, locals);
+    const arity = kind === 'interface' || kind === 'class' ? undefined : arityOf(tokens);
+    declarations.set(name, [...(declarations.get(name) ?? []), { kind, ...shape, arity }]);
   }
   return declarations;
 }
@@ -76,6 +79,25 @@ function parseShape(tokens: readonly string[], owner: string, locals: ReadonlySe
   return shape;
 }
 
+const nestingOf = (token: string): number =>
+  /^[<({[]$/.test(token) ? 1 : /^(?:>+|[)}\]])$/.test(token) ? -token.length : 0;
+
+/** Counts the required parameters, if `tokens` follow the name of a function, or of something with a function's type. */
+function arityOf(tokens: readonly string[]): number | undefined {
+  let depth = 0;
+  // The tokens of the outermost level, and those directly inside its first parentheses.
+  let [outline, parameters] = ['', ''];
+  for (const token of tokens) {
+    const nesting = nestingOf(token);
+    if (nesting < 0) depth += nesting;
+    if (depth === 0) outline += /^>+$/.test(token) ? '>' : token;
+    else if (depth === 1 && /^[^(]*\($/.test(outline)) parameters += token;
+    if (nesting > 0) depth += nesting;
+  }
+  if (!/^(?:<>|[:=])*\(\)(?:$|[:;]|=>)/.test(outline)) return undefined;
+  return parameters.split(',').filter((text) => /^(?!this:)[\w${}[\]]+:/.test(text)).length;
+}
+
 /** Keeps the result apart from the parameters, because both may have a member of the same name. */
 function parseFunction(tokens: readonly string[], owner: string, locals: ReadonlySet<string>): Shape {
   let depth = 0;
@@ -102,5 +124,12 @@ function addMember(shape: Shape, tokens: readonly string[], owner: string, local
   const rest = tokens.slice(tokens.findIndex((token) => /^[:(<]$/.test(token)));
   const isProperty = rest[0] === ':' || text.includes(`get ${name} (`);
   const type = (isProperty ? parseShape : parseFunction)(rest, owner, locals);
-  shape.members.push({ name: name.replaceAll(' ', ''), owner, isRequired: !optional, tier: tierOf(text), ...type });
+  shape.members.push({
+    name: name.replaceAll(' ', ''),
+    owner,
+    isRequired: !optional,
+    tier: tierOf(text),
+    ...type,
+    arity: arityOf(rest),
+  });
 }
