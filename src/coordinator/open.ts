@@ -180,6 +180,7 @@ function trust({ directories }: WorkerDataFactory, replica: number, coordinator:
   try {
     directories.trust(replica);
     coordinator.peers?.stamps.publish();
+    coordinator.peers?.members.refresh();
   } catch (error) {
     coordinator.reporter.warn(
       `Replica ${replica} is verified and votes, but this could not be recorded in its directory: ` +

@@ -15,6 +15,9 @@ const NOTICE_MS = 10_000;
  */
 const FIRST_START_NOTICES = 30;
 
+const LOST_MEMORY =
+  'If another voter has restarted too, the two wait for each other; use synod member replace on one of them. If half of the voters or more have restarted, stop all nodes at once and start them with bootstrap: true, which begins with an empty state.';
+
 export interface Noticed {
   readonly links: readonly Pick<LinkStatus, 'node' | 'state' | 'reason'>[];
   /** Returns the node's status. The call is slow if there are thousands of shards. */
@@ -51,7 +54,7 @@ export function warnWhileRejoining(
     mayBeRejoining &&= node.status().shards.some(({ role }) => role === 'rejoining');
     const text = directory.isUnverified
       ? unverifiedWarning(node, directory, isEarly ? undefined : path, acceptance)
-      : lostLogWarning(node, mayBeRejoining);
+      : lostLogWarning(node, mayBeRejoining, path === undefined);
     if (text !== '') node.warn(text);
   }, everyMs);
   timer.unref();
@@ -99,11 +102,14 @@ function unverifiedWarning(
  * Returns the warning for a node that lost its log, or '' if no warning is due. Such a node needs a promise from every
  * other voter before it votes or truncates its log.
  */
-function lostLogWarning(node: Noticed, isRejoining: boolean): string {
+function lostLogWarning(node: Noticed, isRejoining: boolean, isInMemory: boolean): string {
   const away = node.links.filter(({ state }) => state !== 'up');
+  if (away.length === 0 && isRejoining && isInMemory)
+    return `This node lost its log and does not vote yet: it is catching up. ${LOST_MEMORY}`;
   if (away.length === 0 && isRejoining)
     return 'This node lost its log and does not vote yet: it is catching up. If another voter has lost its log too, the two wait for each other; use synod member replace on one of them.';
   if (away.length === 0 || node.status().shards.every(({ role }) => role !== 'rejoining')) return '';
+  if (isInMemory) return `This node lost its log and does not vote yet: it waits for ${namesOf(away)}. ${LOST_MEMORY}`;
   return `This node lost its log and does not vote yet: it waits for ${namesOf(away)}. Start ${namesOf(away)} with the existing directory. If that is gone, use synod member replace, or synod recover if the other voters are not a majority.`;
 }
 

@@ -106,6 +106,7 @@ export function aboutCluster(
   return JSON.stringify({
     exclusions,
     ...(directory.dataDir === undefined ? {} : { sender: { id: nodeId, incarnation: directory.incarnation } }),
+    ...(directory.dataDir === undefined && directory.isUnverified && { isForming: true as const }),
     seen: Object.fromEntries(set.members.map(({ id }) => [id, directory.peer(id)])),
     clusterId,
     memberIds,

@@ -19,6 +19,8 @@ export interface AboutCluster extends JoinedCluster, ReshardNotice {
   seen?: Readonly<Record<string, SeenPeer>>;
   /** The sender and its data directory. Earlier versions and nodes without a directory omit the field. */
   sender?: MemberDirectory;
+  /** Set if the sender keeps its logs in memory, and has not yet seen its new cluster's first elections. */
+  isForming?: true;
 }
 
 /** What a node says about resharding. */

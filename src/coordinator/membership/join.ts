@@ -109,6 +109,9 @@ export async function findCluster(
   if (config.bootstrap && lastIncarnation === 0) return undefined;
   const [about] = answers;
   const { members, removed, epoch } = about.set;
+  // A new cluster's first election needs every member's promise, which a member that has lost its state never gives.
+  if (config.bootstrap && epoch === 1 && answers.every(({ isForming }) => isForming === true))
+    return { ...about, lastIncarnation, isBack: 'founder', repeatsFirstStart: true };
   if (removed.includes(config.id)) throw usedBefore(config.id);
   if (members.filter(({ isVoter }) => isVoter).length < MEMBERS_TO_REJOIN)
     throw new SynodError(

@@ -130,7 +130,8 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   const isNew = joined === undefined ? identity.bootstrap : joined.isBack === undefined;
   const peers = new Map<number, SeenPeer>();
   let members: MemberSet | undefined;
-  let isUnverified = identity.bootstrap && joined === undefined;
+  const isFirstStart = joined === undefined || joined.repeatsFirstStart === true;
+  let isUnverified = identity.bootstrap && isFirstStart;
   let routesByTag = joined?.routesByTag ?? firstRouting(identity.cluster);
   const starts = [{ start: 1, mark: mintMark(), beat: 0 }];
   return {
@@ -141,7 +142,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     boots: 1,
     starts,
     isReplacement: !isNew,
-    hasLostState: !isNew,
+    hasLostState: !isNew && !isUnverified,
     get isUnverified() {
       return isUnverified;
     },

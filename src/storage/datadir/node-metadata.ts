@@ -511,6 +511,11 @@ export interface JoinedCluster {
   /** When the restored or recovered cluster first started, in milliseconds since 1970. */
   restoredAt?: number | undefined;
   /**
+   * True if this node has restarted before its cluster has formed. With in-memory logs it then starts unverified, as at its
+   * first start, so its promise counts only if all members promise (rule T8).
+   */
+  repeatsFirstStart?: boolean;
+  /**
    * Set if this node is already a member and has lost its directory. It is 'founder' if the membership has never
    * changed, and 'member' otherwise.
    */

@@ -96,6 +96,14 @@ test('a node that lost its log and has all its links says what two such voters m
   );
 });
 
+test('a node with in-memory logs gives no advice that needs a directory', async () => {
+  for (const state of ['up', 'down'] as const) {
+    const text = await notice([{ node: 4, state, reason: '' }], undefined, false, false);
+    assert.match(text, /stop all nodes at once/);
+    assert.not.match(text, /directory|synod recover/);
+  }
+});
+
 test('shards are not inspected while all members are up', async () => {
   let looks = 0;
   await new Promise<void>((resolve) => {
