@@ -18,6 +18,7 @@ import { isPromise } from '../base/promises.ts';
 import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/types.ts';
 import type { LaneData, TrackedShard, TrackingRequest, WorkerMessage } from '../replica/worker/protocol.ts';
+import { SNAPSHOT_PUBLISHED_COUNT } from '../rings/layout.ts';
 import type { StatusReader } from '../rings/status-block.ts';
 import type { SnapshotReader } from '../storage/snapshot/reader.ts';
 import { describeLostMajority } from './availability.ts';
@@ -518,9 +519,12 @@ export class Coordinator implements DispatcherHost, PeersHost {
   async #snapshotBeforeClose(): Promise<boolean> {
     if (!this.workers.slots.some(({ isUp }) => isUp)) return false;
     const isRequired = this.parts.machine?.snapshotsAtClose === true;
+    // Otherwise the log would grow without limit if every run is shorter than its snapshots.
+    const owing = new Set(this.workers.slots.flatMap(({ ready }) => ready?.owingSnapshot ?? []));
     // A shard that has shrunk takes a snapshot too, or the next start would load the deleted keys into memory again.
     const shards = Array.from({ length: this.config.shards }, (_, shard) => shard).filter((shard) => {
       const replicas = this.statusesOf(shard);
+      if (owing.has(shard) && replicas.some((status) => status.snapshot(SNAPSHOT_PUBLISHED_COUNT) === 0)) return true;
       return this.parts.machine?.needsSnapshotAtClose(replicas) === true || replicas.some(({ isShrunk }) => isShrunk);
     });
     const isComplete = await snapshotBeforeClose(this, shards);

@@ -63,6 +63,7 @@ interface BoundRun {
 export class NativeMachine implements HostedMachine, HostedStore {
   readonly user = undefined;
   readonly store: HostedStore = this;
+  readonly writtenBytes = new Float64Array(1);
   /** Set only for the built-in kv machine. */
   setCalendar: HostedMachine['setCalendar'] = undefined;
   /** Likewise. It returns the same run each time. */

@@ -72,6 +72,7 @@ const DURATION_MAX = 2 ** 52;
 export class KvMachine implements HostedMachine, HostedStore {
   readonly user = undefined;
   readonly store: HostedStore = this;
+  readonly writtenBytes = new Float64Array(1);
   readonly contract = 2;
   #records = new KvRecords();
   #store = this.#records.store;

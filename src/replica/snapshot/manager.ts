@@ -80,6 +80,7 @@ export interface GroupSnapshotsOptions {
   interval?(): number;
   /** See `ScheduleOptions`. */
   busyInterval?(): number;
+  writtenBytes?(): number;
   /** True while the disk has no space for the WAL's next segment. The group then frees as much as it can. */
   isDiskFull?(): boolean;
   /** An absolute limit on the WAL bytes kept for a lagging member. */
@@ -130,6 +131,7 @@ export class SnapshotManager {
   #isFinal = false;
   #awaitsPermit = false;
   #begunAtMs = 0;
+  /** Until this run has begun a snapshot, it is the position of the first value that the stored one lacks. */
   #begunAtPosition: LogPosition = 0;
   /** The WAL position at which truncation was first deferred for a lagging member; -1 if it is not deferred. */
   #heldFrom: LogPosition = -1;
@@ -152,6 +154,7 @@ export class SnapshotManager {
     this.#schedule = new SnapshotSchedule({
       everyBytes: intervalOf(options),
       busyInterval: options.busyInterval,
+      writtenBytes: options.writtenBytes,
       everyMs,
       self: driver.replica.state.configuration.self,
       prng,
@@ -182,6 +185,21 @@ export class SnapshotManager {
    * @throws {SynodError} `ERR_SYNOD_SNAPSHOT_DAMAGED` if a snapshot is needed and there is no peer.
    */
   start(): void {
+    this.#restoreNewest();
+    const { index, replica } = this.driver;
+    this.#begunAtPosition = index.get(replica.state.snapshotWatermark) || Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * True if earlier runs have left a whole interval of WAL after the stored snapshot. Call it once all groups of the worker
+   * have started. A run may be shorter than a snapshot, so it must finish this one before it closes.
+   */
+  isLeftUndone(position: LogPosition): boolean {
+    const interval = intervalOf(this.#options);
+    return interval > 0 && position - this.#begunAtPosition >= interval;
+  }
+
+  #restoreNewest(): void {
     const { driver, store, warn } = this.#options;
     const isWhole = driver.continuesFrom(0);
     const found = store.list();

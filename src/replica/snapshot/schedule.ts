@@ -32,6 +32,11 @@ export interface ScheduleOptions {
   everyMs: number;
   /** Returns the WAL bytes up to which a snapshot is put off while the last one is younger than BUSY_MS. */
   busyInterval?: (() => number) | undefined;
+  /**
+   * Returns how many bytes the worker's machines have written since its start, including the replay. They count instead
+   * of the WAL's growth if they are more, because a short command can write much, and a replay repeats that work.
+   */
+  writtenBytes?: (() => number) | undefined;
   self: MemberIndex;
   prng: Prng;
 }
@@ -59,6 +64,8 @@ export class SnapshotSchedule {
   readonly #options: ScheduleOptions;
   #jitter: number;
   #position: LogPosition = -1;
+  /** The result of `writtenBytes` when the last snapshot began. */
+  #written = 0;
   #atMs = -1;
   #retryAtMs = -1;
   /**
@@ -89,7 +96,7 @@ export class SnapshotSchedule {
     const { everyBytes } = this;
     const { everyMs, self } = this.#options;
     const patience = 1 + STAGGER * self + this.#jitter + (isLeader ? LEADER_DELAY : 0);
-    const grown = position - this.#position;
+    const grown = Math.max(position - this.#position, (this.#options.writtenBytes?.() ?? 0) - this.#written);
     if (everyBytes > 0 && grown >= everyBytes * patience) {
       if (this.#busyBytes < 0) this.#busyBytes = this.#options.busyInterval?.() ?? 0;
       const isPutOff = grown < this.#busyBytes * patience && nowMs - this.#atMs < BUSY_MS * patience;
@@ -118,6 +125,7 @@ export class SnapshotSchedule {
   begun(position: LogPosition, nowMs: number): void {
     const due = this.#duePosition < 0 ? position : this.#duePosition;
     this.#position = Math.max(due, position - this.everyBytes);
+    this.#written = this.#options.writtenBytes?.() ?? 0;
     this.#duePosition = -1;
     this.#busyBytes = -1;
     this.#atMs = nowMs;

@@ -77,7 +77,15 @@ const LATE_REPLAYS_MAX = 4;
 
 type SnapshotPlace = Pick<
   GroupSnapshotsOptions,
-  'store' | 'settle' | 'interval' | 'busyInterval' | 'isDiskFull' | 'heldBytesMax' | 'forceTruncationBytes' | 'kept'
+  | 'store'
+  | 'settle'
+  | 'interval'
+  | 'busyInterval'
+  | 'writtenBytes'
+  | 'isDiskFull'
+  | 'heldBytesMax'
+  | 'forceTruncationBytes'
+  | 'kept'
 >;
 
 /**
@@ -174,6 +182,7 @@ export class GroupBuilder {
   #volumeAtMs = Number.NEGATIVE_INFINITY;
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, HostedMachine>();
+  readonly #writtenBytes = new Float64Array(1);
   readonly #idleBudget = new IdleBudget();
 
   constructor(options: GroupBuilderOptions) {
@@ -423,9 +432,20 @@ export class GroupBuilder {
       interval,
       busyInterval: () =>
         busyInterval(snapshots.everyBytes, this.#turn.stateBytes, () => this.#measureVolume(log)?.freeBytes ?? 0),
+      writtenBytes: () => this.#sumWrittenBytes(groupId),
       isDiskFull: () => wal.isFull,
       kept: snapshots.kept,
     });
+  }
+
+  /** Moves a group's count of written bytes to the worker's total, and returns that. */
+  #sumWrittenBytes(groupId: GroupId): number {
+    const own = this.#machines.get(groupId)?.store?.writtenBytes;
+    if (own !== undefined) {
+      this.#writtenBytes[0] += own[0];
+      own[0] = 0;
+    }
+    return this.#writtenBytes[0];
   }
 
   #measureVolume({ directory }: LogData): VolumeSpace | undefined {

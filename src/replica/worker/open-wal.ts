@@ -51,6 +51,7 @@ export interface OpenedLog {
   /** See the worker's 'ready' message. */
   withoutImage: GroupId[];
   withoutVotes: GroupId[];
+  owingSnapshot: GroupId[];
   close(): void;
 }
 
@@ -98,6 +99,9 @@ export function* openHostedLog(
   }
   const withoutImage = groupsWhere(({ lacksImage }) => lacksImage);
   const withoutVotes = groupsWhere(({ voting }) => voting === 'lost');
+  const owingSnapshot = groups
+    .filter(({ snapshots }) => directory !== '' && snapshots?.isLeftUndone(log.log.appendedPosition) === true)
+    .map(({ driver }) => driver.groupId);
   const reporter = builder.reporter.makeLogReporter(hosted);
   const host = new GroupScheduler(
     log.log,
@@ -108,7 +112,7 @@ export function* openHostedLog(
     new WakeupBitmap(data.block),
     data.shards,
   );
-  return { host, opened, log, isShort, withoutImage, withoutVotes, close: () => opened.device.close() };
+  return { host, opened, log, isShort, withoutImage, withoutVotes, owingSnapshot, close: () => opened.device.close() };
 }
 
 function recover(
@@ -175,6 +179,7 @@ export function readyMessage(logs: readonly OpenedLog[], native: boolean): Worke
     isShort: logs.some(({ isShort }) => isShort),
     withoutImage: logs.flatMap(({ withoutImage }) => withoutImage),
     withoutVotes: logs.flatMap(({ withoutVotes }) => withoutVotes),
+    owingSnapshot: logs.flatMap(({ owingSnapshot }) => owingSnapshot),
   };
 }
 

@@ -38,6 +38,16 @@ test('a busy log puts a snapshot off until the busy interval or BUSY_MS, and ask
   assert.equal([asked, schedule.overdueBytes(10 * BYTES)], [2, 0]);
 });
 
+test("the bytes that machines write count instead of the log's growth if they are more", () => {
+  let written = BYTES - 1;
+  const schedule = make(0, 1, { writtenBytes: () => written });
+  assert.not(schedule.isDue(0, BYTES - 1, 0, false), 'they are not added up');
+  written = 1.1 * BYTES;
+  assert.ok(schedule.isDue(0, 1, 0, false));
+  schedule.begun(1, 0);
+  assert.not(schedule.isDue(0, 2, 0, false));
+});
+
 test('the busy interval follows the state, but not beyond 1 GiB, on a tight disk, or against a lowered setting', () => {
   const of = (state: number, free: number, every = SNAPSHOT_LOG_BYTES_DEFAULT) =>
     busyInterval(every, state, () => free);
