@@ -12,6 +12,7 @@ export const LEFTOVER_MUTATIONS: readonly Mutation[] = [
   m(LEFTOVERS, 'return stated;', 'return 0;', 'leftovers: a complete copy is refused', UNIT),
   m(LEFTOVERS, '[0, own.start ?? 0]', '[0]', 'leftovers: the start of a torn write counts', UNIT),
   m(LEFTOVERS, '[0, own.start ?? 0]', '[own.start ?? 0]', 'leftovers: an intact history is deleted', UNIT),
+  m(LEFTOVERS, 'closedAt <= stated', 'false', 'leftovers: a log that was copied over a later one is deleted', UNIT),
   m(LEFTOVERS, 'base + offset < cut', 'true', 'leftovers: the start of a write that was cut off counts', UNIT),
   m(
     LEFTOVERS,

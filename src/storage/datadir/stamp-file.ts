@@ -156,10 +156,16 @@ export class StampStore {
   checked(isShort: boolean): void {
     this.#isChecked = true;
     if (isShort) this.markRolledBack(false);
-    else this.#file.ends = [];
+    else {
+      try {
+        this.forgetEnds();
+      } catch {
+        // reason: the ends stay true as lower bounds, and only keep a start from ignoring leftover segments.
+      }
+    }
   }
 
-  /** Durably forgets the end positions of WALs that were lost or replaced. Their successors start at position 0. */
+  /** Durably forgets the end positions of WALs that have been checked, or were lost or replaced. */
   forgetEnds(): void {
     if (this.#file.ends?.some(Boolean) === true) this.#change({ ends: [] });
   }

@@ -25,15 +25,19 @@ export interface Trial {
 /**
  * Returns the position from which recovery must read. Older segments are ignored only if the WAL would otherwise be
  * damaged or shorter, because an intact history may still replace a missing snapshot in a forced recovery.
+ *
+ * @param closedAt The position at which the WAL ended at its last clean shutdown, or 0. If it is before the start, the newer
+ * segments may be the leftovers, because an old directory was copied over a newer one. Nothing is then ignored.
  */
 export function findStart(
   scan: SegmentScan,
   bases: readonly LogPosition[],
+  closedAt: LogPosition,
   readFrom: (start: LogPosition) => Trial,
 ): LogPosition {
   const stated = bases.length > 1 ? findNewestWrite(scan, bases)?.start : undefined;
   scan.close();
-  if (stated === undefined || stated <= bases[0]) return 0;
+  if (stated === undefined || stated <= bases[0] || (closedAt > 0 && closedAt <= stated)) return 0;
   const own = readFrom(stated);
   // If the newest write is torn or follows a lost one, the start that it records has never taken effect.
   for (const earlier of new Set([0, own.start ?? 0])) {

@@ -123,7 +123,7 @@ export function recoverWal(
   expected: Expected = {},
 ): RecoveryReport {
   const ignore = (): void => {};
-  const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), (start) =>
+  const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), expected.end ?? 0, (start) =>
     new Recovery(reader, identity, checksum, ignore, ignore, ignore, lent).run(expected, start),
   );
   return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run(expected, from);

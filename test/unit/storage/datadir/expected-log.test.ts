@@ -1,5 +1,5 @@
 /** Every reader of a WAL compares it with the same facts from its data directory (rule T18). */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -28,6 +28,11 @@ test("a node's directory gives a log's owner, shards and end", ({ root }) => {
   directory.release([4096, 8192]);
   assert.equal(readExpectedLog(join(root, 'log-1')), { identity, groups: [1, 3], end: 8192, wasOpened: true });
   assert.match(inspectLog(join(root, 'log-1')).damage?.reason ?? '', /position 8192 when it was closed/);
+  for (const log of [0, 1]) writeFileSync(join(root, `log-${log}/0000000000000000.seg`), '');
+  const again = openNode(root);
+  again.settle();
+  assert.is(readExpectedLog(join(root, 'log-1')).end, 0, 'the log goes on, and may be truncated beyond that end');
+  again.release();
 });
 
 test("so does a cluster's directory", ({ root }) => {

@@ -5,6 +5,7 @@ import { crc32cWords, softwareChecksum } from '../../../../src/base/crc32c.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { SUBMISSION_CRC_WORD, SUBMISSION_START_WORD } from '../../../../src/storage/wal/format.ts';
 import { findMissingSegment } from '../../../../src/storage/wal/missing-segment.ts';
+import { recoverWal } from '../../../../src/storage/wal/recovery.ts';
 import { forEachStretch } from '../../../../src/storage/wal/stretches.ts';
 import { appendDurably, type Fixture, IDENTITY, open, recover, slotsOf } from '../../../support/log-fixture.ts';
 import { TestMedium } from '../../../support/test-device.ts';
@@ -104,6 +105,14 @@ test('a start has no effect if its write is torn, or follows a lost write', () =
     open(medium);
     assert.equal(slotsOf(open(without(medium, 1)).records), kept, 'nor after a later run has cut the write off');
   }
+});
+
+test('T18: an old log that was closed and then copied over a newer one is not taken for leftovers', () => {
+  const medium = without(truncating().medium, 2);
+  const damageWith = (end: number) =>
+    recoverWal(medium, IDENTITY, softwareChecksum, () => {}, undefined, undefined, undefined, { end }).damage?.segment;
+  assert.is(damageWith(at(1) + 2 * LOG_BLOCK_BYTES), 'segment-2');
+  assert.is(damageWith(at(5) + 2 * LOG_BLOCK_BYTES), undefined);
 });
 
 test('T18: every segment counts once release 0.10 has written', () => {
