@@ -25,21 +25,19 @@ async function open(operator: Operator, host: Host): Promise<Node> {
   return host.node;
 }
 
-test('a script that opens, writes and closes keeps few segments, and takes few snapshots', async () => {
+test('a script that opens, writes and closes keeps few segments', async () => {
   const story = async (operator: Operator): Promise<void> => {
     const host = makeHost(operator, 8);
-    const snapshots = new Set<string>();
     for (let run = 0; run < 24; run++) {
       const node = await open(operator, host);
       await host.execute(() =>
         Promise.all(seedsFrom(0, 24).map((key) => kv(node).put(`key-${key}`, 'x'.repeat(50_000)))),
       );
       await host.stop('close');
-      for (const path of filesOf(host, '.snapshot')) snapshots.add(path);
+      if (run < 3) assert.equal(filesOf(host, '.snapshot'), [], 'closing takes no snapshot that is not due');
       // Each run begins a segment, and the log is kept back to the second-newest snapshot.
       assert.ok(filesOf(host, '.seg').length <= 12, `run ${run} leaves ${filesOf(host, '.seg').length} segments`);
     }
-    assert.ok(snapshots.size < 24 * 8);
   };
   await expectToPass([1], story, {
     snapshotLogBytes: 4 * LOG_SEGMENT_BYTES,
