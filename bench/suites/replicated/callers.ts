@@ -4,9 +4,12 @@ import { Prng } from '../../../src/base/prng.ts';
 import { type CallersResult, inTurn, runCallers } from '../../loads/callers.ts';
 import { INSTANCES } from '../service/cases.ts';
 import { type Backend, type CallersPlan, FILL_ROWS, inParts, type Table } from './backend.ts';
+import { CALLERS } from './cases.ts';
 
-/** These are pgbench's numbers at scale 10, except that there are fewer accounts. */
-const [BRANCHES, TELLERS, DELTA_MAX] = [10, 100, 5000];
+/** pgbench's manual asks for at least one branch per client, because the rate would otherwise measure waits for locks. */
+const BRANCHES = Math.max(...CALLERS);
+/** These are pgbench's numbers. Only the accounts are fewer. */
+const [TELLERS, DELTA_MAX] = [10 * BRANCHES, 5000];
 
 /** One process's part of the sums. Over all processes, each table must add up to `acknowledged`. */
 export interface Sums {
