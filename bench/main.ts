@@ -23,13 +23,14 @@ import { plotOf } from './report/plots.ts';
 import { replicatedTable } from './report/replicated-table.ts';
 import { comparisonTable, onePerCase, readRun, saveRun } from './report/saved-run.ts';
 import { serviceTable } from './report/service-table.ts';
+import { tenantsTable } from './report/tenants-table.ts';
 import { workloadsTable } from './report/workloads-table.ts';
 import { peersTable } from './suites/peers/peers-table.ts';
 import { sweepTable } from './suites/shards/sweep-table.ts';
 
 const EXIT_USAGE = 2;
 /** These suites end with a table, in place of a line per case. */
-const TABULATED = ['service', 'replicated', 'workloads', 'distance', 'counts'];
+const TABULATED = ['service', 'replicated', 'workloads', 'distance', 'counts', 'tenants'];
 const TABLES = [
   sweepTable,
   peersTable,
@@ -38,6 +39,7 @@ const TABLES = [
   replicatedTable,
   workloadsTable,
   distanceTable,
+  tenantsTable,
   headlineTable,
 ];
 

@@ -27,6 +27,7 @@ export const SUITES = [
   'distance',
   'overload',
   'transfers',
+  'tenants',
   ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'counts'] as const),
   ...([
     'nodes',
@@ -149,7 +150,7 @@ export const FLAGS: readonly Flag[] = [
   flag(
     'inFlight',
     16_384,
-    'commands in flight over all lanes; the promise cases use 10000, and workloads 256',
+    'commands in flight over all lanes; the promise cases use 10000, workloads 256, and tenants 510',
     integerIn(1, IN_FLIGHT_MAX),
   ),
   flag('durability', 'auto', 'log device of the durable cases', oneOf(DURABILITIES)),

@@ -6,6 +6,7 @@ import type { Row } from '../harness/row.ts';
 import { headlineTable } from './headline-table.ts';
 import { plotsOf } from './plots.ts';
 import { replicatedTable } from './replicated-table.ts';
+import { tenantsTable } from './tenants-table.ts';
 
 const STYLE = `
   body { font: 15px/1.5 system-ui, sans-serif; color: #1d232a; background: #fff; max-width: 66rem; margin: 2rem auto; padding: 0 1rem }
@@ -44,7 +45,7 @@ export function pageOf(rows: readonly Row[], conditions: readonly string[]): str
         : `<p>${about}</p>\n<div style="height: ${height}px">${canvas}</div>`;
     return `<h2>${title}</h2>\n${content}`;
   });
-  const figures = [...headlineTable(rows), ...replicatedTable(rows)].slice(1).join('\n');
+  const figures = [...headlineTable(rows), ...replicatedTable(rows), ...tenantsTable(rows)].slice(1).join('\n');
   const isDisturbed = rows.some((row) => row['disturbed'] === true);
   const configs = JSON.stringify(plots.map(({ config }) => config)).replaceAll('<', '\\u003c');
   return `<!doctype html>

@@ -4,6 +4,7 @@ import { HEADLINE } from '../harness/flags.ts';
 import type { Row } from '../harness/row.ts';
 import { PEERS } from '../suites/headline/cases.ts';
 import { SYSTEMS } from '../suites/replicated/cases.ts';
+import { layoutTitle } from './tenants-table.ts';
 
 export interface Plot {
   title: string;
@@ -23,11 +24,12 @@ const HEIGHT = 340;
 export function plotOf(suite: string, name: string): number {
   const isCurve = suite === 'calls' && name === 'latency';
   const isSweep = suite === 'shards' && name.startsWith('shards-');
-  return [suite === HEADLINE, isCurve, isSweep, suite === 'overload', suite === 'replicated'].indexOf(true);
+  const whole = ['overload', 'replicated', 'tenants'].map((name) => suite === name);
+  return [suite === HEADLINE, isCurve, isSweep, ...whole].indexOf(true);
 }
 
 export function plotsOf(rows: readonly Row[]): Plot[] {
-  return [headline, latency, shards, overload, replicated].map((plot, index) =>
+  return [headline, latency, shards, overload, replicated, tenants].map((plot, index) =>
     plot(rows.filter((row) => row.ok && plotOf(row.suite, row.case) === index)),
   );
 }
@@ -95,6 +97,12 @@ function replicated(rows: readonly Row[]): Plot {
   ];
   const labels = rows.map(({ title }) => title);
   return { title: 'Systems with three durable copies', command: 'replicated', ...rates(rows, series, labels) };
+}
+
+function tenants(rows: readonly Row[]): Plot {
+  const sqlite = { label: 'SQLite, no replicas', field: 'sqlitePerSecond', color: ORANGE, pointStyle: 'triangle' };
+  const labels = rows.map((row) => [layoutTitle(row), row['setup']]);
+  return { title: 'Partitions by shards and workers', command: 'tenants', ...rates(rows, [...BUILDS, sqlite], labels) };
 }
 
 function latency([row]: readonly Row[]): Plot {

@@ -45,6 +45,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'atomic transfers on three nodes, uniform and skewed, beside other designs; calls between keys',
     cases: async () => (await import('./transfers/transfers.bench.ts')).transfersCases(),
   },
+  tenants: {
+    about: 'a machine with partitions and a load like TPC-C, by shards and workers, beside SQLite',
+    steps: async (...args) => (await import('./tenants/tenants.bench.ts')).tenantsSteps(...args),
+  },
   calls: {
     about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
     cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),

@@ -104,6 +104,12 @@ effort(test.skip, test)("the functions that the suite `counts` names are called 
       assert.ok(Number(row[role + count]) > 0, role + count);
 });
 
+effort(test.skip, test)('the machine of the suite `tenants` has the right sums on two workers', () => {
+  const [row] = rowsOf(bench('tenants', '--smoke', '--json', '--only', 'memory').stdout);
+  assert.equal([row['error'], row.case], [undefined, 'memory-4x2']);
+  assert.ok(Number(row['cpuUs']) > 0);
+});
+
 (process.platform === 'win32' ? test.skip : test)('a signal ends the run and removes its logs', async () => {
   const scratch = join(directory, 'interrupted');
   const args = ['headline', '--only', 'put-many', '--seconds', '100', '--directory', scratch];

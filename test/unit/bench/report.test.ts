@@ -89,6 +89,7 @@ test('each plot takes its figures from its own cases', () => {
   const served = { at50Goodput: 0.5, at200Goodput: 0.9, baseAt200Goodput: 0 };
   rows.push(row({ suite: 'overload', case: 'small-puts', ...offered, ...served }));
   rows.push(row({ suite: 'replicated', case: 'put-3', postgresPerSecond: 40 }));
+  rows.push(row({ suite: 'tenants', case: 'memory-4x2', sqlitePerSecond: 50 }));
   const points = plotsOf(rows).map(({ config }) =>
     JSON.parse(JSON.stringify(config)).data.datasets.map(({ data }: { data: unknown }) => data),
   );
@@ -105,6 +106,7 @@ test('each plot takes its figures from its own cases', () => {
     [[9]],
     goodput,
     [[1000], [40]],
+    [[1000], [50]],
   ]);
 });
 
@@ -113,7 +115,7 @@ test("the page loads nothing else, and a user's text stays text", () => {
   const page = pageOf([row({ setup: name })], [name]);
   assert.not.match(page, /<\/script><b>|<script src|sourceMappingURL/);
   assert.is(page.match(/<canvas id/g)?.length, 1);
-  assert.is(page.match(/did not measure/g)?.length, 4);
+  assert.is(page.match(/did not measure/g)?.length, 5);
 });
 
 test.run();
