@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Line, Step, Write } from './live-machine.ts';
-import type { Pages, Shop } from './live-pages.ts';
+import type { Balancer, Pages, Shop } from './live-pages.ts';
 import { probe } from './live-probe.ts';
 import type { Operator } from './operator.ts';
 import { leaderFirst, shardAt } from './scene.ts';
@@ -41,8 +41,10 @@ export class LiveScene {
   readonly pages: Pages;
   /** A client that is linked to one node at a time, and one whose HTTP requests each reach any node. */
   readonly clients: { linked: Shop; balanced: Shop };
+  readonly balancer: Balancer;
 
-  constructor(pages: Pages, clients: LiveScene['clients']) {
+  constructor(pages: Pages, clients: LiveScene['clients'], balancer: Balancer) {
+    this.balancer = balancer;
     this.operator = pages.operator;
     this.pages = pages;
     this.clients = clients;
@@ -172,20 +174,29 @@ const migration: LiveEpisode = async (scene) => {
 };
 
 /**
- * One command changes more entries than a page of changes holds, and the last of them concerns a page. The balancer may
- * send the query for the rest to a node that has another history.
+ * One command changes more entries than a page of changes holds, but fewer keys, and only the last entry concerns a
+ * subscription. The query for the second page reaches another node, which knows only the keys.
  */
-const largeCommands: LiveEpisode = async ({ pages, clients }) => {
-  const page = pages.open(clients.balanced, mine('last'));
-  // These widen the ranges that the client asks for.
-  const others = Array.from({ length: 70 }, (_, i) => pages.open(clients.balanced, mine(`a${i}`)));
-  for (let n = 0; n < 8; n++) {
-    await pages.expectCurrent([page, ...others]);
-    const bulk: Line = { user: `bulk${'k'.repeat(400)}`, n, isHidden: true };
-    await pages.write('order:bulk', { name: 'line/z', value: { user: 'last', n, isHidden: true }, count: 400, bulk });
-  }
-  await pages.expectCurrent([page]);
-  for (const one of [page, ...others]) await pages.close(one);
+const largeCommand: LiveEpisode = async ({ operator, pages, clients, balancer }) => {
+  const [first, second] = operator.shuffled(operator.voters);
+  const write = (n: number) => {
+    const [bulk, value] = ['k'.repeat(900), 'last'].map((user): Line => ({ user, n, isHidden: true }));
+    return pages.write('order:bulk', { name: 'line/z', value, count: 100, bulk });
+  };
+  await write(0);
+  balancer.choose = () => first;
+  // So many ranges make the client ask for all that lies between them.
+  const page = pages.open(clients.balanced, [
+    ...Array.from({ length: 70 }, (_, i) => mine(`a${i}`)[0]),
+    ...mine('last'),
+  ]);
+  await pages.expectCurrent();
+  balancer.largestBytes = 0;
+  balancer.choose = (largestBytes) => (largestBytes < 100_000 ? first : second);
+  await write(1);
+  await pages.expectCurrent();
+  balancer.choose = undefined;
+  await pages.close(page);
 };
 
 /** A long answer is still on its way to one page when a write is acknowledged and an equal page opens. */
@@ -208,5 +219,5 @@ const lateTwin: LiveEpisode = async ({ operator, pages, clients }) => {
 
 export const LIVE_EPISODES: Readonly<Record<string, LiveEpisode>> = {
   ...{ expiry, failover, workerCrash, receivedSnapshot, droppedIndex },
-  ...{ returnAndUpgrade, migration, largeCommands, lateTwin },
+  ...{ returnAndUpgrade, migration, largeCommand, lateTwin },
 };

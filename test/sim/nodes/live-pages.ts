@@ -1,5 +1,5 @@
 /** Subscriptions to the pages of live-machine.ts, at nodes and at remote clients, and the check that they are current. */
-import { createServer, request } from 'node:http';
+import { createServer, request, type Server } from 'node:http';
 import { isDeepStrictEqual } from 'node:util';
 import type { MachineCalls, SubscribeCall } from '../../../src/api/typed-calls.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
@@ -15,27 +15,35 @@ const BALANCER_PORT = 8900;
 export const shopAt = ({ node }: Host): Shop => node as unknown as Shop;
 
 /** Passes each HTTP request to a random running node, and allows no upgrade to another protocol. */
-export function openBalancer({ around, voters }: Operator): Disposable & { url: string } {
-  const server = createServer((incoming, outgoing) => {
-    const running = voters.filter(({ node }) => node !== undefined);
-    const { method, url } = incoming;
-    const { upgrade: _upgrade, connection: _connection, ...headers } = incoming.headers;
-    const target = new URL(url as string, around.world.prng.pick(running.length > 0 ? running : voters).url);
-    const passed = request(target, { method, headers, agent: false }, (answer) => {
-      outgoing.writeHead(answer.statusCode as number, { ...answer.headers, connection: 'keep-alive' });
-      answer.on('error', () => outgoing.destroy()).pipe(outgoing);
+export class Balancer implements Disposable {
+  readonly url = `http://127.0.0.1:${BALANCER_PORT}`;
+  /** While this is set, it chooses the node. It gets the size of the largest answer since `largestBytes` was reset. */
+  choose: ((largestBytes: number) => Host) | undefined;
+  largestBytes = 0;
+  readonly #server: Server;
+
+  constructor({ around, voters }: Operator) {
+    this.#server = createServer((incoming, outgoing) => {
+      const running = voters.filter(({ node }) => node !== undefined);
+      const host = this.choose?.(this.largestBytes) ?? around.world.prng.pick(running.length > 0 ? running : voters);
+      const { method, url } = incoming;
+      const { upgrade: _upgrade, connection: _connection, ...headers } = incoming.headers;
+      const passed = request(new URL(url as string, host.url), { method, headers, agent: false }, (answer) => {
+        let bytes = 0;
+        answer.on('data', ({ length }) => (this.largestBytes = Math.max(this.largestBytes, (bytes += length))));
+        outgoing.writeHead(answer.statusCode as number, { ...answer.headers, connection: 'keep-alive' });
+        answer.on('error', () => outgoing.destroy()).pipe(outgoing);
+      });
+      outgoing.on('close', () => passed.destroy());
+      incoming.on('error', () => {}).pipe(passed.on('error', () => outgoing.destroy()));
     });
-    outgoing.on('close', () => passed.destroy());
-    incoming.on('error', () => {}).pipe(passed.on('error', () => outgoing.destroy()));
-  });
-  server.listen({ port: BALANCER_PORT });
-  return {
-    url: `http://127.0.0.1:${BALANCER_PORT}`,
-    [Symbol.dispose]() {
-      server.close(() => {});
-      server.closeAllConnections();
-    },
-  };
+    this.#server.listen({ port: BALANCER_PORT });
+  }
+
+  [Symbol.dispose](): void {
+    this.#server.close(() => {});
+    this.#server.closeAllConnections();
+  }
 }
 
 export class Page {

@@ -8,7 +8,7 @@ import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';
 import { LIVE_EPISODES, LiveScene, liveMachine, mine } from './live-episodes.ts';
-import { openBalancer, type Page, Pages, type Shop, shopAt } from './live-pages.ts';
+import { Balancer, type Page, Pages, type Shop, shopAt } from './live-pages.ts';
 import { FRESH, probe } from './live-probe.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { leaderFirst, startVoters } from './scene.ts';
@@ -32,11 +32,11 @@ function scripted(
     operator.around.world.shortIntervalMs = 10;
     const hosts = await startVoters(operator, 3);
     for (const host of hosts) host.isFaulty = false;
-    using balancer = openBalancer(operator);
+    using balancer = new Balancer(operator);
     await using linked = openClient({ url: hosts.map(({ url }) => url), timeout: 3000 });
     await using balanced = openClient({ url: balancer.url, timeout: 5000 });
     await using pages = new Pages(operator);
-    await script(new LiveScene(pages, { linked, balanced } as never), leaderFirst(hosts));
+    await script(new LiveScene(pages, { linked, balanced } as never, balancer), leaderFirst(hosts));
   };
   test(title, async () => void (await expectToPass(seedsFrom(1, seeds), play, { ...SETTINGS, ...more })));
 }
@@ -46,14 +46,14 @@ scripted(
   async (scene) => {
     const { operator, pages } = scene;
     await scene.begin(8);
-    await scene.rounds(20);
+    await scene.rounds(effort(12, 40));
     for (const names = Object.keys(LIVE_EPISODES); names.length > 0; ) {
       const [name] = names.splice(operator.prng.range(0, names.length), 1);
       operator.count(name);
       await LIVE_EPISODES[name](scene);
       await operator.ready();
       await pages.expectCurrent();
-      await scene.rounds(3);
+      await scene.rounds(effort(2, 5));
     }
   },
   effort(1, 12),
@@ -62,8 +62,10 @@ scripted(
 for (const shards of [1, 3])
   scripted(
     `no page misses a write through a change from 2 to ${shards} shards`,
-    async ({ operator, clients }, hosts) => {
-      const scenes = ['{a}', '{d}', '{e}'].map((partition) => new LiveScene(new Pages(operator, partition), clients));
+    async ({ operator, clients, balancer }, hosts) => {
+      const scenes = ['{a}', '{d}', '{e}'].map(
+        (partition) => new LiveScene(new Pages(operator, partition), clients, balancer),
+      );
       const inEach = (work: (scene: LiveScene) => Promise<unknown>) => Promise.all(scenes.map(work));
       const isDone = ({ node }: Host) => node?.status().shards.length === shards && node.status().reshard === undefined;
       for (const host of hosts) {
