@@ -15,7 +15,7 @@ function drawOrder(prng: Prng, types: readonly (Order['type'] | 'stray')[]): Ord
   if (type === 'add') return { type, amount: prng.range(-6, 12) };
   if (type === 'later') return { type, amount, to, ms: prng.pick([1, 300, 3000]) };
   if (type === 'ship') return { type, amount, to: prng.chance(0.8) ? foreign : to, isRefused: prng.chance(0.3) };
-  return { type: 'move', amount, to: type === 'stray' ? foreign : to };
+  return { type: 'move', amount, to: type === 'stray' ? prng.pick([foreign, `{${to}}`, `${to}{`]) : to };
 }
 
 /** Returns requests that share an id and their first command: commands at different keys, and perhaps a transaction. */
