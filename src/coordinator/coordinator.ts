@@ -278,7 +278,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
 
   onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
     if (message.kind === 'inspected') this.#inspections.settle(message);
-    else if (message.kind === 'parcels') this.relay.carry(slot, message.groupId, message.parcels);
+    else if (message.kind === 'parcels') this.relay.carry(slot, message.parcels);
     else if (message.kind === 'machineVersion') this.rollout?.onActive(message.groupId, message.version);
     else if (message.kind === 'rules') this.rollout?.onRules(message.groupId, message.level);
     else if (message.kind === 'stateHash') this.rollout?.states.onLocal(slot.replica, message);

@@ -1,10 +1,12 @@
 /**
  * Carries the messages of a store-backed machine between shards. A worker hands it a parcel of confirmed messages
  * (replica/worker/courier). The relay proposes them to their target, and then tells the source how far the target has
- * come. It keeps no state that matters, so a second, late or interrupted relay is harmless.
+ * come. It keeps no state that matters, so a second, late or interrupted relay is harmless. Parcels that arrive together
+ * share a timer and the wake-ups of their targets, but none waits for another.
  *
  *   parcel ─ DELIVER ─▶ target ─ cursor ─▶ TRIM ─▶ source ─▶ 'relayed', after a pause if something has to wait
  */
+import { GROUPS_MAX } from '../base/limits.ts';
 import { PARCELS_MS } from '../base/queueing.ts';
 import {
   DELIVER_HEADER_BYTES,
@@ -15,7 +17,7 @@ import {
   readOutcome,
   WAITING,
 } from '../machine/kv/protocol/message-commands.ts';
-import type { ControlMessage, Parcel } from '../replica/worker/protocol.ts';
+import type { ControlMessage, Parcel, Receipt } from '../replica/worker/protocol.ts';
 
 /** The pause after an attempt that did not get through. It doubles with each further one. */
 const PAUSE_MS_FIRST = 2;
@@ -36,6 +38,8 @@ export interface Sender {
   post(message: ControlMessage): void;
 }
 
+type Outcome = ReturnType<typeof readOutcome>;
+
 interface Channel {
   readonly source: number;
   readonly target: number;
@@ -55,48 +59,57 @@ interface Attempt {
 export class Relay {
   readonly #ports: RelayPorts;
   /** The channels that are in use or delayed. */
-  readonly #channels = new Map<string, Channel>();
+  readonly #channels = new Map<number, Channel>();
   readonly #timers = new Set<NodeJS.Timeout>();
-  readonly #running = new Set<Promise<void>>();
+  /** The receipts that have not been posted yet. */
+  readonly #receipts = new Map<Sender, Receipt[]>();
+  #inFlight = 0;
   /** The recent peak of the number of parcels in flight. */
   #parcels = 1;
   #firstParcelMs: number | undefined;
   #isStopped = false;
+  #stopping: Promise<void> | undefined;
+  #onIdle: (() => void) | undefined;
 
   constructor(ports: RelayPorts) {
     this.#ports = ports;
   }
 
-  carry(sender: Sender, source: number, parcels: readonly Parcel[]): void {
-    if (this.#isStopped) return;
+  carry(sender: Sender, parcels: readonly Parcel[]): void {
+    if (this.#isStopped || parcels.length === 0) return;
     this.#firstParcelMs ??= Date.now();
-    for (const parcel of parcels) {
-      const channel = this.#channelOf(source, parcel.target);
-      const unanswered = this.#after(WARNING_MS, () => this.#report(channel, 'One of the two shards does not answer.'));
-      const running: Promise<void> = this.#attempt(channel, parcel)
-        .catch((error: Error): Attempt => ({ hasMoved: false, obstacle: error.message }))
-        .then((attempt) => {
-          this.#parcels = Math.max(this.#running.size, 0.95 * this.#parcels);
-          this.#running.delete(running);
-          this.#timers.delete(unanswered);
-          clearTimeout(unanswered);
-          if (this.#isStopped) return;
-          this.#checkAge(channel, parcel, attempt);
-          this.#finish(sender, channel, attempt);
-        });
-      this.#running.add(running);
-    }
+    const unanswered = new Set<Channel>();
+    const timer = this.#after(WARNING_MS, () => {
+      for (const channel of unanswered) this.#report(channel, 'One of the two shards does not answer.');
+    });
+    const carryOne = async (parcel: Parcel): Promise<void> => {
+      const channel = this.#channelOf(parcel);
+      unanswered.add(channel);
+      this.#inFlight += 1;
+      const attempt = await this.#attempt(channel, parcel).catch(failedAttempt);
+      this.#parcels = Math.max(this.#inFlight--, 0.95 * this.#parcels);
+      unanswered.delete(channel);
+      if (unanswered.size === 0) this.#cancel(timer);
+      if (this.#inFlight === 0) this.#onIdle?.();
+      if (this.#isStopped) return;
+      this.#checkAge(channel, parcel, attempt);
+      this.#finish(sender, channel, attempt);
+    };
+    for (const parcel of parcels) void carryOne(parcel);
   }
 
   /** Proposes nothing from now on. Resolves when the commands in flight have been answered or have failed. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     for (const timer of this.#timers) clearTimeout(timer);
-    await Promise.all(this.#running);
+    this.#stopping ??= new Promise((resolve) => {
+      this.#onIdle = resolve;
+    });
+    if (this.#inFlight > 0) await this.#stopping;
   }
 
-  #channelOf(source: number, target: number): Channel {
-    const name = `${source} ${target}`;
+  #channelOf({ source, target }: Parcel): Channel {
+    const name = numberOfChannel(source, target);
     const channel = this.#channels.get(name) ?? { source, target, pausedMs: 0, deferred: 0, isReported: false };
     this.#channels.set(name, channel);
     return channel;
@@ -105,19 +118,24 @@ export class Relay {
   async #attempt(channel: Channel, { commands }: Parcel): Promise<Attempt> {
     const { source, target, deferred: deferredBefore } = channel;
     const { send } = this.#ports;
-    const outcomes = await Promise.allSettled(commands.map((command) => send(target, command).then(readOutcome)));
-    const answers = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
-    const reached = answers.findLast(({ cursor, deferred }) => cursor.number > 0 || deferred.through > 0);
+    let firstObstacle: string | undefined;
+    let reached: Outcome | undefined;
+    const replies = commands.map((command) => send(target, command).then(readOutcome, messageOf));
+    for (let i = 0; i < replies.length; i++) {
+      const outcome = await replies[i];
+      const hasFailed = typeof outcome === 'string';
+      if (i === 0) firstObstacle = hasFailed ? outcome : obstacleOf(outcome);
+      if (!hasFailed && (outcome.cursor.number > 0 || outcome.deferred.through > 0)) reached = outcome;
+    }
     if (reached !== undefined && !this.#isStopped) {
-      const { status } = readOutcome(await send(source, encodeTrim(target, reached.cursor, reached.deferred)));
-      if (status !== DONE) return { hasMoved: false, obstacle: describeOutcome(status) };
+      const obstacle = obstacleOf(
+        readOutcome(await send(source, encodeTrim(target, reached.cursor, reached.deferred))),
+      );
+      if (obstacle !== undefined) return { hasMoved: false, obstacle };
       channel.deferred = reached.deferred.count;
     }
     // If only a later command has failed, the channel has moved, and its next parcel need not wait.
-    const [first] = outcomes;
-    if (first?.status === 'rejected') throw first.reason;
-    if (first !== undefined && first.value.status !== DONE)
-      return { hasMoved: false, obstacle: describeOutcome(first.value.status) };
+    if (firstObstacle !== undefined) return { hasMoved: false, obstacle: firstObstacle };
     return { hasMoved: commands[0]?.length !== DELIVER_HEADER_BYTES || channel.deferred !== deferredBefore };
   }
 
@@ -141,16 +159,34 @@ export class Relay {
   }
 
   #finish(sender: Sender, channel: Channel, { hasMoved, obstacle }: Attempt): void {
-    const { source: groupId, target } = channel;
+    const { source, target } = channel;
     const messagesMax = Math.ceil((1000 * PARCELS_MS) / this.#parcels / (this.#ports.messageUs?.(target) ?? 0));
-    const limit = hasMoved && { messagesMax };
-    const release = (): void =>
-      sender.post({ kind: 'relayed', groupId, target, isStalled: obstacle !== undefined, ...limit });
+    const isStalled = obstacle !== undefined;
+    const receipt = { source, target, isStalled, messagesMax: hasMoved ? messagesMax : undefined };
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_FIRST + channel.pausedMs);
     channel.pausedMs = hasMoved ? 0 : channel.pausedMs + pauseMs;
-    if (hasMoved && channel.deferred === 0 && !channel.isReported) this.#channels.delete(`${groupId} ${target}`);
-    if (hasMoved) release();
-    else this.#after(pauseMs, release);
+    if (hasMoved && channel.deferred === 0 && !channel.isReported)
+      this.#channels.delete(numberOfChannel(source, target));
+    if (hasMoved) this.#release(sender, receipt);
+    else this.#after(pauseMs, () => this.#release(sender, receipt));
+  }
+
+  /** Replies arrive in batches, so the receipts that they cause share one message to the worker. */
+  #release(sender: Sender, receipt: Receipt): void {
+    if (this.#receipts.size === 0) void Promise.resolve().then(() => this.#postReceipts());
+    const receipts = this.#receipts.get(sender);
+    if (receipts === undefined) this.#receipts.set(sender, [receipt]);
+    else receipts.push(receipt);
+  }
+
+  #postReceipts(): void {
+    for (const [sender, receipts] of this.#receipts) sender.post({ kind: 'relayed', receipts });
+    this.#receipts.clear();
+  }
+
+  #cancel(timer: NodeJS.Timeout): void {
+    this.#timers.delete(timer);
+    clearTimeout(timer);
   }
 
   #after(ms: number, run: () => void): NodeJS.Timeout {
@@ -163,7 +199,13 @@ export class Relay {
   }
 }
 
-function describeOutcome(status: number): string {
+const numberOfChannel = (source: number, target: number): number => source * GROUPS_MAX + target;
+
+const messageOf = ({ message }: Error): string => message;
+const failedAttempt = (error: Error): Attempt => ({ hasMoved: false, obstacle: messageOf(error) });
+
+function obstacleOf({ status }: Outcome): string | undefined {
+  if (status === DONE) return undefined;
   if (status === HELD) return 'A backup holds them.';
   if (status === WAITING) return "The target has not switched to the machine's version that sent them.";
   if (status === MALFORMED)

@@ -5,6 +5,7 @@ const UNIT = ['unit/machine/messages/messaging'];
 const WAITING = ['unit/machine/messages/backlog', 'sim/backlog'];
 const SIDECAR = 'machine/hosting/sidecar';
 const CLUSTER = ['integration/machines/messages'];
+const [RELAY, RELAY_TEST] = ['coordinator/relay', ['unit/coordinator/relay']];
 const NODES = ['sim/nodes/messages'];
 const [DRAFTS, INBOX, OUTBOX, BACKLOG] = ['drafts', 'inbox', 'outbox', 'backlog'].map(
   (name) => `machine/messages/${name}`,
@@ -95,4 +96,25 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     ['sim/nodes/backlog'],
   ),
   m('replica/worker/courier', 'this.#takeOver();', ';', 'messages: only the leader relays', NODES),
+  m(
+    'replica/worker/courier',
+    '1 + this.#handOver(this.#unconfirmed)',
+    '1',
+    'messages: a confirmed parcel waits for the next iteration',
+    ['unit/replica/worker/courier'],
+  ),
+  m('replica/worker/build', 'parcels.flush();', '', 'messages: parcels stay in the worker', NODES),
+  m(
+    'replica/worker/parcel-batch',
+    'parcels.length === 0',
+    'false',
+    'messages: every iteration posts a message',
+    ['unit/replica/worker/parcel-batch'],
+  ),
+  m(RELAY, 'unanswered.size === 0', 'true', 'messages: one answer ends the timer of all parcels', RELAY_TEST),
+  m(RELAY, 'unanswered.delete(channel);', '', 'messages: an answered parcel is reported', RELAY_TEST),
+  m(RELAY, 'receipts.push(receipt);', ';', 'messages: only one channel of a worker is freed', RELAY_TEST),
+  m(RELAY, 'this.#receipts.clear();', '', 'messages: later receipts are never posted', RELAY_TEST),
+  m(RELAY, 'this.#inFlight === 0', 'true', 'messages: a stop waits only for one parcel', RELAY_TEST),
+  m(RELAY, 'i === 0', 'true', 'messages: the last command decides whether a channel stalls', RELAY_TEST),
 ];

@@ -110,14 +110,20 @@ export class Inbox {
     }
   }
 
-  #prepareCall({ logTimeMs, calendarMs, slot, version = 0, rules = 0 }: HostedCommand, source: number): void {
-    Object.assign(this.#call, { logTimeMs, calendarMs, slot, version, rules, session: -1 - source });
+  #prepareCall({ logTimeMs, calendarMs = 0, slot, version = 0, rules = 0 }: HostedCommand, source: number): void {
+    const call = this.#call;
+    call.logTimeMs = logTimeMs;
+    call.calendarMs = calendarMs;
+    call.slot = slot;
+    call.version = version;
+    call.rules = rules;
+    call.session = -1 - source;
   }
 
   /** `payload` is the DELIVER command of `batch`. Each message is a step. */
   *deliver(payload: Uint8Array, batch: HostedCommand): Generator<void, Delivery> {
     const { store, shard } = this.#parts;
-    const [source, target, first, previousMs] = readNumbers(payload.subarray(OPERATION_BYTES), 4);
+    const [source, target, first, previousMs] = readNumbers(payload, 4, OPERATION_BYTES);
     const key = channelKey(RESERVED_DELIVERED, source);
     const cursor = readCursor(store.get(key) ?? NO_CURSOR);
     if (target !== shard) return { status: MALFORMED, cursor, digest: 0 };

@@ -33,9 +33,9 @@ import { item } from '../kv/protocol/encode.ts';
 import {
   ABSENT,
   DONE,
-  encodeReport,
   HELD,
   MALFORMED,
+  numbersOfReport,
   OP_DELIVER,
   OP_HOLD,
   OP_RELEASE,
@@ -46,15 +46,15 @@ import {
   readReport,
 } from '../kv/protocol/message-commands.ts';
 import {
-  encodeCursor,
-  encodeNumbers,
   FAILED_ID_BYTES,
   keyWithId,
   MESSAGE_COMMAND,
+  numbersOfCursor,
   RESERVED_HOLD,
   rangeOfKind,
   readMessage,
   readNumbers,
+  writeNumbers,
 } from '../kv/protocol/message-format.ts';
 import { Backlog } from './backlog.ts';
 import { Drafts, type Origin } from './drafts.ts';
@@ -151,17 +151,24 @@ export class Messaging implements MessageSource {
 
   apply(operation: number, command: HostedCommand, reply: HostedReply): void {
     const payload = command.bytes.subarray(command.offset, command.offset + command.length);
-    const rest = payload.subarray(OPERATION_BYTES);
     this.drafts.discard();
     const isMove = operation === OP_DELIVER || operation === OP_TRIM;
     if (isMove && this.#store.readPage(HOLDS.from, HOLDS.to, 1)) answer(reply, HELD);
     else if (operation === OP_DELIVER) offerSteps(command, this.#deliver(new Uint8Array(payload), command, reply));
-    else if (operation === OP_TRIM) {
-      const [target, number, atMs] = readNumbers(rest, 3);
-      if (!this.outbox.trim(target, { number, atMs })) this.#warnOfLoss(target);
-      if ((command.rules ?? 0) >= DEFERRED_MESSAGES_FROM) this.outbox.setDeferred(target, readReport(rest, 3));
-      answer(reply, DONE, encodeNumbers(this.outbox.firstPending(target)));
-    } else if (operation === OP_HOLD) answer(reply, this.#hold(readNumbers(rest, 1)[0], rest.subarray(8)));
+    else if (operation === OP_TRIM) answer(reply, DONE, [this.#trim(payload, command)]);
+    else this.#administer(operation, payload.subarray(OPERATION_BYTES), command, reply);
+  }
+
+  /** Returns the number of the channel's first stored message. */
+  #trim(payload: Uint8Array, { rules = 0 }: HostedCommand): number {
+    const [target, number, atMs] = readNumbers(payload, 3, OPERATION_BYTES);
+    if (!this.outbox.trim(target, { number, atMs })) this.#warnOfLoss(target);
+    if (rules >= DEFERRED_MESSAGES_FROM) this.outbox.setDeferred(target, readReport(payload, 3, OPERATION_BYTES));
+    return this.outbox.firstPending(target);
+  }
+
+  #administer(operation: number, rest: Uint8Array, command: HostedCommand, reply: HostedReply): void {
+    if (operation === OP_HOLD) answer(reply, this.#hold(readNumbers(rest, 1)[0], rest.subarray(8)));
     else if (operation === OP_RELEASE) answer(reply, this.#release(rest));
     else if (operation === OP_RETRY || operation === OP_REMOVE) {
       answer(reply, this.#takeFailed(rest, operation === OP_RETRY));
@@ -172,11 +179,8 @@ export class Messaging implements MessageSource {
   /** `payload` must be a copy, because the command's bytes may move between two steps. */
   *#deliver(payload: Uint8Array, command: HostedCommand, reply: HostedReply): Generator<void, number> {
     const { status, cursor, digest, deferred } = yield* this.#inbox.deliver(payload, command);
-    answer(
-      reply,
-      status,
-      Buffer.concat([encodeCursor(cursor), deferred === undefined ? NOTHING : encodeReport(deferred)]),
-    );
+    const numbers = numbersOfCursor(cursor);
+    answer(reply, status, deferred === undefined ? numbers : numbers.concat(numbersOfReport(deferred)));
     // The earliest logs with RULES_07 have digests of a report without its last figure.
     if (deferred !== undefined) reply.digestedLength = reply.length - Float64Array.BYTES_PER_ELEMENT;
     reply.writesDigest = digest;
@@ -184,7 +188,7 @@ export class Messaging implements MessageSource {
   }
 
   summarize(reply: HostedReply): void {
-    answer(reply, DONE, encodeNumbers(this.outbox.sent, this.outbox.pending, this.failed));
+    answer(reply, DONE, [this.outbox.sent, this.outbox.pending, this.failed]);
   }
 
   #warnOfLoss(target: number): void {
@@ -219,11 +223,11 @@ export class Messaging implements MessageSource {
   }
 }
 
-function answer(reply: HostedReply, status: number, numbers: Uint8Array = NOTHING): void {
+function answer(reply: HostedReply, status: number, numbers: readonly number[] = []): void {
   const { bytes, offset } = reply;
-  reply.length = OPERATION_BYTES + numbers.length;
+  reply.length = OPERATION_BYTES + Float64Array.BYTES_PER_ELEMENT * numbers.length;
   if (reply.length > reply.capacity) return;
-  bytes.fill(0, offset, offset + OPERATION_BYTES);
+  for (let i = 1; i < OPERATION_BYTES; i++) bytes[offset + i] = 0;
   bytes[offset] = status;
-  bytes.set(numbers, offset + OPERATION_BYTES);
+  writeNumbers(bytes, offset + OPERATION_BYTES, numbers);
 }

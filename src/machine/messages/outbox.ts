@@ -163,6 +163,7 @@ export class Outbox {
   setDeferred(target: number, report: DeferredReport): void {
     const channel = this.#channels.get(target);
     if (channel === undefined || report.through < channel.trimmed.number) return;
+    if (report.count === 0 && channel.deferred.count === 0) return;
     if (Buffer.compare(encodeReport(report), encodeReport(channel.deferred)) === 0) return;
     if (this.#noteDeferred(target, report)) this.#store.write([putChannel(target, channel)]);
   }

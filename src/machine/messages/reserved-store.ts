@@ -1,13 +1,17 @@
 /** Reads and writes the reserved keys of messages in the shard's kv machine. It serves the paths that may allocate. */
 import type { StateMachine } from '../../api/state-machine.ts';
+import { CommandWriter } from '../kv/protocol/command-writer.ts';
 import { type RangeEntry, readRange } from '../kv/protocol/decode.ts';
-import { encodeAtomic, encodeRange, type Item } from '../kv/protocol/encode.ts';
+import type { Item } from '../kv/protocol/encode.ts';
 import { KV_VERSION_REQUIRED, RANGE_AFTER } from '../kv/protocol/layout.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import { KeyBuffer, KvPort } from '../kv-port.ts';
 
 const key = new KeyBuffer(new Uint8Array(0));
+/** The port copies each command at once, so all share one buffer. */
+const writer = new CommandWriter();
+const NO_ITEMS: readonly Item[] = [];
 
 /** The kv machine has refused a transaction, and changed nothing. */
 export class MalformedWrite extends Error {}
@@ -30,7 +34,7 @@ export class ReservedStore {
   readPage(from: Uint8Array, to: Uint8Array, limit = 0, flags = 0): boolean {
     const { request, reply } = this.port.buffers;
     request.logTimeMs = this.logTimeMs;
-    this.port.call('query', encodeRange(from, to, limit, flags));
+    this.port.call('query', writer.range(from, to, limit, flags));
     return reply.words[0] === KV_OK && reply.words[1] > 0;
   }
 
@@ -53,7 +57,7 @@ export class ReservedStore {
     const { request, reply } = this.port.buffers;
     request.logTimeMs = this.logTimeMs;
     this.port.requireVersion(KV_VERSION_REQUIRED);
-    this.port.call('apply', encodeAtomic([], operations));
+    this.port.call('apply', writer.atomic(NO_ITEMS, operations, NO_ITEMS));
     if (reply.words[0] !== KV_OK)
       throw new MalformedWrite(`The kv machine answered a transaction with status ${reply.words[0]}.`);
   }

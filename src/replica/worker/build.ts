@@ -29,6 +29,7 @@ import type { GroupRunner } from './group-runner.ts';
 import { watchLoggerThreads } from './logger-threads.ts';
 import { MultiWalScheduler } from './multi-wal-scheduler.ts';
 import { type OpenedLog, openHostedLog, readyMessage } from './open-wal.ts';
+import { ParcelBatch } from './parcel-batch.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
 import { RoundPacer } from './round-pacer.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -87,6 +88,7 @@ export async function buildWorker(
   if (borrowed !== undefined) clock.wallMs = realWallClock();
   const readClock = guarded(clock, data.lock);
   readClock();
+  const parcels = new ParcelBatch(post);
   const builder = new GroupBuilder({
     data,
     transport,
@@ -94,7 +96,7 @@ export async function buildWorker(
     clock,
     createMachine,
     notifyClient,
-    post,
+    post: parcels.post,
     progress: new StartProgress(post),
     checksum: snapshotChecksum(binding),
     addon: binding,
@@ -110,6 +112,7 @@ export async function buildWorker(
   for (const each of hosts) {
     if (data.forwards) each.pacer = new RoundPacer(clock.ms);
     each.beforeWrite = () => {
+      parcels.flush();
       if (each.takeCompleted() > 0) ringClient();
     };
   }

@@ -81,7 +81,8 @@ export class ControlHandler {
         host.group(message.groupId)?.advanceLogTime(message.ms);
         break;
       case 'relayed':
-        host.group(message.groupId)?.courier?.onRelayed(message.target, message.isStalled, message.messagesMax);
+        for (const { source, target, isStalled, messagesMax } of message.receipts)
+          host.group(source)?.courier?.onRelayed(target, isStalled, messagesMax);
         break;
       case 'hash':
         this.#requestHash(message.groupId);

@@ -107,14 +107,15 @@ export class Courier {
       this.#busy.add(target);
       const limit = this.#stalled.has(target) ? 1 : COMMANDS_PER_PARCEL;
       const commands = this.#outbox.collect(target, Math.min(COMMAND_BYTES, payloadBytesMax), limit, this.#messagesMax);
-      parcels.push({ target, commands, oldestMs: this.#outbox.oldestMsTo(target) });
+      parcels.push({ source: driver.groupId, target, commands, oldestMs: this.#outbox.oldestMsTo(target) });
     }
     if (parcels.length === 0) return 0;
     this.#unconfirmed = { parcels, restores: source.restores };
     // The followers can compare the newest slots only once they know that these are chosen.
     if (replica.isLeader) driver.beginReadRound();
     driver.confirmation.request();
-    return 1;
+    // A replica without peers is its own quorum.
+    return 1 + this.#handOver(this.#unconfirmed);
   }
 
   #handOver({ parcels, restores }: { parcels: Parcel[]; restores: number }): number {
@@ -124,7 +125,7 @@ export class Courier {
     if (!isReplaced && !driver.confirmation.isConfirmed) return 0;
     this.#unconfirmed = undefined;
     if (isReplaced) for (const { target } of parcels) this.onRelayed(target, false);
-    else post({ kind: 'parcels', groupId: driver.groupId, parcels });
+    else post({ kind: 'parcels', parcels });
     return 1;
   }
 }

@@ -13,11 +13,12 @@
  *   reply     OUTCOME, 8 bytes │ doubles: the cursor and the report after DELIVER, or the figures of SUMMARY
  *   report    the fields of DeferredReport, from RULES_07 on
  */
-import { type Cursor, encodeNumbers, type Position, readCursor, readNumbers } from './message-format.ts';
+import { type Cursor, encodeNumbers, type Position, readCursor, readNumbers, writeNumbers } from './message-format.ts';
 
 export const MESSAGE_COMMAND_BYTE = 0xfc;
 const PREFIX = Uint8Array.of(MESSAGE_COMMAND_BYTE, 0x73, 0x79, 0x6e, 0x6d, 0, 0);
 export const OPERATION_BYTES = 8;
+const NOTHING = new Uint8Array(0);
 
 export const OP_DELIVER = 1;
 export const OP_TRIM = 2;
@@ -55,7 +56,7 @@ export function encodeOperation(operation: number, numbers: number[], bytes?: Ui
   const command = new Uint8Array(OPERATION_BYTES + 8 * numbers.length + (bytes?.length ?? 0));
   command.set(PREFIX);
   command[OPERATION_BYTES - 1] = operation;
-  command.set(encodeNumbers(...numbers), OPERATION_BYTES);
+  writeNumbers(command, OPERATION_BYTES, numbers);
   if (bytes !== undefined) command.set(bytes, command.length - bytes.length);
   return command;
 }
@@ -75,17 +76,20 @@ export interface DeferredReport {
 
 export const NONE_DEFERRED: DeferredReport = { through: 0, count: 0, bytes: 0, rank: 0, oldestMs: 0, deepestBytes: 0 };
 
-export const encodeReport = ({ through, count, bytes, rank, oldestMs, deepestBytes }: DeferredReport): Uint8Array =>
-  encodeNumbers(through, count, bytes, rank, oldestMs, deepestBytes);
+export function numbersOfReport({ through, count, bytes, rank, oldestMs, deepestBytes }: DeferredReport): number[] {
+  return [through, count, bytes, rank, oldestMs, deepestBytes];
+}
 
-/** Reads the report that follows `skipped` doubles. If there is none, the result covers no message. */
-export function readReport(numbers: Uint8Array, skipped: number): DeferredReport {
-  const [through, count, bytes, rank, oldestMs, deepestBytes] = readNumbers(numbers.subarray(8 * skipped), 6);
+export const encodeReport = (report: DeferredReport): Uint8Array => encodeNumbers(...numbersOfReport(report));
+
+/** Reads the report that follows `skipped` doubles from `numbers[at]` on. If there is none, the result covers no message. */
+export function readReport(numbers: Uint8Array, skipped: number, at = 0): DeferredReport {
+  const [through, count, bytes, rank, oldestMs, deepestBytes] = readNumbers(numbers, 6, at + 8 * skipped);
   return { through, count, bytes, rank, oldestMs, deepestBytes };
 }
 
 export const encodeTrim = (target: number, { number, atMs }: Position, deferred = NONE_DEFERRED): Uint8Array =>
-  encodeOperation(OP_TRIM, [target, number, atMs], encodeReport(deferred));
+  encodeOperation(OP_TRIM, [target, number, atMs, ...numbersOfReport(deferred)]);
 
 /** Stops a shard's deliveries and trims until `encodeRelease(id)`, or for `ttlMs` of log time. `id` has up to 64 bytes. */
 export const encodeHold = (id: Uint8Array, ttlMs: number): Uint8Array => encodeOperation(OP_HOLD, [ttlMs], id);
@@ -94,8 +98,12 @@ export const encodeSummary = (): Uint8Array => encodeOperation(OP_SUMMARY, []);
 
 export function readOutcome(reply: Uint8Array): { status: number; cursor: Cursor; deferred: DeferredReport } {
   const status = reply[0] >= DONE && reply[0] <= MALFORMED ? reply[0] : UNSUPPORTED;
-  const numbers = reply.subarray(status === UNSUPPORTED ? reply.length : OPERATION_BYTES);
-  return { status, cursor: readCursor(numbers), deferred: readReport(numbers, 4) };
+  const numbers = status === UNSUPPORTED ? NOTHING : reply;
+  return {
+    status,
+    cursor: readCursor(numbers, OPERATION_BYTES),
+    deferred: readReport(numbers, 4, OPERATION_BYTES),
+  };
 }
 
 /** `sent` counts all messages of the shard since it was created, including jobs and returns. */

@@ -75,26 +75,47 @@ export function isAfter(atMs: number, number: number, position: Position): boole
 
 export const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 
+/** Doubles pass through here, because a view of a small array would make V8 move that array out of the heap. */
+const double = new Float64Array(1);
+const doubleBytes = new Uint8Array(double.buffer);
+
+/** Writes the doubles from `bytes[at]` on. */
+export function writeNumbers(bytes: Uint8Array, at: number, numbers: readonly number[]): void {
+  for (let n = 0; n < numbers.length; n++) {
+    double[0] = numbers[n];
+    for (let i = 0; i < 8; i++) bytes[at + 8 * n + i] = doubleBytes[i];
+  }
+}
+
 export function encodeNumbers(...numbers: number[]): Uint8Array {
-  return new Uint8Array(Float64Array.from(numbers).buffer);
+  const bytes = new Uint8Array(8 * numbers.length);
+  writeNumbers(bytes, 0, numbers);
+  return bytes;
 }
 
 export const encodePosition = ({ number, atMs }: Position): Uint8Array => encodeNumbers(number, atMs);
 
-export function encodeCursor({ number, atMs, lost, orphaned }: Cursor): Uint8Array {
-  return encodeNumbers(number, atMs, lost, orphaned);
+export const numbersOfCursor = ({ number, atMs, lost, orphaned }: Cursor): number[] => [number, atMs, lost, orphaned];
+
+export const encodeCursor = (cursor: Cursor): Uint8Array => encodeNumbers(...numbersOfCursor(cursor));
+
+/** Reads the double at `bytes[at]`, which is 0 if `bytes` lacks it. */
+function readNumber(bytes: Uint8Array, at: number): number {
+  if (at + 8 > bytes.length) return 0;
+  for (let i = 0; i < 8; i++) doubleBytes[i] = bytes[at + i];
+  return double[0];
 }
 
-/** Reads the first `count` doubles. Those that `bytes` lacks are 0. */
-export function readNumbers(bytes: Uint8Array, count: number): number[] {
-  const view = viewOf(bytes);
-  return Array.from({ length: count }, (_, i) => (8 * i + 8 <= bytes.length ? view.getFloat64(8 * i, true) : 0));
+export function readNumbers(bytes: Uint8Array, count: number, at = 0): number[] {
+  const numbers: number[] = [];
+  for (let n = 0; n < count; n++) numbers.push(readNumber(bytes, at + 8 * n));
+  return numbers;
 }
 
 /** Reads a cursor, or a position, whose counts are then 0. */
-export function readCursor(value: Uint8Array): Cursor {
-  const [number, atMs, lost, orphaned] = readNumbers(value, 4);
-  return { number, atMs, lost, orphaned };
+export function readCursor(value: Uint8Array, at = 0): Cursor {
+  const numbers = readNumbers(value, 4, at);
+  return { number: numbers[0], atMs: numbers[1], lost: numbers[2], orphaned: numbers[3] };
 }
 
 export interface KeyRange {

@@ -42,15 +42,16 @@ function scene(messageUs: number) {
       relay.carry(
         {
           post: (message) =>
-            resolve(message.kind === 'relayed' ? courier.onRelayed(1, false, message.messagesMax) : undefined),
+            resolve(
+              message.kind === 'relayed' ? courier.onRelayed(1, false, message.receipts[0].messagesMax) : undefined,
+            ),
         },
-        0,
         parcels.splice(0),
       );
     });
     return target.read(BOB);
   }
-  return { source, carry };
+  return { source, courier, parcels, carry };
 }
 
 test('after a small first parcel, each holds half a second of work', async () => {
@@ -65,6 +66,12 @@ test('no message is read from a paused slot, and they leave as soon as it is com
   const before = carry();
   source.applier.phase = 'complete';
   assert.equal([await before, await carry()], [0, 64]);
+});
+
+test('a replica that is its own quorum hands a parcel over in the iteration that reads it', () => {
+  const { courier, parcels } = scene(0);
+  courier.work();
+  assert.is(parcels.length, 1);
 });
 
 test.run();
