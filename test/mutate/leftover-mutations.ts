@@ -43,13 +43,6 @@ export const LEFTOVER_MUTATIONS: readonly Mutation[] = [
     'leftovers: a recovery continues after an uncovered gap',
     COPIES,
   ),
-  m(
-    OFFLINE,
-    '!this.#isForeign(groupId, slot)',
-    'true',
-    "leftovers: offline tools trust another cluster's snapshot",
-    COPIES,
-  ),
   m('storage/wal/segment-pool', '>= oldest', '> oldest', 'leftovers: foreign spares are reused', [
     'unit/storage/wal/segment-pool',
   ]),

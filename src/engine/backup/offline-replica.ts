@@ -37,13 +37,7 @@ import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import { checkFirstSnapshot, nodeBeginsWithSnapshots } from '../../storage/datadir/missing-files.ts';
 import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { listSnapshots, openSnapshotFile, snapshotPath } from '../../storage/snapshot/file-store.ts';
-import {
-  type Crc,
-  readSnapshot,
-  readSnapshotChain,
-  readSnapshotName,
-  snapshotChecksum,
-} from '../../storage/snapshot/format.ts';
+import { type Crc, readSnapshot, readSnapshotChain, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { provesRejoin } from '../../storage/wal/lost-state.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
@@ -212,20 +206,9 @@ export class OfflineReplica {
     const { truncationPoint, commitWatermark } = replica.state;
     chain.restart(index.startOf(truncationPoint, commitWatermark));
     chain.extend(commitWatermark);
-    const newest = listSnapshots(this.#snapshots(groupId)).findLast((slot) => !this.#isForeign(groupId, slot)) ?? 0;
+    const newest = listSnapshots(this.#snapshots(groupId)).at(-1) ?? 0;
     replica.recovery.commit(newest);
     return newest;
-  }
-
-  /** A copy over an earlier copy may have left snapshots from before a resharding or recovery. */
-  #isForeign(group: GroupId, watermark: Slot): boolean {
-    const source = openSnapshotFile(snapshotPath(this.#snapshots(group), watermark));
-    try {
-      const name = readSnapshotName(source);
-      return name !== undefined && name.clusterId !== this.home.clusterId;
-    } finally {
-      source.close();
-    }
   }
 
   #recordsOf(groupId: GroupId, log: FileSegmentReader): ShardRecords {

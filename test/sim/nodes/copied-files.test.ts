@@ -25,7 +25,7 @@ type Event = 'nothing' | 'resharding' | 'recovery' | 'release 0.10';
 const SEEDS = effort(2, 12);
 const SKIPS = effort(4, 8);
 const REMEDY =
-  /copy the original again into an empty directory|Restore the snapshot files|Put the file back|Restore its directory/;
+  /copy the original again into an empty directory|Restore the snapshot files|Put the file back|Restore its directory|Remove it/;
 
 class Scene {
   readonly hosts: Host[];
@@ -231,5 +231,28 @@ for (const [kind, replicas, event] of SCENES)
     assert.ok(seen.has('leftovers'));
     if (replicas === 1) assert.ok(seen.has('refusal'));
   });
+
+test('a backup and a start refuse the later snapshots from before a restore, until they are removed', async () => {
+  const story = async (operator: Operator): Promise<void> => {
+    const scene = new Scene(operator, 'nodes', 1);
+    const [host] = scene.hosts;
+    await scene.run(false);
+    await host.runTool({ name: 'backup' });
+    const keptCount = scene.written.length;
+    for (let run = 0; run < 5; run++) await scene.run(true);
+    const old = new Map([...scene.files[0]].filter(([path]) => path.endsWith('.snapshot')));
+    host.wipe();
+    await host.runTool({ name: 'restore' });
+    scene.written.length = keptCount;
+    await scene.run(false);
+    writeFiles(host.disk, copyOver(scene.files[0], old, false));
+    assert.match(String(await host.runTool({ name: 'backup' }).catch(String)), /another cluster.*Remove it/);
+    assert.match(String(await scene.start()), /another cluster.*Remove it/);
+    await host.tool(() => [...old.keys()].map((path) => rmSync(path)));
+    assert.is(await scene.start(), undefined);
+    await scene.expectKeys(scene.written);
+  };
+  await expectToPass([1], story, { snapshotLogBytes: 0 });
+});
 
 test.run();

@@ -107,6 +107,17 @@ test('a start has no effect if its write is torn, or follows a lost write', () =
   }
 });
 
+test('the start of a write that a later run has cut off does not hide the one before it', () => {
+  const fixture = open(truncating().medium);
+  const { log, medium } = fixture;
+  log.announceStart(at(6));
+  blockOf(medium, appendDurably(fixture, 7, 'value')).fill(0, 16);
+  const untrimmed = medium.clone().segments.get(at(6)) as Uint8Array;
+  open(medium);
+  medium.segments.set(at(6), untrimmed);
+  assert.equal(slotsOf(open(without(medium, 1)).records), [3, 4, 5, 6]);
+});
+
 test('T18: an old log that was closed and then copied over a newer one is not taken for leftovers', () => {
   const medium = without(truncating().medium, 2);
   const damageWith = (end: number) =>
