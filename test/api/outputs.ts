@@ -126,9 +126,11 @@ async function observeNodes(observer: Observer): Promise<void> {
     await ask('locks');
   }
   await ask('delete', 'a');
+  const metrics = async (address: string): Promise<string> => (await fetch(`http://${address}/metrics`)).text();
+  // Only a node that has led has the figures of stages.
+  await until(async () => /^synod_shard_leader\S* 1$/m.test(await metrics(http)));
   await ask('bench', '--seconds 1 --in-flight 1 --keys 1 --reads 50');
   await Promise.all([ask('snapshot take'), ask('backup', 'backup.synod')]);
-  const metrics = async (address: string): Promise<string> => (await fetch(`http://${address}/metrics`)).text();
   await until(async () => /^synod_shard_snapshot_taken_total\S* [1-9]/m.test(await metrics(http)));
   await Promise.all([ask('status'), ask('top', '--once')]);
   for (const address of [http, monitor]) observer.noteMetrics(await metrics(address));
