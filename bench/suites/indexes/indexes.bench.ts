@@ -7,7 +7,7 @@
  *   index-pages    a page with 64 callers and the bytes that it allocates, beside `--base` and SQLite with JSON values
  *   index-offset   the last page of a million entries in one shard, against the first; the target is at most 2
  *   index-live     a write to one of 500 and of 5,000 live pages: its queries, CPU time and time to the answer
- *   index-beside   a write that concerns none of 1 and of 5,000 live pages, against one without pages
+ *   index-beside   a write that concerns none of 1 and of 5,000 live pages, against one without pages, and `--base` with 1
  *   index-build    a build in one shard, also with ten times the orders, beside SQLite; the memory of an entry
  */
 import { json } from '../../../src/api/codecs.ts';
@@ -159,14 +159,16 @@ async function live({ settings }: Context): Promise<Figures> {
 }
 
 async function beside({ settings }: Context): Promise<Figures> {
-  const [own] = await versionsOf(settings);
+  const [own, earlier] = await versionsOf(settings);
+  await using base = earlier && (await openLivePages(earlier, 1, countOf(settings)));
   await using none = await openLivePages(own, 0, countOf(settings));
   await using one = await openLivePages(own, 1, countOf(settings));
   await using many = await openLivePages(own, livePagesOf(settings), countOf(settings));
   const before = await many.queries();
   const figures = await compareCpu(
-    { none: none.changeOthers, one: one.changeOthers, many: many.changeOthers },
+    { base: base?.changeOthers, none: none.changeOthers, one: one.changeOthers, many: many.changeOthers },
     [
+      ['one', 'base'],
       ['one', 'none'],
       ['many', 'none'],
     ],
