@@ -70,7 +70,9 @@ export class TenantFollower {
 
   /** Returns the check of the answers so far, which needs a journal that is read afterwards. */
   prepareCheck(): () => void {
-    const { endpoint, began, answers: all } = this.#run as Run;
+    // Its handle may have closed since it was current.
+    if (this.#run === undefined) return () => {};
+    const { endpoint, began, answers: all } = this.#run;
     const answers = [...all];
     if (answers.length > 1)
       this.#clients.operator.tally(`${endpoint === 'remote' ? 'remote' : 'embedded'} tenant subscription`);
