@@ -93,3 +93,15 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     'a subscription follows another partition',
   ),
 ];
+
+const inBytes = (file: string, find: string, replace: string, why: string): Mutation =>
+  m(file, find, replace, `tenant bytes: ${why}`, ['integration/machines/partitions']);
+
+/** The simulator's callers encode their own keys, and so reach none of these checks. */
+export const PARTITION_BYTE_MUTATIONS: readonly Mutation[] = [
+  inBytes(MACHINE, 'if (at < 0)', 'if (false)', 'a shard takes any key'),
+  inBytes(MACHINE, 'this.context.partition !== partition', 'false', 'a shard takes entries of two partitions'),
+  inBytes('machine/hosting/command-gate', '!key.startsWith(partition)', 'false', 'a node passes on two partitions'),
+  inBytes('client/machine-call', 'isPartitioned ? ownerOfId(command)', 'false ? 0', 'an id belongs to the tag'),
+  inBytes('client/machine-call', 'isPartitioned ? ownerOfId', 'true ? ownerOfId', 'the ids of other machines change'),
+];
