@@ -5,7 +5,7 @@ import type { Version } from '../calls/setup.ts';
 
 export const PAGE = 20;
 const STATUSES = ['open', 'paid', 'packed', 'shipped'];
-const SHARDS = 4;
+export const SHARDS = 4;
 export const BATCH = 2000;
 
 /** Each call returns the number of its operations. */
@@ -24,7 +24,7 @@ export interface SynodOrders extends Orders {
 }
 
 export type Order = { status: string; at: number; sku: string; units: number };
-const timeOf = (n: number): number => (n * 104_729) % 1_000_003;
+export const timeOf = (n: number): number => (n * 104_729) % 1_000_003;
 export const orderOf = (id: number): Order => ({ status: STATUSES[id % 4], at: timeOf(id), sku: 'lamp', units: 1 });
 
 /** Returns a function that gives the next order to change, and a value that its field does not have. */
@@ -37,11 +37,12 @@ function changesOf(count: number): (field: 'status' | 'units') => [id: number, v
   };
 }
 
-/** A lone machine, one of two kinds, or such a kind with an index. */
-export type Form = 'lone' | 'kinds' | 'indexed';
+/** A lone machine, one of two kinds, such a kind with an index, or that in a machine with partitions. */
+export type Form = 'lone' | 'kinds' | 'indexed' | 'partitioned';
 
-function machineOf(dist: URL, form: Form): string {
-  const combined = `synod.combineMachines({ name: 'shop', version: 1, kinds: {
+export function machineOf(dist: URL, form: Form): string {
+  const transactions = form === 'partitioned' ? "transactions: 'partitioned'," : '';
+  const combined = `synod.combineMachines({ name: 'shop', version: 1, ${transactions} kinds: {
     'article:': synod.defineMachine({ state: 'store', apply: {}, query() {} }), 'order:': order } })`;
   const source = `import * as synod from ${JSON.stringify(new URL('src/index.js', dist))};
     const order = synod.defineMachine({
@@ -51,7 +52,7 @@ function machineOf(dist: URL, form: Form): string {
         status: (state, { value }) => state.put('order', { ...state.get('order'), status: value }),
         units: (state, { value }) => state.put('order', { ...state.get('order'), units: value }),
       },
-      ${form === 'indexed' ? "indexes: { byStatus: { of: 'order', by: (order) => [order.status, order.at] } }," : ''}
+      ${form === 'indexed' || form === 'partitioned' ? "indexes: { byStatus: { of: 'order', by: (order) => [order.status, order.at] } }," : ''}
     });
     export default ${form === 'lone' ? 'order' : combined};`;
   return `data:text/javascript,${encodeURIComponent(source)}`;
@@ -124,7 +125,7 @@ export const SQLITE_MISSING = 'node:sqlite needs Node.js 22.13 or later';
 export const CREATE_INDEX = 'CREATE INDEX byStatus ON orders (status, at)';
 
 /** Returns undefined if this Node.js lacks SQLite. */
-function openDatabase(): DatabaseSync | undefined {
+export function openDatabase(): DatabaseSync | undefined {
   const sqlite = process.getBuiltinModule('node:sqlite') as
     | { DatabaseSync: new (path: string) => DatabaseSync }
     | undefined;
