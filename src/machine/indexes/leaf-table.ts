@@ -5,14 +5,21 @@
  */
 
 const WORDS_MIN = 16;
+/** Placing this many hashes takes about 0.2 ms. */
+const DEFERRED_MAX = 4096;
+const NO_WORDS = new Int32Array(0);
 
 export class LeafTable {
   /** Each cell has two words: a hash, and the id of a leaf or 0. */
   #words = new Int32Array(WORDS_MIN);
   #count = 0;
+  /** The cells that `defer` has not placed yet. `#count` includes them. */
+  #deferred = NO_WORDS;
+  #deferredEnd = 0;
 
   /** Returns the first cell with this hash, or the next one after the cell `after`. Returns -1 if there is none. */
   find(hash: number, after = (hash << 1) - 2): number {
+    if (this.#deferredEnd > 0) this.#placeDeferred();
     const words = this.#words;
     const mask = words.length - 1;
     for (let cell = (after + 2) & mask; words[cell + 1] !== 0; cell = (cell + 2) & mask)
@@ -25,9 +32,37 @@ export class LeafTable {
   }
 
   add(hash: number, leaf: number): void {
-    this.#count += 1;
-    if (3 * this.#count > this.#words.length) this.#resize(2 * this.#words.length);
+    this.#grow(0);
     this.#place(hash, leaf);
+  }
+
+  /**
+   * Like `add`, if about `coming` further hashes follow. They are placed many at a time, so that their cache misses
+   * overlap. `endDeferring` must follow the last.
+   */
+  defer(hash: number, leaf: number, coming: number): void {
+    this.#grow(coming);
+    if (this.#deferred === NO_WORDS) this.#deferred = new Int32Array(2 * Math.min(coming + 1, DEFERRED_MAX));
+    this.#deferred[this.#deferredEnd++] = hash;
+    this.#deferred[this.#deferredEnd++] = leaf;
+    if (this.#deferredEnd === this.#deferred.length) this.#placeDeferred();
+  }
+
+  endDeferring(): void {
+    this.#placeDeferred();
+    this.#deferred = NO_WORDS;
+  }
+
+  #placeDeferred(): void {
+    const deferred = this.#deferred;
+    for (let at = 0; at < this.#deferredEnd; at += 2) this.#place(deferred[at], deferred[at + 1]);
+    this.#deferredEnd = 0;
+  }
+
+  /** Counts one more hash. If the table must grow for it, it also makes room for `coming` further ones. */
+  #grow(coming: number): void {
+    this.#count += 1;
+    if (3 * this.#count > this.#words.length) this.#resize(2 ** (32 - Math.clz32(3 * (this.#count + coming) - 1)));
   }
 
   move(hash: number, from: number, to: number): void {

@@ -23,7 +23,7 @@ export interface Branch {
 }
 
 export class Leaf {
-  readonly words = new Int32Array(PAGE_WORDS);
+  readonly words: Int32Array;
   readonly id: number;
   /** A record that follows all entries of earlier leaves, and none of this one. */
   readonly low: Int32Array;
@@ -39,7 +39,8 @@ export class Leaf {
   /** This many leading slots are in order. */
   #sorted = 0;
 
-  constructor(id: number, low: Int32Array, branch: Branch) {
+  constructor(id: number, low: Int32Array, branch: Branch, words: Int32Array = new Int32Array(PAGE_WORDS)) {
+    this.words = words;
     this.id = id;
     this.low = low;
     this.branch = branch;
@@ -104,6 +105,19 @@ export class Leaf {
     this.count += 1;
     this.branch.count += 1;
     this.noteDue(dueTimeOf(source, from));
+  }
+
+  /** Like `add`, for a sorted leaf that stays sorted. The record must follow the first `passed` slots. Returns its slot. */
+  insert(source: Int32Array, from: number, passed: number): number {
+    const { words, count } = this;
+    let slot = passed;
+    while (slot < count && compareRecords(words, this.positionOf(slot), source, from) < 0) slot++;
+    this.add(source, from);
+    const added = words[count];
+    for (let i = count; i > slot; i--) words[i] = words[i - 1];
+    words[slot] = added;
+    this.markSorted();
+    return slot;
   }
 
   noteDue(due: number): void {

@@ -35,6 +35,13 @@ export function setDueTime(words: Int32Array, at: number, due: number): void {
   words[at + HEAD_WORDS + entryWords(words, at)] = due;
 }
 
+/** Returns the size of the record. */
+export function copyRecord(words: Int32Array, at: number, target: Int32Array, to: number): number {
+  const size = recordWords(words, at);
+  for (let i = 0; i < size; i++) target[to + i] = words[at + i];
+  return size;
+}
+
 export function entryByte(words: Int32Array, at: number, offset: number): number {
   return (words[at + HEAD_WORDS + (offset >> 2)] >> (24 - 8 * (offset & 3))) & 0xff;
 }
