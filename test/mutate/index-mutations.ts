@@ -10,6 +10,10 @@ const CLIENT = ['unit/client/index-reader'];
 const BUILDER = 'replica/worker/index-builder';
 const UNIT = ['unit/machine/indexes/'];
 const PROPERTY = ['property/indexes'];
+const SHARD = 'machine/indexes/shard-index';
+const BULK = 'machine/indexes/bulk-load';
+const TOURNAMENT = 'machine/indexes/tournament';
+const BUILDS = ['property/index-build'];
 const WORKERS = ['unit/replica/worker/index-builder'];
 
 export const INDEX_MUTATIONS: readonly Mutation[] = [
@@ -83,6 +87,25 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(TREE, 'leaf.noteDue(due);', '', 'index: a shortened expiry goes unnoticed', UNIT),
   m(TREE, 'due: branch.due', 'due: NEVER_DUE', 'index: a split forgets the expiry', PROPERTY),
   m('machine/kv-port', 'Math.max(0, expiry)', 'Math.abs(expiry)', 'index: a date passes for a log time', UNIT),
+  m(SHARD, 'this.bulk?.mark(record);', '', 'index build: a write leaves an outdated entry', BUILDS),
+  m(SHARD, "this.clear('building');", '', 'index build: a repeated scan adds entries twice', BUILDS),
+  m(SHARD, 'this.entries.bytes > 0', 'this.entries.count > 0', 'index build: a dropped one keeps memory', UNIT),
+  m(SHARD, "if (this.state === 'building')", '', 'index build: it completes a dropped index', UNIT),
+  m(BULK, 'return isOutdated;', 'return false;', 'index build: a false mark loses an entry', BUILDS),
+  m(BULK, 'SORTED_WORD_BYTES = 6', 'SORTED_WORD_BYTES = 0', 'index build: waiting entries count no memory', UNIT),
+  m(
+    TREE,
+    'leaf.next.low, 0, words, at) <= 0',
+    'leaf.next.low, 0, words, at) === 0',
+    'index build: a load overruns a leaf',
+    BUILDS,
+  ),
+  m(TREE, 'LOADED_WORDS_MAX = (7', 'LOADED_WORDS_MAX = (4', 'index build: leaves stay half empty', UNIT),
+  m('machine/indexes/runs', 'positions[i] = at;', 'positions[i] = 0;', 'index build: a merge repeats records', BUILDS),
+  m(INDEXES, 'this.#build?.scan.forgetValues()', '', 'index build: an old value replaces a new one', BUILDS),
+  m('machine/indexes/leaf-table', 'this.#deferredEnd > 0', 'false', 'index build: a write misses a loaded key', BUILDS),
+  m(TOURNAMENT, '? entryLength(words, at) : 0', '? 0 : 0', 'index build: trailing zeros do not sort', BUILDS),
+  m(TOURNAMENT, 'LENGTH_OFFSET + 1 -', 'LENGTH_OFFSET + 2 -', 'index build: a tie skips a word', BUILDS),
   m(BUILDER, 'lacksRoom ? 1', 'lacksRoom ? SLACK', 'index: a further attempt exceeds the limit', WORKERS),
   m('replica/worker/index-meter', 'gauge.fitsPending', 'true', 'index: a new one fills the state', WORKERS),
   m(

@@ -5,10 +5,12 @@
  *   index-writes   a command of a lone machine, of a kind and of a kind with an index, beside `--base` and SQLite
  *   index-reads    a page and a count, also with ten times the orders, beside SQLite
  *   index-pages    a page with 64 callers and the bytes that it allocates, beside `--base` and SQLite with JSON values
+ *   index-tenant   the same page from one partition of four shards, beside SQLite; the target is at most 1.5
  *   index-offset   the last page of a million entries in one shard, against the first; the target is at most 2
  *   index-live     a write to one of 500 and of 5,000 live pages: its queries, CPU time and time to the answer
  *   index-beside   a write that concerns none of 1 and of 5,000 live pages, against one without pages, and `--base` with 1
  *   index-build    a build in one shard, also with ten times the orders, beside SQLite; the memory of an entry
+ *   index-restart  a build after a start and the commands meanwhile, also with ten times the orders, beside `--base`
  */
 import { json } from '../../../src/api/codecs.ts';
 import { encodeUtf8 } from '../../../src/base/utf8.ts';
@@ -41,6 +43,8 @@ import {
   PAGE,
   SQLITE_MISSING,
 } from './orders.ts';
+import { restart } from './restart.ts';
+import { openSqliteTenants, openTenants } from './tenants.ts';
 
 const BUILD_ROUNDS = 4;
 const OFFSET_ENTRIES = 1_000_000;
@@ -50,7 +54,8 @@ const PAGES_PER_CALLER = 16;
 
 export function indexesCases(): BenchCase[] {
   // The memory of `offset` is freed late, which would distort what `build` measures.
-  return Object.entries({ writes, reads, pages, live, beside, build, offset }).map(([name, run]) => ({
+  const cases = { writes, reads, pages, tenant, live, beside, build, restart, offset };
+  return Object.entries(cases).map(([name, run]) => ({
     suite: 'indexes',
     name: `index-${name}`,
     times: 9,
@@ -175,6 +180,14 @@ async function beside({ settings }: Context): Promise<Figures> {
     settings,
   );
   return { ...figures, queries: (await many.queries()) - before };
+}
+
+async function tenant({ settings }: Context): Promise<Figures> {
+  const [own] = await versionsOf(settings);
+  await using page = await openTenants(own, countOf(settings));
+  await using sqlite = openSqliteTenants(countOf(settings));
+  const loads = { page: withCallers(page), sqlite: sqlite && withCallers(sqlite) };
+  return await compareCpu(loads, [['page', 'sqlite']], settings);
 }
 
 async function offset({ settings }: Context): Promise<Figures> {

@@ -8,6 +8,7 @@ import type { StoreContext } from '../../../../src/machine/definition/machine-de
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
+import type { Leaf } from '../../../../src/machine/indexes/leaf.ts';
 import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
 import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
@@ -35,7 +36,7 @@ test('nothing is indexed before the first step, and no answer is partial', () =>
     assert.equal([replica.count('all'), replica.list('all'), replica.count('none')], [-WAITING, -WAITING, -ABSENT]);
     progress.push(Math.round(4 * replica.indexes.progress));
   }
-  assert.equal([progress, replica.count('all')], [[0, 1, 2, 3], 1000]);
+  assert.equal([progress, replica.count('all')], [[0, 1, 2, 2, 3], 1000]);
 });
 
 test('a build ends without further steps, although keys are added ahead of it', () => {
@@ -43,6 +44,35 @@ test('a build ends without further steps, although keys are added ahead of it', 
   replica.indexes.step();
   for (const key of 'bcd') replica.fill(key, 500);
   assert.is(replica.count('all'), 2500);
+});
+
+test('a build counts the entries that wait for the tree, never exceeds its final size, and keeps advancing', () => {
+  const replica = new IndexedReplica({ all: { of: 'v*', by: (value: number) => [(value * 7919) % 10_007] } });
+  for (const key of 'abcdefgh') replica.fill(key, 1000);
+  const { indexes } = replica;
+  const seen: { bytes: number; count: number; progress: number }[] = [];
+  while (indexes.isBusy) {
+    indexes.step({ stride: 20, charge: () => true });
+    const { bytes, count } = indexes.all[0].entries;
+    seen.push({ bytes, count, progress: indexes.progress });
+  }
+  const rises = (i: number) => seen[i].progress > seen[i - 1].progress && seen[i].bytes >= seen[i - 1].bytes;
+  assert.ok(seen.every((_, i) => i === 0 || rises(i)));
+  assert.ok(seen.every(({ count }, i) => i === 0 || count - seen[i - 1].count <= 20 * 16));
+  const final = seen[seen.length - 1];
+  const scanned = seen.findLast(({ count }) => count === 0) as typeof final;
+  assert.equal([final.count, Math.round((10 * scanned.bytes) / final.bytes)], [8000, 5]);
+  let leaves = 0;
+  for (let leaf: Leaf | undefined = indexes.all[0].entries.select(0).leaf; leaf; leaf = leaf.next) leaves++;
+  assert.is(Math.round(8000 / leaves / 10), 11, 'the leaves are nearly full');
+});
+
+test('an index that is dropped during its scan frees its entries, and the other one is still built', () => {
+  const replica = new IndexedReplica({ ...ALL, other: { of: 'v*' } }).fill('a', 1000);
+  replica.indexes.step();
+  replica.indexes.setSuspended(0, true);
+  const [{ entries, state }] = replica.build().indexes.all;
+  assert.equal([entries.bytes, state, replica.count('other')], [0, 'suspended', 1000]);
 });
 
 test('a slow by pauses its slot, and runs after its commands', () => {

@@ -65,7 +65,7 @@ test('a build yields after a millisecond, or after as long as a busy worker was 
     return ms[0] - from;
   });
   assert.equal(lengths, [1, 1, 5, 10]);
-  assert.is(workers[0].status().progress.toFixed(3), '0.068');
+  assert.is(workers[0].status().progress.toFixed(3), '0.051');
 });
 
 test('built indexes count as used memory, and deletes free it', () => {
