@@ -14,10 +14,10 @@ export const BAD_QUERY_MUTATIONS: readonly Mutation[] = [
   m(READS, 'isUsers && !this.#mark()', 'isUsers && !this.#mark() && false', 'bad query: the old replica goes on', LANE),
   m(READS, ' && !isMarked(this.#words, offset >> 2, length)', '', 'bad query: a read of the store is blamed', LANE),
   m(READS, 'clearQueryMark(this.laneServer.completions.words);', '', 'bad query: its mark outlasts the answer', LANE),
-  m(READS, 'isLeased && !isProven', 'isLeased', 'bad query: it runs again after the lease has expired', [
+  m(READS, 'FOR_LEASE && queries.hasUserCode', 'FOR_LEASE && false', 'bad query: it runs again after the lease has expired', [
     'unit/replica/requests/read-queue',
   ]),
-  m(READS, 'hasUserCode && this.#driver.checkLease()', 'hasUserCode', "a user's query needs no lease", [
+  m(READS, 'if (!this.#driver.checkLease()) {', 'if (false) {', "a user's query needs no lease", [
     'unit/replica/requests/read-queue',
   ]),
   m('coordinator/calls/left-query', 'isMarked && !hasEnded', 'isMarked', 'bad query: its crash is not reported', LANE),

@@ -25,7 +25,7 @@ export const READ_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/requests/read-queue',
-    'if (isLeased && !isProven && !this.#driver.checkLease()) {',
+    'if (this.#batch.waits === FOR_LEASE && !this.#driver.checkLease()) {',
     'if (false) {',
     'the lease is not checked again after the query',
     ['unit/replica/requests/read-queue'],

@@ -14,7 +14,7 @@ import { CONFIRMATIONS_PER_ROUND_TRIP } from '../../paxos/read-spacing.ts';
 export const FOR_ROUND = 1;
 export const FOR_ANSWER = 2;
 export const FOR_NOTHING = 3;
-/** The batch relies on the leader lease. It needs no quorum, but the lease is checked again after its queries have run. */
+/** The batch relies on the leader lease. It needs no quorum, but the lease is checked again when its queries run. */
 export const FOR_LEASE = 4;
 
 /** A follower among five voters waits for two round trips, and this leaves as much again to spare. */

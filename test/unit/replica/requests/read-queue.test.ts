@@ -267,22 +267,29 @@ test('with a lease no round is needed, and the lease is checked again after the 
   assert.equal(words(consumer), [3]);
 });
 
-test("a user's query that outlasts the lease runs once, but needs the lease before it starts (S21)", () => {
+test("a user's queries that outlast the lease run once, but need the lease before they start (S21)", () => {
   const { driver, queue, consumer, ask } = makeKind(LANE_READS_LEASE);
   Object.assign(driver.applier.queries, { hasUserCode: true });
   driver.replica.holdsLease = true;
   const { machine } = driver;
   const query = machine.query.bind(machine);
+  let runs = 0;
   machine.query = (...given) => {
+    runs += 1;
     driver.lasts = false;
     query(...given);
   };
-  ask(1);
+  // Each query uses up a time slice, so each is answered in a record of its own.
+  Object.assign(driver.applier, { slice: { stride: 1, isOver: false, begin() {}, charge: () => true } });
+  ask(1, 2);
   queue.work();
-  assert.equal([driver.rounds, words(consumer)], [0, [1]]);
-  ask(2);
+  assert.equal([driver.rounds, runs, words(consumer)], [0, 2, [1, 2]]);
+  ask(3);
   queue.work();
-  assert.equal([driver.rounds, words(consumer)], [1, []]);
+  assert.equal([driver.rounds, runs, words(consumer)], [1, 2, []]);
+  driver.replica.confirmedRound = 1;
+  queue.work();
+  assert.equal([runs, words(consumer)], [3, [3]]);
 });
 
 test('on a full disk, queries are answered if possible, and rejected if they would wait for space', () => {
