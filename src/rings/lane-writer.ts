@@ -434,6 +434,14 @@ export class LaneWriter {
     }
   }
 
+  /** Returns a copy of the payload of a request in flight. */
+  copyPayload(number: number): Uint8Array {
+    let at = this.oldest;
+    for (let passed = this.oldestNumber; passed < number; passed++) at = this.afterRecord(at);
+    const word = this.wordOf(this.pastPadding(at));
+    return this.bytes.slice(4 * word + COMMAND_HEADER_BYTES, 4 * word + this.words[word]);
+  }
+
   private freeOldest(): void {
     assert(this.oldest !== this.tail, 'only published records may be freed');
     const word = this.wordOf(this.pastPadding(this.oldest));

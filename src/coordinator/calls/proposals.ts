@@ -117,7 +117,7 @@ export class Proposals {
     lane.enableReviews();
     lane.isAwaited = (number) => this.#pending.has(number);
     lane.isGone = (number) => this.#pending.countGone(number, number) > 0;
-    this.#running = new RunningQueries(lane, this.#pending);
+    this.#running = new RunningQueries(lane, this.#pending, (call) => this.#resend(call));
     this.#timeoutMs = timeoutMs === 0 ? NEVER : timeoutMs;
     this.#queue = new WaitQueue(lane, queueMax, {
       enter: (call) => this.#enter(call),
@@ -253,6 +253,11 @@ export class Proposals {
   #wait(call: QueuedCall, mayOvertake: boolean): void {
     if (call.deadline === DEFAULT_DEADLINE) call.deadline = this.#deadlineIn(this.#timeoutMs);
     this.#queue.add(call, mayOvertake);
+  }
+
+  #resend(call: QueuedCall): void {
+    this.#nextDeadline = Math.min(this.#nextDeadline, call.deadline);
+    this.#queue.addFirst([call]);
   }
 
   #deadlineIn(timeoutMs: number): number {

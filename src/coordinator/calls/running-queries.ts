@@ -1,15 +1,17 @@
 /**
  * The calls of a read lane whose queries a worker is running. A caller that would repeat its read gets notices, and its
- * read does not time out meanwhile. If the lane moves to another replica, the call stays with the old one.
+ * read does not time out meanwhile. If the lane moves to another replica, the call stays with the old one, and is sent
+ * again only if that replica lets go of it without an answer.
  */
 import { isPersistent, type Receiver } from '../../api/calls.ts';
 import { NOTICE_MS } from '../../api/resp-runs.ts';
 import { type ObservedReadOptions, ON_RUNNING } from '../../api/running-query.ts';
-import { REPLY_OK } from '../../rings/layout.ts';
+import { REPLY_OK, REPLY_QUERY_SKIPPED } from '../../rings/layout.ts';
 import { replyError } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
 import type { LeftQuery } from './left-query.ts';
 import type { PendingCall, PendingCalls } from './pending-calls.ts';
+import type { QueuedCall } from './wait-queue.ts';
 
 /** A notice postpones a deadline until the next notice is overdue. */
 const POSTPONED_MS = 2 * NOTICE_MS;
@@ -47,7 +49,7 @@ export function observed<C>(receiver: Receiver<C>, options: ObservedReadOptions 
   return onRunning === undefined && !isPersistent(options) ? receiver : new ObservedCall(receiver, onRunning);
 }
 
-interface LeftCall extends PendingCall {
+interface LeftCall extends QueuedCall {
   query: LeftQuery;
   noticeAtMs: number;
 }
@@ -55,15 +57,20 @@ interface LeftCall extends PendingCall {
 export class RunningQueries {
   readonly #lane: LaneClient;
   readonly #pending: PendingCalls;
+  readonly #resend: (call: QueuedCall) => void;
   readonly #left = new Set<LeftCall>();
   /** The query that the lane's worker was running at the last check, and the time of its next notice. */
   #number = 0;
   #noticeAtMs = 0;
 
-  constructor(lane: LaneClient, pending: PendingCalls) {
+  constructor(lane: LaneClient, pending: PendingCalls, resend: (call: QueuedCall) => void) {
     this.#lane = lane;
     this.#pending = pending;
-    lane.onLeft = (query) => this.#left.add({ ...pending.remove(query.number), query, noticeAtMs: 0 });
+    this.#resend = resend;
+    lane.onLeft = (query) => {
+      const bytes = lane.writer.copyPayload(query.number);
+      this.#left.add({ ...pending.remove(query.number), bytes, query, noticeAtMs: 0 });
+    };
   }
 
   /** The number of calls that wait for a replica that the lane has left. */
@@ -99,10 +106,12 @@ export class RunningQueries {
     return expired;
   }
 
-  #deliver({ query, receiver, context }: LeftCall): void {
+  #deliver(call: LeftCall): void {
+    const { query, receiver, context } = call;
     const { status, bytes, applied } = query.outcome as NonNullable<LeftQuery['outcome']>;
     this.#lane.seen[0] = Math.max(this.#lane.seen[0], applied);
     if (status === REPLY_OK) receiver.reply(context, bytes, 0, bytes.length);
+    else if (status === REPLY_QUERY_SKIPPED && receiver.isGone?.(context) !== true) this.#resend(call);
     else receiver.fail(context, replyError(status, true, bytes, 0, bytes.length));
   }
 

@@ -26,6 +26,7 @@ import { FakeGroup } from './fake-group.ts';
 class Watched {
   readonly group: FakeGroup;
   readonly alive: boolean[];
+  epoch = 1;
   readonly leaders: number[] = [];
   /** Replicas that were told to wake. */
   readonly woken: number[] = [];
@@ -40,7 +41,7 @@ class Watched {
       onGroupError: (_group: number, replica: number, error: SynodError) => this.errors.push({ replica, error }),
       slot: (replica: number) => ({
         isUp: this.alive[replica],
-        epoch: 1,
+        epoch: this.epoch,
         post: () => void this.woken.push(replica),
       }),
     };
@@ -266,6 +267,18 @@ test('a failed shard recovers once restarted workers form a quorum', () => {
   watched.router.check();
   assert.is(watched.failure, 'ERR_SYNOD_LOG_FAILED');
   assert.is(watched.errors.length, 3);
+});
+
+test('a lane can tell that a worker has ended, also once it has restarted', () => {
+  const watched = new Watched();
+  const lane = watched.group.lane('reads');
+  watched.router.addLane(lane);
+  const runs = [lane.workerRunOf(1)];
+  watched.alive[1] = false;
+  runs.push(lane.workerRunOf(1));
+  watched.alive[1] = true;
+  watched.epoch = 2;
+  assert.equal([...runs, lane.workerRunOf(1)], [1, 0, 2]);
 });
 
 test.run();

@@ -6,6 +6,7 @@ import { type ObservedReadOptions, ON_RUNNING } from '../../../../src/api/runnin
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
+import { LaneReader } from '../../../../src/rings/lane-reader.ts';
 import { FakeGroup } from './fake-group.ts';
 import { bytes, jobEnd, turn } from './proposals-fixture.ts';
 
@@ -133,6 +134,25 @@ for (const [when, isLate] of [
     assert.equal([scene.outcomes, notices], [['from 1', 'ERR_SYNOD_MACHINE_FAILED, final'], 1]);
     assert.equal(scene.runs, ['0:1', '0:2', '1:1']);
   });
+
+test('a query that was marked, but had not begun when the lane moved, is answered by the next replica', async () => {
+  const scene = new Scene();
+  const { isRouteUnchanged } = LaneReader.prototype;
+  let moves = 0;
+  LaneReader.prototype.isRouteUnchanged = function () {
+    if (scene.lane.runningQuery === 2 && moves++ === 0) scene.moveTo(1);
+    return isRouteUnchanged.call(this);
+  };
+  try {
+    for (const query of [bytes(CHEAP), bytes(7, 7, 3), bytes(4)]) scene.read(query);
+    await scene.serve();
+    await scene.serve();
+  } finally {
+    LaneReader.prototype.isRouteUnchanged = isRouteUnchanged;
+  }
+  assert.equal(scene.outcomes, ['from 1', 'from 1', 'from 1']);
+  assert.equal([scene.runs, scene.proposals.pending], [['0:1', '1:1', '1:4', '1:3'], 0]);
+});
 
 test('a read of the store is repeated at the next replica', async () => {
   const scene = new Scene();
