@@ -3,10 +3,13 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { isPersistent, type Sender } from '../../../../src/api/calls.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
+import { RUNS_IN_FLIGHT_MAX } from '../../../../src/client/query-runs.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { openNode } from '../../../../src/index.ts';
+import { startsWithMark } from '../../../../src/machine/kv/protocol/sidecar-mark.ts';
 import { MachineModules, type UntypedMachine } from '../../../support/machine-modules.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
@@ -62,6 +65,22 @@ test('three replicas in one process', async () => {
   await cluster.propose('k', null, { id: 'first' });
   await expectOneRun(cluster as never, join(modules.root, 'slow'), 'read', 'answer');
   await expectOneRun(cluster as never, join(modules.root, 'crash'), 'subscribe', 'crash');
+});
+
+test("a subscription's read of the local replica waits for its running query too", async () => {
+  using modules = new MachineModules();
+  await using cluster = await modules.open(modules.define(FIELDS, PRELUDE), { replicas: 1, logger });
+  const handle = cluster as unknown as Handle & Sender;
+  const { sendQuery } = handle;
+  const persists: boolean[] = [];
+  Object.assign(handle, { prefersLocalRead: () => true });
+  handle.sendQuery = (key, query, receiver, context, options) => {
+    if (options?.consistency === 'session' && !startsWithMark(query)) persists.push(isPersistent(options));
+    sendQuery.call(handle, key, query, receiver, context, options);
+  };
+  const all = Array.from({ length: RUNS_IN_FLIGHT_MAX + 1 }, (_, i) => handle.subscribe(`k${i}`, null));
+  await Promise.all(all.map((subscription) => subscription.next().finally(() => subscription.return?.())));
+  assert.equal(persists, [true]);
 });
 
 test('remote clients of three nodes, pipelined and over plain HTTP', async () => {
