@@ -1,9 +1,12 @@
 /** Checks the example shop as far as that needs neither its packages nor a browser. `npm run verify -- shop` does the rest. */
 import { spawnSync } from 'node:child_process';
+import { EventEmitter } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { runInNewContext } from 'node:vm';
+import { transformSync } from 'esbuild';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { checkReconnection } from '../../support/event-page.ts';
@@ -54,6 +57,26 @@ test("the shop's page reports a failed or silent stream, and reconnects", () => 
     }
   }
   checkReconnection(read('stream.js'), { BroadcastChannel, self: {} }, () => isOffline);
+});
+
+test('the shop forgets a closed stream whose last write never finishes', async () => {
+  const source = blocksOf('../service.md', 'ts').find((text) => text.includes("'/events'")) as string;
+  const stream = Object.assign(new EventEmitter(), { writeHead: () => stream, write() {}, end() {} });
+  const isWriting = new Promise<void>((resolve) => (stream.write = resolve));
+  const streams = runInNewContext(`${transformSync(source, { loader: 'ts' }).code}; streams`, {
+    app: {
+      get: (_path: string, route: (...given: object[]) => void) => route({}, { hijack: () => ({ raw: stream }) }),
+    },
+    shop: {
+      async *subscribe() {
+        yield 'page';
+      },
+    },
+  });
+  await isWriting;
+  assert.is(streams.size, 1);
+  stream.emit('close');
+  assert.is(streams.size, 0);
 });
 
 test.run();

@@ -51,7 +51,11 @@ app.get('/events', async (_request, reply) => {
   const stream = reply.hijack().raw.writeHead(200, headers);
   const pages = shop.subscribe('page', null);
   streams.set(stream, pages);
-  stream.on('close', () => void pages.return());
+  stream.on('close', () => {
+    // A write to a broken connection may never finish, so this cannot be left to the loop.
+    streams.delete(stream);
+    void pages.return();
+  });
   try {
     // The loop waits for each write, so a slow browser skips to the newest page.
     for await (const page of pages) await send(stream, { page });
