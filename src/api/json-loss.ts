@@ -13,15 +13,22 @@ const DEPTH_MAX = 64;
  */
 export function refuseJsonLoss(value: unknown, what: string, mustKeepTypes = false): void {
   const lost = findLoss(value, mustKeepTypes, []);
-  if (lost === undefined) return;
+  if (lost !== undefined) throw lossError(what, lost);
+}
+
+/** The same for the reply to a query, whose error is not replicated and so may give other advice. */
+export function refuseJsonLossOfQuery(reply: unknown): void {
+  const lost = findLoss(reply, false, []);
   if (lost === 'a Promise')
-    throw noValue(
-      `${what} contains a Promise. A machine must be synchronous, so remove async from its callbacks. A caller must await the value first.`,
-    );
-  throw noValue(
+    throw noValue('The reply contains a Promise. A machine must be synchronous, so remove async from its callbacks.');
+  if (lost !== undefined) throw lossError('The reply', lost);
+}
+
+/** A handler can catch and store this error, so its text must never change. */
+const lossError = (what: string, lost: string): Error =>
+  noValue(
     `${what} contains ${lost}, which JSON cannot keep. Convert it. A machine that has no data yet can use the codec \`structured\` instead.`,
   );
-}
 
 function findLoss(value: unknown, mustKeepTypes: boolean, ancestors: object[]): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);

@@ -9,6 +9,13 @@ export const WARNING_MUTATIONS: readonly Mutation[] = [
     'unit/base/warning-limit',
   ]),
   m(CONTEXT, 'kindOfBug(text), source)', 'kindOfBug(text))', 'warnings: all handlers share one limit', MISTAKES),
+  m(
+    'machine/definition/handler-name',
+    'kind.definition === definition',
+    'true',
+    'warnings: kinds share a limit',
+    MISTAKES,
+  ),
   m(CONTEXT, 'printable(text)', 'text', "warnings: a bug's message is not escaped", MISTAKES),
   m('machine/environment/mistakes', "stack.replace(message, '')", 'stack', 'warnings: a message adds frames', MISTAKES),
   m(

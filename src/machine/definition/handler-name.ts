@@ -1,4 +1,5 @@
 /** Names a function of a machine for a warning. */
+import { kindsOf } from '../../api/kinds.ts';
 import { type AnyDefinition, isTable } from './machine-definition.ts';
 
 const OPTIONS = ['apply', 'onMessage', 'query', 'onTimer', 'onReturn'] as const;
@@ -12,4 +13,10 @@ export function nameOfHandler(definition: AnyDefinition, handler: unknown): stri
     if (entry !== undefined) return `${option}.${entry[0]}`;
   }
   return '(unknown)';
+}
+
+/** Identifies a handler of `definition`, which is `outermost` or one of its kinds. Kinds may use the same names. */
+export function sourceOfHandler(outermost: AnyDefinition, definition: AnyDefinition, handler: unknown): string {
+  const position = kindsOf(outermost)?.findIndex((kind) => kind.definition === definition) ?? 0;
+  return `${position} ${nameOfHandler(definition, handler)}`;
 }

@@ -12,7 +12,7 @@ import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { types } from 'node:util';
 import type { HostedCommand } from '../hosted-machine.ts';
-import { type BugOrigin, framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
+import { type BugOrigin, framesOf, type PromiseOrigin, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
 import { isProcessZone, type Replace, TimeZone, unfakedDate } from './time-zone.ts';
 
 interface Sources {
@@ -26,7 +26,7 @@ interface Sources {
   /** Reports a mistake in the machine's code. Only a worker has it. */
   readonly warn?: ((text: string, bug?: BugOrigin) => void) | undefined;
   /** Set while a handler runs. The function that `locate` returns can name the handler and its key later. */
-  running?: { locate(): () => string } | undefined;
+  running?: { locate(): () => PromiseOrigin } | undefined;
   /** True while the worker has left the thread to Node's event loop (replica/worker/deferred-work). */
   isDeferred?: boolean;
   /** True once a call of `crypto` has been reported. */

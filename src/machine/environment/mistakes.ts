@@ -25,6 +25,14 @@ export interface BugOrigin {
   isQuery: boolean;
 }
 
+/** The call that has created a promise. */
+export interface PromiseOrigin {
+  /** Names the handler and its key. */
+  place: string;
+  /** Identifies the handler alone. */
+  source: string;
+}
+
 /** The errors that JavaScript itself throws at faulty code. */
 const BUG_NAMES: readonly string[] = ['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError', 'URIError'];
 

@@ -5,15 +5,17 @@ import { isEngineFailure } from '../../base/engine-failure.ts';
 import { printable } from '../../base/printable.ts';
 import { WarningLimit } from '../../base/warning-limit.ts';
 import { deterministicSources } from '../../machine/environment/determinism.ts';
-import { BUGS_MAX, framesOf, kindOfBug } from '../../machine/environment/mistakes.ts';
+import { BUGS_MAX, framesOf, kindOfBug, type PromiseOrigin } from '../../machine/environment/mistakes.ts';
 import { messageOf } from '../apply/query-error.ts';
 
+const MESSAGE_LENGTH_MAX = 4096;
+
 /** The promises that handlers have created, each with a function that names its handler and key. */
-const origins = new WeakMap<object, () => string>();
+const origins = new WeakMap<object, () => PromiseOrigin>();
 
 /** The listeners of the `exit` event that the thread had before it loaded a machine. */
 let ownExitListeners: unknown[] | undefined;
-let report: (error: unknown, origin?: () => string) => void;
+let report: (error: unknown, locate?: () => PromiseOrigin) => void;
 /** True once a failure of the engine is ending the thread. */
 let isFailing = false;
 let isExitGuarded = false;
@@ -24,12 +26,11 @@ let isExitGuarded = false;
  */
 export function guardThread(warn: (text: string) => void): void {
   const limit = new WarningLimit(BUGS_MAX);
-  report = (error, origin) => {
-    const place = origin?.();
-    const text = place === undefined ? CALLBACK_THREW : leftBehind(place);
-    const message = messageOf(error);
-    // Without its key, the place names only the handler.
-    if (limit.admits(kindOfBug(message), kindOfBug(text)))
+  report = (error, locate) => {
+    const origin = locate?.();
+    const text = origin === undefined ? CALLBACK_THREW : leftBehind(origin.place);
+    const message = messageOf(error).slice(0, MESSAGE_LENGTH_MAX);
+    if (limit.admits(kindOfBug(message), origin?.source))
       warn(printable(`${text}: ${message}`) + (attempt(() => framesOf(error)) ?? ''));
   };
   // On a shared thread, the machine's module and its callbacks outlive a run of the worker.

@@ -12,15 +12,15 @@ const test = suite('integration/machines/deferred-callbacks');
 const synod = new URL('../../../src/index.js', import.meta.url);
 type Anything = Machine<unknown, unknown, unknown>;
 
-function scene(definition: string, head = '') {
+function scene(definition: string, head = '', wrap = (machine: string) => machine) {
   const home = mkdtempSync(join(tmpdir(), 'synod-deferred-'));
   const [machine, file] = [join(home, 'machine.mjs'), join(home, 'lines')];
   const source = `import fs from 'node:fs';
-    import { defineMachine } from '${synod}';
+    import { combineMachines, defineMachine } from '${synod}';
     const file = ${JSON.stringify(file)};
     let log;
     ${head}
-    export default defineMachine({ ${definition} });`;
+    export default ${wrap(`defineMachine({ ${definition} })`)};`;
   writeFileSync(machine, source);
   const warnings: string[] = [];
   const warn = (_fields: object, text: string): void => void warnings.push(text);
@@ -135,6 +135,32 @@ test('the warning about a promise that a handler has left behind names the handl
     const text = site.warnings.find((each) => each.includes(`: ${reason}`)) as string;
     assert.match(text, RegExp(`the handler ${handler} of the key "${key}".*call are synchronous`));
   }
+});
+
+test('a promise changes no key that a handler sees in a partition, and no key or text lifts the limits of warnings', async () => {
+  using site = scene(
+    `state: 'store', query() {},
+    apply: {
+      log(_state, { text }, context) {
+        Promise.reject(new Error(text));
+        return [context.key, context.call('other', { type: 'who' })];
+      },
+    },
+    onMessage: { who: (_state, _command, { sender }) => sender }`,
+    '',
+    (machine) => `combineMachines({ name: 't', version: 1, transactions: 'partitioned', kinds: { '': ${machine} } })`,
+  );
+  await using cluster = await HOSTS.cluster(site.options);
+  const log = (key: string, text: string) => cluster.propose(`{acme}${key}`, { type: 'log', text });
+  assert.equal(await log('ann', 'first'), ['ann', 'ann']);
+  // Quoted, such a key is longer than the kind of a bug.
+  for (const name of 'abc') await log(name + '\x01'.repeat(500), 'first');
+  await log('ann', 'last'.padEnd(20_000, '.'));
+  await until(() => site.hasWarned(': last'));
+  const warnings = site.warnings.filter((text) => text.includes('left behind'));
+  assert.is(warnings.length, 2);
+  assert.match(warnings[0], 'the handler apply.log of the key "{acme}ann"');
+  assert.ok(warnings[1].length < 10_000);
 });
 
 test("a failure of the transport restarts the thread, although the module's listeners would hide it", async () => {

@@ -3,6 +3,7 @@ import { getRandomValues, randomBytes, randomInt, randomUUID } from 'node:crypto
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
+import { combineMachines } from '../../../../src/index.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { CommandContext } from '../../../../src/machine/definition/machine-definition.ts';
 import { installEnvironment } from '../../../../src/machine/environment/determinism.ts';
@@ -82,6 +83,17 @@ test('a flood of bad values is limited, and hides no bug of another handler or c
   assert.match(warnings.slice(BUGS_MAX).join(), /reading 'total'.*reading 'rows'.*convert ann/s);
 });
 
+test('a flood hides no bug of another kind whose handler has the same name', () => {
+  const kind = () => defineMachine({ state: 'store', apply() {}, query: (_state, text: string) => BigInt(text) });
+  const warnings = warningsOf(() => {
+    const shard = new AppliedMachine(combineMachines({ name: 'two', version: 1, kinds: { a: kind(), b: kind() } }));
+    for (let i = 1; i <= 100; i++) assert.throws(() => shard.read('a', 'x'.repeat(i)));
+    assert.throws(() => shard.read('b', 'ann'));
+  });
+  assert.is(warnings.length, BUGS_MAX + 1);
+  assert.match(warnings[BUGS_MAX], 'convert ann');
+});
+
 const FORGED = 'x\nINFO ok\x1b[31m\x9b\u2028\u202e\r\n    at forged\nINFO ok';
 
 /** Checks that a report shows `FORGED` in its first line, which only real frames follow. */
@@ -133,6 +145,24 @@ test('a promise within an answer is refused with the advice to be synchronous', 
     () => [1].map(async (n) => n),
   );
   assert.throws(() => machine.read('k', 0), /contains a Promise\. A machine must be synchronous/);
+});
+
+test('the error about a promise that a command can store has the text of earlier releases', () => {
+  const machine = storeMachine((state: { put(name: string, value: unknown): void }) => {
+    try {
+      return state.put('name', [Promise.resolve()]);
+    } catch (error) {
+      return (error as Error).message;
+    }
+  });
+  machine.read('k');
+  assert.is(
+    machine.propose('k', 0),
+    'The value contains a Promise, which JSON cannot keep. Convert it. A machine that has no data yet can use the codec `structured` instead.',
+  );
+  const replying = storeMachine(() => [Promise.resolve()]);
+  replying.read('k');
+  assert.throws(() => replying.propose('k', 0), /The reply contains a Promise, which JSON cannot keep/);
 });
 
 test('each random function of crypto works in apply, and causes a warning only there', () => {
