@@ -22,7 +22,7 @@ export class IndexedShards {
   }
 
   index(name: string): Index {
-    return openIndex(this, name, async () => this.#codec);
+    return openIndex(this, name, async () => ({ codec: this.#codec }));
   }
 
   async read(key: string, query: Uint8Array): Promise<Uint8Array> {

@@ -1,14 +1,14 @@
-/** `synod bench`: measures puts and gets through `synod/client` against running nodes. */
+/** `synod bench`: measures puts and gets, or a machine's commands, through `synod/client` against running nodes. */
 
 import { SynodError } from '../../base/errors.ts';
 import { Histogram } from '../../base/histogram.ts';
 import { Prng } from '../../base/prng.ts';
 import { type Client, openClient } from '../../client/remote/client.ts';
 import { kv } from '../../client/store/open.ts';
-import type { Store } from '../../client/store/types.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, clientOptionsOf, commandHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
-import { type FlagSetting, integerIn, numberIn, parseCall, sizeIn } from '../args/flags.ts';
+import { anyText, FlagError, type FlagSetting, integerIn, numberIn, parseCall, sizeIn } from '../args/flags.ts';
+import { commandError, jsonCommands, keysUnder } from '../load/user-commands.ts';
 import { withProgress } from '../output/progress.ts';
 
 const SECONDS_MAX = 3600;
@@ -18,6 +18,7 @@ const KEYS_MAX = 1_000_000;
 const PERCENT = 100;
 const MS_PER_S = 1000;
 const US_PER_MS = 1000;
+const VALUE_BYTES = 64;
 
 const OWN_FLAGS: readonly FlagSetting[] = [
   { name: 'seconds', default: 5, ...numberIn(0.1, SECONDS_MAX), doc: 'duration of the measurement' },
@@ -27,17 +28,27 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     ...integerIn(1, IN_FLIGHT_MAX),
     doc: 'number of concurrent calls',
   },
-  { name: 'value', default: 64, ...sizeIn(0, VALUE_BYTES_MAX), doc: 'size of each value in bytes' },
+  { name: 'value', default: VALUE_BYTES, ...sizeIn(0, VALUE_BYTES_MAX), doc: 'size of each value in bytes' },
   { name: 'keys', default: 1000, ...integerIn(1, KEYS_MAX), doc: 'number of keys, named synod-bench-0 and so on' },
   { name: 'reads', default: 0, ...integerIn(0, 100), doc: 'percentage of calls that are gets' },
+  {
+    name: 'command',
+    default: undefined,
+    ...anyText('JSON'),
+    doc: "a command of your machine, to send in place of puts; $n in it stands for the key's number",
+  },
+  { name: 'prefix', default: undefined, ...anyText('text'), doc: 'the prefix of the kind that gets --command' },
   { name: 'seed', default: 1, ...integerIn(0, 2 ** 32 - 1), doc: 'seed for the choice of keys and calls' },
 ];
 
 const HELP: CommandHelp = {
   usage: 'synod bench [flags]',
   summary:
-    'Measures puts and gets through synod/client. It leaves its keys behind, so do not run it on production data.',
-  examples: ['synod bench --seconds 10 --reads 80 --url http://127.0.0.1:7201,http://127.0.0.1:7202'],
+    "Measures puts and gets, or your machine's commands, through synod/client. It leaves its keys behind, so do not run it on production data.",
+  examples: [
+    'synod bench --seconds 10 --reads 80 --url http://127.0.0.1:7201,http://127.0.0.1:7202',
+    `synod bench --prefix account: --command '{"type":"deposit","amount":1}'`,
+  ],
   flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
 };
@@ -49,7 +60,12 @@ interface BenchOptions {
   keys: number;
   reads: number;
   seed: number;
+  command?: string | undefined;
+  prefix?: string | undefined;
 }
+
+/** Makes one call at the key with the number `n`. */
+type Request = (n: number, isRead: boolean) => Promise<unknown>;
 
 export async function runBench(args: readonly string[]): Promise<number> {
   const { values } = parseCall(HELP.flags, args);
@@ -58,16 +74,38 @@ export async function runBench(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const options = values as unknown as BenchOptions;
+  if (options.command === undefined && options.prefix !== undefined) throw new FlagError('--prefix', 'needs --command');
+  if (options.command !== undefined && (options.reads > 0 || options.value !== VALUE_BYTES))
+    throw new FlagError('--command', 'replaces the puts and gets; remove --reads and --value');
   // Fail before the measurement starts if the cluster is not ready.
   await clientOf(values).get('/readyz');
   const { urls, timeoutMs, tls, token } = clientOptionsOf(values);
   await using client = openClient({ url: urls, timeout: timeoutMs, tls, token });
-  const run = new BenchRun(options, client);
+  const { command, prefix = '' } = options;
+  const request =
+    command === undefined ? storeRequests(client, options) : await commandRequests(client, command, prefix);
+  const run = new BenchRun(options, request);
   await withProgress(() => `${run.done} requests answered`, run.run());
   const report = { transport: client.protocol, nodes: urls.length, ...run.report() };
   if (values['json'] === true) console.log(JSON.stringify(report));
   else for (const [name, value] of Object.entries(report)) console.log(`${name.padEnd(20)} ${show(value)}`);
   return run.done > 0 ? EXIT_OK : EXIT_FAILED;
+}
+
+const keyName = (n: number): string => `synod-bench-${n}`;
+
+function storeRequests(client: Client, { value }: BenchOptions): Request {
+  const [store, text] = [kv(client), 'v'.repeat(value)];
+  return (n, isRead) => (isRead ? store.get(keyName(n)) : store.put(keyName(n), text));
+}
+
+/** Throws FlagError if the first command fails, after which a measurement would mean nothing. */
+async function commandRequests(client: Client, command: string, prefix: string): Promise<Request> {
+  const commandAt = jsonCommands(command);
+  const keyAt = keysUnder(prefix, (await client.routing).isPartitioned === true);
+  const request = (n: number): Promise<unknown> => client.propose(keyAt(keyName(n), n), commandAt(n) as Uint8Array);
+  await request(0).catch((error: SynodError) => Promise.reject(error.retryable ? error : commandError(command, error)));
+  return request;
 }
 
 function show(value: unknown): string {
@@ -76,19 +114,17 @@ function show(value: unknown): string {
 
 class BenchRun {
   readonly #options: BenchOptions;
-  readonly #store: Store;
+  readonly #send: Request;
   readonly #prng: Prng;
   readonly #latency = new Histogram();
   readonly #errors: Record<string, number> = {};
-  readonly #value: string;
   #elapsedMs = 0;
   done = 0;
 
-  constructor(options: BenchOptions, client: Client) {
+  constructor(options: BenchOptions, send: Request) {
     this.#options = options;
     this.#prng = new Prng(options.seed);
-    this.#value = 'v'.repeat(options.value);
-    this.#store = kv(client);
+    this.#send = send;
   }
 
   async run(): Promise<void> {
@@ -103,11 +139,11 @@ class BenchRun {
 
   async #request(): Promise<void> {
     const { keys, reads } = this.#options;
-    const key = `synod-bench-${this.#prng.range(0, keys)}`;
+    const n = this.#prng.range(0, keys);
     const isRead = this.#prng.range(0, PERCENT) < reads;
     const sent = performance.now();
     try {
-      await (isRead ? this.#store.get(key) : this.#store.put(key, this.#value));
+      await this.#send(n, isRead);
       this.#latency.record((performance.now() - sent) * US_PER_MS);
       this.done += 1;
     } catch (error) {

@@ -35,16 +35,20 @@ export function jsonCommands(command: string): CommandAt {
 /** Makes the routing key with the number `n` from a plain name. */
 export type KeyAt = (name: string, n: number) => string;
 
+export const keysUnder =
+  (prefix: string, hasPartitions: boolean): KeyAt =>
+  (name, n) =>
+    hasPartitions ? `{p${n % PARTITIONS}}${prefix}${name}` : prefix + name;
+
 /**
  * Makes the first call with each prefix of the machine's kinds, and returns the keys of the first that succeeds. If none
  * succeeds, it throws the error of a kind that has a handler, if any has.
  */
 export async function acceptedKeys(machine: string, call: (keyAt: KeyAt) => Promise<unknown>): Promise<KeyAt> {
   const definition = (await definitionOf(machine)) ?? {};
-  const hasPartitions = isPartitioned(definition);
   let failure: unknown;
   for (const prefix of prefixesOf(kindsOf(definition))) {
-    const keyAt: KeyAt = (name, n) => (hasPartitions ? `{p${n % PARTITIONS}}${prefix}${name}` : prefix + name);
+    const keyAt = keysUnder(prefix, isPartitioned(definition));
     try {
       await call(keyAt);
       return keyAt;

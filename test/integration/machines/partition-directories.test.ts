@@ -1,6 +1,8 @@
 /** The choice of partitions is fixed for the life of a cluster, while its shard count and version are not. */
 import { rejects } from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type AnnouncedMachine, machineConflict } from '../../../src/api/machine-identity.ts';
@@ -36,6 +38,16 @@ test('a directory or a backup is refused with the other choice, and still opens 
       assert.is(await db.read('{a}k', 'n'), 1);
     }
   }
+});
+
+test('the option is refused in a machine whose own release has ignored it', async () => {
+  using scratch = new MachineModules();
+  const file = scratch.define("state: 'store', apply() {}, query() {}");
+  const earlier = join(scratch.root, 'earlier.mjs');
+  const source = `import machine from '${pathToFileURL(file)}';
+    export default { ...machine, definition: { ...machine.definition, transactions: 'partitioned' } };`;
+  writeFileSync(earlier, source);
+  await rejects(scratch.open(earlier), { code: 'ERR_SYNOD_MACHINE_MODULE', message: /combineMachines of Synod 0.12/ });
 });
 
 test('a peer with the other choice is refused', () => {

@@ -12,6 +12,7 @@ import { HttpServer } from '../../../src/server/http/server.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { upgradeTo } from '../../../src/server/resp/upgrade.ts';
 import { openTestCluster, simulate } from '../../../src/testing/index.ts';
+import { runCli } from '../../support/run-cli.ts';
 import tenants, { runs, tenantMachine } from '../../support/tenant-machine.ts';
 
 const test = suite('integration: partitions');
@@ -171,6 +172,45 @@ for (const shards of [1, 8]) {
   });
 }
 
+test('bytes that were routed by another partition are refused by a node, and by any other shard', async () => {
+  for (const shards of [1, 8]) {
+    await using all = await open(shards);
+    const { db, post } = all;
+    for (const name of NAMES.slice(1)) {
+      const key = `{${name}}k`;
+      const atomic = atomicProtocol(UNCHECKED);
+      for (const [protocol, value] of [
+        [UNCHECKED, { put: 1 }],
+        [atomic, [[key, { put: 1 }]]],
+      ] as const) {
+        const payload = protocol.encodeCommand(key, value).slice();
+        assert.match(await (await post('{a}k', payload)).text(), /ERR_SYNOD_KEY.*another partition/);
+        if (db.shardOf(key) === db.shardOf('{a}k')) continue;
+        const reply = await db.inBytes.propose('{a}k', payload);
+        throws(() => protocol.decodeReply(reply), { machineCode: KEY.code });
+      }
+    }
+    assert.is(await kv(db).count(''), 0);
+  }
+});
+
+test('synod bench spreads the commands of a machine over partitions', async () => {
+  await using all = await open(4, 'resp');
+  const run = (...flags: string[]) => runCli(['bench', '--url', all.url, '--seconds', '0.1', '--json', ...flags]);
+  const { code, stdout } = await run('--prefix', 'item:', '--command', '{"put":$n}');
+  assert.equal([code, JSON.parse(stdout).errors], [0, {}]);
+  const entries = await all.db.index('byN').list().toArray();
+  assert.ok(entries.length > 1);
+  for (const { key, value } of entries) assert.is(key, `{p${value}}item:synod-bench-${value}`);
+  for (const flags of [
+    ['--command', '{"refuses":true}'],
+    ['--command', '{'],
+    ['--prefix', 'a'],
+    ['--command', '1', '--reads', '5'],
+  ])
+    assert.is((await run(...flags)).code, 2);
+});
+
 test("a handle's index asks only the shard of the given partition, which must be a name", async () => {
   await using all = await open(8);
   const { db } = all;
@@ -262,6 +302,8 @@ test('simulate takes whole keys, and its states need a partition', async () => {
     /needs a partition/,
   );
   await rejects(run({ command: () => ({}) }), /needs routing keys/);
+  const later = tenantMachine('partitioned', 2) as Any;
+  await rejects(simulate(later, { call, upgradeFrom: tenantMachine(true) } as Any), /cannot add or remove/);
 });
 
 test.run();

@@ -53,7 +53,7 @@ function open(tasks = 3) {
 test("list and count give what the handle's index gives", async () => {
   const { host, attempt, indexes } = open(6);
   indexes.finish();
-  const index = openIndex(host, 'byDue', async () => SINGLE.codec);
+  const index = openIndex(host, 'byDue', async () => ({ codec: SINGLE.codec }));
   const [{ cursor }] = await index.list([], { offset: 1 }).toArray();
   for (const options of [
     {},
