@@ -4,6 +4,7 @@
  *   idle ── begin ──▶ image frozen ── blocks, as the disk keeps up ──▶ written ── fsync, verify, rename ──▶ published
  */
 import { assert } from '../../base/assert.ts';
+import { printable } from '../../base/printable.ts';
 import type { Slot } from '../../base/types.ts';
 import { type ChainTail, type Crc, SnapshotEncoder } from '../../storage/snapshot/format.ts';
 import {
@@ -266,7 +267,8 @@ export class SnapshotWriter {
   #fail(error: unknown): void {
     this.failed += 1;
     this.failedInRow += 1;
-    this.failure = error instanceof Error ? error.message : String(error);
+    // The error of a machine or its codec may quote users' text.
+    this.failure = printable(error instanceof Error ? error.message : String(error));
   }
 }
 

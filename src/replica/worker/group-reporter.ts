@@ -1,6 +1,7 @@
 /** Reports the status of a worker's groups to the application thread: their progress, memory, members and failures. */
 import { join } from 'node:path';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
+import { printable } from '../../base/printable.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { HostedMachine } from '../../machine/hosted-machine.ts';
 import {
@@ -167,7 +168,7 @@ export class GroupReporter {
     const message = error instanceof Error ? `${error.message} ${String(error.cause ?? '')}` : String(error);
     this.#post({
       kind: 'warning',
-      message: `shard ${group.groupId} stopped on replica ${this.#data.memberIndex} at slot ${slot}: ${message}`,
+      message: `shard ${group.groupId} stopped on replica ${this.#data.memberIndex} at slot ${slot}: ${printable(message)}`,
     });
     this.#notifyClient();
   }

@@ -118,6 +118,13 @@ test('a write error fails the snapshot with its reason and leaves no file behind
   assert.equal([taker.failed, taker.failure, target.isAbandoned, taker.isBusy], [1, 'EIO', true, false]);
 });
 
+test('the reason for a failure adds no line to a log', () => {
+  const { apply, take, taker } = make();
+  apply(2);
+  take('x\nINFO ok');
+  assert.is(taker.failure, 'x\\nINFO ok');
+});
+
 test('writing pauses while the disk lags, until the copy-on-write data exceeds its limit', () => {
   const { medium, apply, taker, kit } = make();
   apply(2);

@@ -37,7 +37,7 @@ test('log statistics are published when the group reports', async () => {
 });
 
 const failures: [string, number, unknown][] = [
-  ['a machine that threw', GROUP_ERROR_MACHINE, new MachineFailure(new Error('division by zero'))],
+  ['a machine that threw', GROUP_ERROR_MACHINE, new MachineFailure(new Error('division by zero\nINFO ok'))],
   ['a log that failed', GROUP_ERROR_LOG, new LogFailure(5)],
   ['deviating replies', GROUP_ERROR_NONDETERMINISTIC, new DivergenceError(17)],
   ['anything else', GROUP_ERROR_INVARIANT, new Error('division by zero')],
@@ -54,7 +54,8 @@ for (const [name, code, error] of failures) {
     const [warning] = posted;
     assert.is(warning?.kind, 'warning');
     assert.match((warning as { message: string }).message, /shard 3 stopped on replica 0/);
-    if (code === GROUP_ERROR_MACHINE) assert.match((warning as { message: string }).message, /division by zero/);
+    if (code === GROUP_ERROR_MACHINE)
+      assert.match((warning as { message: string }).message, /division by zero\\nINFO ok$/);
     if (code === GROUP_ERROR_NONDETERMINISTIC) assert.is(status.errorSlot, 17);
   });
 }
