@@ -46,6 +46,7 @@ for (const native of NATIVE_MODES) {
       isShort: false,
       withoutImage: [],
       withoutVotes: [],
+      owingSnapshot: [],
     });
     assert.match(deviceReason, 'set by the durability option');
     assert.is(status.role, ROLE_FOLLOWER);
