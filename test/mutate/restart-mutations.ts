@@ -27,6 +27,13 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     'restarts: wide commands never lead to a snapshot',
     BOUNDED,
   ),
+  m(
+    'replica/snapshot/manager',
+    'this.#begunAtPosition > position',
+    'false',
+    'restarts: a shard without new values at the start is starved',
+    ['unit/replica/snapshot/manager'],
+  ),
   m(JOIN, 'isForming === true', 'false', 'restarts: an early restart keeps an in-memory cluster from forming', MEMORY),
   m(JOIN, 'isForming === true', 'true', 'restarts: a node that has lost its votes passes for a new one', MEMORY),
 ];

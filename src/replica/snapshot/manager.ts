@@ -131,7 +131,10 @@ export class SnapshotManager {
   #isFinal = false;
   #awaitsPermit = false;
   #begunAtMs = 0;
-  /** Until this run has begun a snapshot, it is the position of the first value that the stored one lacks. */
+  /**
+   * Until this run has begun a snapshot, it is the position of the first value that the stored one lacks. If there is no
+   * such value, it is infinite until the group first works.
+   */
   #begunAtPosition: LogPosition = 0;
   /** The WAL position at which truncation was first deferred for a lagging member; -1 if it is not deferred. */
   #heldFrom: LogPosition = -1;
@@ -393,6 +396,7 @@ export class SnapshotManager {
     const { turn } = this.#options;
     const { replica, groupId, appliedWatermark } = this.driver;
     this.#updateInterval(position);
+    if (this.#begunAtPosition > position) this.#begunAtPosition = position;
     const isDue = this.#schedule.isDue(first, position, turn.nowMs, replica.isLeader);
     this.#awaitsPermit = false;
     if (!isDue && !this.#isAsked) return;

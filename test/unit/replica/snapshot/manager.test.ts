@@ -274,6 +274,29 @@ test('a group waits while another group of the worker takes a snapshot', () => {
   assert.is(snapshots.writer.published, 1);
 });
 
+test('after a start, groups queue by the first value that their snapshots lack, or else by their first work', () => {
+  const { kit, medium } = lived();
+  const fresh = new DriverKit(0, 1);
+  fresh.lead();
+  const later = 3 * LOG_SEGMENT_BYTES;
+  /** True if the group keeps its place against one whose last snapshot began at `position`. */
+  const precedes = (driverKit: DriverKit, stored: MemorySnapshots, position: number): boolean => {
+    const turn = new SnapshotThrottle(new Float64Array(1), 0);
+    turn.take(98);
+    const { snapshots } = make(driverKit, stored, { turn, everyBytes: 2 * later });
+    snapshots.start();
+    snapshots.work(later);
+    if (driverKit === fresh) apply(fresh, 2);
+    else driverKit.driver.applyChosen(10);
+    snapshots.work(4 * later);
+    return !turn.isNext(99, position);
+  };
+  const lacked = kit.driver.index.get(6);
+  assert.ok(precedes(restart(kit, medium).kit, medium, lacked + 1));
+  assert.not(precedes(restart(kit, medium).kit, medium, lacked - 1));
+  assert.ok(precedes(fresh, new MemorySnapshots(), later + 1), 'groups that are due again must not starve it');
+});
+
 test('a stopping group releases its permit and discards its partial snapshot, even if the machine throws', () => {
   const turn = new SnapshotThrottle(new Float64Array(1), 0);
   const kit = new DriverKit(0, 1);
