@@ -4,6 +4,7 @@
  */
 
 import { plural } from '../../base/plural.ts';
+import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
 import { COPY_AGAIN, damageText } from '../../storage/wal/recovery.ts';
 import { exampleLines } from '../args/client-flags.ts';
@@ -47,7 +48,7 @@ const REPAIR =
   `${COPY_AGAIN} ` +
   'If you have an intact copy, restore the file before this replica starts, because a start records the loss. ' +
   'Otherwise start the replica if there are three or more voters: it fetches the missing data from the others. ' +
-  'With fewer, replace it.';
+  'With fewer, replace it if its start fails.';
 
 /** The advice for a loss that a start has recorded. Putting a file back no longer repairs it. */
 const REJOIN =
@@ -94,6 +95,8 @@ function inspectAll(command: string, args: readonly string[], show: (log: LogIns
     inspectLog(directory, ({ position }) => progress.update(() => `${directory}, up to byte ${position}`)),
   );
   progress.end();
+  // Like a start, a verification fails if it cannot read what the directory knows about a WAL.
+  if (command === 'verify') for (const { directory } of logs) readExpectedLog(directory);
   const ok = logs.every((log) => findFault(log) === undefined);
   if (values['json'] === true)
     console.log(JSON.stringify({ ok, logs: logs.map((log) => ({ ...log, damage: log.damage ?? null })) }));

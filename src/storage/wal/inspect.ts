@@ -133,10 +133,20 @@ export function findLogs(directory: string): string[] {
 
 /** A start ignores the folders of WALs that a resharding has removed, and misses those that were deleted. */
 function logsOf(dataDir: string): string[] {
-  const count = readLogCount(dataDir);
+  const count = ifReadable(() => readLogCount(dataDir));
   const names =
     count === undefined ? numbered(namesIn(dataDir), 'log-') : Array.from({ length: count }, (_, log) => `log-${log}`);
   return names.map((name) => join(dataDir, name));
+}
+
+/** A WAL must stay open to inspection if the other files of its directory are damaged. */
+function ifReadable<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof SynodError) return undefined;
+    throw error;
+  }
 }
 
 /** Reads the whole WAL as a start would, and calls `onRecord` for each record that recovery would accept. */
@@ -144,7 +154,7 @@ export function inspectLog(directory: string, onRecord: (record: DumpedRecord) =
   const { binding } = loadNative('auto');
   const checksum = binding === undefined ? softwareChecksum : new NativeChecksum(binding);
   const reader = new FileSegmentReader(directory);
-  const expected = readExpectedLog(directory);
+  const expected = ifReadable(() => readExpectedLog(directory)) ?? {};
   const segments = readSegments(reader, checksum);
   const owner = segments.findLast(({ identity }) => identity !== undefined)?.identity;
   const groups = new GroupTracker();
