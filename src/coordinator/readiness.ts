@@ -2,6 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ShardStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
+import type { ReplicaDirectories } from '../storage/datadir/replica-directories.ts';
+import { COPY_AGAIN } from '../storage/wal/recovery.ts';
 import { listOf } from './availability.ts';
 import { closed } from './calls/errors.ts';
 import type { Coordinator, NodeCoordinator } from './coordinator.ts';
@@ -47,16 +49,22 @@ function replicasByShard({ workers }: Coordinator, lack: 'withoutImage' | 'witho
 }
 
 /** Throws if the replicas of a shard would wait for each other forever. */
-export function checkRepairable(cluster: Coordinator): void {
+export function checkRepairable(cluster: Coordinator, directories: Pick<ReplicaDirectories, 'isUnverified'>): void {
   const withoutImage = replicasByShard(cluster, 'withoutImage');
   const count = cluster.topology.hosted.length;
   for (const [shard, replicas] of withoutImage)
     if (replicas.length === count) throw noSnapshot(cluster, shard, replicas);
   for (const [shard, replicas] of replicasByShard(cluster, 'withoutVotes')) {
-    if (2 * replicas.length < count) continue;
+    // A copy's promise counts only if all replicas promise, which a damaged one never does (rule T8).
+    const copies = cluster.topology.hosted.filter((one) => !replicas.includes(one) && directories.isUnverified(one));
+    if (2 * (replicas.length + copies.length) < count) continue;
+    const reason =
+      2 * replicas.length < count
+        ? `and the copied ${listOf('replica', copies)} cannot vote without it. ${COPY_AGAIN} Otherwise follow "Copy a directory with rsync" in recovery.md.`
+        : 'so no majority has every acknowledged command. Restore a copy or a backup into an empty directory.';
     throw new SynodError(
       'ERR_SYNOD_LOG_DAMAGED',
-      `The log of shard ${shard} in ${cluster.config.directory} is damaged at ${listOf('replica', replicas)}, so no majority has every acknowledged command. Restore a copy or a backup into an empty directory.`,
+      `The log of shard ${shard} in ${cluster.config.directory} is damaged at ${listOf('replica', replicas)}, ${reason}`,
     );
   }
 }

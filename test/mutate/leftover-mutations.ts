@@ -43,6 +43,14 @@ export const LEFTOVER_MUTATIONS: readonly Mutation[] = [
     'leftovers: a recovery continues after an uncovered gap',
     COPIES,
   ),
+  m(OFFLINE, 'if (isOnlySurvivor)', 'if (false)', 'leftovers: a missing beginning prevents a recovery', COPIES),
+  m(
+    'coordinator/readiness',
+    'replicas.length + copies.length',
+    'replicas.length',
+    'leftovers: a copied cluster waits for a damaged replica',
+    COPIES,
+  ),
   m('storage/wal/segment-pool', '>= oldest', '> oldest', 'leftovers: foreign spares are reused', [
     'unit/storage/wal/segment-pool',
   ]),
@@ -60,6 +68,26 @@ export const LEFTOVER_MUTATIONS: readonly Mutation[] = [
     'leftovers: an old cluster hides a restored state',
     RESTORED,
   ),
-  m('storage/wal/inspect', 'readExpectedLog(directory)', '{}', 'leftovers: verify checks less than a start', EXPECTED),
+  m(
+    'storage/wal/inspect',
+    'readExpectedLog(directory)',
+    'undefined',
+    'leftovers: verify checks less than a start',
+    EXPECTED,
+  ),
+  m(
+    'storage/datadir/expected-log',
+    'isStillClosed(dirname(path))',
+    'true',
+    'leftovers: a killed copy of release 0.11 is refused',
+    EXPECTED,
+  ),
+  m(
+    'storage/datadir/missing-files',
+    'identity, closedAt)',
+    'identity)',
+    'leftovers: a refused cluster records a loss',
+    COPIES,
+  ),
   m('storage/wal/recovery', 'wasOpened === true', 'false', 'leftovers: offline tools accept an emptied log', EXPECTED),
 ];

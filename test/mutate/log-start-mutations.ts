@@ -61,7 +61,7 @@ export const LOG_START_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'storage/datadir/missing-files',
-    ': findMissingSegment(reader, identity)',
+    ': findMissingSegment(reader, identity, closedAt)',
     ': undefined',
     'a cluster records the loss of an oldest segment that could be put back',
     ['sim/nodes/missing-files'],

@@ -86,7 +86,9 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
     checkMembership(dataDirs);
     for (const one of dataDirs) await refuseQuorum(one, { ...one.addresses, ...options.addresses });
     leaveEnvironment = enterEnvironment(dataDir);
-    const replicas = await Promise.all(dataDirs.map((one) => OfflineReplica.open(one, options.machine)));
+    const replicas = await Promise.all(
+      dataDirs.map((one) => OfflineReplica.open(one, options.machine, dataDirs.length === 1)),
+    );
     checkHistories(replicas);
     const { directory, nodeId: node, voterIds: members, workedMs } = dataDir;
     const [{ machine }] = replicas;

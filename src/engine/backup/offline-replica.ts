@@ -136,23 +136,36 @@ export class OfflineReplica {
   readonly #values: ValueReader;
   readonly #memory = makeReplyMemory();
 
-  private constructor(dataDir: OfflineDirectory, machine: string, createMachine: HostedFactory) {
+  private constructor(
+    dataDir: OfflineDirectory,
+    machine: string,
+    createMachine: HostedFactory,
+    isOnlySurvivor: boolean,
+  ) {
     this.home = dataDir;
     this.machine = machineInHead(machine);
     this.#createMachine = createMachine;
     this.#binding = loadNative('auto').binding;
     this.#crc = snapshotChecksum(this.#binding);
     this.#values = new ValueReader(this.#checksum());
-    for (let log = 0; log < dataDir.logs; log++) this.#readLog(log);
+    for (let log = 0; log < dataDir.logs; log++) this.#readLog(log, isOnlySurvivor);
   }
 
-  /** Reads the member's logs. `machine` overrides the state machine that the directory records. */
-  static async open(dataDir: OfflineDirectory, machine = dataDir.machine): Promise<OfflineReplica> {
+  /**
+   * Reads the member's logs. `machine` overrides the state machine that the directory records. The only survivor gives up
+   * records that it cannot replay, whereas one of several keeps them, so that the operator decides about the loss.
+   */
+  static async open(
+    dataDir: OfflineDirectory,
+    machine = dataDir.machine,
+    isOnlySurvivor = false,
+  ): Promise<OfflineReplica> {
     if (machine !== undefined)
       return new OfflineReplica(
         dataDir,
         machine,
         await loadHostedMachine(machine, await hostingOptionsOf(dataDir.directory, machine)),
+        isOnlySurvivor,
       );
     const { directory } = dataDir;
     throw new SynodError('ERR_SYNOD_CONFIG', `${directory} does not record its state machine. Name it with --machine.`);
@@ -162,7 +175,7 @@ export class OfflineReplica {
     return this.#binding === undefined ? softwareChecksum : new NativeChecksum(this.#binding);
   }
 
-  #readLog(logNumber: number): void {
+  #readLog(logNumber: number, isOnlySurvivor: boolean): void {
     const { directory, clusterId, nodeId, shards, logs } = this.home;
     const path = join(directory, `log-${logNumber}`);
     const log = new FileSegmentReader(path);
@@ -191,6 +204,7 @@ export class OfflineReplica {
     else if (lost.length > 0) this.damages.push(lossText(path, lost));
     for (const records of here) this.#finish(records);
     if (damage === undefined && lost.length === 0) return;
+    if (isOnlySurvivor) for (const records of here) this.#endAtGap(records);
     forEachStretch(log, identity, this.#checksum(), (visitStretch) => {
       const found = new Map(groups.map((group) => [group, this.#recordsOf(group, log)]));
       visitStretch((record) => recoverRecord(found.get(record.group) as ShardRecords, record));
@@ -199,6 +213,18 @@ export class OfflineReplica {
         if (reachesFurther(records, this.#of(group), snapshot)) this.#shards[group] = records;
       }
     });
+  }
+
+  /**
+   * Gives up a shard's records if they follow a gap that its newest snapshot does not cover, so that the snapshot can be
+   * recovered. If the log was truncated beyond the snapshot, a later snapshot is missing instead, and nothing is given up.
+   */
+  #endAtGap({ groupId, replica, index, log }: ShardRecords): void {
+    const { truncationPoint, commitWatermark } = replica.state;
+    const bare = this.#recordsOf(groupId, log);
+    const snapshot = this.#finish(bare);
+    if (snapshot > 0 && snapshot >= truncationPoint && !index.holds(snapshot, commitWatermark))
+      this.#shards[groupId] = bare;
   }
 
   /** Completes a shard's records with its newest snapshot, and returns that snapshot's watermark. */

@@ -7,7 +7,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { LogIdentity } from '../wal/headers.ts';
 import type { Expected } from '../wal/recovery.ts';
 import { readJson } from './files.ts';
-import { readLogEnds } from './stamp-file.ts';
+import { isStillClosed, readLogEnds } from './stamp-file.ts';
 import { readCounted } from './start-count.ts';
 import { readNodeFile } from './stored-formats.ts';
 
@@ -39,7 +39,9 @@ export function readExpectedLog(logDirectory: string): ExpectedLog {
   for (let group = logNumber; layout !== undefined && group < layout.shards; group += layout.logs) groups.push(group);
   const isUsed = isSettled && !isForgotten;
   const end = isUsed ? (readLogEnds(dirname(path))[logNumber] ?? 0) : 0;
-  return { identity: { clusterId, nodeId, logNumber }, groups, end, wasOpened: isUsed && layout !== undefined };
+  const closedAt = end > 0 && isStillClosed(dirname(path)) ? end : 0;
+  const wasOpened = isUsed && layout !== undefined;
+  return { identity: { clusterId, nodeId, logNumber }, groups, end, closedAt, wasOpened };
 }
 
 /** Returns the number of WALs of a node or replica, if its directory records it. */

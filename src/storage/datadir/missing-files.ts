@@ -50,12 +50,12 @@ export function checkLogFiles(dataDirs: readonly string[], logs: number): void {
 
 function findShortSegment(directory: string): string | undefined {
   if (!existsSync(directory)) return undefined;
-  const { end: closedAt = 0, identity } = readExpectedLog(directory);
+  const { end: reached = 0, closedAt, identity } = readExpectedLog(directory);
   const reader = new FileSegmentReader(directory);
   try {
-    const end = Math.max(reader.extent(), closedAt);
+    const end = Math.max(reader.extent(), reached);
     const isShort = findShortfall(reader, reader.list().at(-1), end) !== undefined;
-    return isShort ? reader.nameOf(baseBefore(end)) : findMissingSegment(reader, identity);
+    return isShort ? reader.nameOf(baseBefore(end)) : findMissingSegment(reader, identity, closedAt);
   } finally {
     reader.close();
   }

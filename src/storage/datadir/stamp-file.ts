@@ -52,7 +52,10 @@ interface StampFile {
   /** The inode and birth time of this file; empty if the file system does not keep them stable. */
   file: string;
   writtenMs: number;
-  /** True if this file was written at a clean shutdown, so the member acknowledged nothing afterwards. */
+  /**
+   * True after a clean shutdown, so the member acknowledged nothing afterwards. It stays true until a start has checked
+   * `ends`. Release 0.11 kept `ends` while it ran, so without this flag they are only lower bounds.
+   */
   isClosed: boolean;
   /**
    * The end position of each WAL at the last clean shutdown. It is kept until the next start has checked that no WAL
@@ -109,7 +112,7 @@ export class StampStore {
       witnesses: before?.witnesses ?? [],
       file: '',
       writtenMs: 0,
-      isClosed: false,
+      isClosed: before?.isClosed === true && hasEnds(before),
       ends: before?.ends ?? [],
     };
     this.#write();
@@ -155,6 +158,7 @@ export class StampStore {
    */
   checked(isShort: boolean): void {
     this.#isChecked = true;
+    this.#file.isClosed = false;
     if (isShort) this.markRolledBack(false);
     else {
       try {
@@ -167,13 +171,13 @@ export class StampStore {
 
   /** Durably forgets the end positions of WALs that have been checked, or were lost or replaced. */
   forgetEnds(): void {
-    if (this.#file.ends?.some(Boolean) === true) this.#change({ ends: [] });
+    if (hasEnds(this.#file)) this.#change({ isClosed: false, ends: [] });
   }
 
   /** Marks the directory as verified. Call it once every group has durably caught up with the other members. */
   settle(): void {
     if (this.#file.isInDoubt)
-      this.#change({ isInDoubt: false, isRefuted: false, isAccepted: false, witnesses: [], ends: [] });
+      this.#change({ isInDoubt: false, isRefuted: false, isAccepted: false, witnesses: [], isClosed: false, ends: [] });
   }
 
   /**
@@ -213,12 +217,10 @@ export class StampStore {
 
   /** Records a clean shutdown in `stamp.json`. `ends` has the end position of each WAL. */
   close(ends: readonly number[] = []): void {
-    if (this.#file.isClosed) return;
     // A start that was refused because of the recorded ends must be refused again.
-    const unchecked = this.#isChecked ? [] : (this.#file.ends ?? []);
-    const reached = this.isUnverified ? [] : ends;
+    if (this.#file.isClosed || (!this.#isChecked && hasEnds(this.#file))) return;
     try {
-      this.#change({ isClosed: true, ends: unchecked.length > 0 ? unchecked : reached });
+      this.#change({ isClosed: true, ends: this.isUnverified ? [] : ends });
     } catch {
       // The write may fail on a full disk. That is harmless: the next start treats the shutdown as a crash, and no data
       // is lost.
@@ -238,6 +240,8 @@ export class StampStore {
     return { ...stamp, writtenMs: Date.now(), file: nameOf(this.#dataDir, file) };
   }
 }
+
+const hasEnds = ({ ends }: StampFile): boolean => ends?.some(Boolean) === true;
 
 function newStart(start: number, before: readonly StoredStart[]): Pick<StampFile, 'start' | 'mark' | 'starts'> {
   const mark = mintMark();
@@ -299,6 +303,11 @@ export function lastWritten(dataDir: string): number {
 /** Returns the end position that each WAL had at a clean shutdown, as far as they are known. */
 export function readLogEnds(dataDir: string): readonly number[] {
   return readStamp(dataDir)?.ends ?? [];
+}
+
+/** True if the member has not run since its last clean shutdown. */
+export function isStillClosed(dataDir: string): boolean {
+  return readStamp(dataDir)?.isClosed === true;
 }
 
 /** Formats `madeMs`, the time up to which a copied or rolled-back directory is current, for use in messages. */

@@ -26,8 +26,8 @@ export interface Trial {
  * Returns the position from which recovery must read. Older segments are ignored only if the WAL would otherwise be
  * damaged or shorter, because an intact history may still replace a missing snapshot in a forced recovery.
  *
- * @param closedAt The position at which the WAL ended at its last clean shutdown, or 0. If it is before the start, the newer
- * segments may be the leftovers, because an old directory was copied over a newer one. Nothing is then ignored.
+ * @param closedAt Where the WAL ended, if its last run shut down cleanly, or 0. If it is before the start, the newer
+ * segments are the leftovers, because an old directory was copied over a newer one. Nothing is then ignored.
  */
 export function findStart(
   scan: SegmentScan,

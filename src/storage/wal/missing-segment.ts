@@ -13,14 +13,16 @@ import type { SegmentReader } from './segment-reader.ts';
 import { SegmentScan } from './segment-scan.ts';
 
 /** Returns the name of the missing segment that recovery would report, if there is one. */
-export function findMissingSegment(reader: SegmentReader, owner?: LogIdentity): string | undefined {
+export function findMissingSegment(reader: SegmentReader, owner?: LogIdentity, closedAt = 0): string | undefined {
   const bases = reader.list();
   const scan = new SegmentScan(reader, softwareChecksum);
   const hasGap = bases.some((base, index) => base !== bases[0] + index * LOG_SEGMENT_BYTES);
   if (!hasGap && !mayLackBeginning(scan, bases)) return undefined;
   const identity = owner ?? bases.map((base) => scan.headerOf(base)).findLast(Boolean);
   if (identity === undefined) return undefined;
-  const { damage } = recoverWal(reader, identity, softwareChecksum, () => {});
+  const { damage } = recoverWal(reader, identity, softwareChecksum, () => {}, undefined, undefined, undefined, {
+    closedAt,
+  });
   return damage === undefined || bases.includes(damage.position - damage.offset) ? undefined : damage.segment;
 }
 

@@ -97,6 +97,8 @@ interface Segment {
 export interface Expected {
   /** The position at which the WAL ended at a clean shutdown. */
   end?: LogPosition | undefined;
+  /** The same, if the WAL has not been used since, and otherwise 0. It tells which segments are leftovers. */
+  closedAt?: LogPosition | undefined;
   /** The groups of the WAL. Each appends a record before any segment is retired (rule S14). */
   groups?: readonly GroupId[] | ReadonlySet<GroupId>;
   /** True if the WAL must have a segment. */
@@ -123,7 +125,8 @@ export function recoverWal(
   expected: Expected = {},
 ): RecoveryReport {
   const ignore = (): void => {};
-  const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), expected.end ?? 0, (start) =>
+  const { closedAt = 0 } = expected;
+  const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), closedAt, (start) =>
     new Recovery(reader, identity, checksum, ignore, ignore, ignore, lent).run(expected, start),
   );
   return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run(expected, from);

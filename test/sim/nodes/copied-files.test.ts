@@ -255,4 +255,71 @@ test('a backup and a start refuse the later snapshots from before a restore, unt
   await expectToPass([1], story, { snapshotLogBytes: 0 });
 });
 
+test('a recovery keeps the newest snapshots if the beginning of the log that follows them is missing', async () => {
+  const story = async (operator: Operator): Promise<void> => {
+    const scene = new Scene(operator, 'nodes', 1);
+    const [host] = scene.hosts;
+    await scene.run(true);
+    const [earlier] = scene.files;
+    for (let run = 0; run < 2; run++) await scene.run(true);
+    assert.is(await scene.start(), undefined);
+    for (let round = 0; round < 2; round++) {
+      await scene.write();
+      for (const shard of [0, 1]) await host.execute(() => host.node?.snapshot(shard));
+    }
+    const kept = [...scene.written];
+    await scene.write();
+    await host.stop('close');
+    await scene.run(false);
+    const [original] = scene.files;
+    const [first] = [...original.keys()].filter((path) => path.endsWith('.seg')).sort();
+    for (const deletes of [false, true]) {
+      writeFiles(host.disk, copyOver(original, earlier, deletes, first));
+      const refusal = (await scene.start()) ?? 'it has started';
+      assert.match(refusal, REMEDY);
+      await scene.salvage(refusal, kept);
+    }
+  };
+  await expectToPass([1], story, { snapshotLogBytes: 0 });
+});
+
+test('T8: the copy of an in-process cluster is refused if one replica is damaged, because it could elect no leader', async () => {
+  const story = async (operator: Operator): Promise<void> => {
+    const scene = new Scene(operator, 'cluster', 3);
+    const [host] = scene.hosts;
+    for (let run = 0; run < 2; run++) await scene.run(false);
+    const [original] = scene.files;
+    const skipped = [...original.keys()].find((path) => /replica-0.*\.seg$/.test(path));
+    writeFiles(host.disk, copyOver(original, new Map(), false, skipped));
+    await scene.start();
+    assert.match(host.failure?.message ?? 'it has started', /damaged at replica 0, and the copied replicas 1 and 2/);
+  };
+  await expectToPass([1], story, { snapshotLogBytes: 0 });
+});
+
+for (const [kind, replicas] of [
+  ['cluster', 3],
+  ['nodes', 2],
+] as const)
+  test(`T18: a closed copy over a newer directory is refused, and its log is unchanged (${kind}, ${replicas} replicas)`, async () => {
+    const story = async (operator: Operator): Promise<void> => {
+      const scene = new Scene(operator, kind, replicas);
+      const segments = () => scene.files.map((files) => [...files.keys()].filter((path) => path.endsWith('.seg')));
+      // A first run may close before it is verified, and then records no end.
+      await scene.run(false);
+      assert.is(await scene.start(), undefined);
+      await scene.write();
+      for (const host of scene.hosts) await host.stop('close');
+      const old = scene.files;
+      for (let run = 0; run < 5; run++) await scene.run(true);
+      for (const [at, files] of scene.files.entries())
+        writeFiles(scene.hosts[at].disk, copyOver(old[at], files, false));
+      const before = segments();
+      assert.ok(await scene.isFaultFound());
+      for (const _attempt of [1, 2]) assert.match((await scene.start()) ?? 'it has started', REMEDY);
+      assert.equal(segments(), before);
+    };
+    await expectToPass([1], story, { snapshotLogBytes: 0 });
+  });
+
 test.run();

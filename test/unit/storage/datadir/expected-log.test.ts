@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { readExpectedLog } from '../../../../src/storage/datadir/expected-log.ts';
+import { readJson, writeDurably } from '../../../../src/storage/datadir/files.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import { findLogs, inspectLog } from '../../../../src/storage/wal/inspect.ts';
 
@@ -22,11 +23,23 @@ const openNode = (directory: string) =>
 test("a node's directory gives a log's owner, shards and end", ({ root }) => {
   const directory = openNode(root);
   const identity = { clusterId: directory.clusterId, nodeId: 4, logNumber: 1 };
-  assert.equal(readExpectedLog(join(root, 'log-1')), { identity, groups: [1, 3], end: 0, wasOpened: false });
+  assert.equal(readExpectedLog(join(root, 'log-1')), {
+    identity,
+    groups: [1, 3],
+    end: 0,
+    closedAt: 0,
+    wasOpened: false,
+  });
   directory.settle();
   directory.markVerified();
   directory.release([4096, 8192]);
-  assert.equal(readExpectedLog(join(root, 'log-1')), { identity, groups: [1, 3], end: 8192, wasOpened: true });
+  assert.equal(readExpectedLog(join(root, 'log-1')), {
+    identity,
+    groups: [1, 3],
+    end: 8192,
+    closedAt: 8192,
+    wasOpened: true,
+  });
   assert.match(inspectLog(join(root, 'log-1')).damage?.reason ?? '', /position 8192 when it was closed/);
   for (const log of [0, 1]) writeFileSync(join(root, `log-${log}/0000000000000000.seg`), '');
   const again = openNode(root);
@@ -35,12 +48,32 @@ test("a node's directory gives a log's owner, shards and end", ({ root }) => {
   again.release();
 });
 
+test('an end tells leftovers apart until a start has checked it, but not if release 0.11 has run since', ({ root }) => {
+  const directory = openNode(root);
+  directory.settle();
+  directory.markVerified();
+  directory.release([4096, 8192]);
+  for (const log of [0, 1]) writeFileSync(join(root, `log-${log}/0000000000000000.seg`), '');
+  const expectEnds = (closedAt: number): void => {
+    const read = () => readExpectedLog(join(root, 'log-1'));
+    const before = read();
+    const refused = openNode(root);
+    const during = read();
+    refused.release();
+    for (const expected of [before, during, read()]) assert.equal([expected.end, expected.closedAt], [8192, closedAt]);
+  };
+  expectEnds(8192);
+  const path = join(root, 'stamp.json');
+  writeDurably(root, path, { ...readJson<object>(path), isClosed: false });
+  expectEnds(0);
+});
+
 test("so does a cluster's directory", ({ root }) => {
   const directory = openDirectory({ ...LAYOUT, directory: root, replicas: 2 });
   directory.settle();
   directory.release([[], [4096, 8192]]);
   const identity = { clusterId: directory.clusterId, nodeId: 2, logNumber: 0 };
-  const expected = { identity, groups: [0, 2, 4], end: 4096, wasOpened: true };
+  const expected = { identity, groups: [0, 2, 4], end: 4096, closedAt: 4096, wasOpened: true };
   assert.equal(readExpectedLog(join(root, 'replica-1/log-0')), expected);
 });
 
@@ -58,6 +91,16 @@ test('the logs of a directory are those that a start opens', ({ root }) => {
   rmSync(join(root, 'log-1'), { recursive: true });
   assert.equal(findLogs(root), [join(root, 'log-0'), join(root, 'log-1')]);
   assert.equal(readExpectedLog(join(root, 'log-2')), {});
+});
+
+test('a log can be read although the file that describes its directory is damaged', ({ root }) => {
+  openNode(root).release();
+  writeFileSync(join(root, 'node.json'), '{');
+  assert.equal(
+    findLogs(root).map((log) => inspectLog(log).records),
+    [0, 0],
+  );
+  assert.throws(() => readExpectedLog(join(root, 'log-0')), /node.json cannot be read/);
 });
 
 test.run();

@@ -120,8 +120,9 @@ test('the start of a write that a later run has cut off does not hide the one be
 
 test('T18: an old log that was closed and then copied over a newer one is not taken for leftovers', () => {
   const medium = without(truncating().medium, 2);
-  const damageWith = (end: number) =>
-    recoverWal(medium, IDENTITY, softwareChecksum, () => {}, undefined, undefined, undefined, { end }).damage?.segment;
+  const damageWith = (closedAt: number) =>
+    recoverWal(medium, IDENTITY, softwareChecksum, () => {}, undefined, undefined, undefined, { closedAt }).damage
+      ?.segment;
   assert.is(damageWith(at(1) + 2 * LOG_BLOCK_BYTES), 'segment-2');
   assert.is(damageWith(at(5) + 2 * LOG_BLOCK_BYTES), undefined);
 });
