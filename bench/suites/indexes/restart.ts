@@ -71,7 +71,7 @@ export async function restart({ settings, scratch }: Context): Promise<Figures> 
     }
     for (const [i, { cpuUs, commandsMs }] of results.entries()) {
       figures[`${size}${turns[i].who}CpuUs`] = cpuUs;
-      figures[`${size}${turns[i].who}MedianCommandMs`] = median(commandsMs);
+      figures[`${size}${turns[i].who}MedianCommandMs`] = median(commandsMs.sort((one, other) => one - other));
       figures[`${size}${turns[i].who}SlowestCommandMs`] = Math.max(...commandsMs);
     }
     if (results.length > 1) figures[`${size}BuildToBase`] = results[0].cpuUs / results[1].cpuUs;
