@@ -13,6 +13,7 @@ const PROPERTY = ['property/indexes'];
 const SHARD = 'machine/indexes/shard-index';
 const BULK = 'machine/indexes/bulk-load';
 const TOURNAMENT = 'machine/indexes/tournament';
+const SCAN = 'machine/indexes/key-scan';
 const BUILDS = ['property/index-build'];
 const WORKERS = ['unit/replica/worker/index-builder'];
 
@@ -104,6 +105,9 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m('machine/indexes/runs', 'positions[i] = at;', 'positions[i] = 0;', 'index build: a merge repeats records', BUILDS),
   m(INDEXES, 'this.#build?.scan.forgetValues()', '', 'index build: an old value replaces a new one', BUILDS),
   m('machine/indexes/leaf-table', 'this.#deferredEnd > 0', 'false', 'index build: a write misses a loaded key', BUILDS),
+  m('machine/indexes/leaf-table', 'this.#deferred !== NO_WORDS', 'false', 'index build: a write shrinks a table', UNIT),
+  m(SCAN, 'isWhole && reply', 'reply', 'index build: the scan copies all long values', UNIT),
+  m(SCAN, 'this.#left === KEYS_PER_PAGE ||', '', 'index build: the scan looks up short values', UNIT),
   m(TOURNAMENT, '? entryLength(words, at) : 0', '? 0 : 0', 'index build: trailing zeros do not sort', BUILDS),
   m(TOURNAMENT, 'LENGTH_OFFSET + 1 -', 'LENGTH_OFFSET + 2 -', 'index build: a tie skips a word', BUILDS),
   m(BUILDER, 'lacksRoom ? 1', 'lacksRoom ? SLACK', 'index: a further attempt exceeds the limit', WORKERS),

@@ -59,12 +59,12 @@ const round = fc.record({
   steps: fc.integer({ min: 1, max: 100 }),
 });
 
-test('writes, deletes, expiry and a resumed index during a build leave the entries of the model', () => {
+test('writes, deletes, expiry, a migration, a snapshot and a resumed index in a build leave the entries of the model', () => {
   const property = fc.property(
     fc.array(round, { minLength: 5, maxLength: 20 }),
-    fc.nat(60),
+    fc.record({ resumedAt: fc.nat(60), migratedAt: fc.nat(80), restoredAt: fc.nat(120) }),
     fc.boolean(),
-    (rounds, resumedAt, isNative) => {
+    (rounds, { resumedAt, migratedAt, restoredAt }, isNative) => {
       const scope = isNative && binding !== undefined ? new BindingScope(binding) : undefined;
       const replica = new IndexedReplica(INDEXES, scope?.binding);
       const model = new Map<string, { value: number; endMs: number }>();
@@ -87,6 +87,11 @@ test('writes, deletes, expiry and a resumed index during a build leave the entri
           })),
         );
         if (turn === resumedAt) for (const is of [true, false]) replica.indexes.setSuspended(turn % 2, is);
+        if (turn === migratedAt) {
+          replica.switchTo(2);
+          model.set('v', { value: 2, endMs: Number.POSITIVE_INFINITY });
+        }
+        if (turn === restoredAt) replica.install(replica.image());
         replica.indexes.step({ stride: steps, charge: () => true });
       }
       const rows = [...model]

@@ -1,19 +1,25 @@
 /**
- * The keys in some ranges of the store, including those that have expired but are still stored. Reading a short value with
- * its key is much cheaper than looking it up, but copying unused or long ones is not. A page therefore has values only if
- * most values of the previous page were short and were read.
+ * The keys in some ranges of the store, including those that have expired but are still stored. Reading a value with its
+ * key is much cheaper than looking it up, so a page has its values if they all fit in one reply of the store. Otherwise
+ * it has only keys, which bounds the copying of values that no index covers.
  * @hot
  */
 import { copyWords } from '../kv/block.ts';
 import { encodeRange } from '../kv/protocol/encode.ts';
-import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../kv/protocol/layout.ts';
+import {
+  ENTRY_HEADER_BYTES,
+  PAGE_HEADER_BYTES,
+  RANGE_AFTER,
+  RANGE_BYTES_MAX,
+  RANGE_COUNT,
+  RANGE_KEYS,
+} from '../kv/protocol/layout.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import type { KeyBuffer, KvPort } from '../kv-port.ts';
 import { COUNT_WORD, HAS_MORE_WORD, KEYS_PER_PAGE } from './key-sources.ts';
 
 const ENTRY_WORDS = ENTRY_HEADER_BYTES / 4;
-const SHORT_VALUE_BYTES = 256;
 
 export class KeyScan {
   /** The number of keys at the beginning. */
@@ -21,11 +27,9 @@ export class KeyScan {
   readonly #store: KvPort;
   readonly #ranges: KeyRange[];
   #taken = 0;
-  /** A copy of the store's reply, and the number of its entries. */
+  /** A copy of the store's reply, and the number of its entries that have not been taken. */
   #page = new Int32Array(0);
-  #count = 0;
   #left = 0;
-  #shortReads = 0;
   #hasValues = false;
   /** The positions in the page of the last key's entry, of its value and of the next entry. */
   #entryAt = 0;
@@ -67,10 +71,9 @@ export class KeyScan {
 
   /** Like `KvPort.read`. Until the end of the scan, `key` must be the one that was taken last. */
   read(key: KeyBuffer): number {
-    const size = this.#hasValues ? this.#page[this.#entryAt + 1] : this.#store.read(key, 0);
-    if (this.#hasValues)
-      copyWords(this.#page, this.#valueAt, (size + 3) >> 2, this.#store.buffers.reply.words, KV_REPLY_BYTES / 4);
-    if (size <= SHORT_VALUE_BYTES) this.#shortReads += 1;
+    if (!this.#hasValues) return this.#store.read(key, 0);
+    const size = this.#page[this.#entryAt + 1];
+    copyWords(this.#page, this.#valueAt, (size + 3) >> 2, this.#store.buffers.reply.words, KV_REPLY_BYTES / 4);
     return size;
   }
 
@@ -81,11 +84,12 @@ export class KeyScan {
 
   #readPage(): void {
     const { reply } = this.#store.buffers;
-    this.#hasValues = 2 * this.#shortReads > this.#count;
-    this.#shortReads = 0;
-    this.#count = this.#left = this.#ask(this.#ranges[0], this.#hasValues ? RANGE_AFTER : RANGE_AFTER | RANGE_KEYS);
+    this.#left = this.#ask(this.#ranges[0], RANGE_AFTER);
+    const isWhole = this.#left === KEYS_PER_PAGE || reply.words[HAS_MORE_WORD] === 0;
+    this.#hasValues = isWhole && reply.length <= RANGE_BYTES_MAX;
+    if (!this.#hasValues) this.#left = this.#ask(this.#ranges[0], RANGE_AFTER | RANGE_KEYS);
     this.#nextAt = PAGE_HEADER_BYTES / 4;
-    if (this.#count === 0) this.#ranges.shift();
+    if (this.#left === 0) this.#ranges.shift();
     const length = (reply.length + 3) >> 2;
     if (length > this.#page.length) this.#page = new Int32Array(length + (length >> 3));
     this.#page.set(reply.words.subarray(0, length)); // reason: once per page

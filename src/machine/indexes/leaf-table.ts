@@ -84,6 +84,8 @@ export class LeafTable {
     }
     words[gap + 1] = 0;
     this.#count -= 1;
+    // A load has made room for hashes that are still to come.
+    if (this.#deferred !== NO_WORDS) return;
     if (12 * this.#count < words.length && words.length > WORDS_MIN) this.#resize(words.length / 2);
   }
 
