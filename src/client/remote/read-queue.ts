@@ -3,9 +3,10 @@
  * batch waits for as long as the shard answers, because its repeat would lose its turn. Its timeout begins when it is sent.
  */
 import { abortedUnsent, type Limits, onLimit, timedOutUnsent } from '../../api/deadline.ts';
-import type { SynodError } from '../../base/errors.ts';
+import { SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
 import type { Batch } from './batcher.ts';
+import type { Outcome } from './repeatable-batch.ts';
 import { isServed, RequestWindow } from './request-window.ts';
 import type { Result, Transport } from './transport.ts';
 
@@ -14,6 +15,8 @@ const QUERIES_FIRST = 4096;
 const QUERIES_MIN = 1;
 
 const isPersistent = ({ delivery }: Batch): boolean => delivery === 'persistent';
+const isOverload = (result: Outcome): result is SynodError =>
+  result instanceof SynodError && result.overloaded === true;
 
 export class ReadQueue {
   readonly #transport: Transport;
@@ -58,8 +61,11 @@ export class ReadQueue {
     const limits = isPersistent(batch) ? { deadline: sentAtMs + batch.timeoutMs, signal: batch.signal } : batch;
     const results = await this.#transport.read(target, mode, payloads, limits, isPersistent(batch));
     this.#inFlight -= payloads.length;
+    // A node refuses what it cannot run in time. If the rest counted as an answer, the timeout would pass for the latency
+    // of the route, the window would stay open, and the same subscriptions would be refused again and again.
+    const refusal = isPersistent(batch) ? results.find(isOverload) : undefined;
     // A query that a node is still running has left the window, and says nothing about the capacity.
-    const first = results.find((result): result is Result => !isPromise(result));
+    const first = refusal ?? results.find((result): result is Result => !isPromise(result));
     if (first !== undefined && isServed(first)) this.#window.onAnswer(amount, sentAtMs, batch);
     else if (first !== undefined) this.#onFailure(batch, limits, first as SynodError, amount, sentAtMs);
     for (const [i, result] of results.entries()) {

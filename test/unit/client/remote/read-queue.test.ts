@@ -45,4 +45,19 @@ test('in an outage, waiting reads fail, so that those of ended subscriptions do 
   assert.equal(await afterFailure(timedOutUnsent()), { sent: 0, failed: ['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_TIMEOUT'] });
 });
 
+test('a batch that a node has served in part narrows the window, so that the refused reads get their turn', async () => {
+  const answers: ((results: Result[]) => void)[] = [];
+  const transport = { read: () => new Promise((resolve) => answers.push(resolve)) } as unknown as Transport;
+  const queue = new ReadQueue(transport, () => {});
+  const quarter = FIRST_WINDOW / 4;
+  for (const size of [FIRST_WINDOW, quarter, quarter]) {
+    const batch = new Batch({ shard: 0 } as Target, 'linearizable', 'persistent', TIMEOUT_MS, undefined);
+    for (let i = 0; i < size; i++) batch.add('key', new Uint8Array(1), BYTES_RECEIVER, () => {});
+    queue.add(batch);
+  }
+  answers[0](new Array(FIRST_WINDOW).fill(refusedForOverload('shard 0')).fill(new Uint8Array(1), 0, quarter));
+  await turn();
+  assert.is(answers.length, 2);
+});
+
 test.run();
