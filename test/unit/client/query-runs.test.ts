@@ -3,6 +3,7 @@ import { rejects } from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { refusedForOverload } from '../../../src/api/overload.ts';
 import { QueryRuns, RUNS_IN_FLIGHT_MAX } from '../../../src/client/query-runs.ts';
 
 const test = suite('client/query-runs');
@@ -48,6 +49,31 @@ test('runs beyond the window wait in order, and a failed one is not repeated', a
     sent.slice(RUNS_IN_FLIGHT_MAX).map(({ id }) => id),
     ['x', 'y'],
   );
+});
+
+test('a run that overload refuses keeps its turn while others are answered, and while it has a caller', async () => {
+  const { sent, ask } = open(true);
+  const stop = new AbortController();
+  const refuse = (...at: number[]) => at.map((i) => sent[i].reject(refusedForOverload('shard 0')));
+  const sentSince = (from: number) => sent.slice(from).map(({ id }) => id);
+  const [, unlucky, hopeless, left] = [ask('a'), ask('unlucky'), ask('hopeless'), ask('left', stop.signal)];
+  await settle();
+  stop.abort();
+  await rejects(left);
+  sent[0].resolve(1);
+  refuse(1, 2, 3);
+  void ask('a');
+  await settle();
+  assert.equal(sentSince(4), ['unlucky', 'hopeless']);
+  sent[4].resolve(2);
+  refuse(5);
+  await settle();
+  assert.equal([await unlucky, sentSince(6)], [2, ['hopeless']]);
+  const failed = rejects(hopeless, { overloaded: true });
+  refuse(6);
+  await settle();
+  assert.equal(sentSince(7), ['a']);
+  await failed;
 });
 
 test('a remote client has no window here', async () => {
