@@ -70,5 +70,10 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
   m(RUNS, 'isRemote ? Number', 'false ? Number', 'live: a distant client waits for its window', NODES),
   m(RUNS, 'run.askedAt < this.#answered', 'false', 'live: each window costs a round trip between nodes', NODES),
   m(RUNS, 'run.askedAt < this.#answered', 'this.#answered > 0', 'live: an earlier answer confirms a run', QUEUE),
+  m('client/remote/read-queue', 'refusal ?? ', '', 'live: refused reads leave the window open', [
+    'unit/client/remote/read-queue',
+  ]),
+  m(RUNS, ' || this.#repeating > 0', '', 'live: a refused run is overtaken', QUEUE),
+  m(RUNS, ' && this.#answers > answersBefore', '', 'live: a hopeless run holds up the queue', QUEUE),
   m(RUNS, 'if (!isConfirmed)', '', 'live: a local read confirms a run', QUEUE),
 ];

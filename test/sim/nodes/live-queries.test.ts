@@ -172,4 +172,18 @@ scripted(
   { timeoutMs: 2000 },
 );
 
+scripted('slow queries of a remote client that together outlast its timeout take turns', async (scene) => {
+  const { operator, pages, clients } = scene;
+  const { world } = operator.around;
+  world.costOf = (ms) => ms;
+  const opened = Array.from({ length: 400 }, (_, i) =>
+    pages.open(clients.linked, [{ workMs: 30 }, { note: 'order:1' }], `page:${i}`),
+  );
+  for (let value = 0; opened.some(({ answers }) => answers < 2); value++) {
+    assert.ok(value < 150 && opened.every(({ answers }) => answers < 5), 'some pages starve');
+    await pages.write('order:1', { name: 'note', value });
+    await world.sleep(500);
+  }
+});
+
 test.run();
