@@ -25,7 +25,7 @@ type Event = 'nothing' | 'resharding' | 'recovery' | 'release 0.10';
 const SEEDS = effort(2, 12);
 const SKIPS = effort(4, 8);
 const REMEDY =
-  /copy the original again into an empty directory|Restore the snapshot files|Put the file back|Restore its directory|Remove it/;
+  /copy the original again into an empty directory|Restore the snapshot files|Put the file back|Restore its directory|Remove it|put back the right directory/;
 
 class Scene {
   readonly hosts: Host[];
@@ -199,6 +199,8 @@ async function tryCopies(operator: Operator, kind: string, replicas: number, eve
     seen.add('refusal');
     assert.match(refusal, REMEDY);
     for (const host of hosts) host.kill();
+    // A voter that starts with a gap may delete what follows it, so the manual recovers from a spare copy.
+    if (replicas > 1) writeFiles(hosts[0].disk, copies[0]);
     // Files of two clusters can be told apart only if the copy has all those of the later one.
     if (kind === 'nodes' && !(isNewCluster && skipped !== undefined)) await scene.salvage(refusal, held);
     for (const [at, { disk }] of hosts.entries()) writeFiles(disk, originals[at]);
