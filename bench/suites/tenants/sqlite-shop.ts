@@ -7,8 +7,8 @@ import { ORDERS_KEPT, RESTOCK_BELOW, RESTOCK_UNITS, type Shop, type Sums } from 
 
 /** The types of Node.js 20 lack `node:sqlite`. */
 interface Statement {
-  run(...values: unknown[]): void;
-  get(...values: unknown[]): Record<string, unknown> | undefined;
+  run(...values: (string | number)[]): void;
+  get(...values: (string | number)[]): Record<string, unknown> | undefined;
 }
 interface Sqlite {
   DatabaseSync: new (path: string) => { exec(sql: string): void; prepare(sql: string): Statement };
@@ -25,11 +25,12 @@ const SCHEMA = `
     WITHOUT ROWID;
   CREATE INDEX byCustomer ON orders (w, customer, id)`;
 
+/** The parameters have no names, because binding by name would slow SQLite down. */
 const STATEMENTS = {
   numberOrder: 'INSERT INTO districts VALUES (?, ?, 1, 0) ON CONFLICT DO UPDATE SET orders = orders + 1',
   orderNumber: 'SELECT orders FROM districts WHERE w = ? AND id = ?',
-  take: `INSERT INTO stock VALUES (:w, :item, ${RESTOCK_UNITS} - :units, :units) ON CONFLICT DO UPDATE SET sold = sold + :units,
-    remaining = remaining - :units + iif(remaining - :units < ${RESTOCK_BELOW}, ${RESTOCK_UNITS}, 0)`,
+  take: `INSERT INTO stock VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET sold = sold + excluded.sold,
+    remaining = remaining - excluded.sold + iif(remaining - excluded.sold < ${RESTOCK_BELOW}, ${RESTOCK_UNITS}, 0)`,
   putOrder: 'REPLACE INTO orders VALUES (?, ?, ?, ?, ?, ?)',
   payWarehouse: 'INSERT INTO warehouses VALUES (?, ?) ON CONFLICT DO UPDATE SET paid = paid + excluded.paid',
   payDistrict: 'INSERT INTO districts VALUES (?, ?, 0, ?) ON CONFLICT DO UPDATE SET paid = paid + excluded.paid',
@@ -63,7 +64,7 @@ export function sqliteShop(path: string): Shop {
       transact(() => {
         sql.numberOrder.run(warehouse, district);
         const id = Number(sql.orderNumber.get(warehouse, district)?.['orders']);
-        for (const [item, units, w = warehouse] of lines) sql.take.run({ w, item, units });
+        for (const [item, units, w = warehouse] of lines) sql.take.run(w, item, RESTOCK_UNITS - units, units);
         sql.putOrder.run(warehouse, district, id % ORDERS_KEPT, id, customer, JSON.stringify(lines));
         return id;
       }),

@@ -6,6 +6,7 @@ import { tenantsTable } from '../../../bench/report/tenants-table.ts';
 import { layoutsFor } from '../../../bench/suites/tenants/cases.ts';
 import { Customers } from '../../../bench/suites/tenants/customers.ts';
 import { noSums, type Shop, wrongSum } from '../../../bench/suites/tenants/shop.ts';
+import { sqliteShop } from '../../../bench/suites/tenants/sqlite-shop.ts';
 import { Prng } from '../../../src/base/prng.ts';
 
 const test = suite('bench tenants');
@@ -42,6 +43,16 @@ async function wrongSumWith(deliveries: number) {
 test('the sums show lost and repeated messages', async () => {
   assert.is(await wrongSumWith(1), undefined);
   for (const deliveries of [0, 2]) assert.match(String(await wrongSumWith(deliveries)), /^The sum units is/);
+});
+
+const hasSqlite = process.getBuiltinModule('node:sqlite') !== undefined;
+
+(hasSqlite ? test : test.skip)('SQLite stores what its calls have acknowledged', async () => {
+  const shop = sqliteShop(':memory:');
+  const customers = new Customers(shop, new Prng(1));
+  await Promise.all(Array.from({ length: 1000 }, () => customers.call()));
+  assert.ok(customers.acknowledged.units > 0);
+  assert.is(wrongSum(await shop.sums(), [customers.acknowledged]), undefined);
 });
 
 test('the table has a line for each layout and for SQLite, or says why that is missing', () => {
