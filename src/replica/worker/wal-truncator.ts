@@ -18,6 +18,9 @@ import { isUndecided, StoppedGroups } from './stopped-groups.ts';
 /** Planning a truncation visits every group, so the next plan is delayed by one tick per this many groups. */
 const GROUPS_PER_TICK = 256;
 
+/** Such a group logs nothing. If no leader is ever elected, `synod recover` needs the segments that follow the damage. */
+const awaitsRepair = ({ replica: { state } }: GroupDriver): boolean => state.voting === 'lost' && state.leaderHint < 0;
+
 export class WalTruncator {
   readonly #log: Wal;
   /** The drivers of the running groups. */
@@ -90,10 +93,14 @@ export class WalTruncator {
   /**
    * Determines how far the WAL can be truncated, and makes every group append its promise and truncation point again so
    * that they survive the truncation. A replica that lost its data and is still rejoining does not prevent truncation,
-   * because its new record also states the loss.
+   * because its new record also states the loss. Only a damaged WAL whose groups all lack a leader is left as it is.
    */
   #plan(): number {
     this.#pauseTicks = Math.floor(this.#drivers.length / GROUPS_PER_TICK);
+    if (this.#drivers.length > 0 && this.#drivers.every(awaitsRepair)) {
+      this.#pauseTicks += 1;
+      return 0;
+    }
     const undecided: GroupDriver[] = [];
     let decided = this.#log.appendedPosition;
     let oldest = this.#stopped.keptFrom;

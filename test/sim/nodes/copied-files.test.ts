@@ -25,13 +25,13 @@ type Event = 'nothing' | 'resharding' | 'recovery' | 'release 0.10';
 const SEEDS = effort(2, 12);
 const SKIPS = effort(4, 8);
 const REMEDY =
-  /copy the original again into an empty directory|Restore the snapshot files|Put the file back|Restore its directory|Remove it|put back the right directory/;
+  /copy the original again into an empty directory|Restore the snapshot files|Put the file back|Restore its directory|Restore it, or|Remove it|put back the right directory|\(oldBoot\)/;
 
 class Scene {
   readonly hosts: Host[];
   readonly written: string[] = [];
   readonly #operator: Operator;
-  /** The last warning about a damaged log. */
+  /** The last warning about a damaged log, or about a `node.json` that the peers know to be outdated. */
   #warning: string | undefined;
 
   constructor(operator: Operator, kind: string, replicas: number) {
@@ -43,7 +43,7 @@ class Scene {
         ? members.map((id) => new Host(id, commandLine, operator.around))
         : [Object.assign(new ClusterHost(1, commandLine, operator.around), { replicas })];
     const onLog = (text: string): void => {
-      if (text.includes('is damaged at offset')) this.#warning = text;
+      if (/is damaged at offset|\(oldBoot\)/.test(text)) this.#warning = text;
     };
     for (const host of this.hosts) Object.assign(host, { hasClient: false, isFaulty: true, onLog });
   }
@@ -60,7 +60,8 @@ class Scene {
     await this.#operator.until('each opens or fails', () => this.hosts.every(({ node, failure }) => node ?? failure));
     const refusal = this.hosts.find(({ failure }) => failure)?.failure?.message;
     // A cluster that elects no leader leaves the reason to the warning.
-    if (refusal !== undefined || this.#warning === undefined) return refusal && (this.#warning ?? refusal);
+    if (refusal !== undefined) return this.#warning ?? refusal;
+    if (this.#warning === undefined && this.hosts.length === 1) return undefined;
     const read = () => Promise.all(KEYS.map((key) => kv(first.node as Node).get(key, { timeout: 6000 })));
     return first.execute(read).then(
       () => undefined,
@@ -182,7 +183,10 @@ async function tryCopies(operator: Operator, kind: string, replicas: number, eve
     operator.around.trace(`== a copy ${deletes ? 'with' : 'without'} deletions, which skips ${skipped ?? 'no file'}`);
     const copies = originals.map((files, at) => copyOver(files, earlier[at], deletes, at === 0 ? skipped : undefined));
     for (const [at, { disk }] of hosts.entries()) writeFiles(disk, copies[at]);
-    const contains = searchData(copies[0]);
+    // Elections fill slots that have no key. If one of those is missing, no later write can be replayed.
+    const followsGap = (path: string) =>
+      replicas > 1 && !!skipped?.endsWith('.seg') && path.endsWith('.seg') && path > skipped;
+    const contains = searchData(new Map([...copies[0]].filter(([path]) => !followsGap(path))));
     const lacking = written.findIndex((key) => !contains(key));
     const held = lacking < 0 ? written : written.slice(0, lacking);
     if (copies[0].size > originals[0].size && skipped === undefined) seen.add('leftovers');
@@ -199,8 +203,6 @@ async function tryCopies(operator: Operator, kind: string, replicas: number, eve
     seen.add('refusal');
     assert.match(refusal, REMEDY);
     for (const host of hosts) host.kill();
-    // A voter that starts with a gap may delete what follows it, so the manual recovers from a spare copy.
-    if (replicas > 1) writeFiles(hosts[0].disk, copies[0]);
     // Files of two clusters can be told apart only if the copy has all those of the later one.
     if (kind === 'nodes' && !(isNewCluster && skipped !== undefined)) await scene.salvage(refusal, held);
     for (const [at, { disk }] of hosts.entries()) writeFiles(disk, originals[at]);

@@ -7,7 +7,7 @@ import { WalTruncator } from '../../../../src/replica/worker/wal-truncator.ts';
 import type { Wal } from '../../../../src/storage/wal/wal.ts';
 
 interface Group {
-  replica: { state: { truncationPoint: number; isRejoining: boolean } };
+  replica: { state: { truncationPoint: number; isRejoining: boolean; voting?: string; leaderHint?: number } };
   durableSequence: number;
   marks: number;
   oldest: number;
@@ -139,6 +139,18 @@ test('a change in one group does not cause a scan of thousands of groups', () =>
     truncator.tick();
   }
   assert.is(plans, 10);
+});
+
+test('a damaged log is kept for a forced recovery until one of its groups has a leader', () => {
+  const groups = [group(3 * LOG_SEGMENT_BYTES), group(5 * LOG_SEGMENT_BYTES)];
+  for (const { replica } of groups)
+    Object.assign(replica.state, { truncationPoint: 7, voting: 'lost', leaderHint: -1 });
+  const { announced, truncator, work } = make(...groups);
+  assert.equal([work(), announced], [0, []]);
+  groups[1].replica.state.leaderHint = 2;
+  truncator.tick();
+  work();
+  assert.equal(announced, [[3 * LOG_SEGMENT_BYTES, 1, 1]]);
 });
 
 test.run();
