@@ -4,7 +4,7 @@
  */
 import { createServer } from 'node:http';
 import type { MessagePort } from 'node:worker_threads';
-import { bindServer } from '../src/api/bind-server.ts';
+import { bindServer } from '../src/api/net/bind-server.ts';
 
 export interface ProbeTask {
   /** A string describes the current step of the start, and null ends the task. */

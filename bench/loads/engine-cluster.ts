@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { groupOfKey } from '../../src/api/routing.ts';
-import type { ClusterStatus } from '../../src/api/status.ts';
+import type { ClusterStatus } from '../../src/api/status/status.ts';
 import { assert } from '../../src/base/assert.ts';
 import type { Histogram } from '../../src/base/histogram.ts';
 import { EncodedCommands, type PromiseCommands } from '../../src/cli/load/command-table.ts';

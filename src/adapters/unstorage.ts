@@ -4,7 +4,7 @@
  * @module synod/unstorage
  */
 
-import { bytes } from '../api/codecs.ts';
+import { bytes } from '../api/codecs/codecs.ts';
 import type { Host } from '../client/store/kv-calls.ts';
 import { kv } from '../client/store/open.ts';
 import type { Store } from '../client/store/types.ts';

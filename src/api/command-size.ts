@@ -4,7 +4,7 @@
  * more.
  */
 import { SynodError } from '../base/errors.ts';
-import { extensionBytes } from './typed-protocol.ts';
+import { extensionBytes } from './wire/typed-protocol.ts';
 
 /** `length` is undefined if the payload was not read to its end. */
 export function tooLarge(length: number | undefined, payloadBytesMax: number): SynodError {

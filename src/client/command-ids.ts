@@ -4,7 +4,7 @@
  * change.
  */
 import { inspect } from 'node:util';
-import { writeSmallPair } from '../api/small-json.ts';
+import { writeSmallPair } from '../api/codecs/small-json.ts';
 import { StagingBuffer } from '../api/staging-buffer.ts';
 import { SynodError } from '../base/errors.ts';
 import { ONCE_ID_BYTES } from '../machine/kv/protocol/layout.ts';

@@ -1,6 +1,6 @@
 /** Lists, retries and removes the messages that a store-backed machine keeps as failed (machine/messages/failed). */
 import { readUtf8 } from '../api/calls.ts';
-import { type Codec, json } from '../api/codecs.ts';
+import { type Codec, json } from '../api/codecs/codecs.ts';
 import { SynodError } from '../base/errors.ts';
 import { RANGE_AFTER, RANGE_KEYS, RANGE_REVERSE, RESERVED_BYTES } from '../machine/kv/protocol/layout.ts';
 import {

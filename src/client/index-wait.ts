@@ -12,7 +12,7 @@ import {
 } from '../api/calls.ts';
 import { type Limits, optionsWithin, waitWithin } from '../api/deadline.ts';
 import type { CallOptions, ReadOptions } from '../api/options.ts';
-import { TYPED_INDEX_PENDING } from '../api/typed-protocol.ts';
+import { TYPED_INDEX_PENDING } from '../api/wire/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { SHORT_LENGTH } from '../base/utf8.ts';
 import { type ByteHost, KvCalls } from './store/kv-calls.ts';

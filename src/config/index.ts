@@ -1,6 +1,6 @@
 /** The exports of `config` that the other source directories may import. */
 
-export { isLoopback } from '../api/loopback.ts';
+export { isLoopback } from '../api/net/loopback.ts';
 export { type AccessEntry, ROLES, type Role, readAccessFile } from './access-file.ts';
 export { type Address, checkMembers, formatAddress, formatMember, type Member } from './addresses.ts';
 export { withClusterLimit } from './command-limit.ts';

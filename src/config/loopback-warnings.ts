@@ -4,7 +4,7 @@
  */
 import { lookup as lookupHost } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { isLoopback } from '../api/loopback.ts';
+import { isLoopback } from '../api/net/loopback.ts';
 import { type Address, formatAddress, formatMember, type Member } from './addresses.ts';
 import type { NodeConfig } from './types.ts';
 

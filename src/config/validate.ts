@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLoopback } from '../api/loopback.ts';
+import { isLoopback } from '../api/net/loopback.ts';
 import { type Address, formatMember, isUnspecified, type Member } from './addresses.ts';
 import { defaultLimit, laneBytesFor } from './command-limit.ts';
 import { type LayoutSettings, planLayout } from './layout-plan.ts';

@@ -2,8 +2,8 @@
  * Determines whether a node votes and whether it reaches a majority. The results are used to report readiness, to
  * explain timeouts, and to log outages.
  */
-import type { EngineEvents } from '../api/events.ts';
-import type { LinkStatus, MemberStatus, ReplicaStatus } from '../api/status.ts';
+import type { EngineEvents } from '../api/status/events.ts';
+import type { LinkStatus, MemberStatus, ReplicaStatus } from '../api/status/status.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../base/limits.ts';
 import type { Logger } from '../config/index.ts';
 

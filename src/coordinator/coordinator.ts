@@ -9,10 +9,10 @@
 
 import { deserialize } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
-import type { EngineEvents, WorkerAllocation } from '../api/events.ts';
 import type { CallOptions } from '../api/options.ts';
 import { type Routing, shardOf } from '../api/routing.ts';
-import type { ClusterStatus } from '../api/status.ts';
+import type { EngineEvents, WorkerAllocation } from '../api/status/events.ts';
+import type { ClusterStatus } from '../api/status/status.ts';
 import type { SynodError } from '../base/errors.ts';
 import { isPromise } from '../base/promises.ts';
 import type { GroupId } from '../base/types.ts';

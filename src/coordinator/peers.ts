@@ -3,9 +3,9 @@
  * stamps, and the messages between coordinators (peer-messages.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { CredentialStatus } from '../api/credential-status.ts';
 import type { AnnouncedMachine } from '../api/machine-identity.ts';
-import { type LinkStatus, type NodeStatus, ROLES } from '../api/status.ts';
+import type { CredentialStatus } from '../api/status/credential-status.ts';
+import { type LinkStatus, type NodeStatus, ROLES } from '../api/status/status.ts';
 import { ASK_MS_MAX, HAND_OVER_MS } from '../base/limits.ts';
 import type { NodeConfig } from '../config/index.ts';
 import { ROLE_LEADER } from '../rings/layout.ts';

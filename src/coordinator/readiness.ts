@@ -1,6 +1,6 @@
 /** Waits until a coordinator's shards serve: for `openCluster`, and for `node.ready()`. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ShardStatus } from '../api/status.ts';
+import type { ShardStatus } from '../api/status/status.ts';
 import { SynodError } from '../base/errors.ts';
 import type { ReplicaDirectories } from '../storage/datadir/replica-directories.ts';
 import { COPY_AGAIN } from '../storage/wal/recovery.ts';

@@ -1,5 +1,5 @@
 /** Reports what happens in a coordinator: to the logger, as events of its handle, or else as process warnings. */
-import type { EngineEvents } from '../api/events.ts';
+import type { EngineEvents } from '../api/status/events.ts';
 import { ProcessWarnings } from '../base/process-warnings.ts';
 import type { Logger } from '../config/index.ts';
 

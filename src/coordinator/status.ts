@@ -11,7 +11,7 @@ import {
   STAGE_NAMES,
   type StageStatus,
   type WorkerStatus,
-} from '../api/status.ts';
+} from '../api/status/status.ts';
 import type { NodeConfig } from '../config/index.ts';
 import {
   SNAPSHOT_AT_MS,

@@ -1,7 +1,7 @@
 /** The handle that `openCluster` returns. All replicas of all shards run in this process. */
 
-import { renderMetrics, samplesOf } from '../api/prometheus.ts';
-import type { ClusterStatus } from '../api/status.ts';
+import { renderMetrics, samplesOf } from '../api/status/prometheus.ts';
+import type { ClusterStatus } from '../api/status/status.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Config } from '../config/index.ts';
 import { closed } from '../coordinator/calls/errors.ts';

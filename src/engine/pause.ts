@@ -7,7 +7,7 @@
  *
  * The deadline ends with the phase `moving`, because a node that has prepared must wait for the outcome.
  */
-import type { NodeStatus } from '../api/status.ts';
+import type { NodeStatus } from '../api/status/status.ts';
 import type { Slot } from '../base/types.ts';
 import type { PausedCalls } from './paused-calls.ts';
 

@@ -5,7 +5,7 @@
  */
 import { MessagePort } from 'node:worker_threads';
 import { shardOf } from '../api/routing.ts';
-import type { CallerDefinition } from '../api/typed-protocol.ts';
+import type { CallerDefinition } from '../api/wire/typed-protocol.ts';
 import { Dispatcher, type WorkerView } from '../coordinator/calls/dispatcher.ts';
 import { closed } from '../coordinator/calls/errors.ts';
 import { growthTest } from '../coordinator/calls/state-full.ts';

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
-import { bindServer } from '../api/bind-server.ts';
+import { bindServer } from '../api/net/bind-server.ts';
 import type { Address, Config, NodeConfig } from '../config/index.ts';
 import type { PipedFiles } from '../coordinator/workers/thread-sharing.ts';
 import { AccessFile } from '../server/access-file.ts';

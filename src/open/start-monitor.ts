@@ -1,7 +1,7 @@
 /** Attaches health monitoring to a handle, and opens the monitor's server if `monitorListen` is set. */
 
-import { combineStatuses } from '../api/credential-status.ts';
-import type { Sample } from '../api/prometheus.ts';
+import { combineStatuses } from '../api/status/credential-status.ts';
+import type { Sample } from '../api/status/prometheus.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
 import type { Cluster } from '../engine/cluster.ts';

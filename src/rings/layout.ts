@@ -549,7 +549,7 @@ export function logEndIndexOf(index: number): number {
  *   0  STATE            LINK_DOWN, LINK_CONNECTING or LINK_UP; frames are accepted only while it is LINK_UP
  *   1  KIND             LINK_KIND_* of the channel that currently carries frames
  *   2  NUMBER           link number; every connection gets a new one (S24)
- *   3  REASON           REASON_* (api/link-reasons) of the last rejection or disconnect; 0 = none yet
+ *   3  REASON           REASON_* (api/status/link-reasons) of the last rejection or disconnect; 0 = none yet
  *   4  RTT_US           last measured round-trip time of the control stream
  *   5  BULK_RTT_US      the same for the bulk stream, including the wait behind values
  *   6  CONNECTS         times that the link came up

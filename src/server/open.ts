@@ -3,10 +3,10 @@
  * The certificates and the file of client roles are reloaded when they change.
  */
 
-import { combineStatuses } from '../api/credential-status.ts';
-import type { NodeEndpoint } from '../api/endpoints.ts';
-import { IPV4_MAPPED, isLoopback } from '../api/loopback.ts';
-import { renderMetrics } from '../api/prometheus.ts';
+import type { NodeEndpoint } from '../api/net/endpoints.ts';
+import { IPV4_MAPPED, isLoopback } from '../api/net/loopback.ts';
+import { combineStatuses } from '../api/status/credential-status.ts';
+import { renderMetrics } from '../api/status/prometheus.ts';
 import { type NodeConfig, replyBudgetBytes } from '../config/index.ts';
 import { keyOfKvCommand } from '../machine/kv/protocol/single-key.ts';
 import type { TlsFiles } from '../transport/tls/checks.ts';

@@ -5,8 +5,8 @@
 
 import type { IncomingMessage } from 'node:http';
 import { CLUSTER_HEADER } from '../api/cluster-identity.ts';
-import type { Sample } from '../api/prometheus.ts';
-import { REFUSED_CERTIFICATE_HEADER } from '../api/refused-certificate.ts';
+import { REFUSED_CERTIFICATE_HEADER } from '../api/net/refused-certificate.ts';
+import type { Sample } from '../api/status/prometheus.ts';
 import { SynodError } from '../base/errors.ts';
 import { LogThrottle } from '../base/log-throttle.ts';
 import { HttpError } from './http-error.ts';

@@ -3,7 +3,7 @@
 import type { Limits } from '../api/deadline.ts';
 import type { CallOptions, ReadOptions, SessionHandle, SessionOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
-import type { MachineStatus, ReshardStatus } from '../api/status.ts';
+import type { MachineStatus, ReshardStatus } from '../api/status/status.ts';
 import { KEY_HEADROOM_BYTES } from '../base/limits.ts';
 import { encodeUpgrade, upgradeVersion } from '../machine/kv/protocol/encode.ts';
 import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';

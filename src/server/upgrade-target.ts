@@ -1,6 +1,6 @@
 /** What the HTTP server knows about the server of the pipelined protocol. */
 import type { IncomingMessage } from 'node:http';
-import type { Sample } from '../api/prometheus.ts';
+import type { Sample } from '../api/status/prometheus.ts';
 import type { Authorizer } from './auth.ts';
 import type { AccessRejections } from './rejections.ts';
 

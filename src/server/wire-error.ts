@@ -1,6 +1,6 @@
-/** Encodes an error for `synod/client`, which reads it with `readError` (api/resp-runs). */
-import { wireDetailsOf } from '../api/refusals.ts';
-import type { WireError } from '../api/resp-runs.ts';
+/** Encodes an error for `synod/client`, which reads it with `readError` (api/wire/resp-runs). */
+import { wireDetailsOf } from '../api/wire/refusals.ts';
+import type { WireError } from '../api/wire/resp-runs.ts';
 import { hasOwnRetryable, SynodError } from '../base/errors.ts';
 import { AccessDenied } from './rejections.ts';
 

@@ -1,6 +1,6 @@
 /** Runs queries between the commands of a simulation, and throws if one of them changes a plain state. */
 import type { Command } from '../api/state-machine.ts';
-import { type CallerDefinition, typedProtocol } from '../api/typed-protocol.ts';
+import { type CallerDefinition, typedProtocol } from '../api/wire/typed-protocol.ts';
 import { REPLY_BYTES_MAX } from '../base/limits.ts';
 import { emptyReply } from '../machine/command-batch.ts';
 import { isTable } from '../machine/definition/machine-definition.ts';

@@ -6,8 +6,8 @@
  *                                                          └ state word ─▶ the group workers' RingTransport
  */
 
-import { REASONS, type Reason, reasonOf } from '../api/link-reasons.ts';
-import type { ChannelKind, LinkSnapshot } from '../api/status.ts';
+import { REASONS, type Reason, reasonOf } from '../api/status/link-reasons.ts';
+import type { ChannelKind, LinkSnapshot } from '../api/status/status.ts';
 import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { loadNumber, storeNumber } from '../rings/counters.ts';

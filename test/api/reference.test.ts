@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ENTRIES_MAX } from '../../src/api/atomic-protocol.ts';
 import { MACHINE_NAME_LENGTH_MAX } from '../../src/api/machine-identity.ts';
-import { REFUSAL_DATA_BYTES_MAX } from '../../src/api/refusals.ts';
+import { ENTRIES_MAX } from '../../src/api/wire/atomic-protocol.ts';
+import { REFUSAL_DATA_BYTES_MAX } from '../../src/api/wire/refusals.ts';
 import { ERROR_CODES } from '../../src/base/errors.ts';
 import * as limits from '../../src/base/limits.ts';
 import { COMMANDS } from '../../src/cli/command-list.ts';

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { DESCRIPTIONS, nameOf } from '../../src/api/prometheus.ts';
+import { DESCRIPTIONS, nameOf } from '../../src/api/status/prometheus.ts';
 import { ERROR_CODES, type ErrorCode } from '../../src/base/errors.ts';
 import { CLIENT_FLAGS, HELP_FLAG, JSON_FLAG } from '../../src/cli/args/client-flags.ts';
 import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';

@@ -1,5 +1,5 @@
 /** Lists what the package offers besides its types, one fact per line. Wording is left out, because it may change. */
-import { DESCRIPTIONS, nameOf } from '../../src/api/prometheus.ts';
+import { DESCRIPTIONS, nameOf } from '../../src/api/status/prometheus.ts';
 import { ERROR_CODES } from '../../src/base/errors.ts';
 import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
 import { SETTINGS } from '../../src/config/settings.ts';

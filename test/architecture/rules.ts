@@ -71,7 +71,7 @@ export const textViolations = (file: SourceFile): string[] => banned(file, file.
 export function sourceViolations(file: SourceFile): string[] {
   const bans = [...SOURCE_BANS, RETIRED_NOUN];
   if (!file.path.startsWith('src/paxos/')) bans.push(...SEAL_BANS);
-  if (file.path !== 'src/api/bind-server.ts') bans.push(BIND_BAN);
+  if (file.path !== 'src/api/net/bind-server.ts') bans.push(BIND_BAN);
   if (/^src\/(?:rings\/(?:.*ring|lane-)|replica\/requests\/)/.test(file.path)) bans.push(...RING_BANS);
   return banned(file, file.codeLines, bans);
 }

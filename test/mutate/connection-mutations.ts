@@ -1,15 +1,15 @@
 /** Mutations of name lookups, of how the remote client judges connections and restores, and of the streams' budget. */
 import { type Mutation, m } from './mutation.ts';
 
-const NAMES = ['unit/api/name-lookup.test'];
+const NAMES = ['unit/api/net/name-lookup.test'];
 const LINK = ['unit/client/remote/link.test'];
 const GATEWAY = ['unit/client/remote/lost-connections.test'];
 const GUARD = ['unit/client/remote/cluster-guard.test'];
 
 export const CONNECTION_MUTATIONS: readonly Mutation[] = [
-  m('api/name-lookup', 'this.#inFlight.get(host) ??', '', 'every caller starts its own lookup', NAMES),
-  m('api/name-lookup', '!this.#slowNames.has(host)', 'true', 'slow names occupy all of libuv', NAMES),
-  m('api/name-lookup', 'isOutage && last', 'false && last', 'a failing name server erases the address', NAMES),
+  m('api/net/name-lookup', 'this.#inFlight.get(host) ??', '', 'every caller starts its own lookup', NAMES),
+  m('api/net/name-lookup', '!this.#slowNames.has(host)', 'true', 'slow names occupy all of libuv', NAMES),
+  m('api/net/name-lookup', 'isOutage && last', 'false && last', 'a failing name server erases the address', NAMES),
   m('client/remote/link-monitor', 'isAnswered &&', '', 'the connection to a paused node is closed', LINK),
   m('client/remote/link-monitor', '- this.#excusedMs', '', 'a slow upload counts as silence', LINK),
   m('client/remote/transport', 'link?.isInDoubt', 'false', 'a command is sent into a dead connection', GATEWAY),

@@ -12,7 +12,7 @@ const mutation = (file: string, find: string, replace: string, why: string): Mut
 
 export const PARTITION_MUTATIONS: readonly Mutation[] = [
   mutation(
-    'api/typed-protocol',
+    'api/wire/typed-protocol',
     'hasPartitions ? checkedWholeKey(key) :',
     "hasPartitions ? '{a}' + localKeyOf(checkedWholeKey(key)) :",
     'a payload loses its partition',

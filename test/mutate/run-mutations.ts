@@ -41,10 +41,10 @@ export const RUN_MUTATIONS: readonly Mutation[] = [
     'unit/client/machine-call',
   ]),
   m(
-    'api/small-json',
+    'api/codecs/small-json',
     '(end > TINY_JSON_BYTES || !isAscii)',
     'false',
     'run: a longer value is no longer checked for losses',
-    ['unit/api/small-json'],
+    ['unit/api/codecs/small-json'],
   ),
 ];

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REASONS, type Reason } from '../../src/api/link-reasons.ts';
+import { REASONS, type Reason } from '../../src/api/status/link-reasons.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
 import { BURST_DATA, BURST_HEADER_BYTES, BURST_NOTE, BurstHeaders } from '../../src/transport/channel/burst.ts';
 import { decodeHello, encodeHello, HELLO_BYTES, type Hello } from '../../src/transport/connection/hello.ts';

@@ -2,8 +2,8 @@
 import { rejects, deepStrictEqual as same } from 'node:assert';
 import fc from 'fast-check';
 import { suite } from 'uvu';
-import { json } from '../../src/api/codecs.ts';
-import { structured } from '../../src/api/structured-codec.ts';
+import { json } from '../../src/api/codecs/codecs.ts';
+import { structured } from '../../src/api/codecs/structured-codec.ts';
 import type { IndexPart } from '../../src/api/typed-kinds.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedShards } from '../support/indexed-shards.ts';

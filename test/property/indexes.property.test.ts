@@ -2,7 +2,7 @@
 import { deepStrictEqual as same } from 'node:assert';
 import fc from 'fast-check';
 import { suite } from 'uvu';
-import { json } from '../../src/api/codecs.ts';
+import { json } from '../../src/api/codecs/codecs.ts';
 import type { IndexDefinition, IndexPart } from '../../src/api/typed-kinds.ts';
 import { encodeUtf8 } from '../../src/base/utf8.ts';
 import { EntryTree } from '../../src/machine/indexes/entry-tree.ts';

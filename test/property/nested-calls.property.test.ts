@@ -5,8 +5,8 @@
 import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import { suite } from 'uvu';
-import { json } from '../../src/api/codecs.ts';
-import { structured } from '../../src/api/structured-codec.ts';
+import { json } from '../../src/api/codecs/codecs.ts';
+import { structured } from '../../src/api/codecs/structured-codec.ts';
 import { atomicProtocol } from '../../src/client/atomic-calls.ts';
 import { nativeOpener } from '../../src/machine/native-machine.ts';
 import { loadNative, type NativeBinding } from '../../src/platform/addon/binding.ts';

@@ -6,7 +6,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { groupOfKey } from '../../src/api/routing.ts';
-import { TYPED_BACKLOG } from '../../src/api/typed-protocol.ts';
+import { TYPED_BACKLOG } from '../../src/api/wire/typed-protocol.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { encodeOperation, encodeTrim, OP_REMOVE, readOutcome } from '../../src/machine/kv/protocol/message-commands.ts';
 import { effort } from '../support/effort.ts';

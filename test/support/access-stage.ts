@@ -5,7 +5,7 @@
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { NodeEndpoint } from '../../src/api/endpoints.ts';
+import type { NodeEndpoint } from '../../src/api/net/endpoints.ts';
 import { type Signed, signNode, type Validity, validFor } from '../../src/cli/commands/cert-authority.ts';
 import { validateNodeOptions } from '../../src/config/index.ts';
 import { digestOf } from '../../src/server/auth.ts';

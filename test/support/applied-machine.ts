@@ -2,7 +2,7 @@
 
 import type { MachineIdentity } from '../../src/api/machine-identity.ts';
 import type { MachineModule } from '../../src/api/state-machine.ts';
-import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/typed-protocol.ts';
+import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/wire/typed-protocol.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import type { HostedOptions } from '../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';

@@ -1,5 +1,5 @@
 /** A fake node that assesses its own health, as `synod status` and `synod top` expect. */
-import type { NodeStatus } from '../../src/api/status.ts';
+import type { NodeStatus } from '../../src/api/status/status.ts';
 import { Monitor } from '../../src/server/monitor/monitor.ts';
 import { observeNode } from '../../src/server/monitor/observe.ts';
 import { FakeTarget } from '../unit/engine/fake-target.ts';

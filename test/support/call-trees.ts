@@ -1,5 +1,5 @@
 /** A machine that runs scripts with nested calls, and a model of it that copies the whole state before each call. */
-import type { Codec } from '../../src/api/codecs.ts';
+import type { Codec } from '../../src/api/codecs/codecs.ts';
 import { defineMachine, type Machine } from '../../src/machine/define-machine.ts';
 import type { StoreState } from '../../src/machine/definition/store-state.ts';
 

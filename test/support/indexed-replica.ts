@@ -1,5 +1,5 @@
 /** One replica whose machine stores what it is told, with calls that read its indexes and its store. */
-import { type Codec, json } from '../../src/api/codecs.ts';
+import { type Codec, json } from '../../src/api/codecs/codecs.ts';
 import type { IndexDefinition } from '../../src/api/typed-kinds.ts';
 import { LATEST_RULES } from '../../src/base/rules.ts';
 import { encodeUtf8 } from '../../src/base/utf8.ts';

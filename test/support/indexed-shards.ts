@@ -1,5 +1,5 @@
 /** The shards of a machine with indexes, behind the calls that a handle's index makes. */
-import { type Codec, json } from '../../src/api/codecs.ts';
+import { type Codec, json } from '../../src/api/codecs/codecs.ts';
 import { shardOf } from '../../src/api/routing.ts';
 import type { Index, IndexDefinition } from '../../src/api/typed-kinds.ts';
 import { openIndex } from '../../src/client/index-reader.ts';

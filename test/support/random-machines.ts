@@ -3,9 +3,9 @@
  * everything that it has read. Routing keys, names and ids are few, so that the commands of a batch often meet.
  */
 import fc from 'fast-check';
-import { bytes, type Codec, json, text } from '../../src/api/codecs.ts';
-import { structured } from '../../src/api/structured-codec.ts';
-import { typedProtocol } from '../../src/api/typed-protocol.ts';
+import { bytes, type Codec, json, text } from '../../src/api/codecs/codecs.ts';
+import { structured } from '../../src/api/codecs/structured-codec.ts';
+import { typedProtocol } from '../../src/api/wire/typed-protocol.ts';
 import { calendar, encodeAtomic, encodeHistory, item } from '../../src/machine/kv/protocol/encode.ts';
 import { sidecarPrefix } from '../../src/machine/kv/protocol/layout.ts';
 import { encodeRequest } from '../../src/machine/kv/protocol/request.ts';

@@ -3,7 +3,7 @@
  * the production RingTransport, and the transport worker runs on the test's event loop.
  */
 import { MessageChannel } from 'node:worker_threads';
-import type { LinkSnapshot } from '../../src/api/status.ts';
+import type { LinkSnapshot } from '../../src/api/status/status.ts';
 import { ACCEPT, HEARTBEAT } from '../../src/paxos/message.ts';
 import { AtomicsWaker } from '../../src/rings/doorbell.ts';
 import { TYPE_FRAME, WORKER_WORDS } from '../../src/rings/layout.ts';

@@ -3,7 +3,7 @@
  * flush size and allocation in the workers. It also measures baselines for the host's disk and ring buffers, and
  * reports the engine's ratio to them.
  */
-import { STAGE_NAMES, type WorkerStatus } from '../../../src/api/status.ts';
+import { STAGE_NAMES, type WorkerStatus } from '../../../src/api/status/status.ts';
 import { LOG_BLOCK_BYTES } from '../../../src/base/limits.ts';
 import { diskBytesOf } from '../../harness/machine.ts';
 import type { Figures } from '../../harness/row.ts';

@@ -12,7 +12,7 @@
  *   index-build    a build in one shard, also with ten times the orders, beside SQLite; the memory of an entry
  *   index-restart  a build after a start and the commands meanwhile, also with ten times the orders, beside `--base`
  */
-import { json } from '../../../src/api/codecs.ts';
+import { json } from '../../../src/api/codecs/codecs.ts';
 import { encodeUtf8 } from '../../../src/base/utf8.ts';
 import type { AnyDefinition } from '../../../src/machine/definition/machine-definition.ts';
 import { Indexes } from '../../../src/machine/indexes/indexes.ts';

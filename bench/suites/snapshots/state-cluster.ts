@@ -3,7 +3,7 @@
  * allocation block, so the stored data, its snapshot and its memory use are all about the same size.
  */
 import { join } from 'node:path';
-import type { SnapshotStatus } from '../../../src/api/status.ts';
+import type { SnapshotStatus } from '../../../src/api/status/status.ts';
 import { assert } from '../../../src/base/assert.ts';
 import type { Histogram } from '../../../src/base/histogram.ts';
 import { type Cluster, kv, openCluster } from '../../../src/index.ts';

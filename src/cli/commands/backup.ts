@@ -1,7 +1,7 @@
 /** `synod backup <file>` streams a backup of all shards to a file or to standard output. */
 
 import { Console } from 'node:console';
-import type { ClusterStatus, NodeStatus, SnapshotStatus } from '../../api/status.ts';
+import type { ClusterStatus, NodeStatus, SnapshotStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';

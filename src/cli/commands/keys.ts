@@ -2,7 +2,7 @@
  * The commands `synod list`, `synod watch` and `synod locks`, which print a range of keys, changes to keys, and the
  * holders of locks.
  */
-import { json } from '../../api/codecs.ts';
+import { json } from '../../api/codecs/codecs.ts';
 import { keysOfShards } from '../../api/routing.ts';
 import type { QueueTicket } from '../../client/recipes/wait-queue.ts';
 import { type Client, openClient } from '../../client/remote/client.ts';

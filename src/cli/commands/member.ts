@@ -5,8 +5,8 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { describeLearners, isPendingChange, pendingChangeError } from '../../api/pending-change.ts';
-import type { MemberStatus, NodeStatus } from '../../api/status.ts';
+import { describeLearners, isPendingChange, pendingChangeError } from '../../api/status/pending-change.ts';
+import type { MemberStatus, NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { plural } from '../../base/plural.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';

@@ -1,6 +1,6 @@
 /** `synod status` prints a running node's view of its cluster, its metrics, or whether it is ready. */
 
-import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
+import type { ClusterStatus, NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HttpClient } from '../../client/remote/http-client.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, clientOptionsOf, commandHelp } from '../args/client-flags.ts';

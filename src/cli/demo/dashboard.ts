@@ -3,7 +3,7 @@
  * transfer a shard's leadership. It shows how many acknowledged commands are missing, which must always be zero.
  */
 
-import type { Order } from '../../api/overview.ts';
+import type { Order } from '../../api/status/overview.ts';
 import type { Cluster } from '../../index.ts';
 import { watch } from '../../open/start-monitor.ts';
 import { observeCluster } from '../../server/monitor/observe.ts';

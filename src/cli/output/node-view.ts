@@ -1,6 +1,6 @@
 /** Fetches a node's health for `synod top` and `synod status`, from its `/overview` route. */
 
-import type { Overview } from '../../api/overview.ts';
+import type { Overview } from '../../api/status/overview.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { Monitor, type Observation } from '../../server/monitor/monitor.ts';

@@ -1,5 +1,5 @@
 /** Says in words what a node that is not ready waits for. */
-import type { NodeStatus } from '../../api/status.ts';
+import type { NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 
 const SHARDS_SHOWN_MAX = 8;

@@ -1,5 +1,5 @@
 /** Says in words which members want to reshard, and whom they wait for. */
-import type { ReshardStatus } from '../../api/status.ts';
+import type { ReshardStatus } from '../../api/status/status.ts';
 
 export function describeResharding({ isPaused, wishes, detail, buildsInPause }: ReshardStatus): string {
   const wanted = wishes.map(

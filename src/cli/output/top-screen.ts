@@ -1,7 +1,7 @@
 /** Renders one screen of `synod top` as a string: the health summary, problems, recent history and leaders. */
 
-import type { MemberOverview, Overview, PastOverview } from '../../api/overview.ts';
-import { STAGE_NAMES } from '../../api/status.ts';
+import type { MemberOverview, Overview, PastOverview } from '../../api/status/overview.ts';
+import { STAGE_NAMES } from '../../api/status/status.ts';
 import { plural } from '../../base/plural.ts';
 
 const SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };

@@ -1,5 +1,5 @@
 /** Elects a leader among the application's processes. It is independent of the leaders of the shards. */
-import { json } from '../../api/codecs.ts';
+import { json } from '../../api/codecs/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import { checkOptions, withDefaults } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';

@@ -3,7 +3,7 @@
  * keeps the last value that it received.
  */
 import { EventEmitter } from 'node:events';
-import { bytes, type Codec, json, noValue } from '../../api/codecs.ts';
+import { bytes, type Codec, json, noValue } from '../../api/codecs/codecs.ts';
 import { waitWithin } from '../../api/deadline.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';

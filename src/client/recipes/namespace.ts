@@ -3,7 +3,7 @@
  * are hidden from other stores.
  */
 
-import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs.ts';
+import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs/codecs.ts';
 import { onLimit } from '../../api/deadline.ts';
 import type { CallOptions, ReadOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';

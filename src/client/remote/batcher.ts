@@ -6,8 +6,8 @@
 
 import type { Receiver } from '../../api/calls.ts';
 import type { Limits } from '../../api/deadline.ts';
-import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/resp-runs.ts';
 import { SignalUse } from '../../api/signal-timeout.ts';
+import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/wire/resp-runs.ts';
 import { type CommandCursor, commandCursor, isSingleKey } from '../../machine/kv/protocol/cursor.ts';
 import {
   ITEM_APPEND,

@@ -6,11 +6,11 @@ import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } fr
 import { request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../../api/cluster-identity.ts';
-import { socketLookup } from '../../api/name-lookup.ts';
-import { type WireDetails, withWireDetails } from '../../api/refusals.ts';
-import { REFUSED_CERTIFICATE_HEADER } from '../../api/refused-certificate.ts';
-import { readError } from '../../api/resp-runs.ts';
+import { socketLookup } from '../../api/net/name-lookup.ts';
+import { REFUSED_CERTIFICATE_HEADER } from '../../api/net/refused-certificate.ts';
 import { ANSWERED, FAILED, RUNNING_TYPE, STILL_RUNNING } from '../../api/running-query.ts';
+import { type WireDetails, withWireDetails } from '../../api/wire/refusals.ts';
+import { readError } from '../../api/wire/resp-runs.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
 import { ClusterGuard } from './cluster-guard.ts';
 import { asNodeFailure } from './link.ts';

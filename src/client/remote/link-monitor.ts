@@ -6,7 +6,7 @@
  *
  * Silence is counted in timer ticks, so that a client whose own thread was blocked first reads what has arrived.
  */
-import { PENDING_RECORDS_MAX } from '../../api/resp-runs.ts';
+import { PENDING_RECORDS_MAX } from '../../api/wire/resp-runs.ts';
 import { Stopwatch } from './stopwatch.ts';
 
 export const TICK_MS = 250;

@@ -1,6 +1,6 @@
 /**
  * One connection to a node that was upgraded from HTTP to the pipelined RESP protocol. Responses arrive as push
- * messages in any order, and are matched to requests by a numeric tag; see api/resp-runs.ts.
+ * messages in any order, and are matched to requests by a numeric tag; see api/wire/resp-runs.ts.
  *
  * A request counts as advancing while the connection or the node is busy with it or with earlier requests. Those run
  * out, so other traffic cannot hide a request that is stuck.
@@ -20,7 +20,7 @@ import {
   type RunMode,
   readError,
   startsWithReply,
-} from '../../api/resp-runs.ts';
+} from '../../api/wire/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type Backlog, LinkMonitor } from './link-monitor.ts';
 import type { Cancellation, PoolRequest } from './node-pool.ts';

@@ -4,7 +4,7 @@
  * A window limits the bytes of the runs in flight, and another the commands of such a group.
  */
 import { abortedUnsent, type Limits, onLimit, timedOutUnsent } from '../../api/deadline.ts';
-import { RUN_RECORDS_MAX } from '../../api/resp-runs.ts';
+import { RUN_RECORDS_MAX } from '../../api/wire/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
 import { firstWindowBytes } from '../../base/queueing.ts';
 import { BATCH_BYTES_MAX, type Batch } from './batcher.ts';

@@ -1,5 +1,5 @@
 /** Some keys of a store, as the source of a listing or a count (listing). */
-import { text } from '../../api/codecs.ts';
+import { text } from '../../api/codecs/codecs.ts';
 import type { Routing } from '../../api/routing.ts';
 import type { RangePage } from '../../machine/kv/protocol/decode.ts';
 import { RANGE_COUNT, RANGE_KEYS } from '../../machine/kv/protocol/layout.ts';

@@ -3,9 +3,9 @@
  * as `kv.put`, encode raw kv commands.
  */
 
-import { bytes, type Codec, type CodecsByPrefix, codecByKey, json, text } from '../../api/codecs.ts';
+import { bytes, type Codec, type CodecsByPrefix, codecByKey, json, text } from '../../api/codecs/codecs.ts';
+import { structured } from '../../api/codecs/structured-codec.ts';
 import type { CallOptions, Consistency } from '../../api/options.ts';
-import { structured } from '../../api/structured-codec.ts';
 import { kv as commands } from '../../machine/kv/protocol/single-key.ts';
 import { checkOptions, invalid } from './check-options.ts';
 import { type AnyKey, byteKeys, textKeys } from './keyspace.ts';

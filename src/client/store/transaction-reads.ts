@@ -15,7 +15,7 @@
  */
 
 import { type Decode, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
-import type { Codec } from '../../api/codecs.ts';
+import type { Codec } from '../../api/codecs/codecs.ts';
 import type { CallOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { binaryText } from '../../base/binary-text.ts';

@@ -1,6 +1,6 @@
 /** The public types of the key-value store. */
 
-import type { Codec } from '../../api/codecs.ts';
+import type { Codec } from '../../api/codecs/codecs.ts';
 import type { CallOptions, ReadOptions } from '../../api/options.ts';
 
 /**

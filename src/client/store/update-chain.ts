@@ -1,6 +1,6 @@
 /** The state that the concurrent updates of one key and handle share, and the read with which it begins (update.ts). */
 import { newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
-import type { Codec } from '../../api/codecs.ts';
+import type { Codec } from '../../api/codecs/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { fromWords, wordAt } from '../../base/bits.ts';

@@ -22,7 +22,7 @@
  */
 
 import { limitOptions, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
-import type { Codec } from '../../api/codecs.ts';
+import type { Codec } from '../../api/codecs/codecs.ts';
 import type { CallOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import type { SynodError } from '../../base/errors.ts';

@@ -4,9 +4,9 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { copyBytes, readUtf8 } from '../../api/calls.ts';
-import type { Codec } from '../../api/codecs.ts';
+import type { Codec } from '../../api/codecs/codecs.ts';
+import { textFormOf } from '../../api/codecs/text-form.ts';
 import type { Field } from '../../api/staging-buffer.ts';
-import { textFormOf } from '../../api/text-form.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { HALF_PAIR } from './keyspace.ts';
 import { decodeWith, encodeCopy } from './operations.ts';

@@ -10,9 +10,9 @@
  */
 
 import { persistent } from '../../api/calls.ts';
+import { textFormOf } from '../../api/codecs/text-form.ts';
 import { onAbort } from '../../api/deadline.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
-import { textFormOf } from '../../api/text-form.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';

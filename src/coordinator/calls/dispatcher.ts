@@ -6,9 +6,9 @@
  */
 
 import { isUrgent, type Receiver } from '../../api/calls.ts';
-import type { EngineEvents } from '../../api/events.ts';
 import type { CallOptions, LaneOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY } from '../../api/routing.ts';
+import type { EngineEvents } from '../../api/status/events.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KV_COMMAND_BYTES_MAX } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';

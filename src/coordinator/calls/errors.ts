@@ -1,6 +1,6 @@
 /** The errors with which a handle rejects calls. */
 import { refusedForOverload } from '../../api/overload.ts';
-import { readRefusal } from '../../api/refusals.ts';
+import { readRefusal } from '../../api/wire/refusals.ts';
 import { asOverloaded, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
 import {
   BOTTLENECK_DISK,

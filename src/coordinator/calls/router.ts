@@ -6,8 +6,8 @@
  *   one node of several     lanes stay with the local replica, which forwards to the leader; each restart of its
  *                           worker creates a new route
  */
-import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/replica-faults.ts';
-import { AT_MEMORY_LIMIT } from '../../api/status.ts';
+import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/status/replica-faults.ts';
+import { AT_MEMORY_LIMIT } from '../../api/status/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { asRetryable, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';

@@ -4,8 +4,8 @@
  * again only if that replica lets go of it without an answer.
  */
 import { isPersistent, type Receiver } from '../../api/calls.ts';
-import { NOTICE_MS } from '../../api/resp-runs.ts';
 import { type ObservedReadOptions, ON_RUNNING } from '../../api/running-query.ts';
+import { NOTICE_MS } from '../../api/wire/resp-runs.ts';
 import { REPLY_OK, REPLY_QUERY_SKIPPED } from '../../rings/layout.ts';
 import { replyError } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';

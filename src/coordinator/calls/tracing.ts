@@ -10,9 +10,9 @@
  */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { types } from 'node:util';
-import { isAtomic } from '../../api/atomic-protocol.ts';
 import type { Receiver } from '../../api/calls.ts';
 import type { CallOptions } from '../../api/options.ts';
+import { isAtomic } from '../../api/wire/atomic-protocol.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { Histogram, type StageHistogram } from '../../base/histogram.ts';
 import { withoutId } from '../../machine/kv/protocol/request.ts';

@@ -4,7 +4,7 @@
  * while its WAL fills the disk unnoticed.
  */
 
-import type { LinkStatus, NodeShardStatus } from '../../api/status.ts';
+import type { LinkStatus, NodeShardStatus } from '../../api/status/status.ts';
 import type { ExcludedMembers } from '../../storage/datadir/excluded-members.ts';
 import { FIRST_START, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 

@@ -7,8 +7,8 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { pendingChangeError, unloggedChangeError } from '../../api/pending-change.ts';
-import type { LinkStatus, MemberStatus } from '../../api/status.ts';
+import { pendingChangeError, unloggedChangeError } from '../../api/status/pending-change.ts';
+import type { LinkStatus, MemberStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { remembers } from '../../base/generation-stamp.ts';
 import { PROBE_MS_MAX, TIMER_MS_MAX } from '../../base/limits.ts';

@@ -1,5 +1,5 @@
 /** Warns if the lookup of a member's host name is slow or fails, which would otherwise look like a dead member. */
-import { lookupListeners } from '../../api/name-lookup.ts';
+import { lookupListeners } from '../../api/net/name-lookup.ts';
 
 const REPEAT_MS = 60_000;
 

@@ -8,7 +8,7 @@
  * call to `changeMembers` can be interrupted and repeated (rule M23).
  */
 
-import type { MemberStatus } from '../../api/status.ts';
+import type { MemberStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { MEMBERS_MAX } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';

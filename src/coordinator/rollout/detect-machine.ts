@@ -5,9 +5,9 @@
  */
 import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
-import { ATOMIC_BYTE } from '../../api/atomic-protocol.ts';
 import type { MachineIdentity } from '../../api/machine-identity.ts';
-import { KEYED } from '../../api/typed-protocol.ts';
+import { ATOMIC_BYTE } from '../../api/wire/atomic-protocol.ts';
+import { KEYED } from '../../api/wire/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';

@@ -4,7 +4,7 @@
  * worker dies.
  */
 
-import type { WorkerAllocation } from '../../api/events.ts';
+import type { WorkerAllocation } from '../../api/status/events.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 import { REPLY_OK } from '../../rings/layout.ts';

@@ -13,7 +13,7 @@
  * spread every second, and the others drop that decision when it falls silent.
  */
 
-import { isLoopback } from '../../api/loopback.ts';
+import { isLoopback } from '../../api/net/loopback.ts';
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import { isPromise } from '../../base/promises.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';

@@ -3,7 +3,7 @@
  * worker that exchanges messages with the other nodes.
  */
 
-import { resolveName } from '../../api/name-lookup.ts';
+import { resolveName } from '../../api/net/name-lookup.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { WorkerData, WorkerMessage } from '../../replica/worker/protocol.ts';
 import { AtomicsWaker, type Waker } from '../../rings/doorbell.ts';

@@ -10,7 +10,7 @@
 
 import { connect, isIP } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
-import { resolveName, socketLookup } from '../../api/name-lookup.ts';
+import { resolveName, socketLookup } from '../../api/net/name-lookup.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';

@@ -2,7 +2,7 @@
  * Reuses the short byte arrays that hold a command's pending writes and timers, because creating a typed array costs
  * several times as much as filling it. The thread keeps one spare array of each length.
  */
-import { SMALL_JSON_BYTES } from '../../api/small-json.ts';
+import { SMALL_JSON_BYTES } from '../../api/codecs/small-json.ts';
 import { encodeUtf8, isShortAscii, SHORT_LENGTH } from '../../base/utf8.ts';
 
 const spares = Array.from<Uint8Array | undefined>({ length: SMALL_JSON_BYTES + 1 });

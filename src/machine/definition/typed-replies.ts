@@ -1,9 +1,9 @@
-/** Writes the replies and rejections of a `defineMachine` machine (api/typed-protocol). */
+/** Writes the replies and rejections of a `defineMachine` machine (api/wire/typed-protocol). */
 import { inspect, types } from 'node:util';
-import { type Codec, json } from '../../api/codecs.ts';
-import { refuseJsonLoss } from '../../api/json-loss.ts';
-import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/refusals.ts';
+import { type Codec, json } from '../../api/codecs/codecs.ts';
+import { refuseJsonLoss } from '../../api/codecs/json-loss.ts';
 import type { Reply } from '../../api/state-machine.ts';
+import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/wire/refusals.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
 import { isError } from '../../platform/realm.ts';
 

@@ -1,7 +1,7 @@
 /** Tells which bytes a machine's codec writes, so that data is never opened or replicated with another codec. */
-import { type Codec, isSchemaError } from '../../api/codecs.ts';
+import { type Codec, isSchemaError } from '../../api/codecs/codecs.ts';
+import { structured } from '../../api/codecs/structured-codec.ts';
 import type { MachineIdentity } from '../../api/machine-identity.ts';
-import { structured } from '../../api/structured-codec.ts';
 
 const PROBE = { synod: [1, 'a', null] };
 

@@ -7,8 +7,8 @@
  */
 
 import { readUtf8 } from '../../api/calls.ts';
-import { json } from '../../api/codecs.ts';
-import { decodeAt } from '../../api/typed-protocol.ts';
+import { json } from '../../api/codecs/codecs.ts';
+import { decodeAt } from '../../api/wire/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';

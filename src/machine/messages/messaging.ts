@@ -18,7 +18,7 @@
 
 import { readUtf8 } from '../../api/calls.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
-import type { CallerDefinition } from '../../api/typed-protocol.ts';
+import type { CallerDefinition } from '../../api/wire/typed-protocol.ts';
 import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import {

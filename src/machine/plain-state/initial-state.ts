@@ -3,7 +3,7 @@
  * of a worker would change that one object, and their replicas would diverge. Each shard then gets a copy.
  */
 import { types } from 'node:util';
-import { json } from '../../api/codecs.ts';
+import { json } from '../../api/codecs/codecs.ts';
 import { finishSteps } from '../../base/steps.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import type { AnyDefinition } from '../definition/machine-definition.ts';

@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util';
 import type { StateMachine } from '../../api/state-machine.ts';
-import { TYPED_REFUSED } from '../../api/typed-protocol.ts';
+import { TYPED_REFUSED } from '../../api/wire/typed-protocol.ts';
 import { RETRYABLE_UNKNOWN_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';

@@ -7,8 +7,8 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Codec } from '../../api/codecs.ts';
-import { structured } from '../../api/structured-codec.ts';
+import type { Codec } from '../../api/codecs/codecs.ts';
+import { structured } from '../../api/codecs/structured-codec.ts';
 import { finishSteps } from '../../base/steps.ts';
 import { isBuiltinCodec, isJsonCodec } from '../definition/builtin-codecs.ts';
 import { readJsonState } from './state-json-reader.ts';

@@ -1,5 +1,5 @@
 /**
- * Serializes a machine's JavaScript state in a binary format, which extends that of api/structured-codec with the
+ * Serializes a machine's JavaScript state in a binary format, which extends that of api/codecs/structured-codec with the
  * tags below.
  *
  *   'r' index                  an object that was written before, counted in the order of writing

@@ -2,9 +2,9 @@
  * Encodes the values of a `state: 'store'` machine as JSON, and rejects values that would not come back unchanged from
  * JSON.
  */
-import { json } from '../../api/codecs.ts';
-import { refuseJsonLoss } from '../../api/json-loss.ts';
-import { SMALL_JSON_BYTES, writeSmallJson } from '../../api/small-json.ts';
+import { json } from '../../api/codecs/codecs.ts';
+import { refuseJsonLoss } from '../../api/codecs/json-loss.ts';
+import { SMALL_JSON_BYTES, writeSmallJson } from '../../api/codecs/small-json.ts';
 import { spareCopy } from '../definition/spare-bytes.ts';
 
 /**

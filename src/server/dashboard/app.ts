@@ -2,7 +2,7 @@
  * The dashboard's entry point. It renders each cluster overview that the node sends. Page elements that are always
  * present are created once and then updated in place.
  */
-import type { Overview } from '../../api/overview.ts';
+import type { Overview } from '../../api/status/overview.ts';
 import { byId, element, fill, inside, setSign } from './dom.ts';
 import { ago, bytes, clock, counted, hour, milliseconds, short, whole, ZONE } from './format.ts';
 import { PAST_SECONDS } from './history.ts';

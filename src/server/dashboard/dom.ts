@@ -1,5 +1,5 @@
 /** DOM helpers. Text is always inserted as text, never as HTML. */
-import type { Level } from '../../api/overview.ts';
+import type { Level } from '../../api/status/overview.ts';
 
 const SIGNS: Readonly<Record<Level, string>> = {
   ok: 'M12 2a10 10 0 1 0 0 20a10 10 0 0 0 0-20M7 12.5l3.4 3.4L17 9',

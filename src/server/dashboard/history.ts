@@ -1,5 +1,5 @@
 /** The history that the plots show. The monitor keeps it for new pages, and each page extends its own copy. */
-import type { Overview, PastOverview } from '../../api/overview.ts';
+import type { Overview, PastOverview } from '../../api/status/overview.ts';
 
 export const PAST_SECONDS = 900;
 const SECOND_MS = 1000;

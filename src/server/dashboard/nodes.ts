@@ -2,7 +2,7 @@
  * The dashboard's table of nodes, which shows the shards that each node leads and its statistics. In the demo it also
  * has buttons that inject faults.
  */
-import type { Level, MemberOverview, Order, Overview } from '../../api/overview.ts';
+import type { Level, MemberOverview, Order, Overview } from '../../api/status/overview.ts';
 import { byId, element, fill, inside, makeSign, setSign } from './dom.ts';
 import { ago, bytes, counted, milliseconds, short, whole } from './format.ts';
 import { drawMap } from './plots.ts';

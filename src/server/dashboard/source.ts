@@ -1,5 +1,5 @@
 /** Receives the dashboard's data as server-sent events from the node that served the page. */
-import type { Order, Overview, PastOverview } from '../../api/overview.ts';
+import type { Order, Overview, PastOverview } from '../../api/status/overview.ts';
 
 export interface SourceListener {
   history(past: PastOverview): void;

@@ -2,7 +2,7 @@
  * The dashboard's table of command latency at the leader, broken down into stages such as the disk write and
  * replication.
  */
-import type { Overview } from '../../api/overview.ts';
+import type { Overview } from '../../api/status/overview.ts';
 import { byId, element } from './dom.ts';
 import { milliseconds } from './format.ts';
 

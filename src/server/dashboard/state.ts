@@ -1,5 +1,5 @@
 /** The page's state: the data received and the user's selection. */
-import type { Overview, PastOverview } from '../../api/overview.ts';
+import type { Overview, PastOverview } from '../../api/status/overview.ts';
 import { addToHistory } from './history.ts';
 
 /** How long a shard is highlighted after its leader changed. */

@@ -11,7 +11,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import { bytes, type Codec } from '../../api/codecs.ts';
+import { bytes, type Codec } from '../../api/codecs/codecs.ts';
 import { BEGIN } from '../../client/store/change-feed.ts';
 import { recipeKeys } from '../../client/store/keyspace.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';

@@ -7,7 +7,7 @@ import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { tooLarge } from '../../api/command-size.ts';
-import { wireDetailsOf } from '../../api/refusals.ts';
+import { wireDetailsOf } from '../../api/wire/refusals.ts';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { HttpError } from '../http-error.ts';

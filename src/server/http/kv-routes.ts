@@ -8,7 +8,7 @@
  * A write that is repeated with the same `Idempotency-Key` gets the first response and changes nothing.
  */
 
-import { bytes } from '../../api/codecs.ts';
+import { bytes } from '../../api/codecs/codecs.ts';
 import type { CallOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';

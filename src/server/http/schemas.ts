@@ -1,8 +1,8 @@
 /**
- * The JSON schemas of the endpoint's responses. They mirror the types in api/status.ts and api/overview.ts.
+ * The JSON schemas of the endpoint's responses. They mirror the types in api/status/status.ts and api/status/overview.ts.
  */
-import { EXPIRING_PARTS } from '../../api/credential-status.ts';
-import { ROLES, STAGE_NAMES } from '../../api/status.ts';
+import { EXPIRING_PARTS } from '../../api/status/credential-status.ts';
+import { ROLES, STAGE_NAMES } from '../../api/status/status.ts';
 
 export const [STRING, INTEGER, NUMBER, BOOLEAN] = ['string', 'integer', 'number', 'boolean'].map((type) => ({ type }));
 export const arrayOf = (items: object) => ({ type: 'array', items });

@@ -9,7 +9,6 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
-import { bindServer } from '../../api/bind-server.ts';
 import {
   CLUSTER_HEADER,
   type ClusterIdentity,
@@ -19,7 +18,8 @@ import {
   MISDIRECTED,
   parseIdentity,
 } from '../../api/cluster-identity.ts';
-import { renderMetrics, type Sample } from '../../api/prometheus.ts';
+import { bindServer } from '../../api/net/bind-server.ts';
+import { renderMetrics, type Sample } from '../../api/status/prometheus.ts';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';

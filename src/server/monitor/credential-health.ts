@@ -1,6 +1,6 @@
 /** The health problems of a member's TLS and access files: those that it cannot use, and what is about to expire. */
-import type { ExpiringPart } from '../../api/credential-status.ts';
-import type { MemberOverview, Problem } from '../../api/overview.ts';
+import type { ExpiringPart } from '../../api/status/credential-status.ts';
+import type { MemberOverview, Problem } from '../../api/status/overview.ts';
 import { joined } from './faults.ts';
 
 const DAY_MS = 86_400_000;

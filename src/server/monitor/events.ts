@@ -2,7 +2,7 @@
  * Describes the changes between two observations of a cluster. Similar events are merged: '21 shards have a new
  * leader'.
  */
-import type { HappenedEvent, MemberOverview } from '../../api/overview.ts';
+import type { HappenedEvent, MemberOverview } from '../../api/status/overview.ts';
 
 export interface Seen {
   at: number;

@@ -1,6 +1,6 @@
 /** Names the faults that the headline of the health summary must never omit: stopped replicas and unusable disks. */
-import type { Fault, MemberOverview, Problem } from '../../api/overview.ts';
-import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/replica-faults.ts';
+import type { Fault, MemberOverview, Problem } from '../../api/status/overview.ts';
+import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/status/replica-faults.ts';
 
 /** Classifies the `error` of a shard. A status has only the message, whichever release it comes from. */
 export function faultOf(error: string | undefined): Fault | undefined {

@@ -3,7 +3,7 @@
  * fail. The dashboard, `synod top`, `synod status` and the alerts all use this assessment, so they agree.
  */
 
-import type { LogState, MemberOverview, Problem, Verdict } from '../../api/overview.ts';
+import type { LogState, MemberOverview, Problem, Verdict } from '../../api/status/overview.ts';
 import { expiryProblems, fileProblems } from './credential-health.ts';
 import { describeFaults, joined, replicaProblems } from './faults.ts';
 import { findRemedy, REFUSED } from './refusal-remedies.ts';

@@ -1,6 +1,6 @@
 /** Adds a machine's indexes to the health summary. Each process builds its own, so they concern the reporting one. */
-import type { IndexesOverview, Verdict } from '../../api/overview.ts';
-import type { IndexesStatus } from '../../api/status.ts';
+import type { IndexesOverview, Verdict } from '../../api/status/overview.ts';
+import type { IndexesStatus } from '../../api/status/status.ts';
 
 /** `replicas` has the figures of each replica in this process, which only a machine with indexes has. */
 export function sumIndexes(replicas: readonly (IndexesStatus | undefined)[]): { indexes?: IndexesOverview } {

@@ -1,5 +1,5 @@
 /** Adds load to the health summary: the voters that set the pace or are left behind, and the calls that are refused. */
-import type { MemberOverview, Problem, Verdict } from '../../api/overview.ts';
+import type { MemberOverview, Problem, Verdict } from '../../api/status/overview.ts';
 import { joined } from './faults.ts';
 
 const COMMAND = { where: 'on any member', command: 'synod top' };

@@ -1,5 +1,5 @@
 /** Adds the state's memory to the health summary. All members hold the same state, so it concerns the whole cluster. */
-import type { MemoryOverview, Verdict } from '../../api/overview.ts';
+import type { MemoryOverview, Verdict } from '../../api/status/overview.ts';
 
 /** The share of the limit from which the summary warns. */
 const NEAR_SHARE = 0.8;

@@ -1,6 +1,6 @@
 /** Adds a machine's messages to the health summary. All members hold the same ones, so they concern the whole cluster. */
-import type { MessagesOverview, Verdict } from '../../api/overview.ts';
-import type { MessagesStatus } from '../../api/status.ts';
+import type { MessagesOverview, Verdict } from '../../api/status/overview.ts';
+import type { MessagesStatus } from '../../api/status/status.ts';
 
 /** The age of a pending message from which the summary warns. Failovers and backups delay messages by less. */
 const LATE_MS = 30_000;

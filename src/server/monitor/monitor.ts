@@ -15,7 +15,7 @@ import type {
   MessagesOverview,
   Overview,
   PastOverview,
-} from '../../api/overview.ts';
+} from '../../api/status/overview.ts';
 import { addToHistory } from '../dashboard/history.ts';
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';

@@ -3,9 +3,9 @@
  * node.
  */
 
-import type { CredentialStatus } from '../../api/credential-status.ts';
-import type { Fault, LogState, Overview } from '../../api/overview.ts';
-import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
+import type { CredentialStatus } from '../../api/status/credential-status.ts';
+import type { Fault, LogState, Overview } from '../../api/status/overview.ts';
+import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status/status.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
 import { GROUP_ERROR_FORKED, GROUP_ERROR_NONDETERMINISTIC } from '../../rings/layout.ts';
 import { faultOf } from './faults.ts';

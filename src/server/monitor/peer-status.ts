@@ -9,9 +9,9 @@
  * may send more or fewer fields.
  */
 
-import { EXPIRING_PARTS } from '../../api/credential-status.ts';
-import type { LogState, MemberState } from '../../api/overview.ts';
-import type { NodeStatus } from '../../api/status.ts';
+import { EXPIRING_PARTS } from '../../api/status/credential-status.ts';
+import type { LogState, MemberState } from '../../api/status/overview.ts';
+import type { NodeStatus } from '../../api/status/status.ts';
 import { describeSelf, FAULTS, type Member, type MemberCredentials, type PeerStatus, unlinkedIds } from './observe.ts';
 
 /** A peer's status report is ignored once it is older than this. */

@@ -1,5 +1,5 @@
 /** What an operator should do about a member whose last connection ended for a given reason. */
-import { REASONS, type Reason } from '../../api/link-reasons.ts';
+import { REASONS, type Reason } from '../../api/status/link-reasons.ts';
 
 /** Follows a member's name in the problem that reports its refusal. */
 export const REFUSED = 'cannot connect';

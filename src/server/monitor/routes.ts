@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Order } from '../../api/overview.ts';
+import type { Order } from '../../api/status/overview.ts';
 import { packageRoot } from '../../platform/module-url.ts';
 import type { HttpExchange } from '../http/exchange.ts';
 import { ROUTES, type RouteEntry, type Routes } from '../http/routes.ts';

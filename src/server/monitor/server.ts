@@ -4,8 +4,8 @@
  *
  *   timer, engine events ─▶ Monitor ─▶ EventStreams ─▶ browsers
  */
-import type { Level, Order, Overview } from '../../api/overview.ts';
-import { nameOf, renderMetrics, type Sample } from '../../api/prometheus.ts';
+import type { Level, Order, Overview } from '../../api/status/overview.ts';
+import { nameOf, renderMetrics, type Sample } from '../../api/status/prometheus.ts';
 import type { Address } from '../../config/index.ts';
 import { measureVolumeAsync } from '../../platform/free-space.ts';
 import { HttpServer } from '../http/server.ts';

@@ -3,7 +3,7 @@
  * overview. A slow reader is disconnected so that no backlog builds up; browsers reconnect automatically.
  */
 
-import type { Overview } from '../../api/overview.ts';
+import type { Overview } from '../../api/status/overview.ts';
 import type { Monitor } from './monitor.ts';
 
 /** The part of an HTTP response that an event stream needs. */

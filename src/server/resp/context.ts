@@ -2,7 +2,7 @@
  * The state that all connections of the Redis-protocol (RESP) server share: the node that they serve, the limits and
  * the access rules.
  */
-import type { NodeHello } from '../../api/resp-runs.ts';
+import type { NodeHello } from '../../api/wire/resp-runs.ts';
 import type { ByteHost } from '../../client/store/kv-calls.ts';
 import type { Authorizer } from '../auth.ts';
 import type { AccessRejections } from '../rejections.ts';

@@ -4,7 +4,7 @@
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
-import { bindServer } from '../../api/bind-server.ts';
+import { bindServer } from '../../api/net/bind-server.ts';
 import { type Address, formatAddress } from '../../config/index.ts';
 import { CertifiedSockets, serverOptions } from '../certified-sockets.ts';
 import { listenError } from '../listen-error.ts';

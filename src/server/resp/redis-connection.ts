@@ -10,7 +10,7 @@
 
 import type { Socket } from 'node:net';
 import type { Receiver } from '../../api/calls.ts';
-import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
+import { REQUEST_SLACK_BYTES } from '../../api/wire/resp-runs.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import { isPromise } from '../../base/promises.ts';

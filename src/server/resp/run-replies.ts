@@ -1,8 +1,8 @@
 /**
  * Collects the replies to one SYNOD.RUN request, which is a batch of commands or queries (called records). The replies
- * go into a single buffer, which is sent to the client as one RESP push message (api/resp-runs.ts).
+ * go into a single buffer, which is sent to the client as one RESP push message (api/wire/resp-runs.ts).
  */
-import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../api/resp-runs.ts';
+import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../api/wire/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeError } from '../wire-error.ts';
 

@@ -6,8 +6,8 @@
 
 import type { Socket } from 'node:net';
 import type { ClusterIdentity } from '../../api/cluster-identity.ts';
-import type { Sample } from '../../api/prometheus.ts';
-import type { NodeHello } from '../../api/resp-runs.ts';
+import type { Sample } from '../../api/status/prometheus.ts';
+import type { NodeHello } from '../../api/wire/resp-runs.ts';
 import { isPromise } from '../../base/promises.ts';
 import type { Authorizer } from '../auth.ts';
 import { OpenFiles } from '../open-files.ts';

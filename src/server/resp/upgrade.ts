@@ -5,7 +5,7 @@
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import { UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
+import { UPGRADE_PROTOCOL } from '../../api/wire/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
 import { bearerTokenOf } from '../auth.ts';
 import { AccessDenied } from '../rejections.ts';

@@ -3,7 +3,7 @@
  * which would add to the load. The notice is sent only when the shard has just served a call of the same mode, so a
  * node that is cut off or stuck stays silent.
  */
-import { NOTICE_BACKOFF, NOTICE_MS, RUN_MODES, type RunMode } from '../../api/resp-runs.ts';
+import { NOTICE_BACKOFF, NOTICE_MS, RUN_MODES, type RunMode } from '../../api/wire/resp-runs.ts';
 
 interface Notice {
   sinceMs: number;

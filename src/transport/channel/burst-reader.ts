@@ -6,7 +6,7 @@
  * The checksum is verified after the body has been copied out of the socket's memory (rule S24).
  */
 
-import type { Reason } from '../../api/link-reasons.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
 import { NOTE_BYTES_MAX } from '../../base/limits.ts';

@@ -14,7 +14,7 @@
  * @hot
  */
 
-import type { Reason } from '../../api/link-reasons.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import {

@@ -15,8 +15,8 @@
  * All of this runs on the transport worker's event loop, and no call blocks.
  */
 
-import type { Reason } from '../../api/link-reasons.ts';
-import type { ChannelKind } from '../../api/status.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
+import type { ChannelKind } from '../../api/status/status.ts';
 
 /** The callbacks by which a channel reports to its owner. They are never called from within `Channel.send`. */
 export interface ChannelEvents {

@@ -19,7 +19,7 @@
  */
 
 import { getSystemErrorName } from 'node:util';
-import type { Reason } from '../../api/link-reasons.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { UPGRADE_MS_MAX, UPGRADE_RETRY_MS_MAX, UPGRADE_RETRY_MS_MIN } from '../../base/limits.ts';
 import { NATIVE_LINK_CLOSED, NATIVE_LINK_UP } from '../../platform/addon/binding.ts';

@@ -9,7 +9,7 @@
  * A link registers all its memory when it is opened, so that a lack of lockable memory shows before frames are switched.
  */
 import { createHash } from 'node:crypto';
-import { isLoopback } from '../../api/loopback.ts';
+import { isLoopback } from '../../api/net/loopback.ts';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES, UPGRADE_RETRY_MS_MAX } from '../../base/limits.ts';
 import {
   type FabricStatus,

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { isLoopback } from '../../api/loopback.ts';
+import { isLoopback } from '../../api/net/loopback.ts';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES } from '../../base/limits.ts';
 import type { NativeBinding, SharedMailbox } from '../../platform/addon/binding.ts';
 import { STREAM_CONTROL } from '../transport.ts';

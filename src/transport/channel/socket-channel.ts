@@ -11,7 +11,7 @@
  */
 
 import type { Duplex } from 'node:stream';
-import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
+import { REASONS, type Reason, reasonOf } from '../../api/status/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { engineCallback } from '../../base/engine-failure.ts';

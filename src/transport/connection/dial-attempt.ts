@@ -6,7 +6,7 @@
  *   dial stream 1 ─ handshake ─┴▶ onConnected        the first failure, or the deadline, closes both sockets
  */
 
-import type { Reason } from '../../api/link-reasons.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import { STREAMS } from '../transport.ts';
 import type { Dial, Target } from './dialer.ts';
 import { Handshake, type HandshakeFailure, type HandshakePorts } from './handshake.ts';

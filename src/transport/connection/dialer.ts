@@ -5,9 +5,9 @@
 import type { LookupAddress } from 'node:dns';
 import { connect as connectPlain, type LookupFunction, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import type { Reason } from '../../api/link-reasons.ts';
-import { isLoopback } from '../../api/loopback.ts';
-import { socketLookup } from '../../api/name-lookup.ts';
+import { isLoopback } from '../../api/net/loopback.ts';
+import { socketLookup } from '../../api/net/name-lookup.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { namesNode, nodeName } from '../tls/identity.ts';
 import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';

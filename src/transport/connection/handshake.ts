@@ -9,7 +9,7 @@
  * no timeout of its own: its owner cancels it at the deadline.
  */
 
-import type { Reason } from '../../api/link-reasons.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { plural } from '../../base/plural.ts';
 import {

@@ -7,9 +7,9 @@
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
-import { bindServer } from '../../api/bind-server.ts';
-import type { Reason } from '../../api/link-reasons.ts';
-import { isLoopback } from '../../api/loopback.ts';
+import { bindServer } from '../../api/net/bind-server.ts';
+import { isLoopback } from '../../api/net/loopback.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HANDSHAKE_MS_MAX, PENDING_MAX, PENDING_PER_ADDRESS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';

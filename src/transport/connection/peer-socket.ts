@@ -1,6 +1,6 @@
 /** A network connection as the handshake sees it: a byte stream, and what is already known about the other end. */
 import type { Duplex } from 'node:stream';
-import type { Reason } from '../../api/link-reasons.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 
 export interface PeerSocket {
   readonly stream: Duplex;

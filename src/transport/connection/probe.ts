@@ -7,8 +7,8 @@
  */
 
 import { isIP } from 'node:net';
-import { REASONS, type Reason } from '../../api/link-reasons.ts';
-import { resolveName } from '../../api/name-lookup.ts';
+import { resolveName } from '../../api/net/name-lookup.ts';
+import { REASONS, type Reason } from '../../api/status/link-reasons.ts';
 import { HANDSHAKE_MS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { type Dial, makeDial, type Target } from './dialer.ts';

@@ -3,7 +3,7 @@
  * an identical rejection was logged recently, so that a flood of connections cannot flood the log.
  */
 
-import { REASONS, type Reason } from '../../api/link-reasons.ts';
+import { REASONS, type Reason } from '../../api/status/link-reasons.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
 

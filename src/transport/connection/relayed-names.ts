@@ -2,7 +2,7 @@
  * Resolves names for the transport worker by asking the application thread, whose probes look up the same names. The
  * worker has a cache of its own, so that it can reconnect while that thread is blocked.
  */
-import { NameCache, type Resolution, type Resolve } from '../../api/name-lookup.ts';
+import { NameCache, type Resolution, type Resolve } from '../../api/net/name-lookup.ts';
 
 /** Asks the application thread for the addresses of a member's host name. */
 export interface LookupRequest {

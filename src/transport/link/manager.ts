@@ -10,8 +10,8 @@
  * by itself, and waits up to RECONNECT_MS_MAX for the dialer's next attempt.
  */
 
-import { REASONS, type Reason } from '../../api/link-reasons.ts';
-import type { Resolution, Resolve } from '../../api/name-lookup.ts';
+import type { Resolution, Resolve } from '../../api/net/name-lookup.ts';
+import { REASONS, type Reason } from '../../api/status/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { engineCallback } from '../../base/engine-failure.ts';
 import { HANDSHAKE_MS_MAX, HOUSEKEEPING_MS_MAX, PING_MS, SILENT_MS_MAX } from '../../base/limits.ts';

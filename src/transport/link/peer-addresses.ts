@@ -3,7 +3,7 @@
  * member when the transport is blocked, and must not start lookups of its own.
  */
 import { isIP } from 'node:net';
-import type { Resolution, Resolve } from '../../api/name-lookup.ts';
+import type { Resolution, Resolve } from '../../api/net/name-lookup.ts';
 import type { Elsewhere, Target } from '../connection/dialer.ts';
 
 const REFRESH_MS = 30_000;

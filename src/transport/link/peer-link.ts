@@ -9,7 +9,7 @@
  *        fast    [bulk, control] ── an optional shared-memory or RDMA pair, which carries the frames while it works
  */
 
-import type { Reason } from '../../api/link-reasons.ts';
+import type { Reason } from '../../api/status/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { NOTE_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';

@@ -9,8 +9,8 @@
 import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import type { CredentialStatus } from '../../api/credential-status.ts';
 import { isPipe } from '../../api/pipes.ts';
+import type { CredentialStatus } from '../../api/status/credential-status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkForms, checkNode, explainHandshakeError, type TlsFiles } from './checks.ts';
 import { splitLists } from './revocation-list.ts';

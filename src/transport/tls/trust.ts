@@ -5,7 +5,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { SecureContextOptions } from 'node:tls';
-import { type ExpiringPart, type Expiry, earliestExpiry } from '../../api/credential-status.ts';
+import { type ExpiringPart, type Expiry, earliestExpiry } from '../../api/status/credential-status.ts';
 import { CHAIN_LENGTH_MAX, isSignedBy, splitCertificates } from './checks.ts';
 import { listingOf, parseList, type RevocationList, splitLists } from './revocation-list.ts';
 

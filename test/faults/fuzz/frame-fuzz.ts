@@ -8,7 +8,7 @@
  * allocates more memory than at the start, or stops making progress.
  */
 
-import type { Reason } from '../../../src/api/link-reasons.ts';
+import type { Reason } from '../../../src/api/status/link-reasons.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
 import { MEMBERS_MAX } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';

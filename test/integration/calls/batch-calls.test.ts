@@ -5,7 +5,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BATCH_WINDOW, proposeMany } from '../../../src/api/batch.ts';
 import type { Sender } from '../../../src/api/calls.ts';
-import { json } from '../../../src/api/codecs.ts';
+import { json } from '../../../src/api/codecs/codecs.ts';
 import { lock } from '../../../src/client/recipes/index.ts';
 import { BatchError, kv, SynodError } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { SnapshotStatus } from '../../../src/api/status.ts';
+import type { SnapshotStatus } from '../../../src/api/status/status.ts';
 import { LOG_SEGMENT_BYTES } from '../../../src/base/limits.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../../src/index.ts';
 import { effort } from '../../support/effort.ts';

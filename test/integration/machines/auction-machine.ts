@@ -1,5 +1,5 @@
 /** The machine of `answers.test.ts`. Its data changes by commands, timers, messages and expiry. */
-import { structured } from '../../../src/api/structured-codec.ts';
+import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 
 type Command = { type: 'bid' | 'later' | 'relay' | 'briefly' | 'note'; amount: number; to?: string };

@@ -2,8 +2,8 @@
 import { rejects } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { isFollowQuery } from '../../../src/api/subscription-protocol.ts';
-import { NO_ROUTING_KEY, TYPED_INDEX_PENDING } from '../../../src/api/typed-protocol.ts';
+import { isFollowQuery } from '../../../src/api/wire/subscription-protocol.ts';
+import { NO_ROUTING_KEY, TYPED_INDEX_PENDING } from '../../../src/api/wire/typed-protocol.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { kv, openPort } from '../../../src/index.ts';

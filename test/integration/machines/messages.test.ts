@@ -3,7 +3,7 @@
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { renderMetrics, samplesOf } from '../../../src/api/prometheus.ts';
+import { renderMetrics, samplesOf } from '../../../src/api/status/prometheus.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { queue } from '../../../src/client/recipes/index.ts';
 import { failedMessages, kv, openNode } from '../../../src/index.ts';

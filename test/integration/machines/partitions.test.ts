@@ -3,7 +3,7 @@ import { rejects, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BYTES_RECEIVER, callCommand, senderOf } from '../../../src/api/calls.ts';
-import { typedProtocol } from '../../../src/api/typed-protocol.ts';
+import { typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
 import { atomicProtocol } from '../../../src/client/atomic-calls.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { defineMachine, kv, openPort } from '../../../src/index.ts';

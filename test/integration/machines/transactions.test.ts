@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../src/api/codecs.ts';
-import { structured } from '../../../src/api/structured-codec.ts';
+import { json } from '../../../src/api/codecs/codecs.ts';
+import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import { openClient } from '../../../src/client/index.ts';
 import {
   combineMachines,

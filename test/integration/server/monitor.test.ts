@@ -1,7 +1,7 @@
 /** Tests the monitor endpoint of a real cluster: it reports events, and closes with the handle. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../src/api/overview.ts';
+import type { Overview } from '../../../src/api/status/overview.ts';
 import { kv, openCluster, openNode } from '../../../src/index.ts';
 import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';

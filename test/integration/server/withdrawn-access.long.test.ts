@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { NodeEndpoint } from '../../../src/api/endpoints.ts';
+import type { NodeEndpoint } from '../../../src/api/net/endpoints.ts';
 import { signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
 import { openClient } from '../../../src/client/remote/client.ts';
 import { kv } from '../../../src/client/store/open.ts';

@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { structured } from '../../../src/api/structured-codec.ts';
+import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { simulate } from '../../../src/testing/simulate.ts';
 import { effort } from '../../support/effort.ts';

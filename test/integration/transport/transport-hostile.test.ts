@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Reason } from '../../../src/api/link-reasons.ts';
+import type { Reason } from '../../../src/api/status/link-reasons.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
 import { BURST_BYTES_MAX, HANDSHAKE_MS_MAX, PENDING_MAX } from '../../../src/base/limits.ts';
 import { BURST_DATA, BURST_HEADER_BYTES, BURST_PING, BurstHeaders } from '../../../src/transport/channel/burst.ts';

@@ -29,7 +29,7 @@ async function play(operator: Operator): Promise<void> {
 const test = suite('sim nodes: atomic bank');
 
 test('transactions stay atomic and strictly serializable through every fault', async () => {
-  const settings = await loadBank('./atomic-machine.js');
+  const settings = await loadBank('./machines/atomic-machine.js');
   const results = await expectToPass(seedsFrom(1, effort(1, 20)), play, settings);
   for (const outcome of ['unknown', 'repeated', 'shed', 'refused at a later entry', 'linearizable read', 'stale read'])
     assert.ok(

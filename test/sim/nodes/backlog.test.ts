@@ -26,7 +26,7 @@ import { startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
 const test = suite('sim nodes: full backlogs');
-const machine = new URL('./cascade-machine.js', import.meta.url).href;
+const machine = new URL('./machines/cascade-machine.js', import.meta.url).href;
 const options = { timeout: 10_000 };
 
 const at = <Result>(host: Host, run: (node: Opened<Node, typeof cascade>) => Promise<Result>): Promise<Result> =>

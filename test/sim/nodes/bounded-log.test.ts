@@ -59,7 +59,7 @@ test('short commands that write much lead to a snapshot', async () => {
     assert.is(filesOf(host, '.snapshot').length, 1);
     host.kill();
   };
-  const machine = new URL('./wide-machine.js', import.meta.url).href;
+  const machine = new URL('./machines/wide-machine.js', import.meta.url).href;
   await expectToPass([1], story, { machine, snapshotLogBytes: 4 << 20 });
 });
 

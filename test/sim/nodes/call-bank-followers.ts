@@ -4,9 +4,9 @@ import type { SubscribeCall } from '../../../src/api/typed-calls.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { ACCOUNTS, type Account } from './atomic-history.ts';
 import type { Tellers } from './atomic-tellers.ts';
-import type { Method } from './call-bank-machine.ts';
 import { checkTotal } from './call-bank-procedures.ts';
 import { type Host, Killed } from './host.ts';
+import type { Method } from './machines/call-bank-machine.ts';
 import type { Operator } from './operator.ts';
 import { shardAt } from './scene.ts';
 

@@ -3,7 +3,7 @@ import { deepEqual, equal } from 'node:assert';
 import type { Prng } from '../../../src/base/prng.ts';
 import { ACCOUNTS, type Account } from './atomic-history.ts';
 import type { Procedures } from './atomic-tellers.ts';
-import type { Order, Receipt, Refusal, Step } from './call-bank-machine.ts';
+import type { Order, Receipt, Refusal, Step } from './machines/call-bank-machine.ts';
 import type { Operator } from './operator.ts';
 
 /** The leg of a booking that is no part of its transfer. */

@@ -94,7 +94,7 @@ const OUTCOMES = [
 const test = suite('sim nodes: call bank');
 
 test('calls stay atomic, queries see one moment, and subscriptions stay current through every fault', async () => {
-  const settings = await loadBank('./call-bank-machine.js');
+  const settings = await loadBank('./machines/call-bank-machine.js');
   const results = await expectToPass(seedsFrom(1, effort(1, 6)), play, { ...settings, readGrants: true });
   if (effort(false, true)) await expectToPass(seedsFrom(7, 6), play, settings);
   for (const outcome of OUTCOMES)

@@ -3,7 +3,7 @@
  * embedded handle, to a remote client, or to a node in another process.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Codec } from '../../../src/api/codecs.ts';
+import type { Codec } from '../../../src/api/codecs/codecs.ts';
 import { lock } from '../../../src/client/recipes/lock.ts';
 import { queue } from '../../../src/client/recipes/queue.ts';
 import { kv } from '../../../src/client/store/open.ts';

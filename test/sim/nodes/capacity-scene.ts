@@ -6,12 +6,12 @@ import { openClient } from '../../../src/client/remote/client.ts';
 import { kv } from '../../../src/index.ts';
 import { type CallerPlan, drawPlan, LEADER_READER_LOAD, type Plan, type QueuePlan } from './capacity-plan.ts';
 import { at, COSTLY_SETTINGS, type CostlyNode, costly, startCostlyNodes } from './costly-scene.ts';
-import { Disk } from './disk.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';
 import type { Operator } from './operator.ts';
 import { seedsFrom } from './simulate.ts';
-import { Process } from './world.ts';
+import { Disk } from './system/disk.ts';
+import { Process } from './system/world.ts';
 
 const { default: machine } = await import(costly('store'));
 

@@ -16,15 +16,15 @@ import { GroupDriver } from '../../../src/replica/group/driver.ts';
 import { setStateAside } from '../../../src/storage/datadir/spare-state.ts';
 import { effort } from '../../support/effort.ts';
 import { Coverage } from './coverage.ts';
-import { ROOT } from './disk.ts';
 import { acceptUntilItVotes, EPISODES, expectVote } from './episodes.ts';
 import { expectToPass } from './expect.ts';
-import { trouble } from './fragile-machine.ts';
 import { DIRECTORY, type Host, KEYS } from './host.ts';
 import { type Account, urlOf } from './ledger.ts';
+import { trouble } from './machines/fragile-machine.ts';
 import type { Operator } from './operator.ts';
 import { type Script, seedsFrom } from './simulate.ts';
 import { createStage } from './story.ts';
+import { ROOT } from './system/disk.ts';
 
 const test = suite('sim node cases');
 
@@ -360,7 +360,7 @@ scripted(
     await operator.change(two, { voters: [two, three, await operator.offer(4)], standbys: [] });
     await operator.ready();
   },
-  { shards: 2, machine: fileURLToPath(new URL('./fragile-machine.js', import.meta.url)) },
+  { shards: 2, machine: fileURLToPath(new URL('./machines/fragile-machine.js', import.meta.url)) },
 );
 
 scripted('restores of a restored cluster do not repeat fencing tokens', async (operator) => {

@@ -2,9 +2,9 @@
 import { crc32cWords } from '../../../src/base/crc32c.ts';
 import { LOG_BLOCK_BYTES } from '../../../src/base/limits.ts';
 import { SUBMISSION_CRC_WORD, SUBMISSION_MAGIC, SUBMISSION_START_WORD } from '../../../src/storage/wal/format.ts';
-import { type Disk, SimFile } from './disk.ts';
 import { contentsOf, filesBelow } from './file-mishaps.ts';
 import { DIRECTORY } from './host.ts';
+import { type Disk, SimFile } from './system/disk.ts';
 
 /** The files of a directory, by their paths. */
 export type Files = Map<string, SimFile>;

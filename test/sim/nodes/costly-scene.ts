@@ -5,9 +5,9 @@ import { ELECTION_JITTER_TICKS, ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS, TICK_MS
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { effort } from '../../support/effort.ts';
-import type { Job } from './costly-machine.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';
+import type { Job } from './machines/costly-machine.ts';
 import type { Operator } from './operator.ts';
 import { leaderFirst, startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
@@ -18,7 +18,7 @@ export type CostlyNode = Omit<Node, 'propose' | 'read'> & {
 };
 
 export const costly = (kind: 'store' | 'plain', version = 1): string =>
-  new URL(`./costly-machine.js?kind=${kind}&version=${version}`, import.meta.url).href;
+  new URL(`./machines/costly-machine.js?kind=${kind}&version=${version}`, import.meta.url).href;
 
 /** The ticks and the lanes of production, on which the windows depend. */
 export const COSTLY_SETTINGS: NodeOptions = {

@@ -5,8 +5,8 @@
  */
 import { TimeSlice } from '../../../src/replica/apply/time-slice.ts';
 import { GroupRunner } from '../../../src/replica/worker/group-runner.ts';
+import type { World } from './system/world.ts';
 import { work } from './work.ts';
-import type { World } from './world.ts';
 
 const { begin, charge } = TimeSlice.prototype;
 const { execute } = GroupRunner.prototype;

@@ -14,17 +14,17 @@ import type { Host } from './host.ts';
 import type { Operator } from './operator.ts';
 import { damageLog, launch, leaderFirst, propose, shardAt, startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
-import type { Process } from './world.ts';
+import type { Process } from './system/world.ts';
 
 const KEYS = 30;
 const APART_MS = 400;
 const FAULT_MS = 4000;
 
-const sum = (query: string): string => new URL(`./sum-machine.js?${query}&version=1`, import.meta.url).href;
+const sum = (query: string): string => new URL(`./machines/sum-machine.js?${query}&version=1`, import.meta.url).href;
 const [MACHINE, DEVIATING, OTHER_DEVIATING] = [1, 2, 3].map((factor) => sum(`kind=store&factor=${factor}`));
 /** Only a throw in a plain state stops a shard. */
 const [PLAIN, THROWING] = ['', '&fails'].map((query) => sum(`kind=plain&factor=1${query}`));
-const OTHER_MACHINE = new URL('./promise-machine.js?plain', import.meta.url).href;
+const OTHER_MACHINE = new URL('./machines/promise-machine.js?plain', import.meta.url).href;
 
 class DatedKeys {
   readonly #operator: Operator;

@@ -9,10 +9,10 @@ import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { directoryState } from '../../../src/storage/datadir/directory-state.ts';
 import { effort } from '../../support/effort.ts';
-import { ROOT, type SimFile } from './disk.ts';
 import { expectToPass } from './expect.ts';
 import { DIRECTORY, type Host, Killed } from './host.ts';
 import type { Operator } from './operator.ts';
+import { ROOT, type SimFile } from './system/disk.ts';
 
 const BACKUP = `${ROOT}/backup`;
 /** A power cut is tested at every `STRIDE`th change of the disk. */

@@ -23,7 +23,7 @@ const DIVERGED = 'ERR_SYNOD_NONDETERMINISTIC';
 const RECORD = 'snapshots/group-0/diverged.json';
 type Kind = 'plain' | 'store';
 const sum = (kind: Kind, factor: number, release = '1'): string =>
-  new URL(`./sum-machine.js?kind=${kind}&factor=${factor}&version=${release}`, import.meta.url).href;
+  new URL(`./machines/sum-machine.js?kind=${kind}&factor=${factor}&version=${release}`, import.meta.url).href;
 /** These must be loaded before time becomes virtual. */
 const LATER = [sum('plain', 1, '2'), sum('plain', 2, '2'), sum('plain', 1, '2&throws'), sum('plain', 1, '3')];
 

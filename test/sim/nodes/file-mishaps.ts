@@ -1,5 +1,5 @@
 /** The ways in which one file of a stopped data directory can be lost or damaged. */
-import { type Disk, SimFile } from './disk.ts';
+import { type Disk, SimFile } from './system/disk.ts';
 
 export function contentsOf(file: SimFile): Buffer {
   const bytes = Buffer.alloc(Math.min(file.contents.size, 4096 * file.contents.pages.length));

@@ -13,13 +13,13 @@ import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
 import { effort } from '../../support/effort.ts';
-import { type Entry, ROOT } from './disk.ts';
 import { interrupt } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import { DIRECTORY, type Host } from './host.ts';
 import type { Operator } from './operator.ts';
 import { type Script, seedsFrom } from './simulate.ts';
-import type { Process } from './world.ts';
+import { type Entry, ROOT } from './system/disk.ts';
+import type { Process } from './system/world.ts';
 
 const test = suite('sim node forks');
 

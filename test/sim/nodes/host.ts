@@ -5,12 +5,12 @@ import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { openNode } from '../../../src/open/open-node.ts';
 import { type Call, type Outcome, perform } from './calls.ts';
-import { Disk, type Entry, ROOT } from './disk.ts';
 import type { History } from './history.ts';
 import { codeOfReplayedSwitch } from './replayed-switch.ts';
-import { THREAD_FAILURE } from './threads.ts';
+import { Disk, type Entry, ROOT } from './system/disk.ts';
+import { THREAD_FAILURE } from './system/threads.ts';
+import { Process, type World } from './system/world.ts';
 import { executeTool, type Paths, type Tool } from './tools.ts';
-import { Process, type World } from './world.ts';
 
 export const DIRECTORY = `${ROOT}/data`;
 const BACKUP = `${ROOT}/backup`;

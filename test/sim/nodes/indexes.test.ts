@@ -6,13 +6,13 @@ import { type Index, json, kv } from '../../../src/index.ts';
 import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { onCostlyNodes } from './costly-scene.ts';
 import type { Host } from './host.ts';
-import type { Lines } from './indexed-machine.ts';
+import type { Lines } from './machines/indexed-machine.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { shardAt } from './scene.ts';
 
 const test = suite('sim nodes: indexes');
 const [FIRST, SECOND] = [1, 2].map(
-  (version) => new URL(`./indexed-machine.js?version=${version}`, import.meta.url).href,
+  (version) => new URL(`./machines/indexed-machine.js?version=${version}`, import.meta.url).href,
 );
 await loadHostedMachine(SECOND);
 

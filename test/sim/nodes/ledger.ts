@@ -42,7 +42,7 @@ export interface Account {
 
 export function urlOf({ kind, version, defect }: Release): string {
   const query = new URLSearchParams({ kind, version: `${version}`, defect });
-  return new URL(`./ledger-machine.js?${query}`, import.meta.url).href;
+  return new URL(`./machines/ledger-machine.js?${query}`, import.meta.url).href;
 }
 
 export function releaseOf(url: string): Release {

@@ -1,13 +1,14 @@
 /** Random pages and writes, and the events during which no page may miss a write. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../src/base/prng.ts';
-import type { Line, Step, Write } from './live-machine.ts';
 import type { Balancer, Pages, Shop } from './live-pages.ts';
 import { probe } from './live-probe.ts';
+import type { Line, Step, Write } from './machines/live-machine.ts';
 import type { Operator } from './operator.ts';
 import { leaderFirst, shardAt } from './scene.ts';
 
-export const liveMachine = (query: string): string => new URL(`./live-machine.js?${query}`, import.meta.url).href;
+export const liveMachine = (query: string): string =>
+  new URL(`./machines/live-machine.js?${query}`, import.meta.url).href;
 export const mine = (user: string): Step[] => [{ index: 'byUser', parts: [user], options: { limit: 20 } }];
 
 const USERS = ['a', 'ab', 'b', 'é}', ''];

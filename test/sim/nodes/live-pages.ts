@@ -4,8 +4,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { MachineCalls, SubscribeCall } from '../../../src/api/typed-calls.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { type Host, Killed } from './host.ts';
-import type { Step, Write } from './live-machine.ts';
 import { FRESH } from './live-probe.ts';
+import type { Step, Write } from './machines/live-machine.ts';
 import type { Operator } from './operator.ts';
 
 export type Shop = MachineCalls<Write, Step[], unknown, unknown[]> & SubscribeCall<Step[], unknown[]>;

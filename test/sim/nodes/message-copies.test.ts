@@ -10,13 +10,13 @@ import type { Node } from '../../../src/engine/node.ts';
 import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
 import { DIRECTORY, type Host, KEYS } from './host.ts';
+import type { Station, TokenCommand } from './machines/token-machine.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
-import type { Station, TokenCommand } from './token-machine.ts';
 
 const test = suite('sim nodes: copies of messages');
-const machine = new URL('./token-machine.js', import.meta.url).href;
+const machine = new URL('./machines/token-machine.js', import.meta.url).href;
 const TOKENS_PER_KEY = 4;
 
 interface Ring {

@@ -7,8 +7,8 @@ import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { effort } from '../../support/effort.ts';
 import { ANN, BOB, SHARDS } from '../../support/message-shards.ts';
 import { expectToPass } from './expect.ts';
-import type forward from './forward-machine.ts';
 import type { Host } from './host.ts';
+import type forward from './machines/forward-machine.ts';
 import type { Operator } from './operator.ts';
 import { launch, startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
@@ -16,7 +16,7 @@ import { deploy } from './sum-scene.ts';
 
 const test = suite('sim node messages');
 
-const machineOf = (query: string): string => new URL(`./forward-machine.js?${query}`, import.meta.url).href;
+const machineOf = (query: string): string => new URL(`./machines/forward-machine.js?${query}`, import.meta.url).href;
 const [GOOD, BAD, NEXT] = ['factor=1&version=1', 'factor=100&version=1', 'factor=1&version=2'].map(machineOf);
 
 function scripted(title: string, script: (operator: Operator) => Promise<void>): void {

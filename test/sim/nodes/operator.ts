@@ -1,9 +1,9 @@
 /** The steps that an operator takes on a simulated cluster, and the progress that each must make. */
 import type { SynodError } from '../../../src/base/errors.ts';
 import type { Prng } from '../../../src/base/prng.ts';
-import type { Entry } from './disk.ts';
 import { type CommandLine, falseIfKilled, Host, KEYS, Killed, type Stop, type Surroundings } from './host.ts';
-import type { Network } from './network.ts';
+import type { Entry } from './system/disk.ts';
+import type { Network } from './system/network.ts';
 import { type Mark, Timeline } from './timeline.ts';
 import type { Tool } from './tools.ts';
 

@@ -1,16 +1,16 @@
 /** Nodes beyond their capacity, in virtual time: they keep their leaders and locks, answer what they can, and refuse the rest. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../src/api/overview.ts';
+import type { Overview } from '../../../src/api/status/overview.ts';
 import { lock, queue } from '../../../src/client/recipes/index.ts';
 import { kv } from '../../../src/index.ts';
-import type { Job } from './costly-machine.ts';
 import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
 import type { Host } from './host.ts';
+import type { Job } from './machines/costly-machine.ts';
 import type { Operator } from './operator.ts';
 import { shardAt } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
-import type { Process } from './world.ts';
+import type { Process } from './system/world.ts';
 
 const test = suite('sim nodes: overload');
 

@@ -5,13 +5,13 @@ import type { NodeOptions } from '../../../src/config/index.ts';
 import { restore } from '../../../src/engine/backup/restore.ts';
 import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import type { GroupRunner } from '../../../src/replica/worker/group-runner.ts';
-import { MIGRATED } from './costly-machine.ts';
 import { at, Calls, costly, onCostlyNodes } from './costly-scene.ts';
 import { DIRECTORY, type Host } from './host.ts';
+import { MIGRATED } from './machines/costly-machine.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { KEY, shardAt } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
-import type { Process } from './world.ts';
+import type { Process } from './system/world.ts';
 
 const test = suite('sim nodes: paused slots');
 

@@ -3,16 +3,16 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, linkSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { NodeStatus } from '../../../src/api/status.ts';
+import type { NodeStatus } from '../../../src/api/status/status.ts';
 import { type ErrorCode, SynodError } from '../../../src/base/errors.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import type { Call, Outcome } from './calls.ts';
-import type { Entry } from './disk.ts';
 import { type CommandLine, Host, type Stop, type Surroundings } from './host.ts';
 import type { Report, Request } from './process-main.ts';
+import type { Entry } from './system/disk.ts';
+import type { Process } from './system/world.ts';
 import type { Paths, Tool } from './tools.ts';
-import type { Process } from './world.ts';
 
 /** A process that has closed its node must exit within this time. */
 const EXIT_MS = 20_000;

@@ -1,7 +1,7 @@
 /** The child process of a `ProcessHost`. It runs a node or a tool for its parent, and ends with it. */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import type { NodeStatus } from '../../../src/api/status.ts';
+import type { NodeStatus } from '../../../src/api/status/status.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { openNode } from '../../../src/open/open-node.ts';

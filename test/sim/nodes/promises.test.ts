@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../src/api/codecs.ts';
+import { json } from '../../../src/api/codecs/codecs.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import type { Node } from '../../../src/engine/node.ts';
@@ -15,11 +15,11 @@ import type { Host } from './host.ts';
 import type { Operator } from './operator.ts';
 import { code, damageLog, KEY, launch, leaderFirst, propose, read, shardAt, startVoters } from './scene.ts';
 import { type Script, seedsFrom } from './simulate.ts';
-import type { Process } from './world.ts';
+import type { Process } from './system/world.ts';
 
 const test = suite('sim node promises');
 
-const machine = (query: string): string => new URL(`./promise-machine.js?${query}`, import.meta.url).href;
+const machine = (query: string): string => new URL(`./machines/promise-machine.js?${query}`, import.meta.url).href;
 const [STORE, NEXT, PLAIN, FIXED] = ['version=1', 'version=2', 'plain', 'plain&fixed'].map(machine);
 const COUNT = { type: 'count' };
 

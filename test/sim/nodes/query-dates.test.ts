@@ -11,7 +11,7 @@ import type { Operator } from './operator.ts';
 import { startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
-const MACHINE = new URL('./query-dates-machine.js', import.meta.url).href;
+const MACHINE = new URL('./machines/query-dates-machine.js', import.meta.url).href;
 const LIFE_MS = 2000;
 const LATE_MS = 1500;
 

@@ -1,9 +1,9 @@
 /** A job queue in virtual time. Its workers are simulated processes, and its shard is one kv machine at a distance. */
 import { queue } from '../../../src/client/recipes/queue.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
-import { Disk } from './disk.ts';
-import { System } from './system.ts';
-import { Process, World } from './world.ts';
+import { Disk } from './system/disk.ts';
+import { System } from './system/system.ts';
+import { Process, World } from './system/world.ts';
 
 /** The interval at which `feed` adds jobs. */
 const FEED_MS = 50;

@@ -1,14 +1,14 @@
 /** Whole nodes with read grants: what reads see, and what writes pay in virtual time. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ReadGrantsStatus } from '../../../src/api/status.ts';
+import type { ReadGrantsStatus } from '../../../src/api/status/status.ts';
 import { openClient } from '../../../src/client/remote/client.ts';
 import { kv, type Node } from '../../../src/index.ts';
 import { expectToPass } from './expect.ts';
-import { checkedCall } from './grant-workload.ts';
 import { type Host, KEYS } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { leaderFirst, shardAt } from './scene.ts';
+import { checkedCall } from './workloads/grant-workload.ts';
 
 const LEASE_MS = 200;
 /** The timing is that of production. With the simulator's usual long ticks, grants often lapse. */

@@ -6,13 +6,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Disk } from './disk.ts';
-import { Network } from './network.ts';
 import { ProcessHost, type Site, signal } from './process-host.ts';
 import { type NodesResult, Run } from './simulate.ts';
 import { compareStoredStates } from './stored-states.ts';
 import type { StoryOptions } from './story.ts';
-import { Process, type SimEvent, type Thread, World } from './world.ts';
+import { Disk } from './system/disk.ts';
+import { Network } from './system/network.ts';
+import { Process, type SimEvent, type Thread, World } from './system/world.ts';
 
 const CLOCK_MS = 20;
 const SLOWNESS = 3;

@@ -1,7 +1,7 @@
 /** A start records a loss in the log. Until peers have repaired it, the status and the offline tools report it. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../src/api/overview.ts';
+import type { Overview } from '../../../src/api/status/overview.ts';
 import { OfflineReplica } from '../../../src/engine/backup/offline-replica.ts';
 import { kv, type Node } from '../../../src/index.ts';
 import { lockOfflineDirectory } from '../../../src/storage/datadir/offline-directory.ts';

@@ -8,12 +8,12 @@
  * With `reshard: 'rolling'`, the nodes restart one at a time and keep their callers, and may first be rolled back.
  */
 import { STALL_MS } from '../../../src/engine/pause.ts';
-import type { Entry } from './disk.ts';
 import { interrupt } from './episodes.ts';
 import { type CommandLine, DIRECTORY, type Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import type { StoryEpisode } from './stage.ts';
-import { THREAD_FAILURE } from './threads.ts';
+import type { Entry } from './system/disk.ts';
+import { THREAD_FAILURE } from './system/threads.ts';
 
 /** The log line with which a node begins each step. */
 export const STEPS = {

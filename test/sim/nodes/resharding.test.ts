@@ -15,13 +15,14 @@ import { urlOf } from './ledger.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { OLD_COPY, onStep, type Request } from './reshard-episode.ts';
 import { type Script, seedsFrom } from './simulate.ts';
-import type { Process } from './world.ts';
+import type { Process } from './system/world.ts';
 
 await loadHostedMachine(urlOf({ kind: 'plain', version: 2, defect: 'none' }));
 
 const test = suite('sim node resharding');
 const REQUEST: Request = { shards: 3, reshard: true };
-const machineWith = (defect: string): string => new URL(`./unsplit-machine.js?${defect}`, import.meta.url).href;
+const machineWith = (defect: string): string =>
+  new URL(`./machines/unsplit-machine.js?${defect}`, import.meta.url).href;
 
 function scripted(title: string, script: Script, settings?: NodeOptions, seeds = effort(1, 2)): void {
   test(title, async () => void (await expectToPass(seedsFrom(1, seeds), script, { shards: 2, ...settings })));

@@ -10,10 +10,10 @@
  *   anything else                              nothing
  */
 import { recoverFrom } from './backups.ts';
-import type { Entry } from './disk.ts';
 import type { Host, Stop } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import type { Stage, StoryEpisode } from './stage.ts';
+import type { Entry } from './system/disk.ts';
 import { later, type Mark } from './timeline.ts';
 import type { Tool } from './tools.ts';
 

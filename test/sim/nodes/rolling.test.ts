@@ -11,9 +11,9 @@ import type { Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { holdUp, onStep, type Request, STEPS } from './reshard-episode.ts';
 import { type Script, seedsFrom } from './simulate.ts';
-import type { Process } from './world.ts';
+import type { Process } from './system/world.ts';
 
-const THROWING = new URL('./unsplit-machine.js?throws', import.meta.url).href;
+const THROWING = new URL('./machines/unsplit-machine.js?throws', import.meta.url).href;
 await loadHostedMachine(THROWING);
 
 const test = suite('sim rolling resharding');

@@ -7,16 +7,16 @@ import { Prng } from '../../../src/base/prng.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { HostedFactory } from '../../../src/machine/hosted-machine.ts';
 import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
-import { Disk } from './disk.ts';
 import { History } from './history.ts';
 import type { Surroundings } from './host.ts';
 import { RELEASES, urlOf } from './ledger.ts';
-import type { Network } from './network.ts';
 import { Operator } from './operator.ts';
 import { ReplicaOracle } from './replicas.ts';
 import { Story, type StoryOptions } from './story.ts';
-import { System } from './system.ts';
-import { Process, World } from './world.ts';
+import { Disk } from './system/disk.ts';
+import type { Network } from './system/network.ts';
+import { System } from './system/system.ts';
+import { Process, World } from './system/world.ts';
 
 export interface NodesResult {
   seed: number;

@@ -1,7 +1,7 @@
 /** Reports the WAL writes of a process as durable only after its `flushMs`, while its workers keep running. */
 import { WORKER_DOORBELL_WORD } from '../../../src/rings/layout.ts';
 import { FsDevice } from '../../../src/storage/wal/fs-device.ts';
-import type { World } from './world.ts';
+import type { World } from './system/world.ts';
 
 const { submit, durableCount } = FsDevice.prototype;
 

@@ -2,7 +2,7 @@
  * Holds the health summary to its promise. A voter is disturbed, and as soon as any member says that some nodes may fail,
  * the operator stops that many other voters. The cluster must still serve.
  */
-import type { Overview } from '../../../src/api/overview.ts';
+import type { Overview } from '../../../src/api/status/overview.ts';
 import { interrupt } from './episodes.ts';
 import { falseIfKilled, type Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';

@@ -1,10 +1,10 @@
 /** What the episodes of a story act on. */
 import type { Clients } from './clients.ts';
 import type { Coverage } from './coverage.ts';
-import type { Entry } from './disk.ts';
 import type { Operator } from './operator.ts';
+import type { Entry } from './system/disk.ts';
 import type { Mark } from './timeline.ts';
-import type { Workloads } from './workloads.ts';
+import type { Workloads } from './workloads/workloads.ts';
 
 export interface Backup {
   file: Entry;

@@ -11,7 +11,6 @@ import type { Prng } from '../../../src/base/prng.ts';
 import { BACKUP_EPISODES, restoreAll, takeBackup } from './backups.ts';
 import { BAD_DEPLOYMENT_EPISODES } from './bad-deployment.ts';
 import { Clients } from './clients.ts';
-import { PAUSED_SLOTS } from './cost-workload.ts';
 import { Coverage } from './coverage.ts';
 import { completeDeployment, DEPLOYMENT_EPISODES } from './deployments.ts';
 import { EPISODES } from './episodes.ts';
@@ -23,7 +22,8 @@ import { RESHARD_EPISODES } from './reshard-episode.ts';
 import { ROLLBACK_EPISODES } from './rollbacks.ts';
 import { SPARE_EPISODES } from './spares.ts';
 import type { Backup, Stage, StoryEpisode } from './stage.ts';
-import { Workloads } from './workloads.ts';
+import { PAUSED_SLOTS } from './workloads/cost-workload.ts';
+import { Workloads } from './workloads/workloads.ts';
 
 /** A story has one of these numbers of episodes. A half-done deployment adds one. */
 const LENGTHS = [...new Array<number>(12).fill(1), 2, 2, 2, 2, 2, 3, 3, 5];

@@ -14,7 +14,7 @@ import { seedsFrom } from './simulate.ts';
 type Counters = MachineCalls<{ type: string }, string, number> & SubscribeCall<string, number>;
 
 const test = suite('sim subscriptions');
-const MACHINE = new URL('./promise-machine.js?version=1', import.meta.url).href;
+const MACHINE = new URL('./machines/promise-machine.js?version=1', import.meta.url).href;
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 
 /** Follows each key's counter through `host` and through a client, and raises the counters throughout `disturb`. */
@@ -118,7 +118,7 @@ async function overNarrowLink(
   answerBytes: number,
   script: (operator: Operator, pages: Pages, counts: number[], hosts: Host[]) => Promise<void>,
 ): Promise<void> {
-  const machine = new URL('./page-machine.js', import.meta.url).href;
+  const machine = new URL('./machines/page-machine.js', import.meta.url).href;
   await loadHostedMachine(machine);
   const run = async (operator: Operator): Promise<void> => {
     operator.around.hasEndpoints = true;

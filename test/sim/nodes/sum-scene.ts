@@ -8,7 +8,7 @@ import type { Operator } from './operator.ts';
 import { launch, read } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
-export const sum = (query: string): string => new URL(`./sum-machine.js?${query}`, import.meta.url).href;
+export const sum = (query: string): string => new URL(`./machines/sum-machine.js?${query}`, import.meta.url).href;
 
 /** Runs the script on the first machine. All of `machines` must be loaded before time becomes virtual. */
 export async function scripted(

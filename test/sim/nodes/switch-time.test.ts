@@ -10,7 +10,7 @@ import { launch, propose, shardAt, startVoters } from './scene.ts';
 
 const test = suite('sim node switch time');
 const [FIRST, SECOND] = [1, 2].map(
-  (version) => new URL(`./promise-machine.js?version=${version}`, import.meta.url).href,
+  (version) => new URL(`./machines/promise-machine.js?version=${version}`, import.meta.url).href,
 );
 
 test('log time does not leap after a switch that follows a quiet period of one leader', async () => {

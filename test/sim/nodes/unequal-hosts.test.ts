@@ -1,7 +1,7 @@
 /** Saturated nodes of unequal speed, in virtual time: their lag, their failovers, and their restarts. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../src/api/overview.ts';
+import type { Overview } from '../../../src/api/status/overview.ts';
 import { lock } from '../../../src/client/recipes/index.ts';
 import { kv } from '../../../src/index.ts';
 import { effort } from '../../support/effort.ts';

@@ -4,9 +4,9 @@ import * as assert from 'uvu/assert';
 import { kv, type Node } from '../../../src/index.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';
-import { isAheadOfLeader } from './notice-workload.ts';
 import type { Operator } from './operator.ts';
 import { leaderFirst, shardAt, startVoters } from './scene.ts';
+import { isAheadOfLeader } from './workloads/notice-workload.ts';
 
 const ROUND_TRIP_MS = 60;
 /** The timing is that of production. Simulated nodes have leases only beside `readGrants`, which no follower uses here. */

@@ -1,7 +1,7 @@
 /** Tries the costs and the timeouts of zones.md on whole nodes that are 200 ms apart, in virtual time. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../src/api/codecs.ts';
+import { json } from '../../../src/api/codecs/codecs.ts';
 import { lock, rateLimiter } from '../../../src/client/recipes/index.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';

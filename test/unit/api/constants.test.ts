@@ -1,7 +1,7 @@
 /** Tests the names of the consistency levels and the codes of the link reasons. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REASONS, type Reason, reasonOf } from '../../../src/api/link-reasons.ts';
+import { REASONS, type Reason, reasonOf } from '../../../src/api/status/link-reasons.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { laneKindOf } from '../../../src/coordinator/calls/validate.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../../src/rings/layout.ts';
@@ -31,7 +31,7 @@ test('an unknown consistency level is rejected with the allowed values', () => {
 test.run();
 
 // Tests that the wire codes of link reasons are unique and round-trip.
-const linkReasonsTest = suite('api/link-reasons');
+const linkReasonsTest = suite('api/status/link-reasons');
 
 linkReasonsTest('every reason has a unique code that fits its field in the hello and the status block', () => {
   const codes = Object.values(REASONS).map(({ code }) => code);

@@ -1,7 +1,7 @@
 /** Tests the listing of failed messages. integration/machines/messages has the cases with a real machine. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json, text } from '../../../src/api/codecs.ts';
+import { json, text } from '../../../src/api/codecs/codecs.ts';
 import { failedMessages } from '../../../src/client/failed-messages.ts';
 import { encodeAtomic, item } from '../../../src/machine/kv/protocol/encode.ts';
 import {

@@ -2,8 +2,8 @@
 import { rejects, throws } from 'node:assert';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { bytes } from '../../../src/api/codecs.ts';
-import { structured } from '../../../src/api/structured-codec.ts';
+import { bytes } from '../../../src/api/codecs/codecs.ts';
+import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import type { Index } from '../../../src/api/typed-kinds.ts';
 import { openIndex } from '../../../src/client/index-reader.ts';
 import { encodeIndexQuery, readIndexQuery } from '../../../src/machine/kv/protocol/index-format.ts';

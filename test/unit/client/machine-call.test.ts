@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Sender } from '../../../src/api/calls.ts';
 import { routeHashOf } from '../../../src/api/routing.ts';
-import { type CallerDefinition, TypedReceiver, typedProtocol } from '../../../src/api/typed-protocol.ts';
+import { type CallerDefinition, TypedReceiver, typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
 import { hashCommandId, IDS_KEPT_MS_DEFAULT } from '../../../src/client/command-ids.ts';
 import { proposeValue } from '../../../src/client/machine-call.ts';
 import { encodeRequest } from '../../../src/machine/kv/protocol/request.ts';

@@ -1,8 +1,8 @@
 /** A handle that speaks in values, over one that speaks in bytes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json, text } from '../../../src/api/codecs.ts';
-import { extensionBytes, TYPED_OK, TYPED_REFUSED } from '../../../src/api/typed-protocol.ts';
+import { json, text } from '../../../src/api/codecs/codecs.ts';
+import { extensionBytes, TYPED_OK, TYPED_REFUSED } from '../../../src/api/wire/typed-protocol.ts';
 import { typedHandle } from '../../../src/engine/typed-handle.ts';
 import { codeOf } from '../../support/code-of.ts';
 

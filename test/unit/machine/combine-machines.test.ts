@@ -1,9 +1,9 @@
 /** The rules of kinds and of `onMessage`, on one replica's applier. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Schema } from '../../../src/api/codecs.ts';
-import { structured } from '../../../src/api/structured-codec.ts';
-import { typedProtocol } from '../../../src/api/typed-protocol.ts';
+import type { Schema } from '../../../src/api/codecs/codecs.ts';
+import { structured } from '../../../src/api/codecs/structured-codec.ts';
+import { typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
 import { combineMachines } from '../../../src/machine/combine-machines.ts';
 import { defineMachine, type Machine, type StoreContext } from '../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';

@@ -1,8 +1,8 @@
 /** Commands, queries and snapshots of a `defineMachine` machine, and commands that its codec cannot decode. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json, type Schema, text } from '../../../src/api/codecs.ts';
-import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/api/typed-protocol.ts';
+import { json, type Schema, text } from '../../../src/api/codecs/codecs.ts';
+import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
 import type { TypedCalls } from '../../../src/engine/typed-handle.ts';
 import { type ApplyContext, defineMachine, type Machine } from '../../../src/machine/define-machine.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';

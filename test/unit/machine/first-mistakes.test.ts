@@ -1,8 +1,8 @@
 /** Common mistakes in a first application get a message that names the remedy. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { structured } from '../../../src/api/structured-codec.ts';
-import { typedProtocol } from '../../../src/api/typed-protocol.ts';
+import { structured } from '../../../src/api/codecs/structured-codec.ts';
+import { typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
 
 const test = suite('machine/first-mistakes');
 

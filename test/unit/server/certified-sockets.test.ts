@@ -7,7 +7,7 @@ import { connect } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CLUSTER_HEADER } from '../../../src/api/cluster-identity.ts';
-import { UPGRADE_PROTOCOL } from '../../../src/api/resp-runs.ts';
+import { UPGRADE_PROTOCOL } from '../../../src/api/wire/resp-runs.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { makeAuthority, signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
 import { type ClientOptions, openClient } from '../../../src/client/remote/client.ts';

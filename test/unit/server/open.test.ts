@@ -1,7 +1,7 @@
 /** A node's settings decide whether, where and how its endpoint answers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { NodeEndpoint } from '../../../src/api/endpoints.ts';
+import type { NodeEndpoint } from '../../../src/api/net/endpoints.ts';
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
 import { openNodeEndpoint } from '../../../src/server/open.ts';
 import { FakeTarget } from '../engine/fake-target.ts';

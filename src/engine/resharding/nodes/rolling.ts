@@ -6,7 +6,7 @@
  *   serve ─▶ wishes agree ─▶ get ready ─▶ pause ─▶ attempt ─▶ open the new shards, or else the old ones ─▶ serve
  */
 import { machineLabel } from '../../../api/machine-identity.ts';
-import type { ReshardStatus } from '../../../api/status.ts';
+import type { ReshardStatus } from '../../../api/status/status.ts';
 import { SynodError } from '../../../base/errors.ts';
 import { type NodeConfig, planLayout, type StoredLayout } from '../../../config/index.ts';
 import type { NodeCoordinator } from '../../../coordinator/coordinator.ts';

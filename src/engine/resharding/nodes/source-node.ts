@@ -5,7 +5,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { keysOfShards } from '../../../api/routing.ts';
-import type { NodeStatus } from '../../../api/status.ts';
+import type { NodeStatus } from '../../../api/status/status.ts';
 import { SynodError } from '../../../base/errors.ts';
 import type { Slot } from '../../../base/types.ts';
 import { listOf } from '../../../coordinator/availability.ts';

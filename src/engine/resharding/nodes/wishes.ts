@@ -9,7 +9,7 @@
  *
  * The rule only avoids needless pauses. Safety does not depend on it.
  */
-import type { ReshardStatus } from '../../../api/status.ts';
+import type { ReshardStatus } from '../../../api/status/status.ts';
 import type { AboutCluster, ReshardWish } from '../../../coordinator/membership/description.ts';
 import { type Answer, isPursuing } from './agreement.ts';
 

@@ -33,7 +33,7 @@ export const DELIVER_HEADER_BYTES = OPERATION_BYTES + 4 * 8;
 /** Stands for the date of the previous message if the source has removed all earlier ones. */
 export const FIRST_PENDING = -1;
 
-/** The outcomes differ from the first byte of every other reply (api/typed-protocol). */
+/** The outcomes differ from the first byte of every other reply (api/wire/typed-protocol). */
 export const DONE = 32;
 /** A backup holds the shard's deliveries and trims. */
 export const HELD = 33;

@@ -1,5 +1,5 @@
 /** How a job is added to a queue (client/recipes/queue), which clients and machines both do. */
-import { json } from '../../../api/codecs.ts';
+import { json } from '../../../api/codecs/codecs.ts';
 import { type Item, item } from './encode.ts';
 import { PARKED_DELAYED, SEQUENCE_BYTES } from './layout.ts';
 import { parkedKey } from './reserved-keys.ts';

@@ -2,8 +2,8 @@
  * Adds the routing key to a payload that a caller has encoded itself, so that a plain-state machine sees the same
  * `context.key`, and has the same timers, however a call reaches it.
  */
-import type { MachineStatus } from '../../../api/status.ts';
-import { extend, isExtended } from '../../../api/typed-protocol.ts';
+import type { MachineStatus } from '../../../api/status/status.ts';
+import { extend, isExtended } from '../../../api/wire/typed-protocol.ts';
 import { isRequest, REQUEST_HEADER_BYTES, withoutId } from './request.ts';
 import { KV_OPCODES_END, startsWithMark } from './sidecar-mark.ts';
 

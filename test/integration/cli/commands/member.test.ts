@@ -1,7 +1,7 @@
 /** Changes of members as an operator types them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { pendingChangeError } from '../../../../src/api/pending-change.ts';
+import { pendingChangeError } from '../../../../src/api/status/pending-change.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';

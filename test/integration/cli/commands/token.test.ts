@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { NodeEndpoint } from '../../../../src/api/endpoints.ts';
+import type { NodeEndpoint } from '../../../../src/api/net/endpoints.ts';
 import { openClient } from '../../../../src/client/index.ts';
 import { validateNodeOptions } from '../../../../src/config/index.ts';
 import { openNodeEndpoint } from '../../../../src/server/open.ts';

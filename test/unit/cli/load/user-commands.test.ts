@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { acceptedKeys, type KeyAt } from '../../../../src/cli/load/user-commands.ts';
 import { UNKNOWN_TYPE } from '../../../../src/machine/definition/typed-replies.ts';
 
-const MACHINE = new URL('../../../sim/nodes/indexed-machine.js?version=1', import.meta.url).href;
+const MACHINE = new URL('../../../sim/nodes/machines/indexed-machine.js?version=1', import.meta.url).href;
 const test = suite('cli/load/user-commands');
 
 test('if every kind refuses the command, the error is that of the kind with its handler', async () => {

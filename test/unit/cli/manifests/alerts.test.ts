@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { parse } from 'yaml';
-import { DESCRIPTIONS, nameOf } from '../../../../src/api/prometheus.ts';
+import { DESCRIPTIONS, nameOf } from '../../../../src/api/status/prometheus.ts';
 import { ALERTS, alertsFile } from '../../../../src/cli/manifests/alerts.ts';
 
 const test = suite('cli/manifests/alerts');

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../../src/api/overview.ts';
+import type { Overview } from '../../../../src/api/status/overview.ts';
 import { screenOf } from '../../../../src/cli/output/top-screen.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 

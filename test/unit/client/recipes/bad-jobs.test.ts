@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';

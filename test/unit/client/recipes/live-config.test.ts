@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { text } from '../../../../src/api/codecs.ts';
+import { text } from '../../../../src/api/codecs/codecs.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
 import { recipeStore } from '../../../../src/client/recipes/namespace.ts';

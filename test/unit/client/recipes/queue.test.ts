@@ -1,7 +1,7 @@
 /** Tests job ids, delays and retries. queue-workers.test covers faults of workers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type Codec, json } from '../../../../src/api/codecs.ts';
+import { type Codec, json } from '../../../../src/api/codecs/codecs.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import { mayGrow } from '../../../../src/machine/kv/protocol/encode.ts';

@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PENDING_RECORDS_MAX, pushHead } from '../../../../src/api/resp-runs.ts';
+import { PENDING_RECORDS_MAX, pushHead } from '../../../../src/api/wire/resp-runs.ts';
 import { RespLink } from '../../../../src/client/remote/link.ts';
 import { VirtualTimers } from '../../../support/virtual-timers.ts';
 

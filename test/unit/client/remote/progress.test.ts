@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { persistent } from '../../../../src/api/calls.ts';
-import { toFollowQuery } from '../../../../src/api/subscription-protocol.ts';
+import { toFollowQuery } from '../../../../src/api/wire/subscription-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/client/store/open.ts';

@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { persistent } from '../../../../src/api/calls.ts';
 import { type ObservedReadOptions, ON_RUNNING } from '../../../../src/api/running-query.ts';
-import { TYPED_INDEX_PENDING } from '../../../../src/api/typed-protocol.ts';
+import { TYPED_INDEX_PENDING } from '../../../../src/api/wire/typed-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { encodeIndexQuery } from '../../../../src/machine/kv/protocol/index-format.ts';
 import { WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';

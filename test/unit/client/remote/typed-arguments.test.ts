@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Receiver } from '../../../../src/api/calls.ts';
-import { TYPED_OK, typedProtocol } from '../../../../src/api/typed-protocol.ts';
+import { TYPED_OK, typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { ValueCalls } from '../../../../src/client/remote/typed-client.ts';
 
 const test = suite('client/remote/typed-arguments');

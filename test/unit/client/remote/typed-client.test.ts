@@ -1,7 +1,7 @@
 /** A typed client encodes commands and decodes replies as the machine's definition says. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { extensionBytes, TYPED_OK } from '../../../../src/api/typed-protocol.ts';
+import { extensionBytes, TYPED_OK } from '../../../../src/api/wire/typed-protocol.ts';
 import { kv, openClient } from '../../../../src/client/index.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';

@@ -1,7 +1,7 @@
 /** Every pair of a call and an option: the option either has its effect, or the call is rejected before it writes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { openIndex } from '../../../../src/client/index-reader.ts';
 import { barrier } from '../../../../src/client/recipes/barrier.ts';
 import { election } from '../../../../src/client/recipes/election.ts';

@@ -1,7 +1,7 @@
 /** Tests that a turn ends with its attempt. Log time stands still here, so a turn that is left behind never expires. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { Attempts } from '../../../../src/client/store/attempts.ts';
 import { KeyTurn } from '../../../../src/client/store/key-turn.ts';
 import { KvCalls } from '../../../../src/client/store/kv-calls.ts';

@@ -2,7 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { tooLarge } from '../../../../src/api/command-size.ts';
 import type { CallOptions, ReadOptions } from '../../../../src/api/options.ts';
 import { Prng } from '../../../../src/base/prng.ts';

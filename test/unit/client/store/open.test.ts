@@ -1,8 +1,8 @@
 /** Tests `kv`, which builds raw commands and opens typed stores. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { bytes, json } from '../../../../src/api/codecs.ts';
-import { structured } from '../../../../src/api/structured-codec.ts';
+import { bytes, json } from '../../../../src/api/codecs/codecs.ts';
+import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { kv as commands } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { codeOf } from '../../../support/code-of.ts';

@@ -1,7 +1,7 @@
 /** Tests the conversion and validation of the arguments of store calls. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { text } from '../../../../src/api/codecs.ts';
+import { text } from '../../../../src/api/codecs/codecs.ts';
 import { textKeys } from '../../../../src/client/store/keyspace.ts';
 import {
   checkOf,

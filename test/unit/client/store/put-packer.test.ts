@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { bytes } from '../../../../src/api/codecs.ts';
+import { bytes } from '../../../../src/api/codecs/codecs.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KV_PUTS } from '../../../../src/machine/kv/protocol/layout.ts';
 import { codeOf } from '../../../support/code-of.ts';

@@ -1,8 +1,8 @@
 /** Tests each call of the store. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
-import { structured } from '../../../../src/api/structured-codec.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
+import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';

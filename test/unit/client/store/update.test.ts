@@ -2,7 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { bytes, json } from '../../../../src/api/codecs.ts';
+import { bytes, json } from '../../../../src/api/codecs/codecs.ts';
 import { tooLarge } from '../../../../src/api/command-size.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { kv } from '../../../../src/client/store/open.ts';

@@ -1,7 +1,7 @@
 /** Watches share one read of the changes, but not the buffers that they deliver. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { bytes } from '../../../../src/api/codecs.ts';
+import { bytes } from '../../../../src/api/codecs/codecs.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 

@@ -1,7 +1,7 @@
 /** Writes keep their call order and their bytes, whatever they have to wait for. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { bytes } from '../../../../src/api/codecs.ts';
+import { bytes } from '../../../../src/api/codecs/codecs.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import type { Store } from '../../../../src/client/store/types.ts';

@@ -1,7 +1,7 @@
 /** A node that does not vote says why, for whom it waits, and what to do. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { LinkStatus } from '../../../../src/api/status.ts';
+import type { LinkStatus } from '../../../../src/api/status/status.ts';
 import { warnWhileRejoining } from '../../../../src/coordinator/identity/rejoin-warning.ts';
 import { FIRST_START } from '../../../../src/storage/datadir/node-metadata.ts';
 

@@ -1,7 +1,7 @@
 /** What is looked at before the log is asked for other members, and what follows when it has them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { MemberStatus } from '../../../../src/api/status.ts';
+import type { MemberStatus } from '../../../../src/api/status/status.ts';
 import { MembershipChanges, type NodeMembersParts } from '../../../../src/coordinator/membership/changes.ts';
 import { MemberTable } from '../../../../src/coordinator/membership/member-table.ts';
 import { firstMembers, type MemberSet } from '../../../../src/paxos/member-set.ts';

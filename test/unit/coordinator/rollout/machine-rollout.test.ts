@@ -2,9 +2,9 @@
 import { PassThrough } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REASONS } from '../../../../src/api/link-reasons.ts';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
-import { typedProtocol } from '../../../../src/api/typed-protocol.ts';
+import { REASONS } from '../../../../src/api/status/link-reasons.ts';
+import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { AWAKE_AT_START } from '../../../../src/base/limits.ts';
 import { RULES_06, RULES_07, RULES_08, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';

@@ -2,7 +2,7 @@
 import { getRandomValues, randomBytes, randomInt, randomUUID } from 'node:crypto';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { combineMachines } from '../../../../src/index.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { CommandContext } from '../../../../src/machine/definition/machine-definition.ts';

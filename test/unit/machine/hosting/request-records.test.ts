@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PromiseReceiver, type Sender } from '../../../../src/api/calls.ts';
 import type { CommandOptions } from '../../../../src/api/options.ts';
-import { extend } from '../../../../src/api/typed-protocol.ts';
+import { extend } from '../../../../src/api/wire/typed-protocol.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';

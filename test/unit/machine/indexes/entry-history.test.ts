@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BYTES_RECEIVER, callQuery } from '../../../../src/api/calls.ts';
-import { type FollowedEntries, readFollowed, toFollowQuery } from '../../../../src/api/subscription-protocol.ts';
+import { type FollowedEntries, readFollowed, toFollowQuery } from '../../../../src/api/wire/subscription-protocol.ts';
 import { ENTRY_PERIOD_MS } from '../../../../src/machine/indexes/entry-history.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import { readChanges } from '../../../../src/machine/kv/protocol/decode.ts';

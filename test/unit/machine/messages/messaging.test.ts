@@ -1,7 +1,7 @@
 /** Messages between the shards of a store-backed machine, with the test in the place of the relay. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Schema } from '../../../../src/api/codecs.ts';
+import type { Schema } from '../../../../src/api/codecs/codecs.ts';
 import { groupOfKey } from '../../../../src/api/routing.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';

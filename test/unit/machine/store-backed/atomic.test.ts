@@ -2,8 +2,8 @@
 import { rejects, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ATOMIC_REFUSED, FIRST_ENTRY_AT } from '../../../../src/api/atomic-protocol.ts';
-import { TypedReceiver } from '../../../../src/api/typed-protocol.ts';
+import { ATOMIC_REFUSED, FIRST_ENTRY_AT } from '../../../../src/api/wire/atomic-protocol.ts';
+import { TypedReceiver } from '../../../../src/api/wire/typed-protocol.ts';
 import { LATEST_LEVEL, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { checkedEntries, type Entry } from '../../../../src/client/atomic-calls.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';

@@ -2,8 +2,8 @@
 import { rejects, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { structured } from '../../../../src/api/structured-codec.ts';
-import { TypedReceiver } from '../../../../src/api/typed-protocol.ts';
+import { structured } from '../../../../src/api/codecs/structured-codec.ts';
+import { TypedReceiver } from '../../../../src/api/wire/typed-protocol.ts';
 import { LATEST_LEVEL, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../../src/api/codecs.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { StoreTransaction } from '../../../../src/machine/store-backed/store-transaction.ts';
 

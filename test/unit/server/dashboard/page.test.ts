@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../../src/api/overview.ts';
+import type { Overview } from '../../../../src/api/status/overview.ts';
 import { ago, bytes, milliseconds, short } from '../../../../src/server/dashboard/format.ts';
 import { columnsOf, scaleFor } from '../../../../src/server/dashboard/scale.ts';
 import { remember, state } from '../../../../src/server/dashboard/state.ts';

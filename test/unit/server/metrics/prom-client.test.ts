@@ -1,7 +1,7 @@
 /** Tests that a registry gets names, types and values in prom-client's format, from one status per scrape. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { renderMetrics, samplesOf } from '../../../../src/api/prometheus.ts';
+import { renderMetrics, samplesOf } from '../../../../src/api/status/prometheus.ts';
 import { registerMetrics } from '../../../../src/server/metrics/prom-client.ts';
 
 const test = suite('server/metrics/prom-client');

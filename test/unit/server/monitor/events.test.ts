@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { MemberOverview } from '../../../../src/api/overview.ts';
+import type { MemberOverview } from '../../../../src/api/status/overview.ts';
 import { changesBetween, type Seen } from '../../../../src/server/monitor/events.ts';
 
 const node = (changes: Partial<MemberOverview> = {}): MemberOverview =>

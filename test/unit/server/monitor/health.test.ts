@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REASONS } from '../../../../src/api/link-reasons.ts';
-import type { MemberOverview } from '../../../../src/api/overview.ts';
+import { REASONS } from '../../../../src/api/status/link-reasons.ts';
+import type { MemberOverview } from '../../../../src/api/status/overview.ts';
 import { assessHealth, type HealthInput } from '../../../../src/server/monitor/health.ts';
 import { describeRefusal } from '../../../../src/server/monitor/refusal-remedies.ts';
 

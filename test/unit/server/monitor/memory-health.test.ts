@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Verdict } from '../../../../src/api/overview.ts';
+import type { Verdict } from '../../../../src/api/status/overview.ts';
 import { withMemory } from '../../../../src/server/monitor/memory-health.ts';
 
 const OK: Verdict = { level: 'ok', title: 'Serving', text: '', voting: 3, needed: 2, problems: [] };

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ClusterStatus, NodeStatus } from '../../../../src/api/status.ts';
+import type { ClusterStatus, NodeStatus } from '../../../../src/api/status/status.ts';
 import { describeCredentials, observeCluster, observeNode } from '../../../../src/server/monitor/observe.ts';
 
 const EXTRAS = { inFlight: 3, p50: 1, p99: 2, lost: null, free: 7 };

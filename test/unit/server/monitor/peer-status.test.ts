@@ -1,7 +1,7 @@
 /** Tests the exchange of status reports. Nodes report only on request, and a malformed report does no harm. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { NodeStatus } from '../../../../src/api/status.ts';
+import type { NodeStatus } from '../../../../src/api/status/status.ts';
 import { describeError } from '../../../../src/coordinator/calls/router.ts';
 import { GROUP_ERROR_FORKED, GROUP_ERROR_MACHINE, GROUP_ERROR_NONDETERMINISTIC } from '../../../../src/rings/layout.ts';
 import type { StatusReader } from '../../../../src/rings/status-block.ts';

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Order } from '../../../../src/api/overview.ts';
+import type { Order } from '../../../../src/api/status/overview.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { monitorRoutes, PAGE_PATHS, pageFile } from '../../../../src/server/monitor/routes.ts';
 import { EventStreams } from '../../../../src/server/monitor/sse.ts';

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../../src/api/overview.ts';
+import type { Overview } from '../../../../src/api/status/overview.ts';
 import { MonitorServer, overviewSamples, watchFreeSpace } from '../../../../src/server/monitor/server.ts';
 import type { ClientTarget } from '../../../../src/server/target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';

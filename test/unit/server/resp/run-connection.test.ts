@@ -4,6 +4,7 @@ import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { shardOf } from '../../../../src/api/routing.ts';
 import {
   encodeHello,
   encodeRunRequest,
@@ -12,8 +13,7 @@ import {
   readError,
   readRunReplies,
   UPGRADE_PROTOCOL,
-} from '../../../../src/api/resp-runs.ts';
-import { shardOf } from '../../../../src/api/routing.ts';
+} from '../../../../src/api/wire/resp-runs.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { RespLink } from '../../../../src/client/remote/link.ts';
 import { kv } from '../../../../src/client/store/open.ts';

@@ -2,7 +2,7 @@
 import type { Duplex } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Reason } from '../../../../src/api/link-reasons.ts';
+import type { Reason } from '../../../../src/api/status/link-reasons.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SEND_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';

@@ -1,7 +1,7 @@
 /** The links of a node: who dials, when again, who is let in, what is remembered. Two managers over in-memory lines, on a clock of the test. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Resolution, Resolve } from '../../../../src/api/name-lookup.ts';
+import type { Resolution, Resolve } from '../../../../src/api/net/name-lookup.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { HANDSHAKE_MS_MAX, PING_MS, RECONNECT_MS_MAX, SILENT_MS_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';

@@ -1,7 +1,7 @@
 /** One peer: up with two lanes, down with either, old frames never carried over, faster channels and back. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ChannelKind } from '../../../../src/api/status.ts';
+import type { ChannelKind } from '../../../../src/api/status/status.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../../../src/rings/doorbell.ts';

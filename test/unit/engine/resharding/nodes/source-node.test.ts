@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { NodeStatus } from '../../../../../src/api/status.ts';
+import type { NodeStatus } from '../../../../../src/api/status/status.ts';
 import { obstacleIn } from '../../../../../src/engine/resharding/nodes/source-node.ts';
 
 const test = suite('engine/resharding/nodes/source-node');

@@ -1,0 +1,45 @@
+/**
+ * String-based equivalents of the codecs `text` and `json`. They let a value be written directly into a command without
+ * an intermediate byte array. The two codecs are recognized by the identity of their functions, so a codec that
+ * overrides `encode` or `decode` has no string-based equivalent.
+ */
+import { isPromise } from '../../base/promises.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import { type Codec, json, text } from './codecs.ts';
+
+export interface TextForm {
+  /**
+   * Converts a value to the string that the codec would store. Returns undefined if the codec rejects the value; the
+   * caller then calls the codec's `encode`, which throws the proper error.
+   */
+  toText(value: unknown): string | undefined;
+  fromText(stored: string): unknown;
+}
+
+const TEXT: TextForm = {
+  toText: (value) => (typeof value === 'string' ? value : undefined),
+  fromText: (stored) => stored,
+};
+
+const JSON_TEXT: TextForm = {
+  toText(value) {
+    try {
+      return isPromise(value) ? undefined : JSON.stringify(value);
+    } catch {
+      return undefined;
+    }
+  },
+  fromText(stored) {
+    try {
+      return JSON.parse(stored);
+    } catch {
+      // Fall back to the `json` codec, which either skips a leading byte order mark or throws the proper SynodError.
+      return json.decode(encodeUtf8(stored));
+    }
+  },
+};
+
+export function textFormOf({ encode, decode }: Codec<unknown>): TextForm | undefined {
+  if (encode === text.encode && decode === text.decode) return TEXT;
+  return encode === json.encode && decode === json.decode ? JSON_TEXT : undefined;
+}

@@ -1,0 +1,113 @@
+/**
+ * Orders with two indexes, and pages whose queries are lists of steps. In the module's URL, `version=2` changes every value
+ * in a migration and gives the entries of `byUser` another first part. With `old`, a node answers as release 0.11 does.
+ * With `partitioned`, the machine has partitions.
+ */
+import type { MachineOptions } from '../../../../src/api/state-machine.ts';
+import { FOLLOWED_HEADER_BYTES, isFollowQuery, readFollowed } from '../../../../src/api/wire/subscription-protocol.ts';
+import { NO_ROUTING_KEY } from '../../../../src/api/wire/typed-protocol.ts';
+import { combineMachines } from '../../../../src/machine/combine-machines.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
+import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
+import { OP_ENTRY_CHANGES } from '../../../../src/machine/kv/protocol/index-format.ts';
+import { operationOf } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import type { StoreMachine } from '../../../../src/machine/store-backed/store-machine.ts';
+import { FRESH, probe } from '../live-probe.ts';
+import { work } from '../work.ts';
+
+export interface Line {
+  user: string;
+  n: number;
+  text?: number;
+  isHidden?: boolean;
+}
+
+/** Sets the value `name`, or deletes it. With `count`, it first sets that many lines to `bulk`. */
+export interface Write {
+  name: string;
+  value?: Line | number | undefined;
+  ttlMs?: number;
+  count?: number;
+  bulk?: Line;
+}
+
+export type Step =
+  | { index: 'byUser' | 'byN'; parts: (string | number)[]; options: object; isCount?: boolean; joins?: boolean }
+  | { note: string }
+  | { workMs: number }
+  | { padding: number };
+
+const parameters = new URL(import.meta.url).searchParams;
+const version = Number(parameters.get('version'));
+const head = version === 2 ? ['new'] : [];
+
+function raise(state: StoreState): void {
+  for (const { key, value } of state.list<Line>('line/')) state.put(key, { ...value, n: value.n + 1 });
+}
+
+const order = defineMachine({
+  state: 'store',
+  apply(state, { name, value, ttlMs, count = 0, bulk }: Write) {
+    for (let i = 0; i < count; i++) state.put(`line/${i}-bulk`, bulk);
+    if (value === undefined) state.delete(name);
+    else state.put(name, value, { ttlMs });
+  },
+  query: (state) => state.get('note') ?? null,
+  migrations: version === 2 ? { 2: raise } : {},
+  indexes: {
+    byUser: { of: 'line/*', by: ({ user, n }: Line) => [...head, user, n] },
+    byN: { of: 'line/*', by: ({ n, isHidden }: Line) => (isHidden ? undefined : [n]) },
+  },
+});
+
+const page = defineMachine({
+  state: 'store',
+  apply: {},
+  query(_state, steps: Step[], { key, index, read }) {
+    if (key !== FRESH) probe.runs += 1;
+    return steps.map((step): unknown => {
+      if ('note' in step) return read(step.note, null);
+      if ('workMs' in step) return work.run(step.workMs) ?? null;
+      if ('padding' in step) return ' '.repeat(step.padding);
+      const parts = step.index === 'byUser' ? [...head, ...step.parts] : step.parts;
+      if (step.isCount) return index(step.index).count(parts, step.options);
+      const entries = index(step.index).list(parts, step.options);
+      return entries.map(({ key, name, value }) => [key, name, value, step.joins ? read(key, null) : null]);
+    });
+  },
+});
+
+const transactions = parameters.has('partitioned') ? 'partitioned' : true;
+const shop = combineMachines({ name: 'shop', version, transactions, kinds: { 'order:': order, 'page:': page } });
+
+/** Release 0.11 refuses the query for entries, and reports only keys and prefixes. */
+function answerAsOld(machine: StoreMachine): void {
+  const query = machine.query.bind(machine);
+  machine.query = (call, reply) => {
+    if (operationOf(call.bytes, call.offset, call.length) === OP_ENTRY_CHANGES) throw new Error(NO_ROUTING_KEY);
+    query(call, reply);
+    if (!isFollowQuery(call.bytes, call.offset, call.length)) return;
+    const followed = readFollowed(reply.bytes.subarray(reply.offset, reply.offset + reply.length));
+    if (followed.entries === undefined) return;
+    const end = FOLLOWED_HEADER_BYTES + followed.reply.length;
+    const dependencies = Buffer.from(JSON.stringify([followed.keys, followed.prefixes]));
+    reply.bytes.set(dependencies, reply.offset + end);
+    reply.length = end + dependencies.length;
+  };
+}
+
+// biome-ignore lint/style/noDefaultExport: reason: Synod loads a machine from the default export
+export default {
+  ...shop,
+  createMachine(options: MachineOptions) {
+    const machine = shop.createMachine(options) as StoreMachine;
+    const attach = machine.attachStore.bind(machine);
+    machine.attachStore = (kv) => {
+      attach(kv);
+      probe.indexes[options.replicaIndex][options.groupId] = machine.indexes as Indexes;
+    };
+    if (parameters.has('old')) answerAsOld(machine);
+    return machine;
+  },
+};

@@ -1,0 +1,34 @@
+import { deepStrictEqual } from 'node:assert';
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { copyPlainJson } from '../../../../src/api/codecs/json-copy.ts';
+
+const test = suite('api/codecs/json-copy');
+
+test('a copy equals what JSON gives, with the same order of names, or is left to the codec', () => {
+  // Random names would fill the table of api/codecs/json-names, which the other tests of this process share.
+  const key = fc.constantFrom('__proto__', 'toString', '1', '0', '', 'type', 'a', 'é"', 'n'.repeat(99));
+  const values = fc.anything({ key, withDate: true, withMap: true, withBoxedValues: true, withSparseArray: true });
+  let copied = 0;
+  const property = fc.property(fc.oneof(values, fc.anything({ key })), (value) => {
+    const copy = copyPlainJson(value);
+    if (copy === undefined) return;
+    copied += 1;
+    deepStrictEqual([copy, JSON.stringify(copy)], [JSON.parse(JSON.stringify(value)), JSON.stringify(value)]);
+  });
+  fc.assert(property, { numRuns: 300 });
+  assert.ok(copied > 50);
+});
+
+test('a copy shares nothing, and a circular value is left to the codec', () => {
+  const value = JSON.parse('{ "__proto__": { "list": [-0] } }');
+  const copy = copyPlainJson(value) as object;
+  deepStrictEqual(copy, JSON.parse('{ "__proto__": { "list": [0] } }'));
+  assert.is.not(Object.values(copy)[0].list, Object.values<{ list: unknown }>(value)[0].list);
+  const circle: unknown[] = [];
+  circle.push(circle, circle);
+  assert.is(copyPlainJson(circle), undefined);
+});
+
+test.run();
