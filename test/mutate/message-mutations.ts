@@ -104,13 +104,9 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/worker/courier'],
   ),
   m('replica/worker/build', 'parcels.flush();', '', 'messages: parcels stay in the worker', NODES),
-  m(
-    'replica/worker/parcel-batch',
-    'parcels.length === 0',
-    'false',
-    'messages: every iteration posts a message',
-    ['unit/replica/worker/parcel-batch'],
-  ),
+  m('replica/worker/parcel-batch', 'parcels.length === 0', 'false', 'messages: every iteration posts a message', [
+    'unit/replica/worker/parcel-batch',
+  ]),
   m(RELAY, 'unanswered.size === 0', 'true', 'messages: one answer ends the timer of all parcels', RELAY_TEST),
   m(RELAY, 'unanswered.delete(channel);', '', 'messages: an answered parcel is reported', RELAY_TEST),
   m(RELAY, 'receipts.push(receipt);', ';', 'messages: only one channel of a worker is freed', RELAY_TEST),
