@@ -193,7 +193,9 @@ async function tryCopies(operator: Operator, kind: string, replicas: number, eve
     const isFaultFound = await scene.isFaultFound();
     const refusal = await scene.start();
     const isAboutLog = /\.seg\b|\/log-\d/.test(refusal ?? '');
-    if (replicas === 1) assert.is(isFaultFound, isAboutLog, `verify and a start disagree: ${refusal}`);
+    // A start may find another fault first, such as an outdated `cluster.json`.
+    const agrees = isFaultFound ? refusal !== undefined : !isAboutLog;
+    if (replicas === 1) assert.ok(agrees, `verify and a start disagree: ${refusal}`);
     if (skipped === undefined && (deletes || event === 'nothing'))
       assert.not(isFaultFound || refusal, 'it is complete');
     if (refusal === undefined) {
