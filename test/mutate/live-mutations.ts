@@ -40,7 +40,7 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     UNIT,
   ),
   m(HISTORY, '< this.#changes.floor', '< 0', 'live: a gap in the history is ignored', UNIT),
-  m(HISTORY, 'this.#changes.floor > this.usedAt', 'false', 'live: a history that nobody reads goes on', UNIT),
+  m(HISTORY, 'this.#changes.floor > this.usedAt', 'false', 'live: an unused history goes on', UNIT),
   m(HISTORY, 'this.#changes.forgetThrough(this.#periodRevision);', '', 'live: a quiet history grows', UNIT),
   m('replica/worker/store-meter', 'user?.indexes?.historyBytes ?? 0', '0', 'live: the history is not counted', UNIT),
   m(

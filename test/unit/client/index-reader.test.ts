@@ -45,7 +45,7 @@ test('an entry is plain data, whatever the length and the characters of its key 
 test('a value of bytes has memory of its own', async () => {
   const host = new IndexedShards({ all: { of: 'v' } }, 2, structured);
   for (const length of [3, 100]) host.put(`k${length}`, new Uint8Array(length).fill(length));
-  const raw = openIndex(host, 'all', async () => bytes as never);
+  const raw = openIndex(host, 'all', async () => ({ codec: bytes as never }));
   const values = [...(await valuesOf(host.index('all').list())), ...(await valuesOf(raw.list()))] as Uint8Array[];
   assert.is(values.length, 4);
   for (const value of values) assert.is(value.buffer.byteLength, value.length);

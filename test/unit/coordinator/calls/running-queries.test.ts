@@ -118,7 +118,7 @@ for (const [when, isLate] of [
   ['before', false],
   ['after', true],
 ] as const)
-  test(`a query whose worker ends ${when} the lane has moved fails for good, and its caller is told first`, async () => {
+  test(`a query whose worker ends ${when} the lane has moved is not repeated, and its caller is told first`, async () => {
     const scene = new Scene();
     let notices = 0;
     scene.read(CHEAP);
