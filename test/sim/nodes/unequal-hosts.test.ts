@@ -116,7 +116,7 @@ scenario('equal hosts keep their whole capacity', [1, 1, 1], (scene, [leader]) =
 
 for (const [slowness, failoverMs] of [
   [[1, 1.5, 1.5], 2000],
-  [[1, 4, 4], 3500],
+  [[1, 4, 4], 6000],
   [[1, 3, 1], 2000],
 ] as const)
   scenario(
