@@ -12,6 +12,7 @@
 import { align } from '../../base/bits.ts';
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
+import type { SegmentHeader } from './headers.ts';
 import type { SegmentScan, SubmissionView } from './segment-scan.ts';
 
 /** The result of a recovery that has ignored the segments before some position. */
@@ -48,13 +49,22 @@ export function findStart(
   return stated;
 }
 
+/** As in recovery, a segment that follows one of a later generation belongs to an abandoned history. */
+function liveHeaders(scan: SegmentScan, bases: readonly LogPosition[]): SegmentHeader[] {
+  const headers: SegmentHeader[] = [];
+  for (const base of bases) {
+    const header = scan.headerOf(base);
+    if (header?.base === base && header.generation > (headers.at(-1)?.generation ?? 0)) headers.push(header);
+  }
+  return headers;
+}
+
 /** Returns the header of the newest write that no later incarnation has cut off. */
 function findNewestWrite(scan: SegmentScan, bases: readonly LogPosition[]): SubmissionView | undefined {
   let cut = Number.POSITIVE_INFINITY;
   let newer: { incarnation: number; cut: LogPosition } | undefined;
-  for (const base of bases.toReversed()) {
-    const header = scan.headerOf(base);
-    if (header?.base !== base) continue;
+  for (const header of liveHeaders(scan, bases).reverse()) {
+    const { base } = header;
     if (newer !== undefined && newer.incarnation > header.incarnation) cut = Math.min(cut, newer.cut);
     newer = header;
     scan.load(base);
