@@ -7,6 +7,7 @@ import { typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
 import { atomicProtocol } from '../../../src/client/atomic-calls.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { defineMachine, kv, openPort } from '../../../src/index.ts';
+import { CommandGate } from '../../../src/machine/hosting/command-gate.ts';
 import { FOLLOWED_KEYS_MAX } from '../../../src/machine/store-backed/read-set.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
@@ -189,6 +190,12 @@ test('bytes that were routed by another partition are refused by a node, and by 
         const reply = await db.inBytes.propose('{a}k', payload);
         throws(() => protocol.decodeReply(reply), { machineCode: KEY.code });
       }
+      // The error is the same whether or not the second partition shares the shard of the first.
+      const entries = ['{a}k', key].map((one): [string, unknown] => [one, { put: 1 }]);
+      const mixed = atomic.encodeCommand('{a}k', entries).slice();
+      assert.match(await (await post('{a}k', mixed)).text(), /ERR_SYNOD_KEY.*of the first entry/);
+      const gate = new CommandGate((tenants as Any).definition, 'json');
+      throws(() => gate.admit(mixed, true, { isShardOf: () => true }), { ...KEY, message: /of the first entry/ });
     }
     assert.is(await kv(db).count(''), 0);
   }
