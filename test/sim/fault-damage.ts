@@ -23,6 +23,7 @@ import {
   SUBMISSION_FLOOR_WORD,
   SUBMISSION_HEADER_BYTES,
   SUBMISSION_SIZE_WORD,
+  SUBMISSION_START_WORD,
 } from '../../src/storage/wal/format.ts';
 import { kindHasValue, readPair } from '../../src/storage/wal/headers.ts';
 import type { FaultCounts } from './fault-counts.ts';
@@ -34,6 +35,8 @@ interface Submission {
   valueBytes: number;
   /** True if the submission only records which earlier data is durable, so that losing it loses no data. */
   isFloor: boolean;
+  /** The base position of the oldest segment that the log still needs, or 0 if the submission records none. */
+  start: LogPosition;
 }
 
 /** Flips the bits of `mask` in the byte at a position of the disk. */
@@ -74,6 +77,7 @@ export class DiskDamage {
       bytes: words[SUBMISSION_SIZE_WORD],
       valueBytes,
       isFloor: kind === KIND_FLOOR,
+      start: Math.max(0, words[SUBMISSION_START_WORD] - 1) * LOG_SEGMENT_BYTES,
     });
     this.#floor = Math.max(this.#floor, readPair(words, SUBMISSION_FLOOR_WORD));
   }
@@ -81,13 +85,16 @@ export class DiskDamage {
   /**
    * Called when the first segment after a restart is durable. Its header records where recovery cut the log, and all
    * data before that cut must stay intact. Throws if the log was damaged and the header does not record the loss.
+   * Damage before the start that the last kept submission records is no loss: the log had given that segment up, and a
+   * crash only interrupted its removal (T18).
    */
   onOpened(base: LogPosition, header: Uint8Array): void {
     const words = new Int32Array(header.buffer, header.byteOffset, header.length >> 2);
-    if (this.isPending && words[SEGMENT_LOST_STATE_WORD] !== 1)
-      throw new Error('a damaged log was taken for a whole one');
     const cut = readPair(words, SEGMENT_CUT_WORD);
-    this.#submissions = this.#submissions.filter(({ position }) => position < cut);
+    const kept = this.#submissions.filter(({ position }) => position < cut);
+    if (this.#damagedBase >= (kept.at(-1)?.start ?? 0) && words[SEGMENT_LOST_STATE_WORD] !== 1)
+      throw new Error('a damaged log was taken for a whole one');
+    this.#submissions = kept;
     this.#floor = base;
     this.#damagedBase = -1;
   }

@@ -19,19 +19,19 @@ const RECORD_BYTES = 64;
 const IDENTITY = { clusterId: 1, nodeId: 1, logNumber: 0 };
 
 /** Builds a one-block WAL submission with one record. */
-function submission(position: number, floor: number, kind = KIND_PROMISE): Uint8Array {
+function submission(position: number, floor: number, kind = KIND_PROMISE, startField = 0): Uint8Array {
   const words = new Int32Array(LOG_BLOCK_BYTES / 4);
   const header = new Float64Array(HEADER_FIELDS);
   header[M_KIND] = kind;
   writeRecordHeader(words, SUBMISSION_HEADER_BYTES >> 2, header, RECORD_BYTES, 1, position + 64, 0);
-  const place = Float64Array.of(1, 1, position, floor);
+  const place = Float64Array.of(1, 1, position, floor, startField);
   writeSubmissionHeader(words, 0, SUBMISSION_HEADER_BYTES + RECORD_BYTES, 1, place);
   return new Uint8Array(words.buffer);
 }
 
 function segmentHeader(cut: number, hasLostState: boolean): Uint8Array {
   const words = new Int32Array(LOG_BLOCK_BYTES / 4);
-  writeSegmentHeader(words, IDENTITY, 2, 2, 1 << 24, cut, hasLostState);
+  writeSegmentHeader(words, IDENTITY, 2, 2, 2 << 24, cut, hasLostState);
   return new Uint8Array(words.buffer);
 }
 
@@ -78,6 +78,20 @@ test('a damaged log that opens as intact is a violation, but one that reports it
   told.rot(new Prng(1), false, () => {});
   told.onOpened(1 << 24, segmentHeader(0, true));
   assert.not(told.isPending);
+});
+
+test('damage in a segment that the log has given up is no violation, if the write that gave it up is kept', () => {
+  const position = (1 << 24) + LOG_BLOCK_BYTES;
+  const open = (startField: number, cut: number) => (): void => {
+    const damage = twoWritten();
+    damage.rot(new Prng(1), false, () => {});
+    damage.onWritten(position, submission(position, position, KIND_PROMISE, startField));
+    damage.onOpened(2 << 24, segmentHeader(cut, false));
+    assert.not(damage.isPending);
+  };
+  open(2, position + LOG_BLOCK_BYTES)();
+  assert.throws(open(2, position), /damaged log was taken for a whole one/);
+  assert.throws(open(1, position + LOG_BLOCK_BYTES), /damaged log was taken for a whole one/);
 });
 
 test('corruption hits the records that a cut keeps, and not those that it discards', () => {
