@@ -73,7 +73,7 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
   m('client/remote/read-queue', 'refusal ?? ', '', 'live: refused reads leave the window open', [
     'unit/client/remote/read-queue',
   ]),
-  m(RUNS, ' || this.#repeating > 0', '', 'live: a refused run is overtaken', QUEUE),
+  m(RUNS, ' || this.#repeating.size > 0', '', 'live: a refused run is overtaken', QUEUE),
   m(RUNS, ' && this.#answers > answersBefore', '', 'live: a hopeless run holds up the queue', QUEUE),
   m(RUNS, 'if (!isConfirmed)', '', 'live: a local read confirms a run', QUEUE),
 ];

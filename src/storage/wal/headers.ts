@@ -230,6 +230,18 @@ export function readSegmentHeader(words: Int32Array): SegmentHeader | undefined 
   };
 }
 
+/**
+ * True if the segment at `base` continues a history whose newest segment so far has `lastGeneration`. A segment that
+ * follows one of a later generation belongs to an abandoned history.
+ */
+export function isLiveSegment(
+  header: SegmentHeader | undefined,
+  base: number,
+  lastGeneration: number,
+): header is SegmentHeader {
+  return header !== undefined && header.base === base && header.generation > lastGeneration;
+}
+
 /** Stores a number below 2^53 as two 32-bit words, the low word first. */
 export function writePair(words: Int32Array, index: number, value: number): void {
   words[index] = lowWord(value);

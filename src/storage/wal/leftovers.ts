@@ -12,7 +12,7 @@
 import { align } from '../../base/bits.ts';
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
-import type { SegmentHeader } from './headers.ts';
+import { isLiveSegment, type SegmentHeader } from './headers.ts';
 import type { SegmentScan, SubmissionView } from './segment-scan.ts';
 
 /** The result of a recovery that has ignored the segments before some position. */
@@ -49,12 +49,11 @@ export function findStart(
   return stated;
 }
 
-/** As in recovery, a segment that follows one of a later generation belongs to an abandoned history. */
 function liveHeaders(scan: SegmentScan, bases: readonly LogPosition[]): SegmentHeader[] {
   const headers: SegmentHeader[] = [];
   for (const base of bases) {
     const header = scan.headerOf(base);
-    if (header?.base === base && header.generation > (headers.at(-1)?.generation ?? 0)) headers.push(header);
+    if (isLiveSegment(header, base, headers.at(-1)?.generation ?? 0)) headers.push(header);
   }
   return headers;
 }

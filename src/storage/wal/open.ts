@@ -101,8 +101,10 @@ export function openWal(options: OpenLogOptions): OpenedLog {
   log.open();
   // The new segment header durably records where the old records end, so no recovery will read past that point. Release
   // the unused space after it; otherwise every restart would waste most of a segment.
-  if (!hasLostState) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
-  if (!hasLostState) for (const base of recovery.leftovers) device.retireSegment(base);
+  if (!hasLostState) {
+    for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
+    for (const base of recovery.leftovers) device.retireSegment(base);
+  }
   options.reserve?.keep();
   return { log, recovery };
 }

@@ -29,7 +29,7 @@ import { SynodError } from '../../base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { LOG_FORMAT_VERSION } from './format.ts';
-import type { LogIdentity, SegmentHeader } from './headers.ts';
+import { isLiveSegment, type LogIdentity, type SegmentHeader } from './headers.ts';
 import { findStart } from './leftovers.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import { type RecordVisitor, SegmentScan, type SubmissionView } from './segment-scan.ts';
@@ -314,8 +314,7 @@ class Recovery {
       this.#total += this.#reader.sizeOf(base);
       const header = this.#scan.headerOf(base);
       if (header !== undefined) this.#checkIdentity(base, header);
-      const isLive = header !== undefined && header.base === base && header.generation > this.#report.lastGeneration;
-      if (!isLive) return { base, header: undefined };
+      if (!isLiveSegment(header, base, this.#report.lastGeneration)) return { base, header: undefined };
       this.#report.lastIncarnation = header.incarnation;
       this.#report.lastGeneration = header.generation;
       return { base, header };

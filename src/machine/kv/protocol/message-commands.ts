@@ -82,7 +82,7 @@ export function numbersOfReport({ through, count, bytes, rank, oldestMs, deepest
 
 export const encodeReport = (report: DeferredReport): Uint8Array => encodeNumbers(...numbersOfReport(report));
 
-/** Reads the report that follows `skipped` doubles from `numbers[at]` on. If there is none, the result covers no message. */
+/** Reads the report that starts `skipped` doubles after the byte offset `at`. An absent report covers no message. */
 export function readReport(numbers: Uint8Array, skipped: number, at = 0): DeferredReport {
   const [through, count, bytes, rank, oldestMs, deepestBytes] = readNumbers(numbers, 6, at + 8 * skipped);
   return { through, count, bytes, rank, oldestMs, deepestBytes };

@@ -132,7 +132,7 @@ test('a malformed query gets the reply of an unknown history', async () => {
     assert.equal([...(await ask(query.slice(0, length)))], [ABSENT]);
 });
 
-test('only a subscription begins the history, which ends when nobody reads it', async () => {
+test('the history is recorded only from the first subscription until it has gone unread for two periods', async () => {
   const { shard, indexes, save, follow, changes, wait } = open();
   const isRecording = () => [indexes.historyBytes > 0, indexes.all[0].entries.onEntry !== undefined];
   shard.read('site', { type: 'attempt', calls: [COUNT] });
