@@ -12,7 +12,7 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     'a corrupt segment header is reported as new damage at every later start (S12)',
     ['unit/storage/wal/recovery-history'],
   ),
-  m('storage/wal/recovery', 'header.base === base &&', '', 'a recycled segment is accepted with its old header (S11)', [
+  m('storage/wal/headers', 'header.base === base &&', '', 'a recycled segment is accepted with its old header (S11)', [
     'unit/storage/wal/recovery',
     ...CUTS,
   ]),
