@@ -5,38 +5,18 @@ import { SYSTEMS } from '../suites/replicated/cases.ts';
 import { cell, rounded, timesText } from './text.ts';
 
 interface Part {
-  heading: string;
+  setup: string;
   suite: string;
   cases: readonly string[];
   cells(row: Row): string[];
 }
 
-/** The systems with the same guarantee come first. The parts include the cases in which Synod is furthest behind. */
+/** No load appears twice, and the parts include cases in which Synod is behind. */
 export const README_PARTS: readonly Part[] = [
-  {
-    heading: 'The same guarantee: three copies, of which two are durable before the answer',
-    suite: 'replicated',
-    cases: ['put-3', 'put-48', 'put-255', 'tpcb-3', 'tpcb-255'],
-    cells: rateCells,
-  },
-  {
-    heading: 'Three nodes, against one durable Redis without replicas',
-    suite: 'service',
-    cases: ['put-3', 'put-48', 'put-255', 'mix-48', 'wallet-48'],
-    cells: rateCells,
-  },
-  {
-    heading: 'Three replicas in one process',
-    suite: 'headline',
-    cases: ['lanes', 'put-4096', 'machine-4096', 'put-alone'],
-    cells: rateCells,
-  },
-  {
-    heading: 'Three nodes with 60 ms round trips, called at a follower',
-    suite: 'distance',
-    cases: ['put-60ms'],
-    cells: tripCells,
-  },
+  { setup: 'three nodes', suite: 'replicated', cases: ['put-3', 'put-255'], cells: rateCells },
+  { setup: 'three nodes', suite: 'service', cases: ['mix-48'], cells: rateCells },
+  { setup: 'one process', suite: 'headline', cases: ['put-4096', 'machine-4096'], cells: rateCells },
+  { setup: '60 ms round trips', suite: 'distance', cases: ['put-60ms'], cells: tripCells },
 ];
 
 const { synod: _, ...REPLICATED_PEERS } = SYSTEMS;
@@ -54,7 +34,7 @@ function rateCells(row: Row): string[] {
 function tripCells(row: Row): string[] {
   const etcd = row['etcdFollowerTrips'];
   return [
-    row.case.replace(/-\d+ms$/, ''),
+    `${row.case.replace(/-\d+ms$/, '')} at a follower`,
     cell(row['followerTrips'], (count) => `${count.toFixed(2)} round trips`),
     etcd === undefined ? '' : `etcd takes ${cell(etcd, (count) => count.toFixed(2))}`,
   ];
@@ -68,10 +48,9 @@ export function readmeTable(rows: readonly Row[]): string[] {
       throw new Error(`The runs lack ${suite}/${name}. Run that suite with --save, and name its file too.`);
     return found;
   };
-  const head = ['Load', 'Synod', 'compared with'];
-  const body = README_PARTS.flatMap(({ heading, suite, cases, cells }) => [
-    [`**${heading}**`, '', ''],
-    ...cases.map((name) => cells(find(suite, name))),
-  ]);
+  const head = ['Setup', 'Load', 'Synod', 'compared with'];
+  const body = README_PARTS.flatMap(({ setup, suite, cases, cells }) =>
+    cases.map((name) => [setup, ...cells(find(suite, name))]),
+  );
   return [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`.replaceAll('  ', ' '));
 }

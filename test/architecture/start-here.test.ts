@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 
 const WORDS_MAX = 7500;
-const README_BYTES_MAX = 11 * 1024;
+const README_BYTES_MAX = 8000;
 
 const read = (page: string): string => readFileSync(new URL(`../../../src/docs/${page}`, import.meta.url), 'utf8');
 const table = /^## Start here\n(.*?)^## /ms.exec(read('README.md'))?.[1] ?? '';
@@ -22,7 +22,7 @@ test('"Start here" names no earlier release and has no section of rare cases', (
   for (const page of pages) assert.not.match(page, /(?:[Rr]elease|Synod) 0\.\d|Rare cases/);
 });
 
-test('the README stays under 11 KB', () => {
+test('the README stays under 8 KB', () => {
   assert.ok(Buffer.byteLength(read('../../README.md')) < README_BYTES_MAX);
 });
 

@@ -48,19 +48,23 @@ test('a fast leader hides neither the latency nor the rate of the other nodes', 
 
 test('the table has every figure for Synod and for its peer', () => {
   const lines = serviceTable(rows).map((line) => line.trim().split(/ {2,}/));
-  assert.equal(lines[3], ['put-3', '2,000', '100', '2 ms', '4 ms', '30 µs', '-']);
+  assert.equal(lines[3], ['mix-48', '2,000', '100', '2 ms', '4 ms', '30 µs', '-']);
   assert.equal(lines[4], ['Redis', '4,000', '1,300', '500 µs', '900 µs', '20 µs', '0.50 ×']);
 });
 
 test("the README's table begins with the systems that give the same guarantee, and needs all its cases", () => {
   const replicated = { ...rows[0], redisTimes: undefined, valkeyTimes: 1.2, postgresTimes: 0.9 } as Row;
   const lines = readmeTable([...rows.slice(1).toReversed(), replicated]);
-  assert.match(lines[2], /^\| \*\*The same guarantee.*\*\* \| \| \|$/);
-  assert.is(lines[3], '| put-3 | 2,000/s | 1.20 × Valkey, 0.90 × PostgreSQL |');
-  assert.ok(lines.includes('| lanes | 2,000/s | 0.50 × Redis |'));
-  assert.is(lines.at(-1), '| put | 1.06 round trips | etcd takes 2.05 |');
+  assert.equal(lines.slice(2), [
+    '| three nodes | put-3 | 2,000/s | 1.20 × Valkey, 0.90 × PostgreSQL |',
+    '| three nodes | put-255 | 2,000/s | 0.50 × Redis |',
+    '| three nodes | mix-48 | 2,000/s | 0.50 × Redis |',
+    '| one process | put-4096 | 2,000/s | 0.50 × Redis |',
+    "| one process | a machine's machine-4096 | 2,000/s | 0.50 × Redis |",
+    '| 60 ms round trips | put at a follower | 1.06 round trips | etcd takes 2.05 |',
+  ]);
   assert.throws(() => readmeTable(rows.slice(1)), /lack replicated\/put-3/);
-  const names = [...HEADLINE_CASES, ...SERVICE_CASES, ...casesOf('put'), ...casesOf('tpcb')]
+  const names = [...HEADLINE_CASES, ...SERVICE_CASES, ...casesOf('put')]
     .map(({ name }) => name)
     .concat(CALLS.map((call) => `${call}-60ms`));
   assert.ok(rows.every((row) => names.includes(row.case)));
