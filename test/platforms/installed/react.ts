@@ -1,0 +1,267 @@
+/**
+ * `npm run verify -- react`: follows the guide to a live React page with its own commands and files, and the packed
+ * package. It uses the page in a real browser, also while the server restarts, crashes and hangs.
+ */
+import assert from 'node:assert/strict';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { get } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { chromium, type Page } from 'playwright-core';
+import { hasTool, pack, ROOT, run } from './kit.ts';
+
+const PORT = 19_320;
+const ORIGIN = `http://127.0.0.1:${PORT}`;
+const ROOMS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
+const MARKUP = '<img src=x onerror=alert(1)> & "ü"';
+const QUIET = ['background-networking', 'component-update', 'sync', 'quic'].map((name) => `--disable-${name}`);
+
+const guide = readFileSync(join(ROOT, 'src/docs/react.md'), 'utf8');
+const [setup, start] = Array.from(guide.matchAll(/```sh\n(.*?)```/gs), ([, commands]) => commands);
+const [build, serve] = start.trim().split('\n');
+const files = new Map(Array.from(guide.matchAll(/```\w+\n(\/\/ (\S+)\n.*?)```/gs), ([, text, name]) => [name, text]));
+
+assert.ok(hasTool('chromium', 'chromium'), 'this check needs chromium');
+const folder = mkdtempSync(join(tmpdir(), 'synod-react-'));
+const project = join(folder, 'rooms');
+const executablePath = run(folder, 'which', 'chromium').trim();
+const browser = await chromium.launch({ executablePath, args: [...QUIET, '--no-first-run'] });
+const pageErrors: Error[] = [];
+const socketsOpened = new Map<Page, number>();
+let server: ChildProcess | undefined;
+let serverErrors = '';
+
+async function startServer(command = serve): Promise<void> {
+  const env = { ...process.env, HOST: undefined, ORIGIN: undefined, PORT: `${PORT}` };
+  const child = spawn('sh', ['-c', `exec ${command}`], { cwd: project, env });
+  server = child;
+  child.stderr.on('data', (text) => {
+    serverErrors += text;
+  });
+  const [line] = await Promise.race([once(child.stdout, 'data'), once(child, 'close')]);
+  assert.equal(`${line}`, `The rooms are at ${ORIGIN}\n`, serverErrors);
+}
+
+async function stopServer(signal: NodeJS.Signals): Promise<void> {
+  assert.ok(server?.kill(signal));
+  const ending = await once(server as ChildProcess, 'close', { signal: AbortSignal.timeout(60_000) });
+  assert.deepEqual(ending, signal === 'SIGKILL' ? [null, signal] : [0, null], serverErrors);
+}
+
+const roomOf = (page: Page, room: number) => page.getByRole('group', { name: `Room ${room}`, exact: true });
+const expectRoom = (page: Page, room: number, text: string, role: 'status' | 'alert' = 'status') =>
+  roomOf(page, room)
+    .getByRole(role)
+    .and(page.getByText(text, { exact: true }))
+    .waitFor();
+
+async function book(page: Page, room: number, topic: string): Promise<void> {
+  await roomOf(page, room).getByLabel('Topic').fill(topic);
+  await roomOf(page, room).getByRole('button', { name: 'Book' }).click();
+}
+
+/** Waits until the room's command is answered, and checks that it has succeeded. */
+async function expectAccepted(page: Page, room: number): Promise<void> {
+  await roomOf(page, room).getByRole('button', { name: 'Release', disabled: false }).waitFor();
+  assert.equal(await roomOf(page, room).getByRole('alert').textContent(), '');
+}
+
+async function signIn(name: string, prepare?: (page: Page) => Promise<void>): Promise<Page> {
+  const context = await browser.newContext();
+  context.on('weberror', (error) => pageErrors.push(error.error()));
+  const page = await context.newPage();
+  await prepare?.(page);
+  // The page leaves for the login as soon as its WebSocket is refused.
+  await page.goto(ORIGIN, { waitUntil: 'commit' });
+  await page.waitForURL(`${ORIGIN}/login`);
+  page.on('websocket', () => socketsOpened.set(page, (socketsOpened.get(page) ?? 0) + 1));
+  await page.getByRole('link', { name }).click();
+  await page
+    .getByRole('status')
+    .first()
+    .getByText(/^(Free|\w+: )/)
+    .waitFor();
+  return page;
+}
+
+interface Reply {
+  error?: { message: string; data: object };
+  closed?: number;
+}
+
+/** Sends one request on a WebSocket of its own, as a program other than the page might. */
+function request(page: Page, method: string, path: string, input: unknown): Promise<Reply> {
+  return page.evaluate(`new Promise((resolve) => {
+    const socket = new WebSocket('ws://127.0.0.1:${PORT}/trpc');
+    socket.onopen = () => socket.send(JSON.stringify(${JSON.stringify({ id: 1, method, params: { path, input } })}));
+    socket.onmessage = ({ data }) => { resolve(JSON.parse(data)); socket.close(); };
+    socket.onclose = ({ code }) => resolve({ closed: code });
+  })`);
+}
+
+/** Returns the status with which the server answers a WebSocket's handshake. */
+async function handshake(more: Record<string, string>): Promise<number> {
+  const key = { 'sec-websocket-version': '13', 'sec-websocket-key': Buffer.alloc(16).toString('base64') };
+  const sent = get(`${ORIGIN}/trpc`, { headers: { connection: 'upgrade', upgrade: 'websocket', ...key, ...more } });
+  const [response] = await Promise.race([once(sent, 'response'), once(sent, 'upgrade')]);
+  response.socket.destroy();
+  return response.statusCode;
+}
+
+function checkTypes(): void {
+  const machine = files.get('rooms.ts') as string;
+  const changed = machine.replace(
+    "state.get<Booking>('booking') ?? null",
+    "state.get<{ by: string }>('booking') ?? null",
+  );
+  writeFileSync(join(project, 'rooms.ts'), changed);
+  const { stdout } = spawnSync('node_modules/.bin/tsc', ['--noEmit'], { cwd: project, encoding: 'utf8' });
+  assert.match(stdout, /^page\.tsx\(.*: Property 'topic' does not exist on type '\{ by: string; \}'\.\n$/);
+  writeFileSync(join(project, 'rooms.ts'), machine);
+}
+
+async function checkHooks(ann: Page, bob: Page, cy: Page): Promise<void> {
+  for (const room of ROOMS) {
+    await expectRoom(ann, room, 'Free');
+    await book(ann, room, MARKUP);
+    await expectRoom(ann, room, `ann: ${MARKUP}`);
+    if (room < 10) await expectRoom(bob, room, `ann: ${MARKUP}`);
+  }
+  assert.equal(await bob.locator('img').count(), 0);
+  await bob.getByText('Room 10: This room is for managers.').waitFor();
+
+  await book(bob, 1, 'Lunch');
+  await expectRoom(bob, 1, 'ann has already booked this room.', 'alert');
+  await roomOf(bob, 1).getByRole('button', { name: 'Release' }).click();
+  await expectRoom(bob, 1, 'You have not booked this room.', 'alert');
+  await book(cy, 1, 'Another team');
+  await expectRoom(cy, 1, 'cy: Another team');
+  await expectRoom(cy, 2, 'Free');
+
+  for (const room of ROOMS.slice(1)) {
+    await roomOf(ann, room).getByRole('button', { name: 'Release' }).click();
+    await expectRoom(ann, room, 'Free');
+  }
+  assert.deepEqual([...socketsOpened.values()], [1, 1, 1]);
+}
+
+async function checkGuards(bob: Page): Promise<void> {
+  const booking = (input: object) =>
+    request(bob, 'mutation', 'book', { id: randomUUID(), room: 2, topic: 'a', ...input });
+  assert.deepEqual((await booking({ room: 1 })).error?.data, { reason: 'TAKEN' });
+  assert.deepEqual((await booking({ room: 10 })).error?.data, { reason: 'FORBIDDEN' });
+  for (const input of [{ room: 11 }, { room: '{zeta}room:1' }, { topic: ' ' }, { topic: 'a'.repeat(101) }, { id: '' }])
+    assert.deepEqual((await booking(input)).error?.data, { reason: 'BAD_REQUEST' });
+  assert.deepEqual((await request(bob, 'subscription', 'room', '10')).error?.data, { reason: 'BAD_REQUEST' });
+
+  const cookie = `session=${(await bob.context().cookies())[0].value}`;
+  assert.equal(await handshake({ cookie, origin: ORIGIN }), 101);
+  assert.equal(await handshake({ cookie, origin: `http://127.0.0.1:${PORT + 1}` }), 401);
+  assert.equal(await handshake({ cookie }), 401);
+
+  const stranger = await browser.newPage();
+  await stranger.goto(`${ORIGIN}/login`);
+  assert.deepEqual(await request(stranger, 'subscription', 'room', 1), { closed: 4401 });
+  await stranger.context().addCookies([{ name: 'session', value: randomUUID(), url: ORIGIN }]);
+  assert.deepEqual(await request(stranger, 'subscription', 'room', 1), { closed: 4401 });
+  await stranger.close();
+}
+
+/** The booking takes effect, but the connection ends in place of its reply. Without the id, the repetition is refused. */
+async function checkLostReply(): Promise<void> {
+  const ids: number[] = [];
+  const page = await signIn('ann', (page) =>
+    page.routeWebSocket(/trpc/, (socket) => {
+      const upstream = socket.connectToServer();
+      socket.onMessage((text) => {
+        if (text.includes('"mutation"')) ids.push(JSON.parse(`${text}`).id);
+        upstream.send(text);
+      });
+      upstream.onMessage((text) => (text.includes(`"id":${ids[0]},`) ? socket.close() : socket.send(text)));
+    }),
+  );
+  await book(page, 2, 'Once');
+  await expectRoom(page, 2, 'ann: Once');
+  await expectAccepted(page, 2);
+  assert.equal(ids.length, 2);
+  await page.close();
+}
+
+/** Books a room during an outage, and checks that all ten hooks notice the outage and its end. */
+async function checkOutage(
+  ann: Page,
+  bob: Page,
+  room: number,
+  begin: () => unknown,
+  end: () => unknown,
+): Promise<void> {
+  const hooks = ann.getByRole('status');
+  const expected = await hooks.allTextContents();
+  await begin();
+  await book(ann, room, 'Meanwhile');
+  for (const each of ROOMS) await expectRoom(ann, each, `${expected[each - 1]} (connecting…)`);
+  await end();
+  expected[room - 1] = 'ann: Meanwhile';
+  for (const each of ROOMS) await expectRoom(ann, each, expected[each - 1]);
+  await expectAccepted(ann, room);
+  await expectRoom(bob, room, 'ann: Meanwhile');
+}
+
+/** Resolves once a thousand commands are answered, and keeps 50 in flight until the connection ends. */
+const LOAD = `new Promise((resolve) => {
+  const socket = new WebSocket('ws://127.0.0.1:${PORT}/trpc');
+  let sent = 0;
+  const send = () => {
+    const input = { id: crypto.randomUUID(), room: 9, topic: 'Load' };
+    socket.send(JSON.stringify({ id: ++sent, method: 'mutation', params: { path: sent % 2 ? 'book' : 'release', input } }));
+    if (sent > 1050) resolve();
+  };
+  socket.onopen = () => Array.from({ length: 50 }, send);
+  socket.onmessage = send;
+})`;
+
+/** Starts the server with a signal that deletes all sessions, as their expiry would. */
+async function checkEndedSession(page: Page): Promise<void> {
+  const program = `import { kv } from 'synod';
+    import { db } from './dist/db.js';
+    process.on('SIGHUP', () => kv(db).clear('session/'));
+    await import('./dist/server.js');`;
+  writeFileSync(join(project, 'expiring.js'), program);
+  await startServer('node expiring.js');
+  await page.reload();
+  await expectRoom(page, 1, `ann: ${MARKUP}`);
+  server?.kill('SIGHUP');
+  await page.waitForURL(`${ORIGIN}/login`);
+  assert.equal((await page.request.get(`${ORIGIN}/login/ann`)).status(), 404, 'only --demo offers the login');
+}
+
+try {
+  run(folder, 'sh', '-ec', setup.replace('/path/to/synod-*.tgz', `'${pack(folder)}'`));
+  assert.equal(files.size, 8);
+  for (const [name, text] of files) writeFileSync(join(project, name), text);
+  run(project, 'sh', '-ec', build);
+  checkTypes();
+
+  await startServer();
+  const [ann, bob, cy] = [await signIn('ann'), await signIn('bob'), await signIn('cy')];
+  await checkHooks(ann, bob, cy);
+  await checkGuards(bob);
+  await checkLostReply();
+  await cy.evaluate(LOAD);
+  await checkOutage(ann, bob, 3, () => stopServer('SIGTERM'), startServer);
+  await checkOutage(ann, bob, 4, () => stopServer('SIGKILL'), startServer);
+  const send = (signal: NodeJS.Signals) => () => server?.kill(signal);
+  await checkOutage(ann, bob, 5, send('SIGSTOP'), send('SIGCONT'));
+  await stopServer('SIGINT');
+  await checkEndedSession(ann);
+  await stopServer('SIGTERM');
+  assert.deepEqual([pageErrors, serverErrors], [[], '']);
+  console.log('The React guide works.');
+} finally {
+  server?.kill('SIGKILL');
+  await browser.close();
+  rmSync(folder, { recursive: true, force: true });
+}
