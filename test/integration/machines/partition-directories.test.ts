@@ -50,6 +50,12 @@ test('the option is refused in a machine whose own release has ignored it', asyn
   await rejects(scratch.open(earlier), { code: 'ERR_SYNOD_MACHINE_MODULE', message: /combineMachines of Synod 0.12/ });
 });
 
+test('the machine refuses an engine of 0.11, which would record it as one without partitions', async () => {
+  const openAs011 = async (url: string) => (await import(url)).default.stateProblem(undefined);
+  await rejects(openAs011(PARTITIONED), { code: 'ERR_SYNOD_MACHINE_MODULE', message: /needs Synod 0.12/ });
+  assert.is(await openAs011(ONE_SHARD), undefined);
+});
+
 test('a peer with the other choice is refused', () => {
   const announced = (kind: string) => ({ kind, name: 'tenants', version: 1, isInstalled: true }) as AnnouncedMachine;
   assert.match(machineConflict(announced('store'), announced('partitioned')) ?? '', 'cannot be added or removed');
