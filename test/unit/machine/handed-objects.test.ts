@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { combineMachines } from '../../../src/machine/combine-machines.ts';
 import {
   type ApplyContext,
   defineMachine,
@@ -85,6 +86,18 @@ test('a store-backed machine', () => {
     migrations: ['', 'version options key'],
     migrate: ['', 'version options key'],
   });
+});
+
+test('with partitions, a copy of a context has the partition', () => {
+  const copies = (_state: unknown, _input: unknown, context: { partition?: string | undefined }) => {
+    const [copy, frozen] = [{ ...context }, Object.freeze(context)];
+    return [Object.keys(copy).join(' '), copy.partition, frozen.partition];
+  };
+  const kinds = { '': defineMachine({ state: 'store', apply: copies, query: copies }) };
+  const machine = combineMachines({ name: 'copies', version: 1, transactions: 'partitioned', kinds });
+  const shard = new MessageShard(machine as never, 0, 1).withLatestRules();
+  assert.equal(shard.propose('{acme}ann', 1), [`${STORE_COMMAND} partition`, 'acme', 'acme']);
+  assert.equal(shard.read('{acme}ann'), [`${QUERY} partition`, 'acme', 'acme']);
 });
 
 test('a machine with a plain state', () => {
