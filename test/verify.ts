@@ -88,6 +88,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'runs the example project from the tarball, in a browser',
     command: ['platforms/installed/shop.js'],
   },
+  react: {
+    summary: 'follows the guide to a live React page from the tarball, in a browser',
+    command: ['platforms/installed/react.js'],
+  },
   docs: { summary: 'checks the site that npm run docs has built, in a browser', command: ['site/check.js'] },
   git: { summary: 'installs from a git URL with npm, pnpm and Yarn', command: ['platforms/installed/from-git.js'] },
   ecosystem: {
