@@ -1,6 +1,7 @@
 /**
  * Runs machines that import `defineMachine` from one built checkout on the engine of another. Each program throws if
- * a result is wrong. Together they cross every part of the interface in src/machine/hosted-machine.ts.
+ * a result is wrong. They cross the usual paths of src/machine/hosted-machine.ts, and
+ * test/architecture/machine-contract.test.ts freezes all of its names.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
