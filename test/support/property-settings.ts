@@ -10,5 +10,6 @@ export function configureProperties(path: string): string {
   if (!Number.isInteger(seed)) throw new Error(`TEST_SEED must be an integer, not '${given}'.`);
   // The limit is below that of the runner, and also ends the shrinking of a failure, which is then still reported.
   fc.configureGlobal({ seed, interruptAfterTimeLimit: effort(240_000, 540_000), markInterruptAsFailure: true });
-  return ` replay: TEST_SEED=${seed} node dist/test/run.js ${effort('', '--long ')}${path}`;
+  // `--long` would select only the files that use `effort`.
+  return ` replay: TEST_SEED=${seed} node dist/test/run.js ${effort('', '--all ')}${path}`;
 }

@@ -246,6 +246,16 @@ test('a test that never settles, or blocks its thread, is named by the watchdog,
   assert.match(result.output, /HUNG: b\.test\.js \(suite 1\)/);
 });
 
+test('the command that repeats a property test selects its file, with the same effort', ({ root }) => {
+  const folder = join(root, 'test');
+  const fixtures = { 'a.release.test.js': `// fast-check\n${PASSING}console.log('effort:', process.env.TEST_EFFORT);` };
+  const [, args] =
+    /replay: TEST_SEED=\d+ node dist\/test\/run\.js (.+)/.exec(run(folder, fixtures, '--release').output) ?? [];
+  const { output, last } = run(folder, {}, ...args.split(' '));
+  assert.is(last, '1 passed, 0 failed');
+  assert.match(output, 'effort: long');
+});
+
 test('a promise that can never settle ends the file early and counts as a failure', ({ root }) => {
   const drained = `${HEAD}s('t', () => new Promise(() => {}));\ns.run();\n`;
   const result = run(root, { 'a.test.js': drained, 'b.test.js': PASSING });
