@@ -43,6 +43,10 @@ test('refuses an addon of another ABI or with different constants', () => {
   assert.match(mismatchOf({ abi: () => abi, layoutVersion: () => other }), /different constants/);
 });
 
+test('refuses the addon of 0.11, whose RunBuffer lacks a field', () => {
+  assert.match(mismatchOf({ abi: () => 23, layoutVersion: () => layoutVersion(NATIVE_LAYOUT) }), /ABI 23/);
+});
+
 test('the layout version changes with a value, a name, or the assignment of values to names', () => {
   const versions = [{ A: 1, B: 2 }, { A: 1, B: 3 }, { A: 1, C: 2 }, { A: 2, B: 1 }, { A: 1 }, {}].map(layoutVersion);
   assert.is(new Set(versions).size, versions.length);
