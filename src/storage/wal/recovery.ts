@@ -105,7 +105,10 @@ export interface Expected {
   wasOpened?: boolean;
 }
 
-/** Called periodically with the bytes scanned so far and an upper bound on the total. */
+/**
+ * Called periodically with the bytes scanned so far and an upper bound on the total. A WAL with leftovers is read more
+ * than once, and each pass counts from 0. A start that reports no progress times out.
+ */
 export type ScanProgress = (bytes: number, total: number) => void;
 
 /**
@@ -127,7 +130,7 @@ export function recoverWal(
   const ignore = (): void => {};
   const { closedAt = 0 } = expected;
   const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), closedAt, (start) =>
-    new Recovery(reader, identity, checksum, ignore, ignore, ignore, lent).run(expected, start),
+    new Recovery(reader, identity, checksum, ignore, ignore, onProgress, lent).run(expected, start),
   );
   return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run(expected, from);
 }

@@ -58,6 +58,20 @@ test('T18: segments before a gap below the start are ignored, and removed by the
   assert.equal(slotsOf(open(medium).records), [3, 4, 5, 6]);
 });
 
+test('every pass over the log reports progress, so that a slow start does not time out', () => {
+  const { medium } = truncating();
+  const read = medium.read.bind(medium);
+  const silent = new Set<number>();
+  let mostSilent = 0;
+  medium.read = (base, offset, target, targetOffset, size) => {
+    if (size > LOG_BLOCK_BYTES) mostSilent = Math.max(mostSilent, silent.add(base).size);
+    read(base, offset, target, targetOffset, size);
+  };
+  const ignore = (): void => {};
+  recoverWal(medium, IDENTITY, softwareChecksum, ignore, ignore, () => silent.clear());
+  assert.is(mostSilent, 2, 'only the newest segment and the first of a pass are read between two reports');
+});
+
 test('an outdated segment just below the start is ignored', () => {
   const { medium } = truncating();
   blockOf(medium, at(2) + LOG_BLOCK_BYTES).fill(0);
