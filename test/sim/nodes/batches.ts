@@ -20,8 +20,8 @@ const HEAP_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=32', '--min-s
  */
 const MALLOC = { MALLOC_MMAP_THRESHOLD_: `${1 << 16}`, MALLOC_TRIM_THRESHOLD_: `${1 << 26}` };
 
-/** A process is replaced after this many seeds, because its heaps fragment and it keeps all its optimized code. */
-const SEEDS_PER_PROCESS = 1000;
+/** A process is replaced after this many seeds, because it grows by about 8 MiB with each, and each core runs one. */
+const SEEDS_PER_PROCESS = 150;
 /** A process that reports no result for this long is in an endless loop. */
 const SILENCE_MS = 600_000;
 
