@@ -9,7 +9,8 @@ const LEFTOVERS = 'storage/wal/leftovers';
 const OFFLINE = 'engine/backup/offline-replica';
 
 export const LEFTOVER_MUTATIONS: readonly Mutation[] = [
-  m(LEFTOVERS, 'return stated;', 'return 0;', 'leftovers: a complete copy is refused', UNIT),
+  m(LEFTOVERS, '? 0 : stated', '? 0 : 0', 'leftovers: a complete copy is refused', UNIT),
+  m(LEFTOVERS, '? 0 : stated', '? stated : stated', 'leftovers: the log that follows a rejoin is deleted', UNIT),
   m(LEFTOVERS, '[0, own.start ?? 0]', '[0]', 'leftovers: the start of a torn write counts', UNIT),
   m(LEFTOVERS, '[0, own.start ?? 0]', '[own.start ?? 0]', 'leftovers: an intact history is deleted', UNIT),
   m(LEFTOVERS, 'closedAt <= stated', 'false', 'leftovers: a log that was copied over a later one is deleted', UNIT),

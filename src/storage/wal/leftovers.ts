@@ -8,10 +8,13 @@
  * A start is recorded no earlier than the hard state that replaces the older segments, and that hard state is after the
  * start. A gap after the start is therefore still found. Releases up to 0.10 record no start, so if one of them wrote
  * last, every segment counts.
+ *
+ * A node that rejoins with an empty directory begins its WAL at position 0 again. In a copy, the lower segments can then
+ * be the newer ones. They show it by knowing more chosen slots, and are not ignored.
  */
 import { align } from '../../base/bits.ts';
-import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
-import type { LogPosition } from '../../base/types.ts';
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
+import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { isLiveSegment, type SegmentHeader } from './headers.ts';
 import type { SegmentScan, SubmissionView } from './segment-scan.ts';
 
@@ -21,6 +24,8 @@ export interface Trial {
   endPosition: LogPosition;
   /** The start that the last valid write records. */
   start: LogPosition | undefined;
+  /** The highest commit watermark in each group's records. */
+  chosen: ReadonlyMap<GroupId, Slot>;
 }
 
 /**
@@ -34,7 +39,7 @@ export function findStart(
   scan: SegmentScan,
   bases: readonly LogPosition[],
   closedAt: LogPosition,
-  readFrom: (start: LogPosition) => Trial,
+  readFrom: (start: LogPosition, end?: LogPosition) => Trial,
 ): LogPosition {
   const stated = bases.length > 1 ? findNewestWrite(scan, bases)?.start : undefined;
   scan.close();
@@ -46,7 +51,13 @@ export function findStart(
     const { damage, endPosition } = readFrom(earlier);
     if (damage === undefined && (own.damage !== undefined || endPosition >= own.endPosition)) return earlier;
   }
-  return stated;
+  if (own.damage !== undefined) return stated;
+  const isNewer = (base: LogPosition): boolean => knowsMore(readFrom(base, base + LOG_SEGMENT_BYTES), own);
+  return bases.some((base) => base < stated && isNewer(base)) ? 0 : stated;
+}
+
+function knowsMore(one: Trial, other: Trial): boolean {
+  return [...one.chosen].some(([group, slot]) => slot > (other.chosen.get(group) ?? slot));
 }
 
 function liveHeaders(scan: SegmentScan, bases: readonly LogPosition[]): SegmentHeader[] {

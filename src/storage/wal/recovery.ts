@@ -129,9 +129,13 @@ export function recoverWal(
 ): RecoveryReport {
   const ignore = (): void => {};
   const { closedAt = 0 } = expected;
-  const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), closedAt, (start) =>
-    new Recovery(reader, identity, checksum, ignore, ignore, onProgress, lent).run(expected, start),
-  );
+  const from = findStart(new SegmentScan(reader, checksum, ignore, lent), reader.list(), closedAt, (start, end) => {
+    const chosen = new Map<GroupId, Slot>();
+    const note: RecordVisitor = ({ group, commitWatermark }) =>
+      chosen.set(group, Math.max(commitWatermark, chosen.get(group) ?? 0));
+    const trial = new Recovery(reader, identity, checksum, note, ignore, onProgress, lent);
+    return { ...trial.run(expected, start, end), chosen };
+  });
   return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run(expected, from);
 }
 

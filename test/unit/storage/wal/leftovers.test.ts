@@ -141,6 +141,18 @@ test('T18: an old log that was closed and then copied over a newer one is not ta
   assert.is(damageWith(at(5) + 2 * LOG_BLOCK_BYTES), undefined);
 });
 
+test('T18: a log that began again after a rejoin is not taken for leftovers of the old one', () => {
+  const rejoined = new TestMedium();
+  for (const slot of [7, 8]) appendDurably(open(rejoined), slot, 'value');
+  // If the new log has been truncated too, the lowest segment is a leftover of the old one.
+  for (const copied of [[0, 1], [1]]) {
+    const medium = without(truncating().medium, 2);
+    for (const segment of copied) medium.segments.set(at(segment), rejoined.segments.get(at(segment)) as Uint8Array);
+    const { damage, leftovers } = recover(medium).report;
+    assert.equal([damage !== undefined, leftovers], [true, []]);
+  }
+});
+
 test('T18: every segment counts once release 0.10 has written', () => {
   const { medium } = truncating();
   const header = blockOf(medium, appendDurably(open(medium), 7, 'value'));
