@@ -1,9 +1,11 @@
 /** Tests the polls for a shard's changes, which all watches of a handle share. */
 
+import { once } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { ReadOptions } from '../../../../src/api/options.ts';
 import { feedOf, nextRevision } from '../../../../src/client/store/change-feed.ts';
 import { textKeys } from '../../../../src/client/store/keyspace.ts';
 import { kv } from '../../../../src/client/store/open.ts';
@@ -133,6 +135,35 @@ test('lost history and a foreign position end only the polls that they concern',
   assert.equal(await Promise.all([gone, alsoGone, foreign]), [KV_NOT_FOUND, KV_NOT_FOUND, KV_NOT_FOUND]);
   await store.put('a', 'x');
   assert.equal(await Promise.all([behind, current]), [KV_OK, KV_OK]);
+});
+
+test('a remote poll behind the head gets its change although a lagging node has answered its query', async () => {
+  const [current, lagging] = [new KvCluster(), new KvCluster()];
+  for (const cluster of [current, current, lagging]) await kv(cluster.process()).put('a', 'x');
+  const waits: number[] = [];
+  let node = current;
+  const host = Object.assign(current.process(), {
+    read: async (key: string, query: Uint8Array, options?: ReadOptions) =>
+      (options?.consistency === 'stale' ? node : current).query(key, query),
+    async moved(_shard: number, after: number, signal: AbortSignal) {
+      waits.push(after);
+      node = current;
+      if (after >= 2) await once(signal, 'abort');
+    },
+  });
+  const revisions: unknown[] = [];
+  const poll = (after: number) =>
+    feedOf(host, 'a').poll(
+      { after, skip: 0 },
+      { ranges: rangesOf('a'), onPage: (page) => revisions.push(page?.revision) },
+    );
+  const atHead = poll(2);
+  await until(() => waits.length === 1);
+  node = lagging;
+  poll(1);
+  await until(() => waits.length > 1 && waits.at(-1) === 2);
+  atHead.leave();
+  assert.equal(revisions, [2]);
 });
 
 test.run();
