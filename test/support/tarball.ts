@@ -6,15 +6,16 @@ import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
+/** Writes the tarball into `folder`, and returns its path. npm 12 changed the output of `--json`, so this does not read it. */
+export function pack(folder: string): string {
+  execFileSync('npm', ['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: ROOT, stdio: 'pipe' });
+  const { name, version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  return join(folder, `${name}-${version}.tgz`);
+}
+
 /** Unpacks the tarball into `home/node_modules`, beside only its dependencies. Returns the package's folder. */
 export function installTarball(home: string): string {
-  const packed = execFileSync('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', home], {
-    cwd: ROOT,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  const [{ filename }] = JSON.parse(packed) as [{ filename: string }];
-  execFileSync('tar', ['-xzf', join(home, filename), '-C', home]);
+  execFileSync('tar', ['-xzf', pack(home), '-C', home]);
   const installed = join(home, 'node_modules/synod');
   mkdirSync(join(home, 'node_modules'));
   renameSync(join(home, 'package'), installed);

@@ -1,15 +1,32 @@
 /**
- * `npm run verify -- git [npm pnpm yarn]`: each package manager clones the last commit of this repository, builds it
- * and installs it. This takes a few minutes per manager, so CI does not run it.
+ * `npm run verify -- git [npm10 npm11 npm12 pnpm yarn]`: each package manager clones the last commit of this repository,
+ * builds it and installs it. npm runs the README's commands. This takes a few minutes per manager, so CI does not run it.
  */
-import * as assert from 'node:assert/strict';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { install, ROOT, readmeExample, run, runWithin, Steps, withFolder } from './kit.ts';
+import { install, ROOT, run, runWithin, Steps, withFolder } from './kit.ts';
+import { checkInstallation, INSTALL_MS_MAX, installFromGit, NPM_RELEASES } from './readme-commands.ts';
 
-/** An installation compiles the sources and the addon. npm prints nothing meanwhile, so its output cannot show progress. */
-const INSTALL_MS_MAX = 15 * 60_000;
+const OTHER_MANAGERS: Readonly<Record<string, string>> = { pnpm: '10.34.10', yarn: '1.22.22' };
+const MANAGERS = [...NPM_RELEASES.map((release) => `npm${release}`), ...Object.keys(OTHER_MANAGERS)];
+
+function addWith(folder: string, manager: string, url: string): void {
+  const tools = join(folder, 'tools');
+  install(tools, `${manager}@${OTHER_MANAGERS[manager]}`);
+  const project = join(folder, 'project');
+  checkInstallation(project, () => {
+    writeFileSync(join(project, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "synod@${url}"\n`);
+    runWithin(INSTALL_MS_MAX, project, join(tools, 'node_modules', '.bin', manager), 'add', url);
+  });
+}
+
+const managers = process.argv.length > 2 ? process.argv.slice(2) : MANAGERS;
+const unknown = managers.find((manager) => !MANAGERS.includes(manager));
+if (unknown !== undefined) {
+  console.error(`Unknown package manager '${unknown}'. Choose from: ${MANAGERS.join(', ')}.`);
+  process.exit(2);
+}
 
 const steps = new Steps();
 withFolder((folder) => {
@@ -18,18 +35,10 @@ withFolder((folder) => {
   run(folder, 'git', 'clone', '--quiet', ROOT, origin);
   run(origin, 'git', 'checkout', '--quiet', '-B', 'main');
   const url = `git+${pathToFileURL(origin)}#${run(ROOT, 'git', 'rev-parse', 'HEAD').trim()}`;
-  install(join(folder, 'tools'), 'pnpm@10.34.10', 'yarn@1.22.22');
-  for (const manager of process.argv.length > 2 ? process.argv.slice(2) : ['npm', 'pnpm', 'yarn']) {
+  for (const manager of managers) {
     steps.check(`${manager} installs the command and a library that runs the README's example`, () => {
-      const app = join(folder, manager);
-      mkdirSync(app);
-      writeFileSync(join(app, 'package.json'), '{ "private": true }');
-      writeFileSync(join(app, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "synod@${url}"\n`);
-      writeFileSync(join(app, 'app.mjs'), readmeExample());
-      const command = manager === 'npm' ? manager : join(folder, 'tools', 'node_modules', '.bin', manager);
-      runWithin(INSTALL_MS_MAX, app, command, 'add', url);
-      assert.equal(run(app, process.execPath, 'app.mjs'), 'hello\n');
-      assert.match(run(app, join(app, 'node_modules', '.bin', 'synod'), '--help'), /manifests/);
+      if (manager in OTHER_MANAGERS) addWith(join(folder, manager), manager, url);
+      else installFromGit(join(folder, manager), manager.slice('npm'.length), url);
     });
   }
 });

@@ -91,10 +91,4 @@ export function webpackSettings(): string {
   return (/^\| webpack \| (.+) \|$/m.exec(manual())?.[1] ?? '').replaceAll('`', '');
 }
 
-/** The built package as npm would publish it. */
-export function pack(folder: string): string {
-  const [{ filename }] = JSON.parse(
-    run(ROOT, 'npm', 'pack', '--ignore-scripts', '--json', '--pack-destination', folder),
-  ) as [{ filename: string }];
-  return join(folder, filename);
-}
+export { pack } from '../../support/tarball.ts';

@@ -1,7 +1,7 @@
 /**
  * `npm run verify -- installed [22 24]` installs the packed package into an empty folder. It checks the size, runs
- * package linters, bundlers and Yarn 4, and runs the package on all or the named Node.js releases. Each release is
- * installed with micromamba. Run `npm run binaries` first.
+ * the README's commands on each npm, package linters, bundlers and Yarn 4, and runs the package on all or the named
+ * Node.js releases. Each release is installed with micromamba. Run `npm run binaries` first.
  */
 import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { useFrameworks } from './frameworks.ts';
 import { install, installNode, manual, pack, readmeExample, run, Steps, webpackSettings, withFolder } from './kit.ts';
 import { useNitro } from './nitro.ts';
+import { useTarballCommands } from './readme-commands.ts';
 import { validateManifests } from './schemas.ts';
 import { useYarn } from './yarn.ts';
 
@@ -46,6 +47,7 @@ function main(releases: readonly string[]): void {
       writeFileSync(join(app, 'example.mjs'), readmeExample());
       assert.equal(run(app, process.execPath, 'example.mjs'), 'hello\n');
     });
+    useTarballCommands(steps, folder);
     lint(steps, folder, tarball);
     for (const release of releases) runOn(steps, join(folder, `node-${release}`), app, release);
     observe(steps, app, tarball);
