@@ -190,7 +190,7 @@ export class SimMember {
     addCosts(machines, drivers, this.clock, this.#faults(), this.#prng.fork(`costs ${this.lives}`), this.#counts);
     this.disk.damage.isMisdirecting = false;
     this.#events.onStart(this.index);
-    const { log } = openWal({
+    const { log, retireLeftovers } = openWal({
       device,
       reader: new SimSegmentReader(this.disk),
       chunks: this.#chunks,
@@ -207,6 +207,7 @@ export class SimMember {
       hasLostState: this.isWiped,
       aheadOffset: LOG_BLOCK_BYTES,
     });
+    retireLeftovers();
     this.isWiped = false;
     if (this.#doubt) for (const driver of drivers) driver.replica.recovery.unverified(this.#doubt === 'refuted');
     const living = drivers.map((driver, group): LifeGroup => {

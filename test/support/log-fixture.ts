@@ -60,7 +60,7 @@ export function open(medium: TestMedium, mayRejoin = false, hasLostState = false
   const records: Kept[] = [];
   const losses: number[] = [];
   const visitor = keeper(records);
-  const { log, recovery } = openWal({
+  const { log, recovery, retireLeftovers } = openWal({
     device,
     reader: medium,
     chunks: sharedChunks,
@@ -71,6 +71,7 @@ export function open(medium: TestMedium, mayRejoin = false, hasLostState = false
     mayRejoin,
     hasLostState,
   });
+  retireLeftovers();
   return { losses, medium, device, log, report: recovery, records };
 }
 

@@ -98,6 +98,7 @@ export function* openHostedLog(
       checkFirstSnapshot(data.snapshots.directory, group);
   }
   const withoutImage = groupsWhere(({ lacksImage }) => lacksImage);
+  if (withoutImage.length === 0) log.retireLeftovers?.();
   const withoutVotes = groupsWhere(({ voting }) => voting === 'lost');
   const owingSnapshot = groups
     .filter(({ snapshots }) => directory !== '' && snapshots?.isLeftUndone(log.log.appendedPosition) === true)
@@ -212,6 +213,8 @@ export interface WorkerLog {
   /** All recovered records are before this position. */
   endPosition: number;
   damage: LogDamage | undefined;
+  /** See `openWal`. A WAL in memory has no leftovers. */
+  retireLeftovers?(): void;
 }
 
 /** Receives the results of recovery in WAL order. */
@@ -270,7 +273,7 @@ function openDurable(
   const extent = new ExtentFile(options.directory);
   const mayBeShort = options.hasLostState || options.mayBeShort === true;
   if (options.hasLostState) extent.clear();
-  const { log, recovery } = openWal({
+  const { log, recovery, retireLeftovers } = openWal({
     extent,
     expected: { groups: options.groupIds, ...options.expected, ...(mayBeShort && { end: 0 }) },
     device: options.device,
@@ -286,7 +289,7 @@ function openDurable(
     hasLostState: options.hasLostState,
   });
   const { records, bytes, endPosition, damage } = recovery;
-  return { log, recoveredRecords: records, recoveredBytes: bytes, endPosition, damage };
+  return { log, recoveredRecords: records, recoveredBytes: bytes, endPosition, damage, retireLeftovers };
 }
 
 function foreignGroup(options: WorkerLogOptions, group: GroupId): SynodError {

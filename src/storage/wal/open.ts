@@ -61,6 +61,11 @@ export interface OpenLogOptions {
 export interface OpenedLog {
   log: WalWriter;
   recovery: RecoveryReport;
+  /**
+   * Removes the segments before the WAL's start. Call it once the snapshots that the WAL continues have been found. An
+   * interrupted copy may lack them, and then only the leftovers can be recovered.
+   */
+  retireLeftovers(): void;
 }
 
 /**
@@ -101,12 +106,12 @@ export function openWal(options: OpenLogOptions): OpenedLog {
   log.open();
   // The new segment header durably records where the old records end, so no recovery will read past that point. Release
   // the unused space after it; otherwise every restart would waste most of a segment.
-  if (!hasLostState) {
-    for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
-    for (const base of recovery.leftovers) device.retireSegment(base);
-  }
+  if (!hasLostState) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
   options.reserve?.keep();
-  return { log, recovery };
+  const retireLeftovers = (): void => {
+    if (!hasLostState) for (const base of recovery.leftovers) device.retireSegment(base);
+  };
+  return { log, recovery, retireLeftovers };
 }
 
 export function damageError(damage: LogDamage): SynodError {

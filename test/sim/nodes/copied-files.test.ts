@@ -289,6 +289,31 @@ test('a recovery keeps the newest snapshots if the beginning of the log that fol
   await expectToPass([1], story, { snapshotLogBytes: 0 });
 });
 
+test('a start removes leftovers only if it has its snapshots, so an interrupted copy leaves the earlier one', async () => {
+  const story = async (operator: Operator): Promise<void> => {
+    const scene = new Scene(operator, 'nodes', 1);
+    const [host] = scene.hosts;
+    const segments = () => [...scene.files[0].keys()].filter((path) => path.endsWith('.seg')).sort();
+    assert.is(await scene.start(), undefined);
+    await scene.write();
+    await host.stop('kill');
+    const [[earlier], [leftover], kept] = [scene.files, segments(), [...scene.written]];
+    for (let run = 0; run < 5; run++) await scene.run(true);
+    const [original] = scene.files;
+    writeFiles(host.disk, copyOver(original, earlier, false));
+    await scene.run(false);
+    assert.not(segments().includes(leftover));
+    writeFiles(host.disk, copyOver(new Map([...original].filter(([path]) => path.includes('/log-'))), earlier, false));
+    const refusal = (await scene.start()) ?? 'it has started';
+    assert.match(refusal, /no snapshot covers/);
+    const [first, ...later] = segments();
+    assert.is(first, leftover);
+    await host.tool(() => later.map((path) => rmSync(path)));
+    await scene.salvage(refusal, kept);
+  };
+  await expectToPass([1], story, { snapshotLogBytes: 0 });
+});
+
 test('T8: the copy of an in-process cluster is refused if one replica is damaged, because it could elect no leader', async () => {
   const story = async (operator: Operator): Promise<void> => {
     const scene = new Scene(operator, 'cluster', 3);
