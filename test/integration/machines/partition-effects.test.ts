@@ -8,6 +8,7 @@ import { HttpServer } from '../../../src/server/http/server.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { upgradeTo } from '../../../src/server/resp/upgrade.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { until } from '../../support/until.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the machine has no types
 type Any = any;
@@ -96,6 +97,25 @@ test('timers with one name and one key belong to their partitions, and call with
   assert.equal(await thirds(), [100, 0, 0]);
   await db.advance(3_600_000);
   assert.equal(await thirds(), [100, 0, 100]);
+});
+
+test('the warning about a failed timer names its partition', async () => {
+  const failing = defineMachine({
+    state: 'store',
+    apply: (_state, _command, { setTimer }) => setTimer('bill', 1000),
+    onTimer() {
+      throw refusal('BROKEN');
+    },
+    query: () => null,
+  });
+  const machine = combineMachines({ name: 'timers', version: 1, transactions: 'partitioned', kinds: { '': failing } });
+  const warnings: string[] = [];
+  const warn = (_fields: object, text: string): void => void warnings.push(text);
+  await using db = await openTestCluster({ machine, logger: { debug() {}, info() {}, warn, error: warn } });
+  await db.propose('{acme}plan', null);
+  await db.advance(1000);
+  await until(() => warnings.length > 0);
+  assert.match(warnings.join(), 'the timer "bill" of the key "{acme}plan"');
 });
 
 test('all partitions share a queue, which gets one job from each command, transaction and timer', async () => {
