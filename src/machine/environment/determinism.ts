@@ -31,6 +31,10 @@ interface Sources {
   isDeferred?: boolean;
   /** True once a call of `crypto` has been reported. */
   hasWarned?: boolean;
+  /** Set by each reading of the clock. An engine of release 0.11 lacks it. */
+  hasReadClock?: boolean;
+  /** Runs `work` with the replaced globals. Only a thread that does not keep them has this method. */
+  withGlobals?(work: () => void): void;
   uninstall?: () => void;
   /** The sources to use instead of these. */
   readonly lent?: Sources;
@@ -48,13 +52,28 @@ export function refuseDeferred(sources: Sources, what: string): void {
     throw new Error(`${what} can only be used inside the call that received it. Copy what a callback needs.`);
 }
 
+/** Runs `work`, and returns true if it may have read the clock through `Date` or `Temporal.Now`. */
+export function readsClock(sources: Sources, work: () => void): boolean {
+  sources.hasReadClock &&= false;
+  if (sources.withGlobals === undefined) work();
+  else sources.withGlobals(work);
+  return sources.hasReadClock ?? true;
+}
+
 /**
  * Replaces the globals of this thread, which must belong to Synod, and returns a function that puts them back. Local
  * times use `timeZone`, if it is given. `warn` receives the mistakes that are noticed in the machine's code.
  */
 export function installEnvironment(timeZone: string | undefined, warn?: (text: string) => void): () => void {
   globals[SOURCES]?.uninstall?.();
-  const sources: Sources = { nowMs: 0, random: undefined, warn, running: undefined, isDeferred: false };
+  const sources: Sources = {
+    nowMs: 0,
+    random: undefined,
+    warn,
+    running: undefined,
+    isDeferred: false,
+    hasReadClock: false,
+  };
   const restore = replaceGlobals(sources, emulationOf(timeZone));
   if (warn !== undefined) syncBuiltinESMExports();
   globals[SOURCES] = sources;
@@ -71,14 +90,15 @@ const emulationOf = (timeZone: string | undefined): TimeZone | undefined =>
   timeZone === undefined || isProcessZone(timeZone) ? undefined : new TimeZone(timeZone);
 
 /**
- * The sources of an application's thread. Its globals are replaced only inside `during`, or while `random` is set. The
- * named exports of `node:crypto` are not watched, because updating them would also publish a test's fakes in all
- * built-in modules.
+ * The sources of an application's thread. Its globals are replaced only inside `during` and `withGlobals`, or while
+ * `random` is set. The named exports of `node:crypto` are not watched, because updating them would also publish a test's
+ * fakes in all built-in modules.
  */
 export class BorrowedSources implements Sources {
   nowMs = 0;
   isDeferred = false;
   hasWarned = false;
+  hasReadClock = false;
   readonly warn: Sources['warn'];
   readonly #timeZone: string | undefined;
   /** The emulation of the time zone, and the value of `TZ` for which it was chosen. A test may change that. */
@@ -116,6 +136,15 @@ export class BorrowedSources implements Sources {
       return work();
     } finally {
       this.#keepsGlobals = false;
+      this.random = undefined;
+    }
+  }
+
+  withGlobals(work: () => void): void {
+    this.#replace();
+    try {
+      work();
+    } finally {
       this.random = undefined;
     }
   }
@@ -183,7 +212,10 @@ function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => voi
   };
   const RealDate = unfakedDate();
   const [outerNow, realRandom] = [outerClock(RealDate), Math.random];
-  const now = (): number => sources.nowMs || outerNow();
+  const now = (): number => {
+    sources.hasReadClock = true;
+    return sources.nowMs || outerNow();
+  };
   const argumentsOf = (args: unknown[]): unknown[] => {
     if (args.length === 0) return [now()];
     if (zone === undefined) return args;
@@ -225,7 +257,10 @@ function replaceTemporalNow(replace: Replace, sources: Sources, zone: TimeZone |
   if (Temporal?.Now === undefined) return;
   const { Now, Instant } = Temporal;
   const [realInstant, realZone] = [Now.instant.bind(Now), Now.timeZoneId?.bind(Now)];
-  const instant = (): Instant => (sources.nowMs === 0 ? realInstant() : Instant.fromEpochMilliseconds(sources.nowMs));
+  const instant = (): Instant => {
+    sources.hasReadClock = true;
+    return sources.nowMs === 0 ? realInstant() : Instant.fromEpochMilliseconds(sources.nowMs);
+  };
   const timeZoneId = (): string => zone?.name ?? realZone();
   const zoned = (given: unknown = timeZoneId()) => instant().toZonedDateTimeISO(given);
   replace(Now, 'instant', instant);

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BYTES_RECEIVER, callQuery } from '../../../../src/api/calls.ts';
 import { type FollowedEntries, readFollowed, toFollowQuery } from '../../../../src/api/wire/subscription-protocol.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { ENTRY_PERIOD_MS } from '../../../../src/machine/indexes/entry-history.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import { readChanges } from '../../../../src/machine/kv/protocol/decode.ts';
@@ -104,6 +105,38 @@ test('a query with too many ranges reports none', async () => {
   const calls = new Array(FOLLOWED_RANGES_MAX).fill(['byDue', 'count']);
   assert.is((await follow(...calls))?.[2].length, FOLLOWED_RANGES_MAX);
   assert.is(await follow(...calls, COUNT), undefined);
+});
+
+test('a query that reads the time reports its kinds, because its ranges may move', async () => {
+  const posts = defineMachine({
+    version: 1,
+    state: 'store',
+    transactions: true,
+    apply: (state, at: number) => state.put('at', at),
+    query(_state, end: string, context) {
+      const ends = {
+        now: Date.now,
+        date: () => new Date().getFullYear(),
+        log: () => context.logTimeMs,
+        fixed: () => 5,
+      };
+      return context.index('byTime').count([], { to: ends[end as 'now']() });
+    },
+    indexes: { byTime: { of: 'at', by: (at: number) => [at] } },
+  });
+  const shard = new MessageShard(posts, 0, 1).withLatestRules();
+  shard.switchTo(1);
+  shard.propose('post', 1);
+  (shard.machine.indexes as Indexes).finish();
+  const RealDate = Date;
+  for (const end of ['now', 'fixed', 'date', 'fixed', 'log', 'fixed']) {
+    const query = toFollowQuery(SINGLE.encodeQuery('feed', end));
+    const { prefixes, entries } = readFollowed(await callQuery(senderTo(shard), 'feed', query, BYTES_RECEIVER));
+    assert.equal([end, prefixes, entries !== undefined], [end, [''], end === 'fixed']);
+  }
+  assert.is(Date, RealDate);
+  // The shard goes on logging its time.
+  assert.is(shard.machine.user?.readsTime, true);
 });
 
 test('no history vouches for the answer of another replica or build', async () => {
