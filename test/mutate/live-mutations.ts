@@ -47,6 +47,13 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     'live: a history outlasts a dropped index',
     UNIT,
   ),
+  m(
+    'machine/store-backed/store-machine',
+    'this.indexes?.onVersionSwitch();',
+    '',
+    'live: a history outlasts a version',
+    UNIT,
+  ),
   m(HISTORY, '< this.#changes.floor', '< 0', 'live: a gap in the history is ignored', UNIT),
   m(HISTORY, 'this.#changes.floor > this.usedAt', 'false', 'live: an unused history goes on', UNIT),
   m(HISTORY, 'this.#changes.forgetThrough(this.#periodRevision);', '', 'live: a quiet history grows', UNIT),

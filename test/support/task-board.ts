@@ -67,12 +67,10 @@ const site = defineMachine({
   },
 });
 
-export const board = combineMachines({
-  name: 'board',
-  version: 1,
-  transactions: true,
-  kinds: { 'task:': task, 'user:': user, site },
-});
+export const boardAt = (version: number) =>
+  combineMachines({ name: 'board', version, transactions: true, kinds: { 'task:': task, 'user:': user, site } });
+
+export const board = boardAt(1);
 
 export const saving = (due: number, owner = 'user:1', status = 'open') =>
   ({ type: 'save', task: { status, due, owner } }) as const;

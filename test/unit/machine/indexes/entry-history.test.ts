@@ -16,14 +16,14 @@ import { StoreMeter } from '../../../../src/replica/worker/store-meter.ts';
 import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../../../src/rings/memory-gauge.ts';
 import { SINGLE, senderTo } from '../../../support/atomic-bank.ts';
 import { MessageShard } from '../../../support/message-shards.ts';
-import { board, saving } from '../../../support/task-board.ts';
+import { board, boardAt, saving } from '../../../support/task-board.ts';
 
 const test = suite('machine/indexes/entry-history');
 const COUNT = ['byDue', 'count', ['open']];
 
 /** The tasks 0 to 9 are open, and due at ten times their numbers. */
-function open() {
-  const shard = new MessageShard(board, 0, 1).withLatestRules();
+function open(machine = board) {
+  const shard = new MessageShard(machine, 0, 1).withLatestRules();
   shard.switchTo(1);
   shard.propose('user:1', { type: 'name', name: 'Ann' });
   const save = (n: number, due: number, status = 'open') => shard.propose(`task:${n}`, saving(due, 'user:1', status));
@@ -154,6 +154,13 @@ test('no history vouches for the answer of another replica or build', async () =
     one.save(20, 1);
     assert.equal([await one.changes(before), await one.changes(after)], [undefined, 1]);
   }
+});
+
+test('no history vouches for an answer of an earlier version, even without a migration', async () => {
+  const { shard, follow, changes } = open(boardAt(2));
+  const before = await follow(COUNT);
+  shard.switchTo(2);
+  assert.equal([await changes(before), await changes(await follow(COUNT))], [undefined, 0]);
 });
 
 test('a malformed query gets the reply of an unknown history', async () => {
