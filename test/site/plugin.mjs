@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('../../', import.meta.url)).replaceAll('\\', '/');
 const MANUAL = `${ROOT}src/docs`;
 const HOME = `${ROOT}README.md`;
+const CHANGELOG = `${ROOT}CHANGELOG.md`;
 const BENCHMARKS = `${ROOT}bench/README.md`;
 const INDEX = `${MANUAL}/README.md`;
 
@@ -32,7 +33,7 @@ function readGroups() {
 /** Lists the pages of the manual, the changelog, the benchmarks, and the files of the example that they link to. */
 function listDocuments() {
   const pages = readdirSync(MANUAL).filter((name) => name.endsWith('.md'));
-  const paths = new Set([HOME, `${ROOT}CHANGELOG.md`, BENCHMARKS, ...pages.map((name) => `${MANUAL}/${name}`)]);
+  const paths = new Set([HOME, CHANGELOG, BENCHMARKS, ...pages.map((name) => `${MANUAL}/${name}`)]);
   for (const path of paths) {
     if (!path.endsWith('.md')) continue;
     for (const [, link] of read(path).matchAll(/\]\((?!\w+:)([^)#\s]+)/g)) {
@@ -74,14 +75,21 @@ function textOf(html) {
 }
 
 /** Returns one search entry for each heading of a rendered page, so that a result leads to its section. */
-function sectionsOf(url, html) {
+function sectionsOf(url, html, kind) {
   const body = html.slice(html.indexOf('<div class="col-content">'), html.indexOf('<div class="col-sidebar">'));
   const headings = Array.from(body.matchAll(/<h[1-4] id="(.*?)".*?>(.*?)<\/h\d>/g));
+  const rare = headings.findIndex(([, anchor]) => anchor === 'rare-cases');
+  const kindAt = (at) => {
+    // The top of the changelog is no entry of it, and must be found by its name.
+    if (kind === 'changelog') return at === 0 ? 'reference' : kind;
+    return rare >= 0 && at >= rare ? 'rare case' : kind;
+  };
   return headings.map((heading, at) => ({
     url: at === 0 ? url : `${url}#${heading[1]}`,
     title: textOf(heading[2]),
     place: at === 0 ? 'Manual' : textOf(headings[0][2]),
     text: textOf(body.slice(heading.index + heading[0].length, headings[at + 1]?.index)),
+    kind: kindAt(at),
   }));
 }
 
@@ -89,7 +97,7 @@ function declarationEntry(reflection, url) {
   const summary = (reflection.comment ?? reflection.signatures?.[0]?.comment)?.summary ?? [];
   const text = summary.map((part) => part.text).join('');
   const place = reflection.parent.isProject() ? 'API' : `API: ${reflection.parent.getFriendlyFullName()}`;
-  return { url, title: reflection.name, place, text: text.replaceAll('`', ''), isApi: true };
+  return { url, title: reflection.name, place, text: text.replaceAll('`', ''), kind: 'api' };
 }
 
 /** TypeDoc leaves a heading's code spans out of its anchor and of the page's contents, so they become text between tags. */
@@ -111,6 +119,7 @@ export function load(app) {
   const documents = new Map();
   const entries = [];
   let order = [];
+  let guides = [];
 
   app.on('bootstrapEnd', () =>
     app.options.setValue('markdownItLoader', (parser) => parser.core.ruler.push('heading_code', keepCodeInHeadings)),
@@ -138,6 +147,7 @@ export function load(app) {
     };
     const groups = readGroups().map(({ title, pages }) => ({ text: title, children: pages.flatMap(linkTo) }));
     order = groups.flatMap(({ children }) => children);
+    guides = groups.filter(({ text }) => text !== 'Reference').flatMap(({ children }) => children);
     // The index links to the pages of the reference directly, and not to their own list.
     for (const name of readdirSync(MANUAL).filter((name) => /(?<!^README|^reference)\.md$/.test(name)))
       if (!order.some(({ path }) => path === router.getFullUrl(documents.get(`${MANUAL}/${name}`))))
@@ -160,7 +170,10 @@ export function load(app) {
 
   renderer.on('endPage', (page) => {
     const base = '../'.repeat(page.url.split('/').length - 1);
-    if (page.model.isDocument() || page.url === 'index.html') entries.push(...sectionsOf(page.url, page.contents));
+    const isGuide = guides.some(({ path }) => path === page.url);
+    const kind = page.model === documents.get(CHANGELOG) ? 'changelog' : isGuide ? 'guide' : 'reference';
+    if (page.model.isDocument() || page.url === 'index.html')
+      entries.push(...sectionsOf(page.url, page.contents, kind));
     const at = order.findIndex(({ path }) => path === page.url);
     const step = (to, label) =>
       to ? `<a href="${base}${to.path}">${label}: ${escapeHtml(to.text)}</a>` : '<span></span>';
@@ -174,7 +187,9 @@ export function load(app) {
 
   // TypeDoc's own index leads only to the top of a page, and cannot find a flag such as --wait, so this replaces it.
   renderer.postRenderAsyncJobs.push(async ({ outputDirectory }) => {
-    const script = `${read(`${ROOT}test/site/search.js`)}\nstartSearch(${JSON.stringify(entries)});\n`;
+    // A page that is opened without a server cannot load modules. The block keeps the names out of the global scope.
+    const ranking = read(`${ROOT}dist/test/site/ranking.js`).replace(/^export /gm, '');
+    const script = `{\n${ranking}${read(`${ROOT}test/site/search.js`)}\nstartSearch(search, ${JSON.stringify(entries)});\n}\n`;
     writeFileSync(join(outputDirectory, 'assets', 'search.js'), script);
   });
 }
