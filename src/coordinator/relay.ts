@@ -6,6 +6,7 @@
  *
  *   parcel ─ DELIVER ─▶ target ─ cursor ─▶ TRIM ─▶ source ─▶ 'relayed', after a pause if something has to wait
  */
+import { PLEASE_REPORT } from '../base/errors.ts';
 import { GROUPS_MAX } from '../base/limits.ts';
 import { PARCELS_MS } from '../base/queueing.ts';
 import {
@@ -209,6 +210,6 @@ function obstacleOf({ status }: Outcome): string | undefined {
   if (status === HELD) return 'A backup holds them.';
   if (status === WAITING) return "The target has not switched to the machine's version that sent them.";
   if (status === MALFORMED)
-    return 'The target cannot read one of them. Please report this if every member runs this release.';
+    return `The target cannot read one of them, which is a bug if every member runs this release. ${PLEASE_REPORT}`;
   return 'The target has no messages. Build the machine with the release of Synod that runs it.';
 }
