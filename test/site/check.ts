@@ -70,6 +70,74 @@ const SEARCHES: readonly [string, RegExp][] = [
   ['openCluster', /functions\/synod\.openCluster\.html$/],
 ];
 
+/** The terms that users of other systems type, each with the page and section of its first result. */
+const TERMS: Readonly<Record<string, string>> = {
+  pagination: 'indexes#pagination',
+  docker: 'deployment#compose-kubernetes-and-systemd',
+  'unique constraint': 'modeling#a-unique-name',
+  authentication: 'react#authentication',
+  'bearer token': 'security#authentication',
+  'propose()': 'synod.Engine#propose',
+  'node.backup()': 'synod.Engine#backup',
+  SSE: 'http#server-sent-events',
+  'live query': 'react',
+  'real-time updates': 'subscriptions',
+  'add a node': 'membership#add-replace-or-remove-a-node',
+  'How do I remove a node?': 'membership#add-replace-or-remove-a-node',
+  'getting started': 'tutorial',
+  'secondary index': 'indexes',
+  'foreign key': 'modeling#a-delete-with-children',
+  'auto increment': 'modeling#a-counter',
+  'multi-tenant': 'partitions',
+  'isolation level': 'transactions#what-readers-see',
+  'eventual consistency': 'using#read-consistency',
+  'split brain': 'guarantees#consistency',
+  'optimistic locking': 'store#revisions-and-conditions',
+  'distributed lock': 'recipes#lock',
+  'leader election': 'recipes#election',
+  'rate limiting': 'recipes#rate-limiter',
+  cron: 'recipes#scheduled-job',
+  'dead letter': 'recipes#queue',
+  outbox: 'messages',
+  saga: 'messages#this-is-not-a-transaction',
+  retries: 'retries',
+  websocket: 'react#the-websocket-server',
+  settings: 'settings',
+  idempotent: 'retries#retrying-with-an-id',
+  migration: 'changing-a-machine#migrations',
+  validation: 'machines#validating-commands',
+  'REST API': 'http',
+  CORS: 'routes#access',
+  mTLS: 'security#tls',
+  'encryption at rest': 'security#data-files',
+  'health check': 'monitoring#readiness',
+  logging: 'monitoring#logs',
+  'graceful shutdown': 'service#shutdown',
+  'zero downtime': 'operating#rolling-restarts',
+  'high availability': 'operating#failover',
+  'multi-region': 'zones',
+  backpressure: 'overload',
+  'out of memory': 'sizing#when-the-store-is-full',
+  backup: 'backups',
+  'point-in-time recovery': 'backups#going-back-to-an-earlier-state',
+  'disaster recovery': 'recovery',
+  changelog: 'changelog',
+};
+
+async function checkTerms(page: Page): Promise<void> {
+  await open(page, 'index.html');
+  await page.locator('#tsd-search-trigger').click();
+  const found: Record<string, string | undefined> = {};
+  for (const term of Object.keys(TERMS)) {
+    await page.locator('#tsd-search-input').fill(term);
+    const links = await page
+      .locator('#tsd-search-results a')
+      .evaluateAll((all) => all.map((a) => a.getAttribute('href')));
+    found[term] = links[0]?.replace(/^.*\/|\.html/g, '');
+  }
+  assert.deepEqual(found, TERMS);
+}
+
 async function checkSearch(page: Page, look: string): Promise<void> {
   for (const [at, [query, target]] of SEARCHES.entries()) {
     await open(page, 'index.html');
@@ -102,7 +170,16 @@ async function checkLayout(page: Page): Promise<void> {
 
 const broken = brokenLinks();
 assert.ok(hasTool('chromium', 'chromium'), 'this check needs chromium');
-const browser = await chromium.launch({ executablePath: run('.', 'which', 'chromium').trim() });
+const browser = await chromium.launch({
+  executablePath: run('.', 'which', 'chromium').trim(),
+  args: [
+    '--disable-background-networking',
+    '--disable-component-update',
+    '--disable-sync',
+    '--disable-quic',
+    '--no-first-run',
+  ],
+});
 try {
   for (const [width, colorScheme] of [
     [1400, 'light'],
@@ -116,6 +193,7 @@ try {
     const look = `${width}-${colorScheme}`;
     await checkNavigation(page, width === 360, look);
     await checkSearch(page, look);
+    if (look === '1400-light') await checkTerms(page);
     if (look === '360-light') await checkLayout(page);
     assert.deepEqual(errors, []);
     await page.close();
