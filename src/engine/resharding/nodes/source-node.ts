@@ -24,7 +24,7 @@ export function obstacleIn({ links, isChanging, withoutVote = [], machine }: Nod
   const unlinked = links.filter(({ state }) => state !== 'up').map(({ node }) => node);
   if (unlinked.length > 0) return `a link to ${listOf('node', unlinked)}`;
   if (isChanging) return 'the change of members to end';
-  if (withoutVote.length > 0) return `this node to catch up in ${listOf('shard', withoutVote)}`;
+  if (withoutVote.length > 0) return `its replicas to catch up in ${listOf('shard', withoutVote)}`;
   if (machine !== undefined && (machine.isInstalled === false || machine.activeVersion < machine.version))
     return `the switch to version ${machine.version} of the machine`;
   return undefined;

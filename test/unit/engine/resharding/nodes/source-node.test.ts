@@ -11,7 +11,7 @@ test('R2: a node captures nothing while a link is down, it cannot vote, or membe
   const obstacle = (change: object) => obstacleIn({ ...READY, ...change } as unknown as NodeStatus);
   assert.is(obstacle({}), undefined);
   assert.is(obstacle({ links: [{ node: 2, state: 'down' }] }), 'a link to node 2');
-  assert.is(obstacle({ withoutVote: [1] }), 'this node to catch up in shard 1');
+  assert.is(obstacle({ withoutVote: [1] }), 'its replicas to catch up in shard 1');
   assert.is(obstacle({ isChanging: true }), 'the change of members to end');
   for (const change of [{ activeVersion: 1 }, { isInstalled: false }])
     assert.is(obstacle({ machine: { ...machine, ...change } }), 'the switch to version 2 of the machine');
