@@ -223,6 +223,22 @@ const LOAD = `new Promise((resolve) => {
   socket.onmessage = send;
 })`;
 
+/** Starts the server with a query that refuses room 2 and has a bug for room 3. Each must end only its own hook. */
+async function checkFailingQueries(page: Page): Promise<void> {
+  const path = join(project, 'dist/rooms.js');
+  const machine = readFileSync(path, 'utf8');
+  const query = `query: (state, _query, { key }) =>
+    key === 'room:2' ? (() => { throw refusal('CLOSED', 'This room is closed.'); })() : key === 'room:3' ? secret :`;
+  writeFileSync(path, machine.replace('query: (state) =>', query));
+  await startServer();
+  await page.getByText('Room 2: This room is closed.').waitFor();
+  await page.getByText('Room 3: Something went wrong.').waitFor();
+  await expectRoom(page, 4, 'ann: Meanwhile');
+  await stopServer('SIGTERM');
+  assert.match(serverErrors, /SynodError: .*secret is not defined/);
+  writeFileSync(path, machine);
+}
+
 /** Starts the server with a signal that deletes all sessions, as their expiry would. */
 async function checkEndedSession(page: Page): Promise<void> {
   const program = `import { kv } from 'synod';
@@ -256,9 +272,11 @@ try {
   const send = (signal: NodeJS.Signals) => () => server?.kill(signal);
   await checkOutage(ann, bob, 5, send('SIGSTOP'), send('SIGCONT'));
   await stopServer('SIGINT');
+  assert.equal(serverErrors, '');
+  await checkFailingQueries(ann);
   await checkEndedSession(ann);
   await stopServer('SIGTERM');
-  assert.deepEqual([pageErrors, serverErrors], [[], '']);
+  assert.deepEqual(pageErrors, []);
   console.log('The React guide works.');
 } finally {
   server?.kill('SIGKILL');
