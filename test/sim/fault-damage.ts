@@ -37,6 +37,7 @@ interface Submission {
   isFloor: boolean;
   /** The base position of the oldest segment that the log still needs, or 0 if the submission records none. */
   start: LogPosition;
+  floor: LogPosition;
 }
 
 /** Flips the bits of `mask` in the byte at a position of the disk. */
@@ -45,6 +46,8 @@ export type Corrupt = (position: LogPosition, mask: number) => void;
 export class DiskDamage {
   readonly #counts: FaultCounts;
   #submissions: Submission[] = [];
+  /** The writes that a crash has interrupted. Recovery keeps one that reached the disk whole, and with it its start. */
+  #interrupted: Submission[] = [];
   /** Later records state that all live data below this position is durable. */
   #floor = 0;
   /** If true, the next write is misdirected onto an earlier durable submission, as soon as a suitable one exists. */
@@ -67,19 +70,14 @@ export class DiskDamage {
 
   /** Records a submission that has reached the disk. */
   onWritten(position: LogPosition, bytes: Uint8Array): void {
-    const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2);
-    const first = SUBMISSION_HEADER_BYTES >> 2;
-    const kind = words[first + ENTRY_KIND_WORD] & 255;
-    const hasValue = kindHasValue(kind);
-    const valueBytes = hasValue ? bytesOfValue(words[first + ENTRY_VALUE_LENGTH_WORD]) : 0;
-    this.#submissions.push({
-      position,
-      bytes: words[SUBMISSION_SIZE_WORD],
-      valueBytes,
-      isFloor: kind === KIND_FLOOR,
-      start: Math.max(0, words[SUBMISSION_START_WORD] - 1) * LOG_SEGMENT_BYTES,
-    });
-    this.#floor = Math.max(this.#floor, readPair(words, SUBMISSION_FLOOR_WORD));
+    const submission = readSubmission(position, bytes);
+    this.#submissions.push(submission);
+    this.#floor = Math.max(this.#floor, submission.floor);
+  }
+
+  /** Records a submission of which a crash has left some or all blocks on the disk. */
+  onInterrupted(position: LogPosition, bytes: Uint8Array): void {
+    this.#interrupted.push(readSubmission(position, bytes));
   }
 
   /**
@@ -91,10 +89,12 @@ export class DiskDamage {
   onOpened(base: LogPosition, header: Uint8Array): void {
     const words = new Int32Array(header.buffer, header.byteOffset, header.length >> 2);
     const cut = readPair(words, SEGMENT_CUT_WORD);
-    const kept = this.#submissions.filter(({ position }) => position < cut);
-    if (this.#damagedBase >= (kept.at(-1)?.start ?? 0) && words[SEGMENT_LOST_STATE_WORD] !== 1)
+    const isKept = ({ position }: Submission): boolean => position < cut;
+    this.#submissions = this.#submissions.filter(isKept);
+    this.#interrupted = this.#interrupted.filter(isKept);
+    const last = [...this.#submissions, ...this.#interrupted].sort((a, b) => a.position - b.position).at(-1);
+    if (this.#damagedBase >= (last?.start ?? 0) && words[SEGMENT_LOST_STATE_WORD] !== 1)
       throw new Error('a damaged log was taken for a whole one');
-    this.#submissions = kept;
     this.#floor = base;
     this.#damagedBase = -1;
   }
@@ -141,6 +141,7 @@ export class DiskDamage {
   /** Forgets all submissions, because the directory was lost. */
   wipe(): void {
     this.#submissions = [];
+    this.#interrupted = [];
     this.#floor = 0;
     this.#damagedBase = -1;
     this.isMisdirecting = false;
@@ -158,6 +159,20 @@ export class DiskDamage {
     if (prng.chance(0.5)) return covered.at(-1);
     return prng.pick(covered);
   }
+}
+
+function readSubmission(position: LogPosition, bytes: Uint8Array): Submission {
+  const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2);
+  const first = SUBMISSION_HEADER_BYTES >> 2;
+  const kind = words[first + ENTRY_KIND_WORD] & 255;
+  return {
+    position,
+    bytes: words[SUBMISSION_SIZE_WORD],
+    valueBytes: kindHasValue(kind) ? bytesOfValue(words[first + ENTRY_VALUE_LENGTH_WORD]) : 0,
+    isFloor: kind === KIND_FLOOR,
+    start: Math.max(0, words[SUBMISSION_START_WORD] - 1) * LOG_SEGMENT_BYTES,
+    floor: readPair(words, SUBMISSION_FLOOR_WORD),
+  };
 }
 
 function baseOf(position: LogPosition): LogPosition {

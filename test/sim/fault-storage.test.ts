@@ -82,16 +82,18 @@ test('a damaged log that opens as intact is a violation, but one that reports it
 
 test('damage in a segment that the log has given up is no violation, if the write that gave it up is kept', () => {
   const position = (1 << 24) + LOG_BLOCK_BYTES;
-  const open = (startField: number, cut: number) => (): void => {
-    const damage = twoWritten();
-    damage.rot(new Prng(1), false, () => {});
-    damage.onWritten(position, submission(position, position, KIND_PROMISE, startField));
-    damage.onOpened(2 << 24, segmentHeader(cut, false));
-    assert.not(damage.isPending);
-  };
-  open(2, position + LOG_BLOCK_BYTES)();
-  assert.throws(open(2, position), /damaged log was taken for a whole one/);
-  assert.throws(open(1, position + LOG_BLOCK_BYTES), /damaged log was taken for a whole one/);
+  for (const write of ['onWritten', 'onInterrupted'] as const) {
+    const open = (startField: number, cut: number) => (): void => {
+      const damage = twoWritten();
+      damage.rot(new Prng(1), false, () => {});
+      damage[write](position, submission(position, position, KIND_PROMISE, startField));
+      damage.onOpened(2 << 24, segmentHeader(cut, false));
+      assert.not(damage.isPending);
+    };
+    open(2, position + LOG_BLOCK_BYTES)();
+    assert.throws(open(2, position), /damaged log was taken for a whole one/);
+    assert.throws(open(1, position + LOG_BLOCK_BYTES), /damaged log was taken for a whole one/);
+  }
 });
 
 test('corruption hits the records that a cut keeps, and not those that it discards', () => {

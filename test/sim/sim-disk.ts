@@ -265,6 +265,7 @@ export class SimDevice implements WalDevice {
         continue;
       }
       this.#counts.tornWrite += 1;
+      this.#disk.damage.onInterrupted(flight.position, flight.bytes);
       const isWhole = this.#prng.chance(0.3);
       for (let at = 0; at < flight.bytes.length; at += LOG_BLOCK_BYTES) {
         if (!isWhole && this.#prng.chance(0.5)) continue;
