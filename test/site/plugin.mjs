@@ -93,6 +93,13 @@ function sectionsOf(url, html, kind) {
   }));
 }
 
+/** A member is listed where it is declared, but a member of a deprecated base class is listed at the subclasses. */
+function isListed({ flags, inheritedFrom, parent }) {
+  const isDeprecatedBase = (owner) => owner.isDeprecated() && owner.extendedBy !== undefined;
+  const source = flags.isInherited ? inheritedFrom?.reflection : undefined;
+  return source === undefined ? !isDeprecatedBase(parent) : isDeprecatedBase(source.parent);
+}
+
 function declarationEntry(reflection, url) {
   const summary = (reflection.comment ?? reflection.signatures?.[0]?.comment)?.summary ?? [];
   const text = summary.map((part) => part.text).join('');
@@ -161,8 +168,7 @@ export function load(app) {
   renderer.on('prepareIndex', (event) => {
     const declarations = event.searchResults.filter((reflection) => !reflection.isDocument());
     for (const reflection of declarations) {
-      const isInherited = reflection.flags.isInherited && reflection.inheritedFrom?.reflection !== undefined;
-      if (!isInherited && !reflection.name.startsWith('__'))
+      if (isListed(reflection) && !reflection.name.startsWith('__'))
         entries.push(declarationEntry(reflection, renderer.router.getFullUrl(reflection)));
     }
     event.searchResults = [];
