@@ -32,7 +32,7 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
   ),
   m(TREE, 'this.onEntry?.(words, at);', '', 'live: the old entry is not recorded', NODES),
   m(TREE, 'this.onEntry?.(record, 0);', '', 'live: the new entry is not recorded', NODES),
-  m(HISTORY, ' || readNumbers(id, 1)[0] !== this.id', '', 'live: any history vouches for an answer', NODES),
+  m(HISTORY, ' || readNumbers(id, 1)[0] !== this.id', '', 'live: any history vouches for an answer', UNIT),
   m(
     INDEXES,
     "index.clear('building');\n        this.#endHistory();",

@@ -43,7 +43,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     ['unit/client/remote/read-queue'],
   ),
   m('client/store/change-feed', '? persistent()', '? undefined', 'load: a new subscription never gets its turn', [
-    'sim/nodes/subscriptions',
+    'unit/client/store/change-feed',
   ]),
   m(POOL, ' && !this.#isExtended', '', 'load: a long download delays the next failover', PROGRESS),
   m('client/remote/client', ' && !isFollowQuery(bytes)', '', 'load: subscriptions wait for the status', PROGRESS),

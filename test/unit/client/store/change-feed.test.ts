@@ -5,9 +5,11 @@ import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { isPersistent } from '../../../../src/api/calls.ts';
 import type { ReadOptions } from '../../../../src/api/options.ts';
 import { feedOf, nextRevision } from '../../../../src/client/store/change-feed.ts';
 import { textKeys } from '../../../../src/client/store/keyspace.ts';
+import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { indexedRange } from '../../../../src/client/store/range-index.ts';
 import { KV_NOT_FOUND, KV_OK } from '../../../../src/machine/kv/protocol/single-key.ts';
@@ -164,6 +166,21 @@ test('a remote poll behind the head gets its change although a lagging node has 
   await until(() => waits.length > 1 && waits.at(-1) === 2);
   atHead.leave();
   assert.equal(revisions, [2]);
+});
+
+test("a subscription's first query keeps its turn, and a watch's does not queue behind the subscriptions", async () => {
+  const host = new KvCluster().process();
+  await kv(host).count('');
+  const calls = KvCalls.of(host);
+  const send = calls.sendQuery.bind(calls);
+  const persistence: boolean[] = [];
+  calls.sendQuery = (route, query, receiver, context, options) => {
+    persistence.push(isPersistent(options));
+    send(route, query, receiver, context, options);
+  };
+  await feedOf(host, 'a', 'tags').currentRevision(() => false);
+  await feedOf(host, 'a').currentRevision(() => false);
+  assert.equal(persistence, [true, false]);
 });
 
 test.run();

@@ -198,7 +198,8 @@ test('a migration of other values causes no build and no wait, and its few index
     }
   const replica = new IndexedReplica(ALL).build().fill('a', 1).fill('b', 1);
   let passed = 0;
-  replica.indexes.all[0].entries.onEntry = () => passed++;
+  // The switch ends the history of entries, which would remove an ordinary listener.
+  Object.defineProperty(replica.indexes.all[0].entries, 'onEntry', { get: () => () => passed++, set() {} });
   replica.switchTo(2);
   assert.equal([replica.indexes.isBuilding, passed], [false, 0]);
   assert.equal([replica.build().count('all', [2]), passed], [2, 2]);
