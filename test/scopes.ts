@@ -15,8 +15,8 @@ import { LONG_IN_CI, LONG_STORIES, NOT_IN_CI } from './long-stories.ts';
 export type Scope = 'quick' | 'short' | 'ci' | 'ci-full' | 'long' | 'all' | 'release';
 export type Effort = 'short' | 'long';
 
-/** The files below this cost take less than two minutes together on two cores. */
-const QUICK_SECONDS = 2;
+/** The files below this cost take about a minute together on two cores. */
+const QUICK_SECONDS = 1.2;
 const LONG_SUFFIX = '.long.test.js';
 const RELEASE_SUFFIX = '.release.test.js';
 
