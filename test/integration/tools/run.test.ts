@@ -100,7 +100,7 @@ test('--quick runs the cheap and the new short files, and --ci --skip-quick runs
   const others = ['costly.test.js', 'new.long.test.js', 'cheap.long.test.js', LONG_IN_CI.at(-1) as string];
   const files = [...quick, ...others, 'new.release.test.js'];
   const sources = Object.fromEntries(files.map((file) => [`../../test/${file.replace(/js$/, 'ts')}`, '']));
-  const table = 'file\ncheap.test.ts\t1.9\t50.0\ncostly.test.ts\t2.0\t-\ncheap.long.test.ts\t0.1\t-\n';
+  const table = 'file\ncheap.test.ts\t1.1\t50.0\ncostly.test.ts\t1.2\t-\ncheap.long.test.ts\t0.1\t-\n';
   const fixtures = { ...sources, ...Object.fromEntries(files.map((file) => [file, PASSING])) };
   const ran = (...args: string[]) =>
     run(built, { ...fixtures, '../../test/cpu-seconds.tsv': table }, ...args).output.match(/(?<=dist.test.)\S+/g);
