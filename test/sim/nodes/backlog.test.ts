@@ -74,7 +74,8 @@ function scripted(title: string, disturb: (operator: Operator, hosts: Host[]) =>
 scripted('U10: every effect arrives through power cuts and resharding', async (operator, hosts) => {
   hosts[1].kill(true);
   hosts[1].start();
-  await operator.ready();
+  // The backlogs can drain before the node is ready, because its peers may need seconds to replace its old links.
+  await operator.until('the node opens', () => hosts[1].node !== undefined);
   assert.ok(pendingAt(hosts[0]) > 0);
   for (const host of hosts) host.kill(true);
   for (const host of hosts) host.start({ members: idsOf(hosts), shards: 3, reshard: true });
