@@ -43,7 +43,7 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
     if (damage !== undefined)
       throw new SynodError(
         'ERR_SYNOD_LOG_DAMAGED',
-        `${damage}. ${COPY_AGAIN} Use the directory of another node, or an intact copy of this one. If there is none, synod recover salvages the intact data.`,
+        `${damage}. ${COPY_AGAIN} Use the directory of another node, or an intact copy of this one. If neither exists, run synod recover to salvage the undamaged data.`,
       );
     const channels = new MessageChannels();
     yield* takeBackup(stoppedSource(member, options.until ?? new Map(), channels), options);
