@@ -73,7 +73,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
     'machine/kv-port',
     'count = this.target.words[(this.#start >> 2) + 2];',
     'count = 0;',
-    'index: messages overrun the history',
+    'index: deferred writes are not counted',
     UNIT,
   ),
   m(INDEXES, 'this.#changes?.addTouched(bytes, from, to);', '', 'index: a count misses a touched expiry', UNIT),

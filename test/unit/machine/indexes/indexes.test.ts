@@ -16,6 +16,7 @@ import { KV_VERSION_REQUIRED } from '../../../../src/machine/kv/protocol/layout.
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { encodeRun } from '../../../../src/machine/kv/protocol/run.ts';
 import { KvPort } from '../../../../src/machine/kv-port.ts';
+import { nativeOpener } from '../../../../src/machine/native-machine.ts';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
@@ -121,6 +122,35 @@ test('the messages and timers of one command cause no rebuild', () => {
     assert.equal([indexes.isBuilding, indexes.takeCause(), indexes.all[0].entries.count], [false, undefined, 1], way);
   }
 });
+
+(binding ? test : test.skip)(
+  'the writes of a timer count towards the next collection, also if a run defers them',
+  () => {
+    const machine = defineMachine({
+      ...{ name: 'timed', version: 1, state: 'store' as const, indexes: ALL, query() {}, onTimer() {} },
+      apply(_state: StoreState, timers: number, context: StoreContext) {
+        for (let i = 0; i < timers; i++) context.setTimer(`t${i}`, 1000);
+      },
+    });
+    for (const addon of [undefined, binding]) {
+      const options = { shards: 1, ...(addon && { openNative: nativeOpener(addon, 0, 0) }) };
+      const replica = new AppliedMachine(machine, options, { name: 'timed' });
+      replica.switchTo(1);
+      replica.raiseRules(LATEST_RULES);
+      replica.propose('first', 1);
+      let writes = 0;
+      (replica.machine.indexes as Indexes).noteWrites = (count = 0) => {
+        writes += count;
+      };
+      const writesOf = (key: string, timers: number): number => {
+        writes = 0;
+        replica.propose(key, timers);
+        return writes;
+      };
+      assert.is(writesOf('a', 10) - writesOf('b', 0), 20, addon ? 'with runs' : 'without runs');
+    }
+  },
+);
 
 test('a count waits for expiry only while a value of its index may have expired, however it got its expiry', () => {
   const key = encodeUtf8('{b}v0');
