@@ -112,11 +112,16 @@ class Scene {
     const ms = isDisplaced && caller.kind === 'query' ? 0 : costMs;
     const timeout = 1000 + 8 * routeMs + 2 * stallMs + (isDisplaced ? 3000 : 0);
     const shared = new AbortController().signal;
+    // A client cannot tell a node that readers saturate from an overloaded shard, so it may take the limit of a hasty
+    // signal for that of other signals. The manual's remedy is a timeout.
+    const mayBeGuessed =
+      isDisplaced && caller.roundTripMs !== undefined && caller.hastyShare > 0 && caller.hastyLimit === 'signal';
+    const remedy = mayBeGuessed ? { timeout: 30_000 } : {};
     const patiences = {
       default: () => ({}),
       timeout: () => ({ timeout }),
-      'long signal': () => ({ signal: AbortSignal.timeout(30_000) }),
-      'idle signal': () => ({ signal: new AbortController().signal }),
+      'long signal': () => ({ signal: AbortSignal.timeout(30_000), ...remedy }),
+      'idle signal': () => ({ signal: new AbortController().signal, ...remedy }),
       'shared signal': () => ({ signal: shared }),
     };
     const made: Promise<unknown>[] = [];

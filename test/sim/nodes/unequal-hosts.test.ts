@@ -117,7 +117,8 @@ scenario('equal hosts keep their whole capacity', [1, 1, 1], (scene, [leader]) =
 for (const [slowness, failoverMs] of [
   [[1, 1.5, 1.5], 2000],
   [[1, 4, 4], 6000],
-  [[1, 3, 1], 2000],
+  // After the election the majority needs the slow voter, for which the new leader then waits.
+  [[1, 3, 1], 3500],
 ] as const)
   scenario(
     `a failover among ${slowness} does not grow with the load`,
@@ -260,7 +261,8 @@ scenario('each node of a rolling restart answers once ready', [1, 1, 1.5], async
       expectWithin(ms, 0, 30_000, 'the catch-up');
       expectWithin(await scene.probe(host), 0, 3500, 'the time of opening a session and writing');
       expectWithin(rate, 1 / 3, 1, 'the rate');
-      expectWithin(pauseMs, 0, 1500, 'the pause');
+      // A voter may hold the leader for HOLD_MS_MAX, and the slot that follows has the commands of all callers.
+      expectWithin(pauseMs, 0, 2500, 'the pause');
       assert.not(hasGivenUp());
     });
 });
