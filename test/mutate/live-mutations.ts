@@ -22,7 +22,7 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     'live: a page misses the keys that it joins',
     NODES,
   ),
-  m('machine/store-backed/store-machine', ' || context.readsTime;', ';', 'live: a range ends at an old log time', UNIT),
+  m('machine/definition/call-context', ' || this.readsTime;', ';', 'live: a range ends at an old log time', UNIT),
   m(
     'machine/environment/determinism',
     'sources.withGlobals(work)',
