@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { chromium, type Page } from 'playwright-core';
-import { hasTool, run } from '../platforms/installed/kit.ts';
+import type { Page } from 'playwright-core';
+import { launchChromium } from '../platforms/installed/browser.ts';
 
 const SITE = new URL('../../docs/', import.meta.url);
 const INDEX = readFileSync(new URL('../../../src/docs/README.md', import.meta.url), 'utf8');
@@ -169,17 +169,7 @@ async function checkLayout(page: Page): Promise<void> {
 }
 
 const broken = brokenLinks();
-assert.ok(hasTool('chromium', 'chromium'), 'this check needs chromium');
-const browser = await chromium.launch({
-  executablePath: run('.', 'which', 'chromium').trim(),
-  args: [
-    '--disable-background-networking',
-    '--disable-component-update',
-    '--disable-sync',
-    '--disable-quic',
-    '--no-first-run',
-  ],
-});
+const browser = await launchChromium();
 try {
   for (const [width, colorScheme] of [
     [1400, 'light'],

@@ -10,25 +10,23 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { chromium, type Page } from 'playwright-core';
-import { hasTool, pack, ROOT, run } from './kit.ts';
+import type { Page } from 'playwright-core';
+import { launchChromium } from './browser.ts';
+import { pack, ROOT, run } from './kit.ts';
 
 const PORT = 19_320;
 const ORIGIN = `http://127.0.0.1:${PORT}`;
 const ROOMS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 const MARKUP = '<img src=x onerror=alert(1)> & "ü"';
-const QUIET = ['background-networking', 'component-update', 'sync', 'quic'].map((name) => `--disable-${name}`);
 
 const guide = readFileSync(join(ROOT, 'src/docs/react.md'), 'utf8');
 const [setup, start] = Array.from(guide.matchAll(/```sh\n(.*?)```/gs), ([, commands]) => commands);
 const [build, serve] = start.trim().split('\n');
 const files = new Map(Array.from(guide.matchAll(/```\w+\n(\/\/ (\S+)\n.*?)```/gs), ([, text, name]) => [name, text]));
 
-assert.ok(hasTool('chromium', 'chromium'), 'this check needs chromium');
 const folder = mkdtempSync(join(tmpdir(), 'synod-react-'));
 const project = join(folder, 'rooms');
-const executablePath = run(folder, 'which', 'chromium').trim();
-const browser = await chromium.launch({ executablePath, args: [...QUIET, '--no-first-run'] });
+const browser = await launchChromium();
 const pageErrors: Error[] = [];
 const socketsOpened = new Map<Page, number>();
 let server: ChildProcess | undefined;

@@ -9,9 +9,10 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { chromium, type Locator, type Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import type { NodeStatus } from '../../../src/index.ts';
-import { hasTool, install, pack, run } from './kit.ts';
+import { launchChromium } from './browser.ts';
+import { install, pack, run } from './kit.ts';
 
 /** The example uses nine ports from this one on. */
 const PORT = 19_300;
@@ -34,11 +35,10 @@ const LOWEST_CONTRAST = `{
   }));
 }`;
 
-assert.ok(hasTool('chromium', 'chromium'), 'this check needs chromium');
 const [screenshots] = process.argv.slice(2);
 const folder = mkdtempSync(join(tmpdir(), 'synod-shop-'));
 const project = join(folder, 'shop');
-const browser = await chromium.launch({ executablePath: run(folder, 'which', 'chromium').trim() });
+const browser = await launchChromium();
 const pageErrors: Error[] = [];
 
 interface Shops {
