@@ -117,7 +117,7 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     'coordinator/calls/lane-client',
     'this.#dropTimedOutQueries();',
     ';',
-    'found: every restarted worker runs a query that has timed out',
+    'found: a query that has timed out keeps its space at a new worker',
     ['unit/coordinator/calls/proposals-time.test'],
   ),
   m(

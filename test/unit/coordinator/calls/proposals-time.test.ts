@@ -150,6 +150,7 @@ test('the next worker does not run a query that has timed out, and answers the l
   proposals.poll();
   group.elect(1);
   lane.route(1, group.serial);
+  assert.is(lane.writer.inFlight, 1, 'its space in the lane is free');
   calls.push(watch(proposals.propose(bytes(3, 3, 3))));
   await settle({ group, proposals, refusal: undefined });
   assert.equal(ran, [2, 3]);

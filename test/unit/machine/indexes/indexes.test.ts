@@ -253,6 +253,7 @@ test('a command that overruns the history causes a rebuild only if keys with a h
 test('no entry outlives a restored snapshot', () => {
   const replica = new IndexedReplica(ALL).build().fill('a', 5);
   replica.install(new IndexedReplica({}).fill('b', 2).image());
+  assert.is(replica.indexes.all[0].entries.bytes, 0, 'their memory is free before the build begins');
   assert.equal([replica.count('all'), replica.build().count('all')], [-WAITING, 2]);
 });
 
