@@ -221,19 +221,21 @@ const LOAD = `new Promise((resolve) => {
   socket.onmessage = send;
 })`;
 
-/** Starts the server with a query that refuses room 2 and has a bug for room 3. Each must end only its own hook. */
+/** Starts the server with a query that refuses room 2 and has bugs for rooms 3 and 6. Each ends only its own hook. */
 async function checkFailingQueries(page: Page): Promise<void> {
   const path = join(project, 'dist/rooms.js');
   const machine = readFileSync(path, 'utf8');
   const query = `query: (state, _query, { key }) =>
-    key === 'room:2' ? (() => { throw refusal('CLOSED', 'This room is closed.'); })() : key === 'room:3' ? secret :`;
+    key === 'room:2' ? (() => { throw refusal('CLOSED', 'This room is closed.'); })() : key === 'room:3' ? secret :
+    key === 'room:6' ? Buffer.from('x', 'secret') :`;
   writeFileSync(path, machine.replace('query: (state) =>', query));
   await startServer();
   await page.getByText('Room 2: This room is closed.').waitFor();
-  await page.getByText('Room 3: Something went wrong.').waitFor();
+  for (const room of [3, 6]) await page.getByText(`Room ${room}: Something went wrong.`).waitFor();
   await expectRoom(page, 4, 'ann: Meanwhile');
   await stopServer('SIGTERM');
   assert.match(serverErrors, /SynodError: .*secret is not defined/);
+  assert.match(serverErrors, /SynodError: .*Unknown encoding: secret/);
   writeFileSync(path, machine);
 }
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -264,6 +264,21 @@ async function checkFailover({ pages, toggle }: Shops): Promise<void> {
   await visitor.close();
 }
 
+/** Gives the machine two bugs, one of which has a code. Their messages must not reach the customer. */
+async function checkBugs(): Promise<void> {
+  const path = join(project, 'src/shop.ts');
+  const check = 'if (!CATALOG.includes(sku))';
+  const bugs = "if (sku === 'coded') Buffer.from('x', 'secret' as never); if (sku === 'plain') throw Error('secret');";
+  writeFileSync(path, readFileSync(path, 'utf8').replace(check, `${bugs} ${check}`));
+  rmSync(join(project, 'data'), { recursive: true });
+  await withShops('start', 1, async ({ pages: [page] }) => {
+    for (const sku of ['coded', 'plain']) {
+      const response = await page.request.put(`${page.url()}orders/${sku}`, { data: { sku, units: 1 } });
+      assert.deepEqual([response.status(), await response.json()], [500, { message: 'The request failed.' }]);
+    }
+  });
+}
+
 try {
   const tarball = pack(folder);
   install(join(folder, 'app'), tarball);
@@ -281,6 +296,7 @@ try {
   await withShops('nodes', 3, async ({ pages }) => {
     for (const page of pages) await expectRow(page, 'lamp 18 0 2');
   });
+  await checkBugs();
   assert.deepEqual(pageErrors, []);
   console.log('The example shop works.');
 } finally {

@@ -34,12 +34,15 @@ app.put('/orders/:id/payment', async (request, reply) => {
   return reply.code(204).send();
 });
 
-app.setErrorHandler((error, _request, reply) => {
+app.setErrorHandler((error, request, reply) => {
   if (error instanceof ZodError) return reply.code(400).send({ message: z.prettifyError(error) });
   if (!(error instanceof SynodError)) throw error;
-  const mayRetry = error.retryable || error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
-  if (!mayRetry && error.code !== 'ERR_SYNOD_REJECTED') throw error;
-  return reply.code(mayRetry ? 503 : 409).send({ code: error.machineCode, message: error.message });
+  const { code, machineCode, message } = error;
+  if (error.retryable || code === 'ERR_SYNOD_OUTCOME_UNKNOWN') return reply.code(503).send({ message });
+  const isRefusal = machineCode !== undefined && !`${machineCode}`.startsWith('ERR_');
+  if (isRefusal) return reply.code(409).send({ code: machineCode, message });
+  request.log.error(error);
+  return reply.code(500).send({ message: 'The request failed.' });
 });
 
 const streams = new Map<ServerResponse, { return(): unknown }>();
