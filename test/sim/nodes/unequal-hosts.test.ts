@@ -117,7 +117,7 @@ scenario('equal hosts keep their whole capacity', [1, 1, 1], (scene, [leader]) =
 for (const [slowness, failoverMs] of [
   [[1, 1.5, 1.5], 2000],
   [[1, 4, 4], 6000],
-  // After the election the majority needs the slow voter, for which the new leader then waits.
+  // The election and each later vote need the slow voter, which is busy with its backlog.
   [[1, 3, 1], 3500],
 ] as const)
   scenario(
