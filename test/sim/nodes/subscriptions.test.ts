@@ -129,7 +129,9 @@ async function overNarrowLink(
     const stop = new AbortController();
     const counts = new Array(subscriptions).fill(-1);
     const loops = counts.map(async (_, i) => {
-      for await (const page of pages.subscribe('a', answerBytes, { signal: stop.signal })) counts[i] = Number(page);
+      // Equal queries would share one answer. The fraction does not change its size.
+      const query = answerBytes + i / subscriptions;
+      for await (const page of pages.subscribe('a', query, { signal: stop.signal })) counts[i] = Number(page);
     });
     await script(operator, pages, counts, hosts);
     stop.abort();
