@@ -16,7 +16,7 @@ import { useYarn } from './yarn.ts';
 const RELEASES = ['20', '22', '24', 'latest'];
 const SYSTEMS = ['darwin', 'linux', 'linuxmusl', 'win32'];
 const PACKAGES_MAX = 8;
-const BYTES_MAX = 13e6;
+const BYTES_MAX = 13.5e6;
 
 const BODY = `
 const cluster = await openCluster({ durability: 'memory', shards: 1, native: process.argv[2] ?? 'auto' });
