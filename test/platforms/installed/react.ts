@@ -226,7 +226,7 @@ async function checkFailingQueries(page: Page): Promise<void> {
   const path = join(project, 'dist/rooms.js');
   const machine = readFileSync(path, 'utf8');
   const query = `query: (state, _query, { key }) =>
-    key === 'room:2' ? (() => { throw refusal('CLOSED', 'This room is closed.'); })() : key === 'room:3' ? secret :
+    key === 'room:2' ? (() => { throw refusal('NOT_YOURS', 'This room is closed.'); })() : key === 'room:3' ? secret :
     key === 'room:6' ? Buffer.from('x', 'secret') :`;
   writeFileSync(path, machine.replace('query: (state) =>', query));
   await startServer();

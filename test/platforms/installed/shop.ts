@@ -268,7 +268,7 @@ async function checkFailover({ pages, toggle }: Shops): Promise<void> {
 async function checkBugs(): Promise<void> {
   const path = join(project, 'src/shop.ts');
   const check = 'if (!CATALOG.includes(sku))';
-  const bugs = "if (sku === 'coded') Buffer.from('x', 'secret' as never); if (sku === 'plain') throw Error('secret');";
+  const bugs = "if (sku === 'coded') structuredClone(Symbol('secret')); if (sku === 'plain') throw Error('secret');";
   writeFileSync(path, readFileSync(path, 'utf8').replace(check, `${bugs} ${check}`));
   rmSync(join(project, 'data'), { recursive: true });
   await withShops('start', 1, async ({ pages: [page] }) => {

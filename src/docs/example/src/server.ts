@@ -38,8 +38,9 @@ app.setErrorHandler((error, request, reply) => {
   if (error instanceof ZodError) return reply.code(400).send({ message: z.prettifyError(error) });
   if (!(error instanceof SynodError)) throw error;
   const { code, machineCode, message } = error;
-  if (error.retryable || code === 'ERR_SYNOD_OUTCOME_UNKNOWN') return reply.code(503).send({ message });
-  const isRefusal = machineCode !== undefined && !`${machineCode}`.startsWith('ERR_');
+  if (error.retryable || code === 'ERR_SYNOD_OUTCOME_UNKNOWN')
+    return reply.code(503).send({ message: 'The service does not answer.' });
+  const isRefusal = ['INVALID', 'EXISTS', 'SOLD_OUT', 'NOT_OPEN'].includes(`${machineCode}`);
   if (isRefusal) return reply.code(409).send({ code: machineCode, message });
   request.log.error(error);
   return reply.code(500).send({ message: 'The request failed.' });
