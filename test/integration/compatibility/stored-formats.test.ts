@@ -25,7 +25,7 @@ type Check = (handle: Payments) => Promise<void>;
 async function assertWhole(form: string, format: number, shards: number, check?: Check): Promise<void> {
   for (const commit of effort(['fd9428e6'], ['609ccd75', 'fd9428e6']))
     await assertWholeOf(commit, form, format, shards, check);
-  for (const commit of effort(['27dd90b7', '39b2e097'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097']))
+  for (const commit of effort(['27dd90b7', '4250dadc'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097', '4250dadc']))
     await assertWholeOf(commit, form, format + 2, shards, check);
 }
 

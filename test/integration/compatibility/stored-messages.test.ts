@@ -49,7 +49,7 @@ test('after a kill, pending messages and timers have their effect once, and ids 
 more('the same holds after a clean close', () => assertWhole('closed'));
 
 more('the same holds for releases 0.7 and 0.9 to 0.11', async () => {
-  for (const commit of ['fd9428e6', '6128d894', '9d2940ec', '39b2e097'])
+  for (const commit of ['fd9428e6', '6128d894', '9d2940ec', '39b2e097', '4250dadc'])
     for (const form of ['killed', 'closed']) await assertWhole(form, {}, commit);
 });
 

@@ -24,7 +24,7 @@ const optionsFor = (folder: string, kind: Kind) => ({
 });
 
 const [RELEASE_04, RELEASE_05, RELEASE_06, RELEASE_07] = ['5b3e1354', '7886abf8', 'd1b3956e', 'fd9428e6'];
-const [RELEASE_09, RELEASE_010, RELEASE_011] = ['6128d894', '9d2940ec', '39b2e097'];
+const [RELEASE_09, RELEASE_010, RELEASE_011, RELEASE_012] = ['6128d894', '9d2940ec', '39b2e097', '4250dadc'];
 
 type Handle = Opened<Cluster | Node, UntypedMachine>;
 
@@ -85,7 +85,16 @@ const test = suite('data stored by releases 0.4 to 0.11');
 const more = effort(test.skip, test);
 
 for (const end of ['closed', 'killed']) {
-  for (const commit of [RELEASE_04, RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010, RELEASE_011]) {
+  for (const commit of [
+    RELEASE_04,
+    RELEASE_05,
+    RELEASE_06,
+    RELEASE_07,
+    RELEASE_09,
+    RELEASE_010,
+    RELEASE_011,
+    RELEASE_012,
+  ]) {
     more(
       `a cluster of ${commit} that was ${end} opens with its state, ids, timers, time zone and Redis databases`,
       async () => {
@@ -99,7 +108,7 @@ for (const end of ['closed', 'killed']) {
       },
     );
 
-    const story = commit === RELEASE_011 && end === 'killed' ? test : more;
+    const story = commit === RELEASE_012 && end === 'killed' ? test : more;
     story(`nodes of ${commit} that were ${end} open whole`, () => openNodes(`nodes-${end}`, commit, {}));
 
     more(`a backup of a node of ${commit} that was ${end} restores whole`, async () => {
@@ -113,7 +122,7 @@ for (const end of ['closed', 'killed']) {
   }
 }
 
-for (const commit of [RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010, RELEASE_011]) {
+for (const commit of [RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010, RELEASE_011, RELEASE_012]) {
   for (const end of ['closed', 'killed']) {
     more(`nodes of ${commit} that were resharded and then ${end} open whole, with their later writes`, () =>
       openNodes(`resharded-${end}`, commit, { shards: NEW_SHARDS }, async (node) => {

@@ -34,7 +34,7 @@ async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>, round
   }
 }
 
-for (const commit of effort(['27dd90b7', '39b2e097'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097'])) {
+for (const commit of effort(['27dd90b7', '4250dadc'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097', '4250dadc'])) {
   test(`a restored node of ${commit} continues the terms of its snapshots, and keeps its refusals and the time of the restore`, async () => {
     using scratch = new MachineModules();
     const options = { ...unpack(scratch, commit), directory: scratch.data };

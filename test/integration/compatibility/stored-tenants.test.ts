@@ -44,6 +44,8 @@ async function assertWhole(db: any, form: Form, rounds: number): Promise<void> {
 for (const [form, release] of [
   ['one-shard', '39b2e097'],
   ['partitioned', '0.12'],
+  ['one-shard', '4250dadc'],
+  ['partitioned', '4250dadc'],
 ] as const)
   test(`a killed ${form} cluster of ${release} opens whole, and so does its backup`, async () => {
     using scratch = new MachineModules();
