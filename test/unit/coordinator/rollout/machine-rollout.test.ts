@@ -6,7 +6,14 @@ import { type AnnouncedMachine, machineConflict } from '../../../../src/api/mach
 import { REASONS } from '../../../../src/api/status/link-reasons.ts';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { AWAKE_AT_START } from '../../../../src/base/limits.ts';
-import { RULES_06, RULES_07, RULES_08, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
+import {
+  LATEST_LEVEL,
+  LATEST_RULES,
+  RULES_06,
+  RULES_07,
+  RULES_08,
+  TRANSACTION_RULES,
+} from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { prepareMachine } from '../../../../src/coordinator/rollout/machine-deployment.ts';
 import { MachineRollout } from '../../../../src/coordinator/rollout/machine-rollout.ts';
@@ -167,12 +174,12 @@ test('the level of transactions needs the option on every member, and a transact
   for (const id of [1, 3]) without.rollout.onHandshake(id, { ...without.announced, wants: TRANSACTION_RULES });
   rollout.onHandshake(1, announced);
   rollout.onHandshake(3, { ...announced, wants: undefined });
-  assert.equal([setup.agreement.rules, without.setup.agreement.rules], [RULES_08, RULES_08]);
+  assert.equal([setup.agreement.rules, without.setup.agreement.rules], [LATEST_LEVEL, LATEST_LEVEL]);
   const hold = (timeout: number) => rollout.hold(payloadOf(add('ann', 1)), { timeout }, 0);
   const waiting = hold(60_000);
   assert.match(`${await hold(1)?.catch(String)}`, /every member has connected/);
   rollout.onHandshake(3, announced);
-  assert.is(setup.agreement.rules, TRANSACTION_RULES);
+  assert.is(setup.agreement.rules, LATEST_RULES);
   rollout.onRules(0, TRANSACTION_RULES);
   await waiting;
   assert.is(hold(1), undefined);
