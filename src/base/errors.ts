@@ -95,6 +95,8 @@ export const ERROR_CODES = {
   ERR_SYNOD_VALUE: FINAL,
   /** A state machine that keeps its state in the key-value store threw in `apply`. The command was rolled back. */
   ERR_SYNOD_REJECTED: FINAL,
+  /** An earlier, different command has used the call's `id`, and may have succeeded. This call changed nothing. */
+  ERR_SYNOD_ID_USED: FINAL,
   /** Over HTTP: the key does not exist. */
   ERR_SYNOD_NOT_FOUND: FINAL,
   /** Over HTTP: the condition in the request's `If-Match` or `If-None-Match` header is false. Nothing was changed. */
