@@ -26,7 +26,7 @@ const MEMBERS: Readonly<Record<string, string>> = {
     'all isBuilding progress isBusy historyBytes? restores reset noteWrites noteKvCommand? takeCause? follow collect step setSuspended',
   HostedIndex: 'name state entries count bytes failures isIncomplete? isCounted lacksRoom',
   UserMachine:
-    'declared plainState messages indexes? usesCalendar hasTimers failedCommand timerFailure readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
+    'declared plainState messages indexes? usesCalendar latestLevel hasTimers failedCommand timerFailure readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
   MessageSource:
     'outbox sent pending oldestMs targets oldestMsTo firstPending collect failed lost orphaned restores delaysTimers nextAdmission resume resumeInSteps?',
   Migration: 'fromVersion version isUnused slot logTimeMs calendarMs',

@@ -28,9 +28,13 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
     'rules: an older release connects after the switch',
     ROLLOUT,
   ),
-  m('replica/apply/machine-version', 'this.rules = rulesOfImage(head);', '', 'rules: a restore forgets the level', [
-    'unit/replica/apply/rules-record',
-  ]),
+  m(
+    'replica/apply/machine-version',
+    'this.rules = this.#checked(rulesOfImage(head));',
+    '',
+    'rules: a restore forgets the level',
+    ['unit/replica/apply/rules-record'],
+  ),
   m('storage/datadir/node-format', 'rules >= RULES_07', 'false', 'rules: 0.6 opens a directory after the switch', [
     'unit/storage/datadir/node-directory',
   ]),

@@ -1,4 +1,5 @@
 /** A production Node with a fake supervisor and transport, which only record the messages that they get. */
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
 import { Coordinator } from '../../../src/coordinator/coordinator.ts';
 import type { StampExchange } from '../../../src/coordinator/identity/stamp-exchange.ts';
@@ -19,6 +20,7 @@ const KV = {
   identity: { kind: 'kv', version: 0 },
   definition: undefined,
   isDistinctFromKv: false,
+  latestLevel: LATEST_LEVEL,
   stateProblem: undefined,
 } as const;
 

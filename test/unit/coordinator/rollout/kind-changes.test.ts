@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { machineConflict } from '../../../../src/api/machine-identity.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import type { Slot } from '../../../../src/base/types.ts';
 import { validateNodeOptions } from '../../../../src/config/index.ts';
 import { MachineDeployment } from '../../../../src/coordinator/rollout/machine-deployment.ts';
@@ -30,7 +31,7 @@ function open(version: number, prefixes?: string[], more: object = {}, settings:
   const identity = { kind: 'store', name: 'shop', version } as const;
   const deployment = new MachineDeployment(
     config,
-    { identity, definition, isDistinctFromKv: true, stateProblem: undefined },
+    { identity, definition, isDistinctFromKv: true, latestLevel: LATEST_LEVEL, stateProblem: undefined },
     true,
   );
   deployment.record();

@@ -1,5 +1,8 @@
 /** What a node derives from its members' handshakes. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
+import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
@@ -197,6 +200,25 @@ test('a transaction keeps its place in call order at a node that enters a cluste
     rollout.onHandshake(1, { ...announced, activeRules: TRANSACTION_RULES });
   await waiting;
   assert.equal([hold(newcomer), hold(founder)], [undefined, undefined]);
+});
+
+test('a node whose machine imports a package without the level neither announces it nor agrees to it', async () => {
+  using modules = new MachineModules();
+  const current = modules.define("state: 'store', apply() {}, query() {}");
+  const machine = join(modules.root, 'earlier.mjs');
+  writeFileSync(
+    machine,
+    `import machine from '${pathToFileURL(current)}';
+    const createMachine = (options) => Object.assign(machine.createMachine(options), { latestLevel: undefined });
+    export default { ...machine, createMachine };`,
+  );
+  const [earlier, peer] = [await rolloutOf({ machine }), await rolloutOf({ machine: current })];
+  for (const id of [1, 3]) earlier.rollout.onHandshake(id, peer.announced);
+  peer.rollout.onHandshake(1, peer.announced);
+  peer.rollout.onHandshake(3, earlier.announced);
+  assert.equal([earlier.setup.agreement.rules, peer.setup.agreement.rules], [RULES_08, RULES_08]);
+  assert.match(earlier.deployment.warnings.join(), /imports an earlier release/);
+  assert.match(refusal(earlier.announced, { rules: LATEST_RULES, activeRules: LATEST_LEVEL }), /machine imports/);
 });
 
 test.run();

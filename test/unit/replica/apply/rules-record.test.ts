@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isSameMachine } from '../../../../src/api/machine-identity.ts';
-import { LATEST_RULES, RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, LATEST_RULES, RULES_06, RULES_07, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import {
   encodeHead,
@@ -48,6 +48,19 @@ test('the level of a later release is refused, in an image and in the log', () =
     () => new AppliedMachine(machine).raiseRules(LATEST_RULES + 1),
     (error: Error) => /Upgrade this node/.test(String(error.cause)),
   );
+});
+
+test('a machine from a package that lacks the level refuses its record and its images', () => {
+  const earlier = {
+    ...machine,
+    createMachine: (options) => Object.assign(machine.createMachine(options), { latestLevel: undefined }),
+  } satisfies typeof machine;
+  const behind = new AppliedMachine(earlier, {}, { kind: 'store' });
+  behind.raiseRules(TRANSACTION_RULES);
+  assert.throws(() => behind.raiseRules(LATEST_LEVEL), /the machine imports an earlier release/);
+  const current = new AppliedMachine(machine, {}, { kind: 'store' });
+  current.raiseRules(LATEST_LEVEL);
+  assert.throws(() => current.restart(earlier), /the machine imports an earlier release/);
 });
 
 test.run();
