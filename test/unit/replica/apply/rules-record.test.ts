@@ -57,7 +57,10 @@ test('a machine from a package that lacks the level refuses its record and its i
   } satisfies typeof machine;
   const behind = new AppliedMachine(earlier, {}, { kind: 'store' });
   behind.raiseRules(TRANSACTION_RULES);
-  assert.throws(() => behind.raiseRules(LATEST_LEVEL), /the machine imports an earlier release/);
+  assert.throws(
+    () => behind.raiseRules(LATEST_LEVEL),
+    (error: Error) => /the machine imports an earlier release/.test(String(error.cause)),
+  );
   const current = new AppliedMachine(machine, {}, { kind: 'store' });
   current.raiseRules(LATEST_LEVEL);
   assert.throws(() => current.restart(earlier), /the machine imports an earlier release/);
