@@ -2,23 +2,31 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { type Form, writeHabits } from '../../support/habits.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { until } from '../../support/until.ts';
 import type { ReleaseApi } from './release-api.ts';
+import { startHabits } from './rolling-upgrade-habits.ts';
 import { type Kind, writeOrders } from './stored-orders.ts';
 
 const TIMEOUT_MS = 60_000;
 let modules = 0;
 
+const isOrders = (kind: Kind | Form): kind is Kind => kind === 'plain' || kind === 'store';
+
 /** Writes the machine for one start of a node. It imports `defineMachine` from the release of `program`. */
-export function ordersFor(program: string, directory: string, kind: Kind): string {
+export function machineFor(program: string, directory: string, kind: Kind | Form): string {
   const folder = join(directory, `machine-${modules++}`);
   mkdirSync(folder, { recursive: true });
-  return writeOrders(folder, new URL('../index.js', pathToFileURL(program)).href, kind, 1);
+  const entry = new URL('../index.js', pathToFileURL(program)).href;
+  return isOrders(kind) ? writeOrders(folder, entry, kind, 1) : writeHabits(folder, entry, kind);
 }
 
 /** Returns a function that stops the clients, and lists what went wrong at any node. */
-export function startOrders(releases: readonly ReleaseApi[], urls: readonly URL[]) {
+export const startMachineLoad = (kind: Kind | Form, releases: readonly ReleaseApi[], urls: readonly URL[]) =>
+  isOrders(kind) ? startOrders(releases, urls) : startHabits(kind, releases, urls);
+
+function startOrders(releases: readonly ReleaseApi[], urls: readonly URL[]) {
   let isOver = false;
   const run = async ({ openClient }: ReleaseApi, index: number): Promise<number> => {
     await using client = openClient<UntypedMachine>({ url: urls.map(({ origin }) => origin), timeout: TIMEOUT_MS });

@@ -1,7 +1,7 @@
 /**
- * `npm run verify -- upgrade --from PATH [--rtt MS] [--machine none|plain|store]`: a rolling upgrade under load from an
+ * `npm run verify -- upgrade --from PATH [--rtt MS] [--machine KIND]`: a rolling upgrade under load from an
  * earlier release that is built in PATH, and the way back. By default it runs with the store alone, and with each kind of
- * user's machine. `--rtt` is the round trip between the nodes.
+ * user's machine. The kinds `sharded` and `partitioned` rely on the old rules (support/habits). `--rtt` is the round trip between the nodes.
  * Exits with 1 if an acknowledged write is missing, or if a lock, queue, lease or cursor misbehaved.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -18,11 +18,11 @@ const { values } = parseArgs({
     machine: { type: 'string' },
   },
 });
-const machines = ([undefined, 'plain', 'store'] as const).filter(
+const machines = ([undefined, 'plain', 'store', 'sharded', 'partitioned'] as const).filter(
   (kind) => values.machine === undefined || values.machine === (kind ?? 'none'),
 );
 if (machines.length === 0)
-  throw new Error(`Invalid --machine: expected none, plain or store, got '${values.machine}'.`);
+  throw new Error(`Invalid --machine: expected none, plain, store, sharded or partitioned, got '${values.machine}'.`);
 for (const machine of machines) {
   console.log(machine === undefined ? 'with the store alone' : `with a user's machine of the kind '${machine}'`);
   const directory = mkdtempSync(join(tmpdir(), 'synod-upgrade-'));

@@ -19,10 +19,11 @@ import { type Client, kv, openClient } from '../../../src/client/index.ts';
 import { HttpClient } from '../../../src/client/remote/http-client.ts';
 import { sidecarPrefix } from '../../../src/machine/kv/protocol/layout.ts';
 import { FaultProxy } from '../../support/fault-proxy.ts';
+import type { Form } from '../../support/habits.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
 import { type ReleaseApi, THIS_RELEASE } from './release-api.ts';
-import { ordersFor, startOrders } from './rolling-upgrade-machine.ts';
+import { machineFor, startMachineLoad } from './rolling-upgrade-machine.ts';
 import { MixedRecipes } from './rolling-upgrade-recipes.ts';
 import type { Kind } from './stored-orders.ts';
 
@@ -58,7 +59,7 @@ export interface UpgradeOptions {
   earlierApi: ReleaseApi | undefined;
   directory: string;
   /** The kind of user's machine that the nodes run beside the store, if any. */
-  machine?: Kind | undefined;
+  machine?: Kind | Form | undefined;
   /** The round trip between the nodes. If it is 0, they are connected directly. */
   roundTripMs?: number;
   onStep(text: string): void;
@@ -89,7 +90,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const start = (id: number, program: string, firstStart = '--bootstrap'): void => {
     const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), firstStart];
     if (roundTripMs > 0) place.push('--listen', `127.0.0.1:${ports[id - 1]}`, '--transport', 'tcp');
-    if (machine !== undefined) place.push('--machine', ordersFor(program, directory, machine));
+    if (machine !== undefined) place.push('--machine', machineFor(program, directory, machine));
     const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
@@ -106,7 +107,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   for (const url of urls) await served(url);
   onStep('three nodes of the earlier build serve');
   const mark = machine === undefined ? new Uint8Array() : sidecarPrefix();
-  const orders = machine && earlierApi && startOrders([earlierApi, THIS_RELEASE], urls);
+  const orders = machine && earlierApi && startMachineLoad(machine, [earlierApi, THIS_RELEASE], urls);
   const load = new Load(urls, mark);
   await using client = openClient({ url: urls, timeout: 6 * TIMEOUT_MS });
   const counter = await startCounter(client, urls[0]);

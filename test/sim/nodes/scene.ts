@@ -28,13 +28,19 @@ export async function startVoters(operator: Operator, count: number): Promise<Ho
 }
 
 /** Resolves with the reply, or with the error. */
-function call(host: Host, method: keyof MachineHandle, input: unknown, options: object): Promise<unknown> {
+export function callAt(
+  host: Host,
+  method: keyof MachineHandle,
+  key: string,
+  input: unknown,
+  options = {},
+): Promise<unknown> {
   const handle = host.node as unknown as MachineHandle;
-  return host.execute(() => handle[method](KEY, input, { timeout: 5000, ...options })).catch((error) => error);
+  return host.execute(() => handle[method](key, input, { timeout: 5000, ...options })).catch((error) => error);
 }
 
-export const propose = (host: Host, command: unknown, options = {}) => call(host, 'propose', command, options);
-export const read = (host: Host, query: unknown = null, options = {}) => call(host, 'read', query, options);
+export const propose = (host: Host, command: unknown, options = {}) => callAt(host, 'propose', KEY, command, options);
+export const read = (host: Host, query: unknown = null, options = {}) => callAt(host, 'read', KEY, query, options);
 export const code = (outcome: unknown): string | undefined => (outcome as SynodError | undefined)?.code;
 export const shardAt = ({ node }: Host) => (node as Node).status().shards[0];
 
