@@ -8,7 +8,7 @@ export { type LayoutPlan, planLayout, requestedWorkers, type StoredLayout } from
 export { type ConfigSources, type LoadedConfig, loadConfig, loadNodeConfig } from './load.ts';
 export { elsewhereIn, hiddenWarning, movedWarning } from './loopback-warnings.ts';
 export { type MemoryPlan, planMemory, replyBudgetBytes } from './memory-budget.ts';
-export { disposableWarning, pinDirectory, pinNodePaths } from './pin-paths.ts';
+export { pinDirectory, pinNodePaths } from './pin-paths.ts';
 export { SETTINGS, type Setting } from './settings.ts';
 export type {
   ClientEndpointConfig,

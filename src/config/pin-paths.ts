@@ -4,11 +4,13 @@
  */
 import { realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
+import { SynodError } from '../base/errors.ts';
 import type { CommonConfig, NodeConfig, TlsFiles } from './types.ts';
 
-/** Makes the data directory's path absolute, and resolves its links. */
+/** Makes the data directory's path absolute, and resolves its links. Throws like `refuseDisposable`. */
 export function pinDirectory<C extends CommonConfig>(config: Readonly<C>): Readonly<C> {
   if (config.directory === undefined) return config;
+  if (config.durability !== 'memory') refuseDisposable(config.directory);
   return Object.freeze({ ...config, directory: withoutLinks(resolve(config.directory)) });
 }
 
@@ -29,14 +31,15 @@ const DELETED_BY = new Map([
   ['node_modules', 'reinstalling the packages'],
 ]);
 
-/** Returns a warning if the pinned data directory is inside a folder that a build tool or package manager deletes. */
-export function disposableWarning({ directory, durability }: CommonConfig): string | undefined {
-  if (directory === undefined || durability === 'memory') return undefined;
-  const folder = directory.split(sep).find((name) => DELETED_BY.has(name));
-  if (folder === undefined) return undefined;
-  return (
-    `The data directory ${directory} is inside ${folder}, so ${DELETED_BY.get(folder)} may delete the data. ` +
-    `Stop the process, move the data out of ${folder}, and set directory to its absolute path.`
+/** Throws ERR_SYNOD_CONFIG if a data directory is inside a folder that a build tool or package manager deletes. */
+export function refuseDisposable(directory: string): void {
+  const path = withoutLinks(resolve(directory));
+  const folder = path.split(sep).find((name) => DELETED_BY.has(name));
+  if (folder === undefined) return;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `The data directory ${path} is inside ${folder}, so ${DELETED_BY.get(folder)} would delete the data. ` +
+      `Set directory to an absolute path outside ${folder}, and move any existing data there.`,
   );
 }
 

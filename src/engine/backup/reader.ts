@@ -48,7 +48,7 @@ export class BackupReader {
 
   /**
    * Opens the backup at `path`, or standard input if `path` is '-'. Throws ERR_SYNOD_BACKUP if it is not a valid
-   * backup, or ERR_SYNOD_DIRECTORY if the file cannot be opened. Given a position, it continues where another reader
+   * backup, or ERR_SYNOD_DIRECTORY if the file cannot be read. Given a position, it continues where another reader
    * stopped.
    */
   constructor(path: string | ReaderPosition) {
@@ -172,7 +172,7 @@ export class BackupReader {
 
   #fill(): boolean {
     this.#from = 0;
-    this.#end = readSome(this.#file, this.#buffer);
+    this.#end = readSome(this.#file, this.#name, this.#buffer);
     return this.#end > 0;
   }
 }
@@ -181,22 +181,28 @@ function openFile(path: string): number {
   try {
     return openSync(path, 'r');
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read (${code}). Check its path and permissions.`, {
-      cause,
-    });
+    throw unreadable(path, cause);
   }
 }
 
+function unreadable(name: string, cause: unknown): SynodError {
+  const { code } = cause as NodeJS.ErrnoException;
+  const text =
+    code === 'EISDIR'
+      ? `${name} is a directory. Name the backup file first, and then the new directory.`
+      : `${name} cannot be read (${code}). Check its path and permissions.`;
+  return new SynodError('ERR_SYNOD_DIRECTORY', text, { cause });
+}
+
 /** Blocks until bytes arrive, even on a non-blocking pipe. Returns 0 at the end of the input. */
-function readSome(file: number, target: Uint8Array): number {
+function readSome(file: number, name: string, target: Uint8Array): number {
   for (;;) {
     try {
       return readSync(file, target, 0, target.length, null);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'EOF') return 0;
-      if (code !== 'EAGAIN') throw error;
+      if (code !== 'EAGAIN') throw unreadable(name, error);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PIPE_MS);
     }
   }

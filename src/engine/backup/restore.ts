@@ -7,7 +7,7 @@
 
 import { checkShardCount } from '../../api/transactions-option.ts';
 import { SynodError } from '../../base/errors.ts';
-import { type Config, validateOptions } from '../../config/index.ts';
+import { type Config, pinDirectory, validateOptions } from '../../config/index.ts';
 import { invalidOption } from '../../coordinator/calls/validate.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';
 import { explainAllocation } from '../../platform/address-space.ts';
@@ -82,6 +82,8 @@ export async function restore(file: string, directory: string, options: RestoreO
   if (typeof file === 'object') throw invalidOption('file', file, 'the path of a backup');
   if (typeof directory !== 'string') throw invalidOption('directory', directory, 'a path');
   const config = checkOptions(options);
+  // Refuse a path at which no cluster would open.
+  pinDirectory(validateOptions({ directory, shards: 1, workers: 1 }));
   const reader = new BackupReader(file);
   try {
     const shards = options.shards === undefined ? reader.head.shards : config.shards;

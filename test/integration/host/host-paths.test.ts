@@ -7,9 +7,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv, openCluster, openNode } from '../../../src/index.ts';
+import { kv, openCluster, openNode, restore } from '../../../src/index.ts';
 import { freePorts } from '../../support/node-process.ts';
-import { processWarningsOf } from '../../support/process-warnings.ts';
 
 const test = suite('integration/host/host-paths');
 
@@ -44,12 +43,12 @@ for (const [kind, open] of Object.entries(openers))
     }
   });
 
-for (const [kind, open] of Object.entries(openers))
-  test(`a ${kind} opens inside a build folder, and warns of it`, async () => {
+for (const [kind, open] of Object.entries({ ...openers, restore: (to: string) => restore('nightly.synod', to) }))
+  test(`a ${kind} inside a build folder is refused before anything is written`, async () => {
     const home = mkdtempSync(join(tmpdir(), 'synod-host-paths-'));
     try {
-      const shown = await processWarningsOf(async () => (await open(join(home, '.next/standalone/data'))).close());
-      assert.is(shown.filter((text) => text.includes('is inside .next')).length, 1, shown.join('\n'));
+      assert.match(await open(join(home, '.next/standalone/data')).then(String, String), 'is inside .next');
+      assert.not(existsSync(join(home, '.next')));
     } finally {
       rmSync(home, { recursive: true });
     }

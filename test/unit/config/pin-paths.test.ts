@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { disposableWarning, pinNodePaths, validateNodeOptions } from '../../../src/config/index.ts';
+import { pinNodePaths, validateNodeOptions } from '../../../src/config/index.ts';
 
 const test = suite('config/pin-paths');
 const node = { id: 1, members: '1@127.0.0.1:7101' };
@@ -29,15 +29,15 @@ test('settings without paths stay as they are', () => {
   assert.equal(pinNodePaths(config), config);
 });
 
-test('only a directory that holds data inside a folder that tools delete gets a warning', () => {
-  const warning = (directory: string, more = {}): string | undefined =>
-    disposableWarning(pinNodePaths(validateNodeOptions({ ...node, directory: join(tmpdir(), directory), ...more })));
-  assert.match(String(warning('app/.next/standalone/data')), /inside \.next, so the next build may delete/);
-  assert.match(String(warning('app/.output')), /inside \.output/);
-  assert.match(String(warning('app/node_modules/.cache/data')), /inside node_modules, so reinstalling/);
-  assert.is(warning('app/.next/standalone/../../data'), undefined);
-  assert.is(warning('app.next/node_modules-data'), undefined);
-  assert.is(warning('app/.next/data', { durability: 'memory' }), undefined);
+test('only a directory that holds data inside a folder that tools delete is refused', () => {
+  const pin = (directory: string, more = {}) =>
+    pinNodePaths(validateNodeOptions({ ...node, directory: join(tmpdir(), directory), ...more }));
+  assert.throws(() => pin('app/.next/standalone/data'), /inside \.next, so the next build would delete/);
+  assert.throws(() => pin('app/.output'), /inside \.output/);
+  assert.throws(() => pin('app/node_modules/.cache/data'), /inside node_modules, so reinstalling/);
+  pin('app/.next/standalone/../../data');
+  pin('app.next/node_modules-data');
+  pin('app/.next/data', { durability: 'memory' });
 });
 
 test.run();
