@@ -7,28 +7,29 @@ import { type Accepted, acceptDirectory } from '../../storage/datadir/accept.ts'
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { exampleLines } from '../args/client-flags.ts';
 import { EXIT_OK } from '../args/exit-codes.ts';
-import { describeFlags, type FlagSetting, parseCall } from '../args/flags.ts';
+import { describeFlags, FlagError, type FlagSetting, parseCall } from '../args/flags.ts';
 
 const FLAGS: readonly FlagSetting[] = [
   {
     name: 'without',
     isList: true,
     default: undefined,
-    allowed: 'node ids, such as 4,5',
-    doc: 'the members that will never return; by default, those that stay unreachable',
-    parse: (text) => (/^[1-9]\d{0,8}(,[1-9]\d{0,8})*$/.test(text) ? text : undefined),
+    allowed: 'node ids, such as 4,5, or none',
+    doc: 'the members that will never return; required',
+    parse: (text) => (/^(none|[1-9]\d{0,8}(,[1-9]\d{0,8})*)$/.test(text) ? text : undefined),
   },
   { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' },
   { name: 'help', default: false, allowed: '', doc: 'show this help' },
 ];
 
 const ABOUT = [
-  'synod accept <directory> [--without <ids>]',
+  'synod accept <directory> --without <ids>',
   '',
   'Tells a node to stop waiting for members that will never return.',
   '- A node on a new or copied data directory waits to hear from all other voters, because they may hold newer writes.',
   '- Stop the waiting node, run this command on its directory, and start the node again.',
-  '- The missing members are excluded from the cluster permanently, and writes that only they hold are lost.',
+  '- The named members are excluded from the cluster permanently, and writes that only they hold are lost.',
+  '- If every member still exists but too many were rolled back, pass --without none.',
 ];
 
 export async function runAccept(args: readonly string[]): Promise<number> {
@@ -39,24 +40,26 @@ export async function runAccept(args: readonly string[]): Promise<number> {
     );
     return EXIT_OK;
   }
-  const without = (values['without'] as string | undefined)?.split(',').map(Number);
+  const names = values['without'] as string | undefined;
+  if (names === undefined)
+    throw new FlagError('--without', 'missing; name the members that will never return, such as 4,5, or pass none');
+  const without = names === 'none' ? [] : names.split(',').map(Number);
   const accepted = acceptDirectory(words[0] as string, { without });
   if (values['json'] === true) console.log(JSON.stringify({ ok: true, accepted }));
   else for (const one of accepted) console.log(describe(one, without));
   return EXIT_OK;
 }
 
-function describe({ home, wasInDoubt, needsAll, madeMs }: Accepted, without: readonly number[] | undefined): string {
+function describe({ home, wasInDoubt, madeMs }: Accepted, without: readonly number[]): string {
   if (!wasInDoubt) return `${home} is already verified or accepted. Nothing was changed.`;
-  if (needsAll)
+  if (without.length === 0)
     return (
-      `${home} will vote once every member is up, after catching up from the member with newer data. If a member ` +
-      'is permanently gone, run this command again with --without and its id.'
+      `${home} will vote once every member is up, after catching up from the member with the newest data. If a ` +
+      'member is permanently gone, run this command again with its id in --without.'
     );
-  const gone = without === undefined ? 'members that stay unreachable for 5 s' : `node ${without.join(', ')}`;
   return (
     `${home} was last written at ${timeOf({ madeMs })}. It will vote from its next start, once it has caught up from ` +
-    `the other members. It excludes ${gone}, so writes that no remaining member holds may be lost. Start the ` +
-    'remaining members first.'
+    `the other members. It excludes node ${without.join(', ')}, so writes that no remaining member holds may be lost. ` +
+    'Start the remaining members first.'
   );
 }

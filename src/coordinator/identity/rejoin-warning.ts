@@ -88,11 +88,11 @@ function unverifiedWarning(
       `${why} This node was known to ${namesOf(knowing)} with another directory. Restore that directory, or ` +
       "start with an empty one and lostReplicas: 'rejoin'."
     );
-  const without = away.length === 0 ? '' : ` --without ${away.map(({ node: id }) => id).join()}`;
+  const without = away.map(({ node: id }) => id).join() || 'none';
   const accept =
     path === undefined
       ? ''
-      : ` If that is not possible, stop this node, run synod accept ${path}${without}, and start it again.`;
+      : ` If that is not possible, stop this node, run synod accept ${path} --without ${without}, and start it again.`;
   if (away.length === 0)
     return `${why} Too few members have disks that were not rolled back. Restore newer disks.${accept}`;
   return `${why} It is waiting for ${namesOf(away)} to start.${accept}`;

@@ -16,7 +16,10 @@ import { acceptStamp, hasStamp, readDoubt } from './stamp-file.ts';
 import { type NodeFile, readNodeFile } from './stored-formats.ts';
 
 export interface AcceptOptions {
-  /** The ids of the members to exclude. By default, the node excludes the members that stay unreachable. */
+  /**
+   * The ids of the members to exclude, which may be none. Without a list, the node excludes the members that stay
+   * unreachable. The command always gives one, but a node may still start on a directory that 0.12 has accepted so.
+   */
   without?: readonly number[] | undefined;
 }
 
@@ -25,8 +28,7 @@ export interface Accepted {
   /** False if nothing was changed, because the directory is verified or was just accepted in the same way. */
   wasInDoubt: boolean;
   /**
-   * True if no member was named although a peer has seen a later state of this directory. No member is then excluded,
-   * unless the command is repeated.
+   * True if no member was named although a peer has seen a later state of this directory. No member is then excluded.
    */
   needsAll: boolean;
   /** The wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
@@ -57,15 +59,16 @@ function accept(home: string, without: readonly number[] | undefined): Accepted 
   const node = readNodeFile(home);
   // A standby excludes no member, and the replicas of an in-process cluster are never absent.
   const voter = node !== undefined && voterIdsOf(node).includes(node.nodeId) ? node : undefined;
-  if (without !== undefined) checkNames(home, voter, without);
+  const isNamed = without !== undefined && without.length > 0;
+  if (isNamed) checkNames(home, voter, without);
   const { isUnverified, isRolledBack, isAccepted, madeMs } = readDoubt(home);
   const excluded = voter && new ExcludedMembers(home, voter.incarnation);
   const isRepeated = isAccepted && voter !== undefined && excluded?.wasAskedFor(voter, without) === true;
   if (!isUnverified || isRepeated) return { home, wasInDoubt: false, needsAll: false, madeMs };
-  const needsAll = isRolledBack && without === undefined;
+  const needsAll = isRolledBack && !isNamed;
   if (voter !== undefined) excluded?.awaitPeers(voter, needsAll ? [] : without);
   acceptStamp(home, voter !== undefined || needsAll);
-  appendAuditLine(home, 'accepted', without === undefined ? 'accepted' : `accepted without ${without.join(', ')}`);
+  appendAuditLine(home, 'accepted', isNamed ? `accepted without ${without.join(', ')}` : 'accepted');
   return { home, wasInDoubt: true, needsAll, madeMs };
 }
 
@@ -73,7 +76,7 @@ function checkNames(home: string, voter: NodeFile | undefined, without: readonly
   const invalid = (text: string): SynodError =>
     new SynodError('ERR_SYNOD_CONFIG', `Cannot accept without ${without.join(', ')}: ${text} Nothing was changed.`);
   if (voter === undefined)
-    throw invalid(`${home} does not belong to a voting node. Omit --without, or name the directory of a voter.`);
+    throw invalid(`${home} does not belong to a voting node. Pass --without none, or name the directory of a voter.`);
   const others = (voter.members?.members.map(({ id }) => id) ?? voter.memberIds).filter((id) => id !== voter.nodeId);
   const unknown = without.find((id) => !others.includes(id));
   const outdated = 'If the members have changed, start this node once beside another member, and try again.';

@@ -81,7 +81,10 @@ test('a copy is not told to empty its own directory, because the peer may be the
 
 test('the warning explains that no leader is possible if most disks were rolled back', async () => {
   const text = await notice([{ node: 3, state: 'up', reason: '' }], './data', true);
-  assert.match(text, /were not rolled back. Restore newer disks. If that is not possible, .* synod accept .\/data/);
+  assert.match(
+    text,
+    /were not rolled back. Restore newer disks. If that is not possible, .* synod accept .\/data --without none,/,
+  );
 });
 
 test('a node that lost its log names the members that it waits for', async () => {
