@@ -1,7 +1,7 @@
 /**
  * Chooses the best WAL device that the path and the system support.
  *
- *   auto: dax (MAP_SYNC works) → direct (O_DIRECT works) → buffered; fs without the addon
+ *   auto: direct (O_DIRECT works) → buffered; fs without the addon
  */
 import * as nodeFs from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
@@ -110,7 +110,6 @@ function withoutLocks(directory: string): string {
 }
 
 function bestMode(probe: PathProbe): NativeMode {
-  if (probe.dax) return 'dax';
   return probe.direct ? 'direct' : 'buffered';
 }
 

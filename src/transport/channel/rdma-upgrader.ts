@@ -23,7 +23,6 @@ import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
 import { lockedMemoryLimit } from './rdma-devices.ts';
 import { RdmaWarnings } from './rdma-warnings.ts';
-import { isThisHost } from './shm-upgrader.ts';
 
 const OFFER_BYTES = 208;
 /**
@@ -33,10 +32,8 @@ const FAILURES_MAX = 3;
 
 export interface RdmaUpgraderOptions {
   binding: NativeBinding | undefined;
-  /** The `transport` setting. With 'rdma', RDMA is used even for peers on this host, and with TLS. */
+  /** The `transport` setting. RDMA is experimental and not encrypted, so it is used only with 'rdma'. */
   transport: 'auto' | 'tcp' | 'shm' | 'rdma';
-  /** Returns true if the kernel lists an RDMA device. Without one, 'auto' does not load libfabric. */
-  hasDevice(): boolean;
   provider: 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
   /** The local IP address on which to open the libfabric provider. With '', the provider chooses the address. */
   address: string;
@@ -64,11 +61,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
   constructor(options: RdmaUpgraderOptions) {
     this.#options = options;
     this.#regions = options.binding === undefined ? undefined : new RegionIds(options.binding);
-    this.#warnings = new RdmaWarnings({
-      isRequested: options.transport === 'rdma',
-      lockedMemoryLimit,
-      warn: options.warn,
-    });
+    this.#warnings = new RdmaWarnings({ lockedMemoryLimit, warn: options.warn });
   }
 
   /** The state of libfabric: the provider in use, or the reason why none is available. */
@@ -91,12 +84,9 @@ export class RdmaUpgrader implements ChannelUpgrader {
   }
 
   #isAllowed({ isAuthenticated, remoteAddress }: UpgradeLink): boolean {
-    const { binding, transport, hasDevice, isInsecureAllowed } = this.#options;
+    const { transport, isInsecureAllowed } = this.#options;
     if (!isAuthenticated && !isLoopback(remoteAddress) && !isInsecureAllowed) return false;
-    if (transport !== 'auto') return transport === 'rdma';
-    // RDMA is not encrypted, so it replaces TLS only at the user's request.
-    if (isAuthenticated || binding === undefined) return false;
-    return !isThisHost(remoteAddress) && hasDevice();
+    return transport === 'rdma';
   }
 
   close(): void {

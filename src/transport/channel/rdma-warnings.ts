@@ -12,8 +12,6 @@ const MIB = 2 ** 20;
 const OPT_OUT = "set transport to 'tcp'";
 
 export interface RdmaWarningsOptions {
-  /** True if the user asked for RDMA. Otherwise it is normal that this node or a peer has none. */
-  isRequested: boolean;
   /** Returns the locked-memory limit in bytes, or undefined if there is none. */
   lockedMemoryLimit(): number | undefined;
   warn(message: string): void;
@@ -36,11 +34,11 @@ export class RdmaWarnings {
   }
 
   onNoAddon(): void {
-    if (this.#options.isRequested) this.#unavailable(`it needs the native addon on Linux. Build it, or ${OPT_OUT}.`);
+    this.#unavailable(`it needs the native addon on Linux. Build it, or ${OPT_OUT}.`);
   }
 
   onProviderFailed({ why, error = 0 }: FabricStatus, lockedBytes: number): void {
-    if (this.#blamesLimit(error, lockedBytes) || !this.#options.isRequested) return;
+    if (this.#blamesLimit(error, lockedBytes)) return;
     this.#unavailable(`${why}. Check that libfabric is installed and that fi_info lists the device, or ${OPT_OUT}.`);
   }
 
@@ -50,7 +48,6 @@ export class RdmaWarnings {
       this.#unavailable(`a link cannot be opened (${getSystemErrorName(error)}). Check the device, or ${OPT_OUT}.`);
       return;
     }
-    if (stage === 'agree' && !this.#options.isRequested) return;
     if (wasStable) this.#reported.delete(peer.memberIndex);
     const texts = {
       agree:

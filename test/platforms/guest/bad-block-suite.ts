@@ -20,7 +20,7 @@ let latest: Cluster | undefined;
 
 async function open(directory: string): Promise<Cluster> {
   const timeouts = { tickMs: 100, startTimeoutMs: WAIT_MS, timeoutMs: WAIT_MS };
-  latest = await openCluster({ directory, replicas: 1, shards: 1, spinUs: 0, ...timeouts });
+  latest = await openCluster({ directory, durability: 'dax', replicas: 1, shards: 1, spinUs: 0, ...timeouts });
   return latest;
 }
 

@@ -1,5 +1,5 @@
 /**
- * In the guest: three node processes with the default transport on kernel verbs, under load and with links cut. The
+ * In the guest: three node processes with `transport: 'rdma'` on kernel verbs, under load and with links cut. The
  * members' addresses are routed over loopback, so the sockets outlive the RDMA network. With a locked-memory limit, the
  * nodes must stay on sockets. Argument: the network interface of the RDMA card.
  */
@@ -37,7 +37,9 @@ const test = suite(`a cluster on verbs ${isLimited ? 'with the default' : 'witho
 test('the nodes start', async () => {
   const options = { members, bootstrap: true, insecure: true, startTimeoutMs: WAIT_MS, timeoutMs: WAIT_MS };
   await Promise.all(
-    members.map(({ port }, index) => cluster.start(index, { ...options, listen: { host: '0.0.0.0', port } })),
+    members.map(({ port }, index) =>
+      cluster.start(index, { ...options, transport: 'rdma', listen: { host: '0.0.0.0', port } }),
+    ),
   );
   await Promise.all(IDS.map((id) => cluster.node(id - 1).ready(WAIT_MS)));
 });

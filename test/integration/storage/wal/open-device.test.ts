@@ -1,10 +1,11 @@
 /** Tests which device is selected for a path, and how its durability is reported. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
+import { kv, openCluster } from '../../../../src/index.ts';
 import { loadNative, type NativeBinding } from '../../../../src/platform/addon/binding.ts';
 import { alignedMemory } from '../../../../src/platform/memory/aligned-memory.ts';
 import { FSYNC_STRATEGY } from '../../../../src/platform/os.ts';
@@ -99,21 +100,42 @@ withAddon('buffered is used on request even if direct would work', ({ directory 
   assert.match(reason, /^set by the durability option \(write \+ fdatasync/);
 });
 
-withAddon('persistent memory is preferred, and rejected if its stores are not durable', ({ directory }) => {
+withAddon('persistent memory is used only on request, and rejected if its stores are not durable', ({ directory }) => {
   const { dax } = probeTemporary(binding!);
   if (!dax) assert.throws(() => opened(directory, 'dax'), hasCode('ERR_SYNOD_DURABILITY'));
   if (!dax) assert.throws(() => opened(directory, 'dax'), /MAP_SYNC/);
   const isTried: string[] = [];
   const persistent: NativeBinding = {
     ...binding!,
-    probePath: (path) => ({ ...binding!.probePath(path), dax: true }),
+    probePath: (path) => ({ ...binding!.probePath(path), dax: true, direct: true }),
     logOpen: (path, mode, mayUseRing) => {
       isTried.push(mode);
       return binding!.logOpen(path, 'buffered', mayUseRing);
     },
   };
-  assert.is(opened(directory, 'auto', persistent).device.name, 'dax');
-  assert.equal(isTried, ['dax']);
+  for (const durability of ['auto', 'dax'] as const) opened(directory, durability, persistent);
+  assert.equal(isTried, ['direct', 'dax']);
+});
+
+withVolatile('a directory that was written with dax opens with auto, and then with dax again', async () => {
+  const directory = mkdtempSync(join(VOLATILE, 'synod-open-'));
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  // A stop would write a snapshot, so each start gets a copy of a running cluster's files and must replay its log.
+  const settings = { replicas: 1, shards: 1, spinUs: 0, snapshotLogBytes: 0, snapshotIntervalMs: 0, logger };
+  try {
+    for (const [round, durability] of (['dax', 'auto', 'dax'] as const).entries()) {
+      const home = join(directory, `${round}`);
+      await using cluster = await openCluster({ ...settings, directory: home, durability });
+      assert.is(cluster.status().workers[0].device === 'dax', durability === 'dax');
+      for (let i = 1; i <= 5; i++) assert.is(await kv(cluster).increment('count'), 5 * round + i);
+      cpSync(home, join(directory, `${round + 1}`), {
+        recursive: true,
+        filter: (path) => !/lock[^/]*$|\.tmp$/.test(path),
+      });
+    }
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 });
 
 withVolatile('no device on a volatile file system is reported as durable', () => {

@@ -44,7 +44,6 @@ class Bench {
     return new RdmaUpgrader({
       binding: this.binding,
       transport: 'rdma',
-      hasDevice: () => true,
       provider: 'auto',
       address: '192.0.2.7',
       isInsecureAllowed: false,
@@ -93,23 +92,16 @@ test('an unauthenticated peer keeps using sockets, unless the network is configu
   assert.ok(bench.upgrader().begin(bench.link(loopback)) !== undefined);
 });
 
-test("'auto' loads libfabric only for a peer on another host, without TLS, and if the kernel lists a device", () => {
-  const opens = (link: Partial<UpgradeLink>, hasDevice = true): number => {
-    const bench = new Bench();
-    const upgrader = bench.upgrader({ transport: 'auto', isInsecureAllowed: true, hasDevice: () => hasDevice });
-    upgrader.begin(bench.link({ isAuthenticated: false, ...link }));
-    assert.equal(bench.warnings, []);
-    return bench.opened.length;
-  };
-  assert.is(opens({}), 1);
-  assert.is(opens({}, false), 0);
-  assert.is(opens({ isAuthenticated: true }), 0);
-  assert.is(opens({ remoteAddress: '127.0.0.1' }), 0);
+test("'auto' never loads libfabric", () => {
+  const bench = new Bench();
+  const upgrader = bench.upgrader({ transport: 'auto', isInsecureAllowed: true });
+  for (const isAuthenticated of [false, true]) assert.is(upgrader.begin(bench.link({ isAuthenticated })), undefined);
+  assert.equal([bench.opened, bench.warnings], [[], []]);
 });
 
-test("'rdma' is used with TLS, for peers on this host, and without a listed device", () => {
+test("'rdma' is used with TLS, and for peers on this host", () => {
   const bench = new Bench();
-  assert.ok(bench.upgrader({ hasDevice: () => false }).begin(bench.link({ remoteAddress: '127.0.0.1' })));
+  assert.ok(bench.upgrader().begin(bench.link({ remoteAddress: '127.0.0.1' })));
 });
 
 test('nothing is opened without the addon, or if RDMA is disabled', () => {

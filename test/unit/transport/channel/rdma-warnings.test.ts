@@ -8,10 +8,9 @@ import { RdmaWarnings } from '../../../../src/transport/channel/rdma-warnings.ts
 const { ENOMEM, EPERM } = constants.errno;
 const LOCKED_BYTES = 8.5 * 2 ** 20;
 
-function start(isRequested: boolean, limit?: number) {
+function start(limit?: number) {
   const messages: string[] = [];
   const warnings = new RdmaWarnings({
-    isRequested,
     lockedMemoryLimit: () => limit,
     warn: (text) => messages.push(text),
   });
@@ -25,9 +24,9 @@ function start(isRequested: boolean, limit?: number) {
 
 const test = suite('transport/channel/rdma-warnings');
 
-test('the locked-memory limit is named once for all peers and the provider, even if RDMA was not requested', () => {
+test('the locked-memory limit is named once for all peers and the provider', () => {
   for (const error of [-ENOMEM, -EPERM]) {
-    const { messages, warnings, fail } = start(false, 8 * 2 ** 20);
+    const { messages, warnings, fail } = start(8 * 2 ** 20);
     for (const member of [1, 2, 1]) fail(member, { stage: 'open', error });
     warnings.onProviderFailed({ state: 'failed', why: 'no memory', error }, LOCKED_BYTES);
     assert.is(messages.length, 1);
@@ -36,24 +35,22 @@ test('the locked-memory limit is named once for all peers and the provider, even
 });
 
 test('without a limit, a lack of memory is reported as it is', () => {
-  const { messages, fail } = start(true);
+  const { messages, fail } = start();
   fail(1, { stage: 'open', error: -ENOMEM });
   assert.match(messages.join(), 'ENOMEM');
   assert.not.match(messages.join(), 'ulimit');
 });
 
-test('that this node or a peer has no RDMA is reported only if RDMA was requested', () => {
-  for (const isRequested of [false, true]) {
-    const { messages, warnings, fail } = start(isRequested);
-    warnings.onNoAddon();
-    warnings.onProviderFailed({ state: 'failed', why: 'libfabric is not installed' }, LOCKED_BYTES);
-    fail(1, { stage: 'agree' });
-    assert.is(messages.length, isRequested ? 3 : 0);
-  }
+test('that this node or a peer has no RDMA is reported', () => {
+  const { messages, warnings, fail } = start();
+  warnings.onNoAddon();
+  warnings.onProviderFailed({ state: 'failed', why: 'libfabric is not installed' }, LOCKED_BYTES);
+  fail(1, { stage: 'agree' });
+  assert.is(messages.length, 3);
 });
 
 test('a peer is reported once, and again only after its link has lasted', () => {
-  const { messages, fail } = start(false);
+  const { messages, fail } = start();
   for (const stage of ['use', 'prove', 'use'] as const) for (const member of [1, 2]) fail(member, { stage });
   assert.is(messages.length, 2);
   assert.match(messages[1], /192\.0\.2\.2 failed.*ECONNRESET/);
