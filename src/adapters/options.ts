@@ -1,6 +1,7 @@
 /** Defines the options that all adapters share, and converts them to options of Synod's key-value store. */
 import type { Consistency } from '../api/options.ts';
 import { SynodError } from '../base/errors.ts';
+import { undefinedOption } from '../base/undefined-option.ts';
 import type { StoreOptions } from '../client/store/open.ts';
 import { TTL_MS_MAX } from '../client/store/operations.ts';
 import type { PutOptions } from '../client/store/types.ts';
@@ -16,7 +17,7 @@ export interface AdapterOptions {
   consistency?: Consistency;
 }
 
-/** Returns the options for `kv()`. Throws ERR_SYNOD_CONFIG for an unknown option or an empty prefix. */
+/** Returns the options for `kv()`. Throws ERR_SYNOD_CONFIG for an unknown option, or an empty or undefined prefix. */
 export function checkAdapterOptions(options: AdapterOptions, defaultPrefix: string): StoreOptions {
   if (typeof options !== 'object' || options === null)
     throw new SynodError('ERR_SYNOD_CONFIG', `Invalid options: expected an object, got ${String(options)}.`);
@@ -24,6 +25,8 @@ export function checkAdapterOptions(options: AdapterOptions, defaultPrefix: stri
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
     throw new SynodError('ERR_SYNOD_CONFIG', `Unknown option ${unknown}. Remove it or correct its name.`);
+  if ('prefix' in options && options.prefix === undefined)
+    throw undefinedOption('prefix', `Omit it to share the default, '${defaultPrefix}'.`);
   if (prefix === '')
     throw new SynodError(
       'ERR_SYNOD_CONFIG',

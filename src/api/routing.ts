@@ -129,6 +129,8 @@ export interface Routing {
    * prefix that distinguishes it from the user machine's commands.
    */
   readonly isKvBeside?: boolean;
+  /** Present if the machine has `state: 'store'`. The keys that begin with `{` then hold its values. */
+  readonly isStoreBacked?: true;
   /** Present if the machine has `transactions: 'partitioned'`. */
   readonly isPartitioned?: true;
 }

@@ -55,7 +55,7 @@ export function openBackend(plan: MemberPlan): Promise<Backend> {
 }
 
 /** The keys of a transaction, which share a shard. */
-const accountsOf = (index: number): string[] => ['a', 'b', 'c'].map((name) => `{accounts-${index}}${name}`);
+const accountsOf = (index: number): string[] => ['a', 'b', 'c'].map((name) => `accounts{${index}}${name}`);
 
 async function openSynod(
   plan: MemberPlan,

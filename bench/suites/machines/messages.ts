@@ -83,7 +83,7 @@ async function measure(cluster: Wallets, call: () => Promise<unknown>, ms: numbe
 /** A watch on the receiver's balance shows the delivery, so its own latency counts too. */
 async function latencies(cluster: Wallets, from: string, to: string, count: number) {
   const stop = new AbortController();
-  const changes = kv(cluster)
+  const changes = kv(cluster, { machineValues: true })
     .watch({ key: `{${to}}balance` }, { signal: stop.signal })
     [Symbol.asyncIterator]();
   const [proposals, deliveries]: number[][] = [[], []];

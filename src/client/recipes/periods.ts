@@ -1,6 +1,8 @@
 /** Divides time into the periods of a scheduled job, by a fixed length or by a cron expression. */
+
 import { SynodError } from '../../base/errors.ts';
 import { checkInteger, invalid } from '../store/check-options.ts';
+import { checkDuration } from '../store/operations.ts';
 
 /**
  * When the periods of a schedule begin.
@@ -78,7 +80,7 @@ async function cronPeriods(cron: string, timeZone = 'UTC'): Promise<PeriodOf> {
 }
 
 function fixedPeriods(options: FixedPeriods): PeriodOf {
-  const everyMs = checkInteger('everyMs', options?.everyMs, 1);
+  const everyMs = checkDuration('everyMs', checkInteger('everyMs', options?.everyMs, 1));
   const { offsetMs = 0 } = options;
   if (!Number.isSafeInteger(offsetMs)) throw invalid('offsetMs', 'an integer', offsetMs);
   return (unixMs) => {

@@ -2,6 +2,7 @@
  * Runs a job once per period across all processes. A lock admits one process at a time, and a key records the last
  * period for which the job completed.
  */
+
 import { limitsOf, waitWithin } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
@@ -11,6 +12,7 @@ import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { checkFunction, checkInteger, checkOptions, show } from '../store/check-options.ts';
 import type { KeepAlive } from '../store/keep-alive.ts';
 import { type Host, limitOptions } from '../store/kv-calls.ts';
+import { checkDuration } from '../store/operations.ts';
 import { isPassing, retry } from '../store/retrying.ts';
 import { errorWarner } from './callback-errors.ts';
 import { type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
@@ -96,7 +98,7 @@ class Scheduler {
     const { retryMs = 10_000, timeout, onError = errorWarner(`The scheduled job ${show(name)}`) } = options;
     checkFunction('onError', onError);
     this.#work = work;
-    this.#retryMs = checkInteger('retryMs', retryMs, 1);
+    this.#retryMs = checkDuration('retryMs', checkInteger('retryMs', retryMs, 1));
     this.#ttlMs = ttlOf(options);
     this.#onError = onError;
     this.#signal = options.signal ?? undefined;

@@ -6,6 +6,7 @@
 import { checkInteger, invalid, show } from '../../api/invalid.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { undefinedOption } from '../../base/undefined-option.ts';
 import { INDEX_OPTIONS } from '../../machine/kv/protocol/index-request.ts';
 
 export { checkInteger, invalid, show };
@@ -18,7 +19,7 @@ export const COMMON_OPTIONS = ['timeout', 'signal', 'consistency'] as const;
 
 /** The options of each call, in addition to `COMMON_OPTIONS`. */
 export const CALL_OPTIONS = {
-  kv: ['prefix', 'keys', 'codec', 'idsKeptMs'],
+  kv: ['prefix', 'keys', 'codec', 'idsKeptMs', 'machineValues'],
   get: [],
   ttl: [],
   put: ['if', 'ttlMs', 'expiresAt', 'lease', 'held', 'id'],
@@ -64,7 +65,15 @@ export const CALL_OPTIONS = {
 export type CallName = keyof typeof CALL_OPTIONS;
 
 const CONSISTENCIES: readonly unknown[] = ['linearizable', 'lease', 'session', 'stale'];
-const FLAGS: readonly string[] = ['reverse', 'keysOnly', 'initial', 'ifAvailable'];
+const FLAGS: readonly string[] = ['reverse', 'keysOnly', 'initial', 'ifAvailable', 'machineValues'];
+/** The options that guard or confine a call, each with the advice for a value of undefined. */
+const GUARDS: ReadonlyMap<string, string> = new Map([
+  ['if', "Omit it to write without a condition, or pass entry?.revision ?? 'absent'."],
+  ['held', 'Check that the lock was acquired, or omit it to write without a lock.'],
+  ['lease', 'Omit it to write a key that outlives the process.'],
+  ['prefix', 'Omit it to reach all keys.'],
+  ['codec', 'Omit it for the default, which checks no schema.'],
+]);
 
 /**
  * Advice that is added to the error message for unsupported options that users are likely to try. Each key is a call
@@ -81,14 +90,14 @@ const ALTERNATIVES: Readonly<Record<string, string>> = {
   'count after': 'Pass a range: { from, to }.',
 };
 
-/** Throws ERR_SYNOD_CONFIG unless `call` takes all of `options`. An option whose value is undefined counts as absent. */
+/** Throws ERR_SYNOD_CONFIG unless `call` takes all of `options`. Undefined counts as absent, except in `GUARDS`. */
 export function checkOptions(call: CallName, options: object | null | undefined): void {
   if (options === undefined || options === null) return;
   if (!isOptionsObject(options)) throw invalid(`options of ${call}`, 'an object such as { timeout: 5000 }', options);
   const own: readonly string[] = CALL_OPTIONS[call];
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name];
-    if (value === undefined) continue;
+    if (value === undefined && !GUARDS.has(name)) continue;
     if (own.includes(name) || (COMMON_OPTIONS as readonly string[]).includes(name)) checkValue(name, value);
     else throw unknownOption(call, name);
   }
@@ -116,6 +125,7 @@ function isOptionsObject(options: object): boolean {
  * validated by the code that uses them.
  */
 function checkValue(name: string, value: unknown): void {
+  if (value === undefined) throw undefinedOption(name, GUARDS.get(name) as string);
   if (value === null) return;
   if (name === 'timeout' && (typeof value !== 'number' || Number.isNaN(value)))
     throw invalid(name, 'a number of milliseconds', value);

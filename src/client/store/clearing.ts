@@ -6,6 +6,7 @@ import { item } from '../../machine/kv/protocol/encode.ts';
 import type { StoreContext } from './context.ts';
 import { routesOf } from './key-source.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
+import { visibleRanges } from './machine-values.ts';
 import { guardOf, sameShard } from './operations.ts';
 import { isRerouted } from './rerouting.ts';
 import type { GuardOptions, Keys } from './types.ts';
@@ -18,8 +19,8 @@ export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options
   const next = calls.steps(options);
   let count = 0;
 
-  async function clearShard(route: string): Promise<void> {
-    for (let left = ranges; left.length > 0; ) {
+  async function clearShard(route: string, visible: readonly KeyRange[]): Promise<void> {
+    for (let left = visible; left.length > 0; ) {
       const operations = left.map(({ from, to }) => item.clear(from, to));
       const { results } = await store.guarded(route, { checks: [], operations }, next());
       for (const { revision: deleted } of results) count += deleted;
@@ -33,10 +34,11 @@ export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options
   async function clearAll(): Promise<void> {
     for (;;) {
       const [routing, outcomes] = await calls.inOrder((current) => {
+        const visible = visibleRanges(store, ranges, current);
         const routes = routesOf(store, keys, current);
         // A lock can protect writes only in its own shard, which is checked for all shards before anything is deleted.
         if (guard !== undefined) for (const route of routes) sameShard(current, route, guard.route);
-        return Promise.all([current, Promise.allSettled(routes.map(clearShard))]);
+        return Promise.all([current, Promise.allSettled(routes.map((route) => clearShard(route, visible)))]);
       }, next());
       const errors = outcomes.flatMap((outcome) =>
         outcome.status === 'rejected' ? [outcome.reason as SynodError] : [],

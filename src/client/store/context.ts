@@ -4,10 +4,11 @@ import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import type { CallName } from './check-options.ts';
 import type { Command } from './commit.ts';
 import type { KvCalls } from './kv-calls.ts';
+import type { Guarded } from './machine-values.ts';
 import type { Coding } from './operations.ts';
 import type { GuardOptions, Named } from './types.ts';
 
-export interface StoreContext extends Coding {
+export interface StoreContext extends Coding, Guarded {
   readonly calls: KvCalls;
   readonly idsKeptMs: number | undefined;
   /** Adds the store's default consistency to `options`. */

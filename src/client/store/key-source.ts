@@ -7,6 +7,7 @@ import type { StoreContext } from './context.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
 import { type KvCalls, keysOfShards } from './kv-calls.ts';
 import { isEmpty, type RangeSource, rest, type ShardReader } from './listing.ts';
+import { visibleRanges } from './machine-values.ts';
 import { decodeValue } from './operations.ts';
 import type { Keys } from './types.ts';
 
@@ -44,6 +45,10 @@ export class KeySource implements RangeSource<Listed> {
     const all = keys.ranges(this.#keys);
     const remaining = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), isReverse));
     return remaining.filter((range) => !isEmpty(range));
+  }
+
+  visible(ranges: readonly KeyRange[], routing: Routing): readonly KeyRange[] {
+    return visibleRanges(this.#store, ranges, routing);
   }
 
   shards(routing: Routing): ShardReader[] {

@@ -63,7 +63,7 @@ export const TURN_RECIPE = 'turn';
 /** The rate limiter is the only recipe whose keys are spread over all shards. */
 const SPREAD_RECIPE = 'rate';
 export const HALF_PAIR = /\p{Surrogate}/u;
-const BOUNDS = ['from', 'to'];
+const BOUNDS = ['from', 'to'] as const;
 
 /** Returns the smallest key that sorts after all keys with this prefix, or an empty array if there is no such key. */
 function prefixEnd(prefix: Uint8Array): Uint8Array {
@@ -104,7 +104,9 @@ function isRange(keys: unknown): boolean {
   const names = Object.keys(keys);
   if (names.includes('key'))
     return isKey(keys['key']) && names.every((name) => name === 'key' || keys[name] === undefined);
-  return names.every((name) => BOUNDS.includes(name) && (keys[name] === undefined || isKey(keys[name])));
+  return names.every(
+    (name) => BOUNDS.some((bound) => bound === name) && (keys[name] === undefined || isKey(keys[name])),
+  );
 }
 
 /**
@@ -119,10 +121,17 @@ export function checkKeys(keys: Keys<AnyKey>): void {
   );
 }
 
-/** Rejects a range such as `{}` or `{ from: '' }`. It selects every key, but the caller most likely meant to set a bound. */
+/**
+ * Rejects a range such as `{}` or `{ from: '' }`, which selects every key, and a bound that is present but undefined.
+ * The caller most likely meant to set that bound.
+ */
 export function checkBounded(keys: Keys<AnyKey>): void {
-  if (isKey(keys) || 'key' in keys || keys.from?.length || keys.to?.length) return;
-  throw new SynodError('ERR_SYNOD_KEY', `The range ${show(keys)} has no bounds. To delete every key, pass ''.`);
+  if (isKey(keys) || 'key' in keys) return;
+  if (!keys.from?.length && !keys.to?.length)
+    throw new SynodError('ERR_SYNOD_KEY', `The range ${show(keys)} has no bounds. To delete every key, pass ''.`);
+  const unset = BOUNDS.find((name) => name in keys && keys[name] === undefined);
+  if (unset !== undefined)
+    throw new SynodError('ERR_SYNOD_KEY', `The bound ${unset} is undefined. To delete without that bound, omit it.`);
 }
 
 /** Copies a byte key that is needed after the call returns, when the caller may have reused its buffer. */
@@ -179,13 +188,12 @@ export function joinKey(prefix: Uint8Array, text: string): Uint8Array {
 const concat = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
 const isBefore = (key: Uint8Array, to: Uint8Array): boolean => to.length === 0 || Buffer.compare(key, to) < 0;
 
-/**
- * Returns the parts of a range that lie outside the key prefix that is reserved for recipes (locks, queues and so on).
- */
-function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
-  const end = prefixEnd(RECIPES);
-  const before = { from, to: isBefore(RECIPES, to) ? RECIPES : to };
-  const later = { from: Buffer.compare(from, end) < 0 ? end : from, to };
+const RECIPE_KEYS: KeyRange = { from: RECIPES, to: prefixEnd(RECIPES) };
+
+/** Returns the parts of a range that lie outside `gap`, which must have both bounds. */
+export function without({ from, to }: KeyRange, gap: KeyRange): KeyRange[] {
+  const before = { from, to: isBefore(gap.from, to) ? gap.from : to };
+  const later = { from: Buffer.compare(from, gap.to) < 0 ? gap.to : from, to };
   return [before, later].filter((range) => isBefore(range.from, range.to));
 }
 
@@ -285,7 +293,7 @@ export function byteKeys(prefix: string): Keyspace {
     route,
     encode,
     decode: (key) => key.slice(inside.length),
-    ranges: (keys) => withoutRecipes(rangeOf(keys, inside, encodeBound)),
+    ranges: (keys) => without(rangeOf(keys, inside, encodeBound), RECIPE_KEYS),
     onlyRoute(keys, { byTag }) {
       if (typeof keys === 'object' && 'key' in keys) return route(keys.key);
       // Routing decodes a byte key as UTF-8 if it is valid, and as Latin-1 otherwise. All keys of the store are

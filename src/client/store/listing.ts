@@ -30,6 +30,8 @@ export interface RangeSource<Entry> {
   readonly calls: Pick<KvCalls, 'host' | 'routing' | 'steps'>;
   /** In ascending order. */
   readonly ranges: readonly KeyRange[];
+  /** Returns the parts of `ranges` that may be read, if that depends on the cluster. */
+  visible?(ranges: readonly KeyRange[], routing: Routing): readonly KeyRange[];
   /** Returns the shards that may hold entries. Each is asked once before any is asked again. */
   shards(routing: Routing): ShardReader[];
   /** Decodes the current entry of a page. */
@@ -265,8 +267,10 @@ export class MergedListing<Entry> implements AsyncIterable<Entry> {
       last === undefined
         ? source.ranges
         : source.ranges.map((range) => rest(range, source.keyOf(last), isReverse)).filter((range) => !isEmpty(range));
-    const ranges = isReverse ? remaining.toReversed() : remaining;
-    const merge = (routing: Routing): Merged<Entry> => new Merged(source, ranges, options, routing);
+    const merge = (routing: Routing): Merged<Entry> => {
+      const ranges = source.visible?.(remaining, routing) ?? remaining;
+      return new Merged(source, isReverse ? ranges.toReversed() : ranges, options, routing);
+    };
     const routing = source.calls.routing(next());
     return isPromise(routing) ? routing.then(merge) : merge(routing);
   }
@@ -304,7 +308,8 @@ export function countKeys(source: RangeSource<unknown>, options: ReadOptions | u
   const next = calls.steps(options);
   const count = async (routing: Routing): Promise<number> => {
     const step = next();
-    const counts = source.shards(routing).flatMap((shard) => ranges.map((range) => shard.count(range, step)));
+    const visible = source.visible?.(ranges, routing) ?? ranges;
+    const counts = source.shards(routing).flatMap((shard) => visible.map((range) => shard.count(range, step)));
     return (await Promise.all(counts)).reduce((sum, one) => sum + one, 0);
   };
   return onEveryShard(calls, count, limitOptions(options));

@@ -37,6 +37,7 @@ import type { StoreContext } from './context.ts';
 import { KeyTurn, LOSSES_BEFORE_CLAIM, turnIsFree } from './key-turn.ts';
 import { type AnyKey, fieldOfKey } from './keyspace.ts';
 import { localRead } from './kv-calls.ts';
+import { checkStoreKey, needsKeyCheck } from './machine-values.ts';
 import { itemOf, putField } from './operations.ts';
 import { notUpgraded } from './shard-versions.ts';
 import { TurnQueue } from './turn-queue.ts';
@@ -120,6 +121,18 @@ export class Update {
   #begin(): void {
     const chain = this.#chain;
     try {
+      if (needsKeyCheck(this.#store, this.#route)) {
+        const { calls } = this.#store;
+        const routing = calls.knownRouting;
+        if (routing === undefined) {
+          this.#after(
+            this.#attempts.wait(async (step) => void (await calls.routing(step))),
+            this.#begin,
+          );
+          return;
+        }
+        checkStoreKey(this.#store, this.#route, routing);
+      }
       if (chain.starter !== undefined && chain.starter !== this) (chain.starter as Update).#holdQueue();
       const { tip, isContested, hasQueue } = chain;
       const needsRead = tip === undefined ? !isContested && !hasQueue : tip.sentAt < this.#freshAfter;

@@ -22,6 +22,7 @@ import type { StoreContext } from './context.ts';
 import { BEGIN, type FeedCursor, foreignRevision, laterPlace, placeAfter, readCursor, writeCursor } from './cursor.ts';
 import { routesOf } from './key-source.ts';
 import { type AnyKey, type KeyRange, keyAfter } from './keyspace.ts';
+import { isMachineKey, visibleRanges } from './machine-values.ts';
 import { decodeValue } from './operations.ts';
 import { type IndexedRange, indexedRange } from './range-index.ts';
 import { isRerouted } from './rerouting.ts';
@@ -121,7 +122,7 @@ export class Watcher implements Watch<Event> {
   readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
   readonly #options: WatchOptions;
-  readonly #ranges: readonly IndexedRange[];
+  readonly #ranges: readonly KeyRange[];
   /**
    * Resolves with the shards once their starting positions are known. The positions are requested when the watch is
    * created, so that it delivers every write that the handle makes afterwards.
@@ -164,8 +165,7 @@ export class Watcher implements Watch<Event> {
     this.#store = store;
     this.#keys = keys;
     this.#options = options;
-    const ranges = store.keys.ranges(keys);
-    this.#ranges = (ranges.length > 0 ? ranges : [EMPTY_RANGE]).map(indexedRange);
+    this.#ranges = store.keys.ranges(keys);
     this.#start = this.#withShards((shards) => this.#place(shards));
     const onPlaced = (shards: Shard[]): void => {
       this.#placed = shards;
@@ -211,8 +211,10 @@ export class Watcher implements Watch<Event> {
     const options = { ...(signal && { signal }), ...(!calls.isRemote && { timeout: Number.POSITIVE_INFINITY }) };
     return calls.inOrder((routing) => {
       this.#routing = routing;
+      const visible = visibleRanges(this.#store, this.#ranges, routing);
+      const ranges = (visible.length > 0 ? visible : [EMPTY_RANGE]).map(indexedRange);
       const shardAt = (route: string): Shard =>
-        new Shard(shardOf(route, routing), route, this.#ranges, feedOf(calls.host, route), this.#onShardPage);
+        new Shard(shardOf(route, routing), route, ranges, feedOf(calls.host, route), this.#onShardPage);
       return step(routesOf(this.#store, this.#keys, routing).map(shardAt));
     }, options);
   }
@@ -426,7 +428,7 @@ export class Watcher implements Watch<Event> {
       const change = changes[this.#at];
       this.#at += 1;
       shard.place = placeAfter(change);
-      if (!isListed(shard, change)) return this.#eventOf(change);
+      if (!isListed(shard, change) && !this.#isHidden(change.key)) return this.#eventOf(change);
     }
     shard.place = laterPlace(shard.place, next);
     if (shard.listed.length > 0 && !shard.isBeforeListing) shard.listed = [];
@@ -444,6 +446,11 @@ export class Watcher implements Watch<Event> {
     this.#begin();
   }
 
+  /** A remote client's cluster can gain a machine after the watch has chosen its ranges. */
+  #isHidden(key: Uint8Array): boolean {
+    return this.#store.hidesMachineValues && isMachineKey(key, 0, this.#store.calls.knownRouting);
+  }
+
   #eventOf({ kind, key: name, value, revision }: HistoryChange): Event {
     const key = this.#store.keys.decode(name);
     if (kind !== CHANGE_PUT) return { type: 'delete', key, revision, isExpired: kind === CHANGE_EXPIRY };
@@ -458,7 +465,7 @@ export class Watcher implements Watch<Event> {
     yield { type: 'reset' };
     for (const shard of this.#shards) {
       shard.listed = [];
-      for (const range of this.#ranges) yield* this.#listRange(shard, range);
+      for (const range of shard.ranges) yield* this.#listRange(shard, range);
       const first = Math.min(...shard.listed.map(({ revision }) => revision));
       shard.place = { after: first, skip: 0 };
       if (shard.listed.every(({ revision }) => revision === first)) shard.listed = [];
@@ -475,6 +482,7 @@ export class Watcher implements Watch<Event> {
       const last: Uint8Array | undefined = page.hasMore ? page.entries.at(-1)?.key : undefined;
       shard.listed.push({ last: last ?? (to.length > 0 ? to : undefined), revision: page.revision });
       for (const { key: name, value, revision } of page.entries) {
+        if (this.#isHidden(name)) continue;
         const key = this.#store.keys.decode(name);
         yield { type: 'put', key, value: decodeValue(this.#store, key, value), revision };
       }

@@ -6,6 +6,7 @@
  * @hot
  */
 
+import type { MachineIdentity } from '../../api/machine-identity.ts';
 import type { Routing } from '../../api/routing.ts';
 import { KV_MACHINES } from '../../api/state-machine.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
@@ -14,10 +15,11 @@ import { type CommonConfig, planLayout, requestedWorkers } from '../../config/in
 export function routingOf(
   { shards, machine }: Pick<CommonConfig, 'shards' | 'machine'>,
   byTag: boolean,
-  isPartitioned = false,
+  kind?: MachineIdentity['kind'],
 ): Routing {
   const isKvBeside = !KV_MACHINES.includes(machine);
-  return isPartitioned ? { shards, byTag, isKvBeside, isPartitioned } : { shards, byTag, isKvBeside };
+  if (kind === 'partitioned') return { shards, byTag, isKvBeside, isStoreBacked: true, isPartitioned: true };
+  return kind === 'store' ? { shards, byTag, isKvBeside, isStoreBacked: true } : { shards, byTag, isKvBeside };
 }
 
 /**

@@ -5,6 +5,7 @@
  *   PUT    /kv/<key>[?ttlMs=][&timeout=]           the body is the value; 412
  *   DELETE /kv/<key>[?timeout=]                    404 or 412
  *
+ * The values of a store-backed machine need `?machineValues=true`.
  * A write that is repeated with the same `Idempotency-Key` gets the first response and changes nothing.
  */
 
@@ -30,10 +31,13 @@ const CONSISTENCIES = ['linearizable', 'lease', 'session', 'stale'];
 const METHODS = 'GET, HEAD, PUT, DELETE';
 
 type ByteStore = Store<{ [key: string]: Uint8Array }>;
-const stores = new WeakMap<ClientTarget, ByteStore>();
+const plainStores = new WeakMap<ClientTarget, ByteStore>();
+const toolStores = new WeakMap<ClientTarget, ByteStore>();
 
-export function storeOf(target: ClientTarget): ByteStore {
-  if (!stores.has(target)) stores.set(target, kv(target, { codec: bytes }));
+export function storeOf(exchange: HttpExchange, target: ClientTarget): ByteStore {
+  const machineValues = exchange.word('machineValues', ['false', 'true']) === 'true';
+  const stores = machineValues ? toolStores : plainStores;
+  if (!stores.has(target)) stores.set(target, kv(target, { codec: bytes, machineValues }));
   return stores.get(target) as ByteStore;
 }
 
@@ -60,7 +64,7 @@ async function get(exchange: HttpExchange, { target, timeoutMs }: RouteContext, 
   const consistency = exchange.word('consistency', CONSISTENCIES) as NonNullable<ReadOptions['consistency']>;
   const options = { consistency, timeout: exchange.timeout(timeoutMs), signal: exchange.signal };
   const { match, noneMatch } = readPreconditions(exchange.request);
-  const entry = await storeOf(target).get(key, options);
+  const entry = await storeOf(exchange, target).get(key, options);
   if (entry === undefined) throw notFound();
   if (match !== undefined && !matches(match, entry.revision)) throw preconditionFailed();
   const isUnchanged = noneMatch !== undefined && matches(noneMatch, entry.revision);
@@ -75,7 +79,7 @@ async function put(exchange: HttpExchange, context: RouteContext, key: string): 
   const ttlMs = exchange.integer('ttlMs', 1, TTL_MS_MAX, 0);
   const call = { timeout: exchange.timeout(timeoutMs), signal: exchange.signal };
   const value = await exchange.body(payloadBytesMax);
-  const store = storeOf(target);
+  const store = storeOf(exchange, target);
   for (const condition of await conditionsOf(exchange, store, key, call)) {
     const options: PutOptions = { ...call, ...condition, ...(ttlMs === 0 ? {} : { ttlMs }) };
     const revision: number | undefined = await store.put(key, value, options);
@@ -88,7 +92,7 @@ async function put(exchange: HttpExchange, context: RouteContext, key: string): 
 
 async function remove(exchange: HttpExchange, { target, timeoutMs }: RouteContext, key: string): Promise<void> {
   const call = { timeout: exchange.timeout(timeoutMs), signal: exchange.signal };
-  const store = storeOf(target);
+  const store = storeOf(exchange, target);
   for (const condition of await conditionsOf(exchange, store, key, call)) {
     if (await store.delete(key, { ...call, ...condition })) return exchange.json(200, { deleted: true });
     if (condition.if === undefined) throw notFound();

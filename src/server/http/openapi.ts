@@ -21,6 +21,7 @@ const CONSISTENCY = {
   ...text('consistency', 'The consistency level of the read.'),
   schema: { type: 'string', enum: ['linearizable', 'lease', 'session', 'stale'], default: 'linearizable' },
 };
+const MACHINE_VALUES = { ...text('machineValues', 'Include the values of a store-backed machine.'), schema: BOOLEAN };
 const REPEATED = header('Idempotency-Key', 'A unique name. For a day, a repeated request gets the first response.');
 const TOKEN = text('token', 'The token of the session.', true);
 const MATCH = header('If-Match', 'Entity tags of which the key must have one, or * if it must exist.');
@@ -70,7 +71,7 @@ export const OPENAPI = {
   },
   paths: {
     '/kv/{key}': {
-      ...get('getKey', 'Read a key', [KEY, CONSISTENCY, TIMEOUT, ...CONDITIONS], {
+      ...get('getKey', 'Read a key', [KEY, CONSISTENCY, TIMEOUT, MACHINE_VALUES, ...CONDITIONS], {
         200: { ...bytes('The value.'), ...etag },
         304: { description: 'The key has a revision listed in If-None-Match.', ...etag },
         404: NOT_FOUND,
@@ -79,14 +80,14 @@ export const OPENAPI = {
       put: post(
         'putKey',
         'Write a key',
-        [KEY, number('ttlMs', 'Milliseconds until the key expires.'), TIMEOUT, ...CONDITIONS, REPEATED],
+        [KEY, number('ttlMs', 'Milliseconds until the key expires.'), TIMEOUT, MACHINE_VALUES, ...CONDITIONS, REPEATED],
         {
           200: { ...json('The key was written.', object({ revision: INTEGER })), ...etag },
           412: PRECONDITION,
           422: REUSED,
         },
       ).post,
-      delete: operation('deleteKey', 'Delete a key', [KEY, TIMEOUT, ...CONDITIONS, REPEATED], {
+      delete: operation('deleteKey', 'Delete a key', [KEY, TIMEOUT, MACHINE_VALUES, ...CONDITIONS, REPEATED], {
         200: json('The key was deleted.', object({ deleted: BOOLEAN })),
         404: NOT_FOUND,
         412: PRECONDITION,
@@ -100,6 +101,7 @@ export const OPENAPI = {
         text('prefix', 'Watch only keys with this prefix.'),
         text('cursor', 'The id of the last event received. Last-Event-ID takes precedence.'),
         { ...text('initial', 'Send the current keys first.'), schema: BOOLEAN },
+        MACHINE_VALUES,
       ],
       {
         200: content('The events put, delete, reset, ready, cursor, failure and error.', 'text/event-stream', STRING),
@@ -135,7 +137,10 @@ export const OPENAPI = {
     '/routing': get('getRouting', 'Read how keys map to shards', [], {
       200: json(
         'The routing.',
-        object({ shards: INTEGER, byTag: BOOLEAN }, { isKvBeside: BOOLEAN, isPartitioned: BOOLEAN }),
+        object(
+          { shards: INTEGER, byTag: BOOLEAN },
+          { isKvBeside: BOOLEAN, isStoreBacked: BOOLEAN, isPartitioned: BOOLEAN },
+        ),
       ),
     }),
     '/openapi.json': get('getOpenApi', 'Read this description', [], { 200: json('The description.', ANY_OBJECT) }),

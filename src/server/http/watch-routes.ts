@@ -104,7 +104,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   await STARTING.turn();
   const after = id === '' ? undefined : await resolveId(target, id, initial);
   const options = { signal, after, ...(initial ? { initial } : {}) };
-  const changes = storeOf(target).watch(parameters.get('prefix') ?? '', options) as unknown as Watcher;
+  const changes = storeOf(exchange, target).watch(parameters.get('prefix') ?? '', options) as unknown as Watcher;
   changes.sharesValues = true;
   const ids = new EventIds(changes, CursorRecords.of(target), payloadBytesMax);
   const iterator = changes[Symbol.asyncIterator]();

@@ -2,11 +2,14 @@
  * Maps the keys of Redis databases to stored keys. Database 0 is the store itself. The others are stored like the keys
  * of a recipe that is named after the database, so they are hidden from the store, and each is in one shard.
  */
+import type { Routing } from '../../api/routing.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { byteKeys, type KeyRange, recipeKeys } from '../../client/store/keyspace.ts';
+import { isMachineKey, visibleRanges } from '../../client/store/machine-values.ts';
 import type { Item } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_COPY, ITEM_MOVE } from '../../machine/kv/protocol/layout.ts';
 import { checkKey, type Plan } from './command.ts';
+import { MACHINE_KEY } from './key-routing.ts';
 import { reject } from './replies.ts';
 
 export const DATABASES = 16;
@@ -42,8 +45,11 @@ export function inDatabase(database: number, plan: Plan): Plan {
 }
 
 /** Returns the ranges of the database's stored keys whose client key begins with `start`. */
-export function rangesOf(database: number, start: Uint8Array): KeyRange[] {
-  if (database === 0) return BYTE_KEYS.ranges(new Uint8Array(start));
+export function rangesOf(database: number, start: Uint8Array, routing: Routing): readonly KeyRange[] {
+  if (database === 0) {
+    if (isMachineKey(start, 0, routing)) reject(MACHINE_KEY);
+    return visibleRanges({ hidesMachineValues: true }, BYTE_KEYS.ranges(new Uint8Array(start)), routing);
+  }
   const from = new Uint8Array(Buffer.concat([PREFIXES[database], start]).subarray(0, KEY_BYTES_MAX));
   const to = from.slice(0, from.findLastIndex((byte) => byte < 0xff) + 1);
   to[to.length - 1] += 1;

@@ -5,15 +5,24 @@
 import { isUtf8 } from 'node:buffer';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { byteKeys, routeOfStoredKey } from '../../client/store/keyspace.ts';
+import { isMachineKey } from '../../client/store/machine-values.ts';
+import { reject } from './replies.ts';
 
 export const CROSS_SHARD =
   "CROSSSLOT Keys in request don't hash to the same slot. Use database 1 (end the URL with /1), whose keys are all in one shard, or give the keys a common {tag}";
 
+export const MACHINE_KEY =
+  "ERR keys that begin with '{' hold the values of the cluster's machine. Use database 1 (end the URL with /1), or put a prefix before the brace";
+
 const BYTE_KEYS = byteKeys('');
 const REPLACEMENT_CHARACTER = '\ufffd';
 
-/** Returns the shard of the key in `bytes[from, to)`. The caller must have checked the key's length. */
+/**
+ * Returns the shard of the key in `bytes[from, to)`, whose length the caller must have checked. Every key of a command
+ * passes through here, so this also refuses those of the machine.
+ */
 export function shardOfBytes(bytes: Buffer, from: number, to: number, routing: Routing): number {
+  if (isMachineKey(bytes, from, routing)) reject(MACHINE_KEY);
   if (routing.shards === 1) return 0;
   const text = bytes.toString('utf8', from, to);
   const isText = !text.includes(REPLACEMENT_CHARACTER) || isUtf8(bytes.subarray(from, to));

@@ -1,5 +1,6 @@
 /**
- * The Redis commands that visit every shard: SCAN, KEYS, DBSIZE and FLUSHDB. None of them sees Synod's reserved keys.
+ * The Redis commands that visit every shard: SCAN, KEYS, DBSIZE and FLUSHDB. None of them sees Synod's reserved keys or
+ * a machine's values.
  *
  * Clients parse a SCAN cursor as a number, but a scan position consists of a shard and a key. The node therefore issues
  * random numbers as cursors, and maps them to positions in a bounded table that all connections share.
@@ -89,7 +90,7 @@ export class Keyspace implements KeyspaceCalls {
   async #page(position: Position, glob: Glob, limit: number, keys: Uint8Array[]): Promise<Position | undefined> {
     const { database, shard, after } = position;
     const routes = await this.#routes(database);
-    for (const { from, to } of rangesOf(database, glob.prefix)) {
+    for (const { from, to } of rangesOf(database, glob.prefix, await this.#calls.host.routing)) {
       const isResumed = after !== undefined && Buffer.compare(after, from) >= 0;
       if (isResumed && to.length > 0 && Buffer.compare(after, to) >= 0) continue;
       const range = { from: isResumed ? after : from, to, limit, flags: RANGE_KEYS | (isResumed ? RANGE_AFTER : 0) };
@@ -131,6 +132,6 @@ export class Keyspace implements KeyspaceCalls {
   ): Promise<void> {
     for (const database of databases)
       for (const route of await this.#routes(database))
-        for (const range of rangesOf(database, EVERY_KEY)) await visit(route, range);
+        for (const range of rangesOf(database, EVERY_KEY, await this.#calls.host.routing)) await visit(route, range);
   }
 }

@@ -31,7 +31,7 @@ async function assertWhole(db: any, form: Form, rounds: number): Promise<void> {
       listed.map(({ key, value }: { key: string; value: number }) => [key, value]),
       [99, 101].map((n, i) => [`${partition}account:${i + 1}`, n * rounds]),
     );
-    assert.is((await kv(db).get(`${partition}{account:1}n`))?.value, `${99 * rounds}`);
+    assert.is((await kv(db, { machineValues: true }).get(`${partition}{account:1}n`))?.value, `${99 * rounds}`);
   }
   assert.match(await db.read(`${first}account:3`, 'giver'), /account:1$/);
   assert.equal(

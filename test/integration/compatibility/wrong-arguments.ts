@@ -103,7 +103,7 @@ const callsWith =
 const STORE: Methods = () => ({
   get: ['k', READING],
   ttl: ['k', READING],
-  put: ['k', 'v', { ...HOLDING, id: fresh(), if: undefined, lease: undefined, held: undefined }],
+  put: ['k', 'v', { ...HOLDING, id: fresh() }],
   delete: ['k', LIMITS],
   increment: [fresh(), 1, HOLDING],
   touch: ['k', HOLDING],

@@ -99,7 +99,7 @@ test('the example that copies changes resumes where it stopped', async () => {
 
 test('the transfer example moves money exactly once', async () => {
   const transfer = (id: string, amount: number) => manual.run('Transactions', { cluster, tenant: 'acme', id, amount });
-  const accounts = kv<number>(cluster, { prefix: '{acme}:', codec: json });
+  const accounts = kv<number>(cluster, { prefix: 'account/{acme}:', codec: json });
   await accounts.put('ann', 100);
   for (let i = 0; i < 2; i++) await transfer('order-17', 30);
   assert.equal([(await accounts.get('ann'))?.value, (await accounts.get('bob'))?.value], [70, 30]);

@@ -210,8 +210,8 @@ test("the reads that watches share run in the context that opened the handle, no
   await using port = await scope.run('port', () => openPort(all.cluster.port()));
   const watchIn = (name: string, signal = new AbortController().signal) =>
     scope.run(name, async () => {
-      const changes = kv(port).watch('{news}', { signal })[Symbol.asyncIterator]();
-      await Promise.all([changes.next(), kv(port).put('{news}', name)]);
+      const changes = kv(port).watch('news', { signal })[Symbol.asyncIterator]();
+      await Promise.all([changes.next(), kv(port).put('news', name)]);
       return { changes, pending: changes.next() };
     });
   const first = await watchIn('first', stop.signal);
@@ -219,7 +219,7 @@ test("the reads that watches share run in the context that opened the handle, no
   const { changes, pending } = await watchIn('second');
   stop.abort();
   subscribe('tracing:synod:read:start', note);
-  await Promise.all([pending, kv(port).put('{news}', 'later')]);
+  await Promise.all([pending, kv(port).put('news', 'later')]);
   unsubscribe('tracing:synod:read:start', note);
   await changes.return?.();
   // The cluster's own feeds serve the remote clients.

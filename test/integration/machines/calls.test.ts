@@ -53,7 +53,7 @@ for (const kind of CALLERS)
     assert.equal(await next(page), { total: 2, rows: ['task:0 Cy', 'task:1 Ann'] });
     await cluster.advance(60_000);
     assert.equal(await next(page), { total: 2, rows: ['task:0 null', 'task:1 Ann'] });
-    await kv(cluster).delete('{task:0}task');
+    await kv(cluster, { machineValues: true }).delete('{task:0}task');
     assert.equal(await next(page), first);
 
     await using owner = caller.subscribe('site', { type: 'owner', of: 'task:1' });

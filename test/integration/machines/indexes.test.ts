@@ -86,7 +86,7 @@ test('invalid parts, cursors, options and names are refused', async () => {
 
 test('large values fill several pages, and the end of their lease removes their entries', async () => {
   await using cluster = await openParts();
-  const store = kv(cluster, { codec: structured });
+  const store = kv(cluster, { codec: structured, machineValues: true });
   const lease = await store.lease({ ttlMs: 600_000 });
   const keys = times(8, String);
   for (const key of keys)
@@ -245,7 +245,7 @@ more('a node whose index does not fit stays ready and writes, and builds the ind
   assert.is(await indexOf(node, 'keys').count(), 50_001);
   assert.ok(JSON.parse(await get('/readyz')).ready);
   await until(async () => (await get('/overview')).includes('an index does not fit'));
-  await kv(node, { codec: json }).clear('{k');
+  await kv(node, { codec: json, machineValues: true }).clear('{k');
   await until(async () => (await codeOf(indexOf(node, 'wide').count())) === 'none');
   assert.equal(await keysOf(indexOf(node, 'wide').list()), ['new']);
   assert.is(warnings.filter((text) => text.includes('The index wide does not fit')).length, 1);

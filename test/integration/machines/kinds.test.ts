@@ -58,9 +58,9 @@ test('an ended kind has no index, and an ignored option is logged', async () => 
   const said: unknown[] = [];
   const logger = { debug() {}, info() {}, error() {}, warn: (...parts: unknown[]) => void said.push(...parts) };
   await using bank = await openTestCluster({ machine, logger });
-  await kv(bank).put('{card:1}card', '1');
+  await kv(bank, { machineValues: true }).put('{card:1}card', '1');
   await rejects(bank.index('cards').count(), { code: 'ERR_SYNOD_CONFIG' });
-  assert.equal([await bank.index('users').count(), await kv(bank).count('{card:')], [0, 1]);
+  assert.equal([await bank.index('users').count(), await kv(bank, { machineValues: true }).count('{card:')], [0, 1]);
   assert.match(said.join(), "The kind 'user:' has 'transaction'");
 });
 

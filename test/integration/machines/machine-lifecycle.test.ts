@@ -187,7 +187,7 @@ test('a store-backed machine migrates each routing key once, and a new shard not
   const migrate = "migrate(s, from, { key }) { s.put('n', [key, from, s.get('n')].join()); }";
   await using(define(`version: 1, ${rest}, migrate() { throw new Error('nothing to migrate'); }`), async (c) => {
     for (const key of ['a', 'a~', 'b']) await c.propose(key, 5);
-    await kv(c).put('{unclosed', 'x');
+    await kv(c, { machineValues: true }).put('{unclosed', 'x');
   });
   for (let start = 0; start < 2; start++) {
     await using cluster = await open(define(`version: 3, ${rest}, ${migrate}`));
@@ -326,7 +326,7 @@ for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
     assert.equal(await cluster.propose('t', { name: 'c' }), ['n/a', 'n/c']);
     assert.equal(await cluster.read('t', 'n/é'), [{ key: 'n/é', value: 2 }]);
     assert.equal(await cluster.read('other', ''), []);
-    assert.is((await kv<number>(cluster, { prefix: '{t}', codec: json }).get('n/c'))?.value, 2);
+    assert.is((await kv<number>(cluster, { prefix: '{t}', codec: json, machineValues: true }).get('n/c'))?.value, 2);
   });
 }
 
@@ -368,7 +368,7 @@ test('kv watches the keys of a store-backed machine, which expire after their TT
   const machine = define(`state: 'store', query: (s, name) => s.get(name),
     apply(s, [name, ttlMs]) { s.put(name, 'first'); s.put(name, { ttlMs }, { ttlMs }); if (name === 'bad') throw new Error('no'); }`);
   await using cluster = await open(machine, { durability: 'memory' });
-  const store = kv(cluster, { prefix: '{t}', codec: json });
+  const store = kv(cluster, { prefix: '{t}', codec: json, machineValues: true });
   await cluster.propose('t', ['stays', 600_000]);
   const seen: unknown[] = [];
   for await (const change of store.watch('', { initial: true })) {

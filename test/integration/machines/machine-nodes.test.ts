@@ -168,7 +168,8 @@ test('the endpoint applies the command schema once, for typed clients, sessions 
   // @ts-expect-error reason: a command of this machine is a number
   assert.is(await codeOf(typeOnly.propose('t', 'text')), 'ERR_SYNOD_VALUE');
   assert.is(await codeOf(typeOnly.propose('t', 1, 'order-81' as never)), 'ERR_SYNOD_CONFIG');
-  for (const client of [typeOnly, loaded]) assert.is((await kv(client).get('{t}sum'))?.value, '400');
+  for (const client of [typeOnly, loaded])
+    assert.is((await kv(client, { machineValues: true }).get('{t}sum'))?.value, '400');
 });
 
 test('a client of a machine is told that the cluster runs only kv', async () => {

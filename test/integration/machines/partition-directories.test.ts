@@ -76,11 +76,11 @@ test('a migration visits each local key once, and none of the keys of the store'
   {
     await using db = await scratch.open(PARTITIONED, { shards: 2 });
     for (const [name, key] of keys) await db.propose(`{${name}}${key}`, { put: 1 });
-    for (const key of others) await kv(db).put(key, 'text');
+    for (const key of others) await kv(db, { machineValues: true }).put(key, 'text');
   }
   await using db = await scratch.open(LATER, { shards: 2 });
   assert.equal(await Promise.all(keys.map(([name, key]) => db.read(`{${name}}${key}`, 'migrated'))), keys);
-  assert.is(await kv(db).count('{'), 2 * keys.length + others.length);
+  assert.is(await kv(db, { machineValues: true }).count('{'), 2 * keys.length + others.length);
 });
 
 test('a measurement spreads its keys over partitions', async () => {

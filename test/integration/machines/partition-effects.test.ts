@@ -76,7 +76,10 @@ for (const kind of ['embedded', 'resp', 'http'])
       assert.equal(await caller.readAtomic([one, two].map((key) => [key, null])), [at + 1, at + 11]);
       const [entry] = await caller.index('byCount').list([name], { from: 10 }).toArray();
       assert.equal([entry.key, entry.value], [two, at + 11]);
-      assert.is((await kv(caller, { prefix: `{${name}}`, codec }).get('{two}count'))?.value, at + 11);
+      assert.is(
+        (await kv(caller, { prefix: `{${name}}`, codec, machineValues: true }).get('{two}count'))?.value,
+        at + 11,
+      );
     }
     await caller.propose('{a}one', { add: 5, send: '{müller}one' });
     await caller.propose('{a}one', { add: 7, send: '{ab}closed' });

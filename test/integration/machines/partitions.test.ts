@@ -110,7 +110,7 @@ for (const shards of [1, 8]) {
       if (key.startsWith('{'))
         await rejects(db.propose('{a}k', { put: 1, send: [key, {}] }), { machineCode: KEY.code });
     }
-    assert.is(await kv(db).count(''), 0);
+    assert.is(await kv(db, { machineValues: true }).count(''), 0);
   });
 
   test(`${shards} shards: a call or a transaction cannot cross partitions, even within a shard`, async () => {
@@ -131,7 +131,10 @@ for (const shards of [1, 8]) {
       const reply = await db.inBytes.propose('{a}k', payload);
       throws(() => atomicProtocol(UNCHECKED).decodeReply(reply), { machineCode: KEY.code, entry: 1 });
     }
-    assert.equal([await db.proposeAtomic([]), await db.readAtomic([]), await kv(db).count('')], [[], [], 0]);
+    assert.equal(
+      [await db.proposeAtomic([]), await db.readAtomic([]), await kv(db, { machineValues: true }).count('')],
+      [[], [], 0],
+    );
   });
 
   test(`${shards} shards: handlers see a partition only in the keys of other partitions`, async () => {
@@ -197,7 +200,7 @@ test('bytes that were routed by another partition are refused by a node, and by 
       const gate = new CommandGate((tenants as Any).definition, 'json');
       throws(() => gate.admit(mixed, true, { isShardOf: () => true }), { ...KEY, message: /of the first entry/ });
     }
-    assert.is(await kv(db).count(''), 0);
+    assert.is(await kv(db, { machineValues: true }).count(''), 0);
   }
 });
 
@@ -275,7 +278,7 @@ test('a client with the other choice is told so', async () => {
     await using client: Any = openClient({ url: all.url, machine: tenantMachine(given), timeout });
     await rejects(client.propose(key, { put: 1 }), { ...KEY, message });
     await rejects(client.proposeAtomic([[key, { put: 1 }]]), { ...KEY, message });
-    assert.is(await kv(all.db).count(''), 0);
+    assert.is(await kv(all.db, { machineValues: true }).count(''), 0);
     assert.is(all.db.status().machine.isPartitioned, served === 'partitioned' || undefined);
   }
 });

@@ -120,7 +120,7 @@ test('no index, watch or subscription shows half of an order and its stock', asy
     ...SLOW,
   });
   await shop.propose('article:other', 1);
-  const after = (await kv(shop).get('{article:other}sold'))?.revision as number;
+  const after = (await kv(shop, { machineValues: true }).get('{article:other}sold'))?.revision as number;
   await using answers = shop.subscribe('article:lamp', null);
   const seen: Promise<number | undefined>[] = [];
   for (let n = 0; n < 40; n++) {
@@ -140,7 +140,8 @@ test('no index, watch or subscription shows half of an order and its stock', asy
   );
   assert.is(await shop.index('orders').count(), 40);
   const revisions: number[] = [];
-  for await (const { revision } of kv(shop).watch('', { after })) if (revisions.push(revision) === 60) break;
+  for await (const { revision } of kv(shop, { machineValues: true }).watch('', { after }))
+    if (revisions.push(revision) === 60) break;
   assert.equal(
     revisions,
     [...new Set(revisions)].flatMap((revision) => [revision, revision, revision]),

@@ -58,7 +58,9 @@ async function holdGrants(operator: Operator, tellers: Tellers, isOver: () => bo
     if (node === undefined) continue;
     const least = tellers.acknowledged()[at];
     const get = async (): Promise<void> => {
-      const entry = await kv<number>(node, { codec: json }).get(`{${ACCOUNTS[at]}}changes`, { consistency: 'lease' });
+      const entry = await kv<number>(node, { codec: json, machineValues: true }).get(`{${ACCOUNTS[at]}}changes`, {
+        consistency: 'lease',
+      });
       if ((entry?.value ?? 0) < least) around.world.fail(`a get at node ${host.id} misses a change of ${ACCOUNTS[at]}`);
       if (shardAt(host).readGrants?.isHeld) operator.tally('get with a grant');
     };

@@ -72,7 +72,7 @@ class Scene {
 
 /** Messages and expiries may still change the store, so the index is read between two equal scans. */
 async function compare(node: Shop & Node, name: string, prefix: string): Promise<void> {
-  const scan = () => kv<number>(node, { codec: json }).list(prefix, PATIENT).toArray();
+  const scan = () => kv<number>(node, { codec: json, machineValues: true }).list(prefix, PATIENT).toArray();
   const before = await scan();
   const listed = await node.index(name).list([], PATIENT).toArray();
   const count = await node.index(name).count([], PATIENT);

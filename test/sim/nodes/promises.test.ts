@@ -106,7 +106,9 @@ scripted('clocks and random numbers in apply are equal at all nodes, in a replay
   await operator.start(hosts);
   await operator.ready();
   await expectAt(operator, hosts, 'drawn', drawn);
-  const entry = await late.execute(() => kv(late.node as Node, { prefix: `{${KEY}}`, codec: json }).get('drawn'));
+  const entry = await late.execute(() =>
+    kv(late.node as Node, { prefix: `{${KEY}}`, codec: json, machineValues: true }).get('drawn'),
+  );
   assert.equal(entry?.value, drawn);
 });
 

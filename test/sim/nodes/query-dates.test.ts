@@ -47,7 +47,11 @@ async function expectNoOverdueKey(operator: Operator, probe: Probe): Promise<voi
   const hosts = await startVoters(operator, 3);
   const put = (name: string, seat: number, options = {}) =>
     hosts[0].execute(() =>
-      kv<number>(hosts[0].node as Node, { codec: json }).put(`{ticket:${name}}seat`, seat, options),
+      kv<number>(hosts[0].node as Node, { codec: json, machineValues: true }).put(
+        `{ticket:${name}}seat`,
+        seat,
+        options,
+      ),
     );
   await put('permanent', 2);
   for (const consistency of ['linearizable', 'lease'])

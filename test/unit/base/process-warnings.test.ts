@@ -2,7 +2,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ProcessWarnings } from '../../../src/base/process-warnings.ts';
-import { checkTtl } from '../../../src/client/store/operations.ts';
 import { Reporter } from '../../../src/coordinator/reporter.ts';
 import { processWarningsOf } from '../../support/process-warnings.ts';
 
@@ -26,13 +25,6 @@ test('a flood of different warnings pauses after a hundred, but hides no problem
   const warnings = new ProcessWarnings();
   assert.is((await flood((text) => warnings.emit(text))).length, 100);
   assert.is((await flood(new Reporter(undefined, () => {}).warn)).length, 300);
-});
-
-test('a Unix time as a time to live is accepted with a warning, and a century without one', async () => {
-  const [century, unixMs] = [100 * 365 * 86_400_000, Date.now() + 1000];
-  assert.equal(await processWarningsOf(() => assert.is(checkTtl(century), century)), []);
-  const shown = await processWarningsOf(() => assert.is(checkTtl(unixMs), unixMs));
-  assert.match(shown.join(), /^ttlMs is \d+, which looks like a Unix time/);
 });
 
 test.run();

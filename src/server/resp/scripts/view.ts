@@ -3,6 +3,7 @@
  * operations to which Redis commands compile, so a command has one implementation inside and outside scripts.
  */
 import { highWord } from '../../../base/bits.ts';
+import { isMachineKey } from '../../../client/store/machine-values.ts';
 import type { ItemResult } from '../../../machine/kv/protocol/decode.ts';
 import type { Item } from '../../../machine/kv/protocol/encode.ts';
 import {
@@ -31,7 +32,7 @@ import {
 } from '../../../machine/kv/protocol/layout.ts';
 import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../../machine/kv/protocol/single-key.ts';
 import { isInt64, type Plan, parseInt64 } from '../command.ts';
-import { CROSS_SHARD, shardOfStored } from '../key-routing.ts';
+import { CROSS_SHARD, MACHINE_KEY, shardOfStored } from '../key-routing.ts';
 import { latin1 } from '../replies.ts';
 import { type Entry, JOB_KEYS_MAX, type Task, type Watched, type Write } from './protocol.ts';
 
@@ -110,6 +111,7 @@ export class View {
     if (++this.#jobKeys > JOB_KEYS_MAX) throw new JobFailure(`ERR a script may use at most ${JOB_KEYS_MAX} keys`);
     const entry = this.#task.entries.get(name);
     if (entry === undefined) {
+      if (isMachineKey(key, 0, this.#task.routing)) throw new JobFailure(MACHINE_KEY);
       const shard = shardOfStored(Buffer.from(key), this.#task.routing);
       if (shard !== (this.shard ??= shard)) throw new JobFailure(CROSS_SHARD);
     }

@@ -219,11 +219,11 @@ test('absolute expiry times follow the calendar, and relative ones log time', as
   assert.is(await exchange(port, pipeline('EXISTS a b c d', 'EXISTS e')), ':0\r\n:1\r\n+OK\r\n');
 });
 
-test('CROSSSLOT names the remedies, and a password without an access file is reported once', async () => {
+test('CROSSSLOT names the remedies, and a password without an access file is refused', async () => {
   const warnings: string[] = [];
   const { port } = await serve(4, { warn: (text) => warnings.push(text) });
-  const replies = await exchange(port, `*-1\r\n${pipeline('AUTH a', 'AUTH b', 'MSET a 1 b 2 c 3 d 4')}`);
-  assert.match(replies, /^\+OK\r\n\+OK\r\n-CROSSSLOT .*database 1.*\{tag\}\r\n/);
+  const replies = await exchange(port, `*-1\r\n${pipeline('AUTH a', 'HELLO 3 AUTH user b', 'MSET a 1 b 2 c 3 d 4')}`);
+  assert.match(replies, /^(-ERR AUTH is refused.*client\.access.*\r\n){2}-CROSSSLOT .*database 1.*\{tag\}\r\n/);
   assert.is(warnings.filter((text) => text.includes('client.access')).length, 1);
 });
 
