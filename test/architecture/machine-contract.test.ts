@@ -29,7 +29,7 @@ const MEMBERS: Readonly<Record<string, string>> = {
     'declared plainState messages indexes? usesCalendar latestLevel hasTimers failedCommand timerFailure readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
   MessageSource:
     'outbox sent pending oldestMs targets oldestMsTo firstPending collect failed lost orphaned restores delaysTimers nextAdmission resume resumeInSteps?',
-  Migration: 'fromVersion version isUnused slot logTimeMs calendarMs',
+  Migration: 'fromVersion version isUnused slot logTimeMs calendarMs rules?',
   Migrated: 'digest ignoredVersion',
   PlainState: 'mustBeExact keepsOnlyData? loss prepareImage fingerprint',
   Fingerprint: 'hash cost',
@@ -38,7 +38,7 @@ const MEMBERS: Readonly<Record<string, string>> = {
   TimerChange: 'delayMs isDate',
 };
 const SYMBOLS =
-  'KeepAlive defaultShards deterministicSources encodedData kinds onRunning origin persistent queryDetails urgent workerMachine';
+  'KeepAlive defaultShards deterministicSources encodedData jsonRules kinds onRunning origin persistent queryDetails urgent workerMachine';
 
 const FILES = ['hosted-machine.ts', 'hosting/adapt-machine.ts', 'timers.ts'].map((path) => `src/machine/${path}`);
 /** This one never leaves the engine. */

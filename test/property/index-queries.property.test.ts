@@ -78,7 +78,8 @@ test('every type of part, missing fields and bounds of other types, under both c
     host.put('k0', { a: 'replaced', b: true });
     host.put('k0', undefined);
     for (const { key, a, b } of writes) {
-      host.put(`k${key}`, { ...(a !== undefined && { a }), b });
+      const stored = (part: Part) => (isJson && part instanceof Date ? part.toISOString() : part);
+      host.put(`k${key}`, { ...(a !== undefined && { a: stored(a) }), b: stored(b) });
       values.set(`k${key}`, [a, b]);
     }
     const sorted = [...values].sort(

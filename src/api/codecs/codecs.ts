@@ -4,6 +4,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { type SchemaIssue, SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
+import { hasPrivateFields, isInstance, JSON_DEPTH_MAX, refuseJsonLoss, refuseUnrestored } from './json-loss.ts';
+import { jsonRules } from './json-rules.ts';
 
 /**
  * Converts values to bytes and back. Both functions must be synchronous and free of side effects.
@@ -78,7 +80,8 @@ export const bytes: Codec<Uint8Array> = {
   decode: (value) => value,
 };
 
-function stringify(value: unknown): string {
+/** Returns the JSON text of a value, whatever that loses. */
+export function stringify(value: unknown): string {
   // Reject a promise that the caller forgot to await, because JSON.stringify would silently write it as {}.
   if (isPromise(value)) throw noValue('The value is a promise. Await it first.');
   let written: string | undefined;
@@ -91,11 +94,36 @@ function stringify(value: unknown): string {
   return written;
 }
 
+/** Returns the JSON text of a value that JSON reads back. `what` names the value at the start of an error's message. */
+export function exactJson(value: unknown, what: string, mustKeepTypes = false): string {
+  refuseJsonLoss(value, what, mustKeepTypes);
+  return stringify(value);
+}
+
+/** Returns the text that the codec `json` writes. */
+export const jsonText = (value: unknown): string =>
+  jsonRules.areOld ? stringify(value) : exactJson(value, 'The value');
+
+/** Returns a built-in codec's error for unreadable bytes. Only its `cause` may quote them, and callers say whose they are. */
+export function notInFormat(format: string, cause: unknown): SynodError {
+  const text = jsonRules.areOld
+    ? `The stored value is not ${format}: ${String(cause)}`
+    : `The bytes are not ${format}.`;
+  return noValue(text, { cause });
+}
+
+/** Adds to a codec's error what was being decoded, such as 'the command'. */
+export function cannotDecode(subject: string, cause: unknown): SynodError {
+  const error = noValue(`Cannot decode ${subject}. ${(cause as Error)?.message ?? cause}`, { cause });
+  if (cause instanceof SynodError && cause.issues !== undefined) error.issues = cause.issues;
+  return error;
+}
+
 function readJson(value: Uint8Array): unknown {
   try {
     return JSON.parse(decoder.decode(value));
   } catch (cause) {
-    throw noValue(`The stored value is not JSON: ${String(cause)}`, { cause });
+    throw notInFormat('JSON', cause);
   }
 }
 
@@ -165,17 +193,14 @@ function stableRoundTrip(schema: Schema<unknown>, output: unknown): RoundTrip | 
 /** Returns the objects in `value` that JSON writes by their public fields although they are not plain data. */
 function instancesIn(value: unknown, found: object[] = []): object[] {
   if (typeof value !== 'object' || value === null || 'toJSON' in value) return found;
-  const prototype = Object.getPrototypeOf(value);
-  if (!Array.isArray(value) && prototype !== null && Object.getPrototypeOf(prototype) !== null) found.push(value);
+  if (!Array.isArray(value) && isInstance(value)) found.push(value);
   for (const member of Object.values(value)) instancesIn(member, found);
   return found;
 }
 
 /** True if an instance may have state that neither JSON nor a comparison sees: it has private fields, or no others. */
 function mayHideState(instance: object): boolean {
-  for (let type = Object.getPrototypeOf(instance); type !== null; type = Object.getPrototypeOf(type))
-    if (/\.#\w|_classPrivate|__(classP|p)rivate/.test(String(type.constructor))) return true;
-  return Object.keys(instance).length === 0;
+  return hasPrivateFields(Object.getPrototypeOf(instance)) || Object.keys(instance).length === 0;
 }
 
 /** True if JSON writes `{}` for an object with content, such as a Map or an instance with only private fields. */
@@ -191,9 +216,19 @@ function dropsContent(value: unknown): boolean {
 function stringifyWith(schema: Schema<unknown>, input: unknown): string {
   const output = parse(schema, input);
   const stable = stableRoundTrip(schema, output);
-  if (stable !== undefined && isDeepStrictEqual(stable.read, output) && !instancesIn(output).some(mayHideState))
-    return stable.written;
-  // An output that changes only as JSON changes it, such as a Date that becomes a string, is the second choice.
+  const isExact =
+    stable !== undefined && isDeepStrictEqual(stable.read, output) && !instancesIn(output).some(mayHideState);
+  const written = isExact ? stable.written : secondChoice(schema, input, output, stable);
+  if (jsonRules.areOld) return written;
+  if (!isExact) refuseUnrestored(output, parse(schema, JSON.parse(written)));
+  // A shorter text cannot be nested too deeply.
+  if (written.length > 2 * JSON_DEPTH_MAX) refuseJsonLoss(JSON.parse(written), 'The value');
+  return written;
+}
+
+/** Chooses between the JSON of the input and that of the output, if the output is not certain to be read back. */
+function secondChoice(schema: Schema<unknown>, input: unknown, output: unknown, stable: RoundTrip | undefined): string {
+  // An output that changes only as JSON changes it, such as by losing an undefined field, is the fallback.
   const fallback = stable === undefined || dropsContent(output) ? undefined : stable.written;
   let written: string;
   try {
@@ -237,13 +272,16 @@ function jsonOf(schema?: Schema<unknown>): Codec<unknown> {
   };
 }
 
-/** Stores values with `JSON.stringify`. Use `structured` for dates, maps, sets and bigints. */
+/**
+ * Stores values as JSON, and refuses those that it would not read back. Use `structured` for dates, maps, sets and
+ * bigints.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: reason: JSON values are of any type
 export const json: Codec<any> & {
   /** Returns a JSON codec for one type. With a schema, every write and every read is validated. */
   of: typeof jsonOf;
 } = {
-  encode: (value) => encodeUtf8(stringify(value)),
+  encode: (value) => encodeUtf8(jsonText(value)),
   decode: readJson,
   of: jsonOf,
 };

@@ -1,46 +1,187 @@
-/** Finds the parts of a value that JSON would silently change. */
-import { noValue } from './codecs.ts';
+/** Finds the parts of a value that JSON would not read back. Only `undefined` fields and the sign of -0 may be lost. */
+import { isDeepStrictEqual, types } from 'node:util';
+import { SynodError } from '../../base/errors.ts';
+import { jsonRules } from './json-rules.ts';
+
+/** The most objects and arrays that may enclose a part of a value. Without a limit, the room on the stack would decide. */
+export const JSON_DEPTH_MAX = 1000;
+const PATH_PARTS_SHOWN = 12;
+const NAME_LENGTH_SHOWN = 64;
+const ALTERNATIVES = 'use a schema that converts it, or use the codec `structured` (only for new data)';
+const TO_DATA = 'Convert it to plain objects and arrays';
+
+interface Loss {
+  kind: string;
+  remedy: string;
+  /** The keys that lead to the part, innermost first. */
+  path: (string | number)[];
+}
+
+const loss = (kind: string, remedy: string): Loss => ({ kind, remedy, path: [] });
 
 /**
- * The search for values that JSON would lose stops at this nesting depth. Anything deeper is passed to `JSON.stringify`
- * unchecked, which itself reports circular references.
- */
-const DEPTH_MAX = 64;
-
-/**
- * Throws ERR_SYNOD_VALUE if JSON would turn a part of `value` into `{}` or `null`. Objects with `toJSON`, such as
- * dates, are rejected only if `mustKeepTypes` is true. `what` names the value at the start of the error message.
+ * Throws ERR_SYNOD_VALUE if JSON would not read `value` back. `what` names the value at the start of the message.
+ * `mustKeepTypes` matters only under the old rules, where it also refuses objects with `toJSON`, such as dates.
  */
 export function refuseJsonLoss(value: unknown, what: string, mustKeepTypes = false): void {
-  const lost = findLoss(value, mustKeepTypes, []);
-  if (lost !== undefined) throw lossError(what, lost);
+  if (jsonRules.areOld) refuseOldLoss(value, what, mustKeepTypes);
+  else refuse(findLoss(value, 0), what);
 }
 
-/** The same for the reply to a query, whose error is not replicated and so may give other advice. */
-export function refuseJsonLossOfQuery(reply: unknown): void {
-  const lost = findLoss(reply, false, []);
-  if (lost === 'a Promise')
-    throw noValue('The reply contains a Promise. A machine must be synchronous, so remove async from its callbacks.');
-  if (lost !== undefined) throw lossError('The reply', lost);
+/** The same for a value with a schema, which may restore what JSON has changed. `read` is what a reader would get. */
+export function refuseUnrestored(value: unknown, read: unknown): void {
+  refuse(findUnrestored(value, read, 0), 'The value');
 }
 
-/** A handler can catch and store this error, so its text must never change. */
-const lossError = (what: string, lost: string): Error =>
-  noValue(
+/** A handler can catch and store this error, so its text may change only with a level of the rules. */
+function refuse(lost: Loss | undefined, what: string): void {
+  if (lost === undefined) return;
+  const subject =
+    lost.path.length === 0 ? `is ${lost.kind}` : `contains ${lost.kind} at ${showPath(lost.path.reverse())}`;
+  throw new SynodError('ERR_SYNOD_VALUE', `${what} ${subject}, which JSON cannot keep. ${lost.remedy}.`);
+}
+
+/** Shows the keys that lead to a part of a value, as in `.items[2]["unit price"]`. */
+export function showPath(path: readonly (string | number)[]): string {
+  const parts = path.slice(0, PATH_PARTS_SHOWN).map((key) => {
+    if (typeof key === 'number') return `[${key}]`;
+    const name = key.slice(0, NAME_LENGTH_SHOWN);
+    return /^[A-Za-z_$][\w$]*$/.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`;
+  });
+  return parts.join('') + (path.length > PATH_PARTS_SHOWN ? '…' : '');
+}
+
+function at(key: string | number, lost: Loss): Loss {
+  lost.path.push(key);
+  return lost;
+}
+
+/** It must find nothing in a value that `writeSmallJson` or `copyPlainJson` accepts, because those are not checked. */
+function findLoss(value: unknown, depth: number): Loss | undefined {
+  if (typeof value !== 'object') return lossOfPrimitive(value);
+  if (value === null) return undefined;
+  const own = lossOfObject(value, depth);
+  if (own !== undefined) return own;
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length; i++) {
+      const member: unknown = value[i];
+      const lost = typeof member === 'string' ? undefined : findLoss(member, depth + 1);
+      if (lost !== undefined) return at(i, lost);
+    }
+    return undefined;
+  }
+  for (const name in value) {
+    // biome-ignore lint/suspicious/noPrototypeBuiltins: reason: V8 removes this form of the check inside for-in
+    if (!Object.prototype.hasOwnProperty.call(value, name)) continue;
+    const member: unknown = value[name as keyof object];
+    if (typeof member === 'string' || member === undefined) continue;
+    const lost = typeof member === 'object' ? findLoss(member, depth + 1) : lossOfPrimitive(member);
+    if (lost !== undefined) return at(name, lost);
+  }
+  return undefined;
+}
+
+function findUnrestored(value: unknown, read: unknown, depth: number): Loss | undefined {
+  if (value === null) return undefined;
+  const isObject = typeof value === 'object';
+  const own = isObject ? lossOfObject(value, depth) : lossOfPrimitive(value);
+  if (own !== undefined) return isRestored(value, read) ? undefined : own;
+  if (!isObject) return undefined;
+  for (const [key, member] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+    if (member === undefined && typeof key === 'string') continue;
+    const lost = findUnrestored(member, (read as Record<string, unknown> | undefined)?.[key], depth + 1);
+    if (lost !== undefined) return at(key, lost);
+  }
+  return undefined;
+}
+
+/** A schema's transform creates a new function at each read. */
+const isRestored = (value: unknown, read: unknown): boolean =>
+  isDeepStrictEqual(value, read) || (typeof value === 'function' && typeof read === 'function');
+
+function lossOfPrimitive(value: unknown): Loss | undefined {
+  if (typeof value === 'number')
+    return Number.isFinite(value) ? undefined : loss(String(value), `Write null or a finite number, ${ALTERNATIVES}`);
+  if (typeof value === 'string' || typeof value === 'boolean') return undefined;
+  if (value === undefined) return loss('undefined', 'Write null');
+  return loss(`a ${typeof value}`, typeof value === 'bigint' ? `Write it as a string, ${ALTERNATIVES}` : 'Remove it');
+}
+
+/** Judges an object without its members. */
+function lossOfObject(value: object, depth: number): Loss | undefined {
+  if (depth === JSON_DEPTH_MAX)
+    return loss('a cycle or more than 1,000 levels of nesting', 'Remove the cycle, or flatten the value');
+  if (typeof (value as { toJSON?: unknown }).toJSON === 'function') {
+    const method = types.isDate(value) ? 'toISOString' : 'toJSON';
+    return loss(kindOf(value), `Write the result of its ${method}(), ${ALTERNATIVES}`);
+  }
+  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype || !isInstance(value)) return undefined;
+  if (types.isPromise(value)) return loss('a Promise', "Await it first, or remove async from a machine's callbacks");
+  if (Object.prototype.toString.call(value) !== '[object Object]')
+    return loss(kindOf(value), `${TO_DATA}, ${ALTERNATIVES}`);
+  if (!mayHideState(value)) return undefined;
+  return loss(`${kindOf(value)} with hidden state`, `${TO_DATA}, or use a schema that converts it`);
+}
+
+function kindOf(value: object): string {
+  const name = String(value.constructor?.name || 'object');
+  return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`;
+}
+
+/** False for the plain objects of any realm, and for those without a prototype. */
+export function isInstance(value: object): boolean {
+  const prototype: object | null = Object.getPrototypeOf(value);
+  return prototype !== null && Object.getPrototypeOf(prototype) !== null;
+}
+
+/** True if the source of a class, or of one that it extends, has private fields. They may have been transpiled. */
+export function hasPrivateFields(prototype: object): boolean {
+  for (let type: object | null = prototype; type !== null; type = Object.getPrototypeOf(type))
+    if (/\.#\w|_classPrivate|__(classP|p)rivate/.test(String(type.constructor))) return true;
+  return false;
+}
+
+/** True if instances inherit getters or data, which a reader would silently find undefined. */
+function passesOnValues(prototype: object): boolean {
+  for (let type = prototype; Object.getPrototypeOf(type) !== null; type = Object.getPrototypeOf(type))
+    for (const { get, enumerable, value } of Object.values(Object.getOwnPropertyDescriptors(type)))
+      if (get !== undefined || (enumerable === true && typeof value !== 'function')) return true;
+  return false;
+}
+
+const hidingPrototypes = new WeakMap<object, boolean>();
+
+function mayHideState(instance: object): boolean {
+  const prototype: object = Object.getPrototypeOf(instance);
+  const hides = hidingPrototypes.get(prototype) ?? (hasPrivateFields(prototype) || passesOnValues(prototype));
+  hidingPrototypes.set(prototype, hides);
+  return hides || Object.keys(instance).length === 0;
+}
+
+/** Under the old rules, anything deeper is passed to `JSON.stringify` unchecked. */
+const OLD_DEPTH_MAX = 64;
+
+/** Old logs replay through this check, so neither its verdicts nor its text may ever change. */
+function refuseOldLoss(value: unknown, what: string, mustKeepTypes: boolean): void {
+  const lost = findOldLoss(value, mustKeepTypes, []);
+  if (lost === undefined) return;
+  throw new SynodError(
+    'ERR_SYNOD_VALUE',
     `${what} contains ${lost}, which JSON cannot keep. Convert it. A machine that has no data yet can use the codec \`structured\` instead.`,
   );
+}
 
-function findLoss(value: unknown, mustKeepTypes: boolean, ancestors: object[]): string | undefined {
+function findOldLoss(value: unknown, mustKeepTypes: boolean, ancestors: object[]): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
   if (typeof value !== 'object' || value === null) return undefined;
-  if (ancestors.length > DEPTH_MAX || ancestors.includes(value)) return undefined;
+  if (ancestors.length > OLD_DEPTH_MAX || ancestors.includes(value)) return undefined;
   const hasOwnForm = typeof (value as { toJSON?: unknown }).toJSON === 'function';
   if (hasOwnForm && !mustKeepTypes && !ArrayBuffer.isView(value)) return undefined;
   const isOrdinary = Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]';
   if (hasOwnForm || !isOrdinary) return `a ${value.constructor?.name}`;
   ancestors.push(value);
   for (const member of Object.values(value)) {
-    const lost = findLoss(member, mustKeepTypes, ancestors);
+    const lost = findOldLoss(member, mustKeepTypes, ancestors);
     if (lost !== undefined) return lost;
   }
   ancestors.pop();

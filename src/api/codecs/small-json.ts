@@ -3,9 +3,11 @@
  * that takes about half the time of `JSON.parse` or `JSON.stringify` plus the UTF-8 conversion. It handles common JSON
  * without white space, of at most SMALL_JSON_BYTES. For anything else, callers fall back to those two functions.
  */
+
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { readUtf8 } from '../calls.ts';
 import { knownName, type Name, NO_NAME, slotAfter, successors } from './json-names.ts';
+import { jsonRules } from './json-rules.ts';
 
 /** The longest JSON text that this file handles. */
 export const SMALL_JSON_BYTES = 1024;
@@ -427,8 +429,8 @@ function writeObject(from: number, object: Record<string, unknown>): number {
 }
 
 /**
- * True if `refuseJsonLoss` finds nothing in a container that the writer has not seen. Whether a value is refused must
- * not depend on the release, so tiny ASCII values must never be checked, and all others must be.
+ * True if the old rules of `refuseJsonLoss` find nothing in a container that the writer has not seen. Whether a value is
+ * refused must not depend on the release, so tiny ASCII values must never be checked, and all others must be.
  */
 function isOrdinary(container: object): boolean {
   return Array.isArray(container)
@@ -458,7 +460,7 @@ export function writeSmallJson(value: unknown, headerBytes = 0): Uint8Array | un
     const isContainer = typeof value === 'object' && value !== null;
     const end = isContainer ? writeContainer(headerBytes, value) : writeValue(headerBytes, value);
     if (end === FAILED) return undefined;
-    if (isContainer && (end > TINY_JSON_BYTES || !isAscii) && !areOrdinary(value)) return undefined;
+    if (isContainer && (end > TINY_JSON_BYTES || !isAscii) && jsonRules.areOld && !areOrdinary(value)) return undefined;
     return written(end);
   } catch {
     // A getter in the value threw. The caller then falls back to `JSON.stringify`, which hits the same error and

@@ -8,7 +8,7 @@
 import { types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { copyBytes, readUtf8 } from '../calls.ts';
-import { type Codec, noValue } from './codecs.ts';
+import { type Codec, notInFormat, noValue } from './codecs.ts';
 import { SHORT_STRING_LENGTH, setProperty, shortString } from './small-json.ts';
 
 const DEPTH_MAX = 1000;
@@ -334,7 +334,7 @@ export function readStructured(bytes: Uint8Array, from: number, to: number): unk
     return read;
   } catch (cause) {
     if (cause instanceof SynodError) throw cause;
-    throw noValue(`The stored value is not in the format of \`structured\`: ${String(cause)}`, { cause });
+    throw notInFormat('in the format of `structured`', cause);
   }
 }
 

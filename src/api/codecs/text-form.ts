@@ -3,9 +3,8 @@
  * an intermediate byte array. The two codecs are recognized by the identity of their functions, so a codec that
  * overrides `encode` or `decode` has no string-based equivalent.
  */
-import { isPromise } from '../../base/promises.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
-import { type Codec, json, text } from './codecs.ts';
+import { type Codec, json, jsonText, text } from './codecs.ts';
 
 export interface TextForm {
   /**
@@ -24,7 +23,7 @@ const TEXT: TextForm = {
 const JSON_TEXT: TextForm = {
   toText(value) {
     try {
-      return isPromise(value) ? undefined : JSON.stringify(value);
+      return jsonText(value);
     } catch {
       return undefined;
     }

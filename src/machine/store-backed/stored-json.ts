@@ -2,8 +2,10 @@
  * Encodes the values of a `state: 'store'` machine as JSON, and rejects values that would not come back unchanged from
  * JSON.
  */
-import { json } from '../../api/codecs/codecs.ts';
+
+import { json, jsonText } from '../../api/codecs/codecs.ts';
 import { refuseJsonLoss } from '../../api/codecs/json-loss.ts';
+import { jsonRules } from '../../api/codecs/json-rules.ts';
 import { SMALL_JSON_BYTES, writeSmallJson } from '../../api/codecs/small-json.ts';
 import { spareCopy } from '../definition/spare-bytes.ts';
 
@@ -13,6 +15,13 @@ import { spareCopy } from '../definition/spare-bytes.ts';
  */
 export function storedJson(value: unknown, wasLong = false): Uint8Array | number {
   if (typeof value === 'number' && (value | 0) === value) return value | 0;
+  if (jsonRules.areOld) return storedOldJson(value, wasLong);
+  const small = wasLong ? undefined : writeSmallJson(value);
+  return small === undefined ? Buffer.from(jsonText(value)) : spareCopy(small, 0, small.length);
+}
+
+/** The order of these steps decides which error an old command gets. */
+function storedOldJson(value: unknown, wasLong: boolean): Uint8Array {
   const early = wasLong ? (JSON.stringify(value) as string | undefined) : undefined;
   const small = early !== undefined && early.length > SMALL_JSON_BYTES ? undefined : writeSmallJson(value);
   if (small !== undefined) return spareCopy(small, 0, small.length);

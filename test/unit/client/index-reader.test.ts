@@ -53,7 +53,7 @@ test('a value of bytes has memory of its own', async () => {
 
 test('a wrong type is refused with both types and the remedy', async () => {
   const host = new IndexedShards({ text: INDEXES.up, dates: { of: 'v', by: (at) => [new Date(at)] } }, 3);
-  for (const ms of [10, 30]) host.put(`k${ms}`, new Date(ms));
+  for (const ms of [10, 30]) host.put(`k${ms}`, new Date(ms).toISOString());
   await rejects(host.index('text').count([], { from: new Date(20) }), {
     code: 'ERR_SYNOD_KEY',
     message: /^Invalid from: the index 'text' has strings as part 1, but got the date 1970.*new Date\(text\)/,

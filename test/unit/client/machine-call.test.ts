@@ -45,7 +45,11 @@ test("the fingerprint is the hash of the codec's bytes for what the caller passe
 
 test('a command without a schema is encoded once', () => {
   let calls = 0;
-  sent({ state: 'store' }, true, 'k', { toJSON: () => ++calls });
+  sent({ state: 'store' }, true, 'k', {
+    get count() {
+      return ++calls;
+    },
+  });
   assert.is(calls, 1);
 });
 

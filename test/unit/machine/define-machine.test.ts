@@ -41,7 +41,7 @@ test('a command that the codec cannot decode is refused without changing the sta
   assert.is(reply[0], TYPED_REFUSED);
   assert.match(text.decode(reply.slice(1)), /cannot decode this command/);
   assert.is(json.decode(calls.query(json.encode('')).slice(1)), 0);
-  assert.throws(() => calls.query(text.encode('{')), /is not JSON/);
+  assert.throws(() => calls.query(text.encode('{')), /Cannot decode the command or query\. The bytes are not JSON/);
 });
 
 test("the reply to an undecodable command does not depend on the codec's error message", () => {
@@ -75,7 +75,7 @@ test("callers pass the schema's input, and an output that JSON would change is r
   };
   const machine = defineMachine({ state: 'store', command, apply: (_, date) => date.getTime(), query: () => 0 });
   const typed: Machine<string, unknown, number> = machine;
-  assert.throws(() => typedProtocol(typed.definition).encodeCommand('k', '2030-01-01'), /contains a Date.*structured/);
+  assert.throws(() => typedProtocol(typed.definition).encodeCommand('k', '2030-01-01'), /output is a Date.*structured/);
   assert.throws(() => typedProtocol({ state: 'store' }).encodeCommand('k', [new Map()]), /contains a Map/);
 });
 

@@ -122,8 +122,8 @@ test('a value whose content neither the input nor the output can keep is rejecte
 
 test('unknown fields are still dropped from an output that JSON changes without losing content', () => {
   const codec = parsing(({ at, note }) => ({ at, note }));
-  const stored = codec.encode({ at: new Date(0), password: 'secret' });
-  assert.is(text.decode(stored), '{"at":"1970-01-01T00:00:00.000Z"}');
+  const stored = codec.encode({ at: -0, password: 'secret' });
+  assert.is(text.decode(stored), '{"at":0}');
 });
 
 test('an instance is stored without unknown fields, unless it has private fields that would be lost', () => {

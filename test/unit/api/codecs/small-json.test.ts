@@ -1,9 +1,12 @@
 /** The fast path for small JSON values agrees with the built-ins wherever it gives a result. */
+
 import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-rules.ts';
 import { readSmallJson, SMALL_JSON_BYTES, writeSmallJson } from '../../../../src/api/codecs/small-json.ts';
+import { RULES_08 } from '../../../../src/base/rules.ts';
 
 const test = suite('api/codecs/small-json');
 const RUNS = { seed: 1, numRuns: 3000 };
@@ -136,18 +139,25 @@ test('a value of any length up to the limit is written, wherever its last name f
   }
 });
 
-test('beyond 192 bytes, a value in which JSON loses something is left to the check for that, as in release 0.8', () => {
+function writeUnderOldRules(value: unknown): string | undefined {
+  const before = enterJsonRules(RULES_08);
+  const written = write(value);
+  leaveJsonRules(before);
+  return written;
+}
+
+test('beyond 192 bytes, the old rules leave a value in which JSON loses something to their check, as in release 0.8', () => {
   for (const odd of [Object.assign([1], { total: Number.NaN }), { [Symbol.toStringTag]: 'Odd' }]) {
     const padded = (length: number): unknown => [odd, 'x'.repeat(length - JSON.stringify([odd, '']).length)];
-    assert.is(write(padded(192))?.length, 192);
-    assert.is(write(padded(193)), undefined);
+    assert.is(writeUnderOldRules(padded(192))?.length, 192);
+    assert.is(writeUnderOldRules(padded(193)), undefined);
   }
 });
 
 test('text that is not ASCII is written directly, unless it needs escapes or JSON loses something beside it', () => {
   for (const value of ['é', { näme: 'Zoë \u2028\x7f€😀', next: 1 }]) assert.is(write(value), JSON.stringify(value));
   for (const value of ['é"', 'é\\', 'é\n', 'é\ud800', '\udc00', ['é', { [Symbol.toStringTag]: 'Odd' }]])
-    assert.is(write(value), undefined);
+    assert.is(writeUnderOldRules(value), undefined);
   for (let length = SMALL_JSON_BYTES - 16; length < SMALL_JSON_BYTES; length++)
     for (const last of ['é', '€', '😀']) {
       const value = 'x'.repeat(length) + last;

@@ -65,8 +65,12 @@ test('the data of a command or query arrives beside its code', () => {
 test('data that the codec cannot hold, or that exceeds 4 KiB, is left out', () => {
   const cycle: unknown[] = [];
   cycle.push(cycle);
-  for (const data of [undefined, 'x'.repeat(4095), 1n, new Map([[1, 2]]), { at: Number.NaN }, cycle, () => {}])
-    expectRefusals(throwing(refusal(data)), { machineCode: 'LOW' });
+  for (const data of [undefined, 'x'.repeat(4095)]) expectRefusals(throwing(refusal(data)), { machineCode: 'LOW' });
+  for (const data of [1n, new Map([[1, 2]]), { at: Number.NaN }, cycle, () => {}]) {
+    const [ofOldCommand, ofQuery] = errorsOf(throwing(refusal(data)));
+    assert.equal([ofOldCommand.machineCode, 'machineData' in ofOldCommand], ['LOW', false]);
+    assert.is.not(ofQuery.machineCode, 'LOW', 'under the present rules, such data is a bug');
+  }
   const unreadable = Object.defineProperty(refusal(0), 'data', { get: () => assert.unreachable() });
   expectRefusals(throwing(unreadable), { machineCode: 'LOW' });
   const numbers: Codec<unknown> = { encode: json.encode, decode: (bytes) => json.decode(bytes).toFixed() };

@@ -144,7 +144,7 @@ test('a promise within an answer is refused with the advice to be synchronous', 
     () => 0,
     () => [1].map(async (n) => n),
   );
-  assert.throws(() => machine.read('k', 0), /contains a Promise\. A machine must be synchronous/);
+  assert.throws(() => machine.read('k', 0), /contains a Promise at \[0\].*remove async/);
 });
 
 test('the error about a promise that a command can store has the text of earlier releases', () => {

@@ -205,8 +205,12 @@ test('the gate and the replica refuse a payload that is cut short or has too man
 });
 
 test('a call that is made while another is being encoded does not overwrite it', () => {
-  const nested = { toJSON: () => payloadOf(...many(3)).length && 1 };
-  assert.equal(payloadOf(add('ann', 1), ['bob', nested]), payloadOf(add('ann', 1), ['bob', 1]));
+  const nested = {
+    get n() {
+      return payloadOf(...many(3)).length && 1;
+    },
+  };
+  assert.equal(payloadOf(add('ann', 1), ['bob', nested]), payloadOf(add('ann', 1), ['bob', { n: 1 }]));
 });
 
 test.run();

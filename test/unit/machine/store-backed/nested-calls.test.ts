@@ -252,7 +252,7 @@ test('a bug is reported once, whether or not a caller catches it', () => {
 });
 
 test('commands, replies, queries and answers cross as the codec would copy them', () => {
-  const kept = { at: new Date(0), list: [1] };
+  const kept = { at: undefined as unknown, list: [1] };
   const inner: Handlers[string] = (_state, { at, list }) => {
     list.push(2);
     return { ...kept, given: typeof at };
@@ -268,6 +268,7 @@ test('commands, replies, queries and answers cross as the codec would copy them'
     [{}, 'string'],
     [{ codec: structured }, 'object'],
   ] as const) {
+    kept.at = type === 'string' ? new Date(0).toISOString() : new Date(0);
     const { shard } = open(
       define({ inner, outer: outer('call') }, { query: { inner, outer: outer('read') }, ...more }),
     );
