@@ -14,10 +14,19 @@
 
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { setStackLimit } from '../../base/stack-limit.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
 import { copyBytes, PromiseReceiver, type Resolve, readUtf8 } from '../calls.ts';
-import { type Codec, json, noValue, type Schema, schemaMismatch, validate } from '../codecs/codecs.ts';
+import {
+  type Codec,
+  exactJson,
+  json,
+  noValue,
+  type Schema,
+  schemaMismatch,
+  stringify,
+  validate,
+} from '../codecs/codecs.ts';
 import { copyPlainJson } from '../codecs/json-copy.ts';
-import { refuseJsonLoss } from '../codecs/json-loss.ts';
 import { readSmallJson, writeSmallJson } from '../codecs/small-json.ts';
 import { encodeBriefly, readStructured, structured } from '../codecs/structured-codec.ts';
 import { textFormOf } from '../codecs/text-form.ts';
@@ -99,7 +108,7 @@ export interface TypedProtocol {
   /** These check what `encodeMessage` and `encodeQuery` check, and return the value that a handler would decode. */
   copyMessage(key: string, command: unknown, version: number): unknown;
   copyQuery(key: string, query: unknown): unknown;
-  /** Encodes a command as the caller passed it, without its routing key and without applying the schema. */
+  /** Encodes a command as the caller passed it, without its routing key and its schema, which may take a date. */
   encodeInput(command: unknown): Uint8Array;
   /**
    * Decodes the machine's reply to a command or query.
@@ -170,11 +179,9 @@ export function typedProtocol(definition: CallerDefinition, isStaged = false, is
       if (hasKey) writeHeader(small, route.length, isExtended);
       return isStaged ? small : small.slice();
     }
-    // Reject values that JSON would alter, but only for machines with a schema or a store. Other machines may have been
-    // written for an earlier release that accepted such values.
-    if (isJson && (isSchemaOutput || state === 'store'))
-      refuseJsonLoss(value, isSchemaOutput ? "The schema's output" : 'The command or query', isSchemaOutput);
-    const field = form?.toText(value) ?? (hasKey ? encodeBriefly(codec, value) : codec.encode(value));
+    const field = isJson
+      ? exactJson(value, isSchemaOutput ? "The schema's output" : 'The command or query', isSchemaOutput)
+      : (form?.toText(value) ?? (hasKey ? encodeBriefly(codec, value) : codec.encode(value)));
     if (!hasKey && typeof field !== 'string') return field;
     staging.begin();
     const at = hasKey ? writeKey(route, isExtended) : 0;
@@ -214,7 +221,7 @@ export function typedProtocol(definition: CallerDefinition, isStaged = false, is
       checkQuery(key, query);
       return copy(key, query, false);
     },
-    encodeInput: (command) => (isJson && isStaged ? writeSmallJson(command) : undefined) ?? codec.encode(command),
+    encodeInput: (command) => (isJson ? encodeJsonInput(command, isStaged) : codec.encode(command)),
     encodeCommand: (key, command) => encodeBy(kindAt(key).command, key, command),
     encodeMessage: (key, command, version) => encodeBy(schemaOfMessage(key, command, version), key, command),
     copyMessage(key, command, version) {
@@ -232,6 +239,9 @@ export function typedProtocol(definition: CallerDefinition, isStaged = false, is
     },
   };
 }
+
+const encodeJsonInput = (command: unknown, isStaged: boolean): Uint8Array =>
+  (isStaged ? writeSmallJson(command) : undefined) ?? encodeUtf8(stringify(command));
 
 const UNCHANGED: Codec<unknown> = { encode: (bytes) => bytes as Uint8Array, decode: (bytes) => bytes };
 /** Puts a routing key in front of an encoded value of a plain-state machine. */

@@ -1,9 +1,12 @@
 /** Writes the replies and rejections of a `defineMachine` machine (api/wire/typed-protocol). */
+
 import { inspect, types } from 'node:util';
 import { type Codec, json } from '../../api/codecs/codecs.ts';
 import { refuseJsonLoss } from '../../api/codecs/json-loss.ts';
+import { jsonRules } from '../../api/codecs/json-rules.ts';
 import type { Reply } from '../../api/state-machine.ts';
 import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/wire/refusals.ts';
+import { SynodError } from '../../base/errors.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
 import { isError } from '../../platform/realm.ts';
 
@@ -22,6 +25,18 @@ export function codeOf(error: unknown): string | number | undefined {
   const code = (error as { code?: unknown } | null | undefined)?.code;
   if (typeof code === 'string') return code.slice(0, CODE_LENGTH_MAX);
   return Number.isFinite(code) ? (code as number) : undefined;
+}
+
+/** Returns `thrown`, or the codec's error if it is a refusal whose `data` JSON would not read back. */
+export function checkedRefusal(thrown: unknown, codec: Codec<unknown>): unknown {
+  if (jsonRules.areOld || codec.encode !== json.encode) return thrown;
+  try {
+    const data = codeOf(thrown) === undefined ? undefined : (thrown as { data?: unknown }).data;
+    if (data !== undefined) refuseJsonLoss(data, "The refusal's data");
+    return thrown;
+  } catch (error) {
+    return error instanceof SynodError ? error : thrown;
+  }
 }
 
 /** Returns the encoded `data` of a thrown value, or undefined if it has none that a caller can receive. */
