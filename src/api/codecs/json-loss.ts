@@ -41,9 +41,10 @@ function refuse(lost: Loss | undefined, what: string): void {
   throw new SynodError('ERR_SYNOD_VALUE', `${what} ${subject}, which JSON cannot keep. ${lost.remedy}.`);
 }
 
-/** Shows the keys that lead to a part of a value, as in `.items[2]["unit price"]`. */
-export function showPath(path: readonly (string | number)[]): string {
+/** Shows the keys that lead to a part of a value, as in `.items[2]["unit price"]`. Undefined stands for a key of a map. */
+export function showPath(path: readonly (string | number | undefined)[]): string {
   const parts = path.slice(0, PATH_PARTS_SHOWN).map((key) => {
+    if (key === undefined) return '.get(…)';
     if (typeof key === 'number') return `[${key}]`;
     const name = key.slice(0, NAME_LENGTH_SHOWN);
     return /^[A-Za-z_$][\w$]*$/.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`;

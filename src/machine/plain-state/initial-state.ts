@@ -34,8 +34,7 @@ export function initialState(definition: AnyDefinition, context: CallContext, ve
 /** Returns the state as a restart would restore it from a snapshot, or undefined if that would lose something. */
 function exactCopy(state: unknown, { codec = json }: AnyDefinition): unknown {
   try {
-    const { chunks, loss } = finishSteps(encodeState(state, codec));
-    return loss === undefined ? finishSteps(decodeState(chunks, codec)) : undefined;
+    return finishSteps(decodeState(finishSteps(encodeState(state, codec)), codec));
   } catch {
     return undefined;
   }

@@ -22,30 +22,20 @@ const IMAGE_BYTES_MAX = 2 ** 32 - 1;
 /** A longer JSON image is parsed in steps. */
 const JSON_PARSE_BYTES_MAX = 1 << 24;
 
-/** Ends the warnings about a state that `json` flattens. */
-export const VERSION_ADVICE =
-  ' Remove that value, then give the machine a version, so that its snapshots refuse such values instead of flattening them.';
-
-export interface StateImage {
-  chunks: Uint8Array[];
-  /** Set if restoring the snapshot will not reproduce the state exactly. The text gives the reason. */
-  loss?: string;
-}
-
 /**
  * Encodes `state` for a snapshot, yielding periodically so that a large state does not block the thread. Throws if
- * neither the built-in binary format nor the machine's codec can encode it in a form that can be loaded again.
+ * neither the built-in binary format nor the machine's codec can encode it in a form that is restored exactly.
  */
-export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<void, StateImage> {
+export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[]> {
   const image = yield* chooseImage(state, codec);
-  const bytes = image.chunks.reduce((sum, { length }) => sum + length, 0);
+  const bytes = image.reduce((sum, { length }) => sum + length, 0);
   if (bytes <= IMAGE_BYTES_MAX) return image;
   throw new Error(
     `the state of one shard takes ${bytes} bytes, and the limit is 4 GiB. Use more shards, or state: 'store'`,
   );
 }
 
-function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, StateImage> {
+function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[]> {
   let binary = new BinaryWriter();
   yield* walkState(state, binary);
   if (binary.sharedBuffers.size > 0) {
@@ -53,7 +43,7 @@ function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, St
     yield* walkState(state, binary);
   }
   if (binary.unstorable !== undefined) return yield* encodeUnstorable(state, codec, binary);
-  return { chunks: [MARK, ...binary.chunks] };
+  return [MARK, ...binary.chunks];
 }
 
 /** A codec may reuse its buffer for the next reply, and `slice` of a `Buffer` would not copy it. */
@@ -82,39 +72,30 @@ function* encodeExactly(
   }
 }
 
-/**
- * Encodes a state that the binary format cannot store, using the machine's codec. A custom codec may preserve the
- * user's classes. JSON turns them into plain objects, and the result then reports the loss.
- * A getter would become a constant, which gives wrong results without an error, so that loss is never accepted.
- */
+/** Encodes a state that the binary format cannot store. Only a custom codec may preserve the user's classes. */
 function* encodeUnstorable(
   state: unknown,
   codec: Codec<unknown>,
   { unstorable: what, hasAccessor }: BinaryWriter,
-): Generator<void, StateImage> {
+): Generator<void, Uint8Array[]> {
   const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec, hasAccessor);
-  if (exact !== undefined) return { chunks: exact };
-  const loss = `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`;
-  if (hasAccessor) throw new Error(loss);
-  try {
-    const image = encodeCopy(state, codec);
-    if (!isBuiltinCodec(codec)) codec.decode(image.slice());
-    return { chunks: inChunks(image), loss };
-  } catch (cause) {
-    throw new Error(loss, { cause });
-  }
+  if (exact !== undefined) return exact;
+  throw new Error(
+    `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`,
+  );
 }
 
 /** Returns why `state` would not survive a snapshot, or undefined if it would. */
 export function stateProblem(state: unknown, codec: Codec<unknown>): string | undefined {
   try {
-    return finishSteps(encodeState(state, codec)).loss;
+    finishSteps(encodeState(state, codec));
+    return undefined;
   } catch (error) {
     return (error as Error).message;
   }
 }
 
-/** True if a result of `stateProblem` is about a getter or setter. No snapshot accepts such a state. */
+/** True if a result of `stateProblem` is about a getter or setter. */
 export const isAccessorProblem = (problem: string): boolean => problem.includes(ACCESSOR);
 
 function inChunks(image: Uint8Array): Uint8Array[] {

@@ -2,10 +2,8 @@
  * Reports to the application thread about a group's state machine: its active version, snapshots that could not capture
  * all of its state, and hashes of its state. It also requests the snapshots that spare changed code a replay.
  */
-import { printable } from '../../base/printable.ts';
 import { RULES_06 } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
-import { VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import type { StateHash, StateScanner } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { IdleSnapshots } from '../snapshot/idle-snapshots.ts';
@@ -13,7 +11,7 @@ import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { WorkerMessage } from './protocol.ts';
 
 const UNSTORABLE =
-  'contains a function, a getter or a class instance. Until a command removes it, snapshots and backups fail or are incomplete.';
+  'contains a function, a getter or a class instance. Until a command removes it, snapshots and backups fail.';
 const DRIFTED =
   'has changed outside apply, so its replicas diverge. Look for a query, or a callback of setTimeout or of a promise, that changes it.';
 
@@ -57,7 +55,7 @@ export class MachineReporter {
   }
 
   /**
-   * Reports version changes, incomplete snapshots and new state hashes. It is called once per tick while the group is
+   * Reports version changes and new state hashes. It is called once per tick while the group is
    * active.
    */
   report(clockMs: Float64Array): void {
@@ -68,14 +66,6 @@ export class MachineReporter {
     if (failure !== undefined) this.#post({ kind: 'warning', message: `In shard ${groupId}, ${failure}` });
     const { plainState, scanner } = applier;
     if (plainState === undefined || scanner === undefined) return;
-    if (plainState.loss !== undefined) {
-      const advice = plainState.keepsOnlyData === true ? VERSION_ADVICE : '';
-      this.#post({
-        kind: 'warning',
-        message: `A snapshot of shard ${groupId} is incomplete: ${printable(plainState.loss)}.${advice}`,
-      });
-      plainState.loss = undefined;
-    }
     if (applier.isComparable && scanner.hasFallenIdle(appliedWatermark, clockMs)) scanner.hash(appliedWatermark);
     if (applier.isComparable && scanner.hasShared(appliedWatermark)) scanner.recheck(clockMs);
     if (scanner.hasDrifted && !this.#hadDrifted)

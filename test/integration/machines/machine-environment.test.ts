@@ -184,22 +184,14 @@ test('a getter in the initial state is refused for new data, and opens existing 
   assert.match(said.join(), 'does not run its migrations');
 });
 
-test('warnings about a flattened instance advise a version, and with one the snapshot is refused', async () => {
-  const fields = 'init: () => new (class Cart {})(), query() {}, apply() {}';
-  const said: unknown[] = [];
-  const logger = { debug() {}, info() {}, error() {}, warn: (...parts: unknown[]) => void said.push(...parts) };
-  const advice = (warning: string) =>
-    said.some((text) => RegExp(`${warning}.*give the machine a version`).test(`${text}`));
-  {
-    await using cluster = await open(define(fields), { logger });
-    assert.ok(advice('does not survive'));
+test('a class instance in the state fails a backup, with or without a version', async () => {
+  for (const version of [0, 1]) {
+    const fields = `${version ? 'version: 1,' : ''} init: () => new (class Cart {})(), query() {}, apply() {}`;
+    const logger = { debug() {}, info() {}, error() {}, warn() {} };
+    await using cluster = await open(define(fields), { directory: at(`version-${version}`), logger });
     await cluster.propose('k', 0);
-    cluster.snapshot(0);
-    await until(() => advice('is incomplete'));
+    assert.match(await messageOf(cluster.backup(at(`backup-${version}`))), 'snapshot');
   }
-  await using cluster = await open(define(`version: 1, ${fields}`), { directory: at('versioned') });
-  await cluster.propose('k', 0);
-  assert.match(await messageOf(cluster.backup(at('backup'))), 'snapshot');
 });
 
 test('another codec is refused by the directory, and the same bytes from a wrapped codec are not', async () => {

@@ -4,8 +4,10 @@
  *
  *   old image ─ restore ─▶ exportByKey ─▶ entries by new shard ─▶ importByKey ─ snapshot ─▶ new image
  */
+
 import { inspect } from 'node:util';
 import { SynodError } from '../../../base/errors.ts';
+import { differenceOf } from '../../../machine/plain-state/state-difference.ts';
 import { cannotReshard, keyInTwoShards, showKey } from '../refusals.ts';
 import type { Entry, KeyedInstance, KeyedMachine } from './keyed-machine.ts';
 import type { Placement } from './placement.ts';
@@ -36,6 +38,8 @@ export class MachineRepartition {
    * it.
    */
   #unexported: number | undefined;
+  /** Describes the first old shard whose entries do not reproduce its state. */
+  #difference: string | undefined;
   /** The total size of the old shards' serialized state. It serves as an estimate of the new shards' total size. */
   imageBytes = 0;
 
@@ -55,13 +59,12 @@ export class MachineRepartition {
     try {
       const instance = this.#machine.create(source);
       yield* instance.restore(chunks);
+      if (instance.state !== undefined)
+        this.#difference ??= yield* this.#compareRebuilt(source, chunks, instance.state());
       method = 'exportByKey';
       let count = 0;
       for (const entry of instance.entries()) {
-        if (!Array.isArray(entry)) throw new TypeError(`Expected [key, value], but it yielded ${inspect(entry)}.`);
-        const [key, value] = entry as Entry;
-        if (typeof key !== 'string' || key === '')
-          throw new TypeError(`Expected a routing key, but it yielded ${inspect(key)}.`);
+        const [key, value] = checkedEntry(entry);
         const shares = this.#shares[this.#placement.ofRoute(source, key)];
         if (shares.at(-1)?.source !== source) shares.push({ source, logTimeMs, entries: [] });
         shares[shares.length - 1].entries.push([key, value]);
@@ -77,13 +80,39 @@ export class MachineRepartition {
   }
 
   /**
-   * Throws ERR_SYNOD_RESHARD if the old shards have state but `exportByKey` yielded no entry at all, because resharding
-   * would then lose the whole state.
+   * Imports all entries of an old shard into a new state, and describes where that differs from `state`. The entries
+   * come from a second copy, because both methods may change the values that they handle.
    */
+  *#compareRebuilt(source: number, chunks: readonly Uint8Array[], state: unknown): Generator<void, string | undefined> {
+    const [copy, rebuilt] = [this.#machine.create(source), this.#machine.create(source)];
+    yield* copy.restore(chunks);
+    let method = 'exportByKey';
+    try {
+      let count = 0;
+      for (const entry of copy.entries()) {
+        const checked = checkedEntry(entry);
+        method = 'importByKey';
+        rebuilt.add(checked, 0);
+        method = 'exportByKey';
+        if (++count % ENTRIES_PER_STEP === 0) yield;
+      }
+    } catch (cause) {
+      throw failed(method, `old shard ${source}`, cause);
+    }
+    const place = yield* differenceOf(state, rebuilt.state?.());
+    return place && `${place} in the old shard ${source}`;
+  }
+
+  /** Throws ERR_SYNOD_RESHARD if resharding would lose or change a part of the state. */
   check(): void {
-    if (this.#entries > 0 || this.#unexported === undefined) return;
+    if (this.#entries === 0 && this.#unexported !== undefined) {
+      throw cannotReshard(
+        `exportByKey yielded no entries, although the state of shard ${this.#unexported} is not the initial one. It must yield the whole state.`,
+      );
+    }
+    if (this.#difference === undefined) return;
     throw cannotReshard(
-      `exportByKey yielded no entries, although the state of shard ${this.#unexported} is not the initial one. It must yield the whole state.`,
+      `exportByKey and importByKey do not reproduce ${this.#difference}. Export the whole state, and let importByKey rebuild each part of it, with arrays in their order.`,
     );
   }
 
@@ -132,6 +161,13 @@ export class MachineRepartition {
       `${missing.size} of the keys that importByKey received are missing from the new shard ${shard}, for example ${showKey(example)}. It must keep every entry, and snapshot must store it.`,
     );
   }
+}
+
+function checkedEntry(entry: unknown): Entry {
+  if (!Array.isArray(entry)) throw new TypeError(`Expected [key, value], but it yielded ${inspect(entry)}.`);
+  const [key, value] = entry;
+  if (typeof key === 'string' && key !== '') return [key, value];
+  throw new TypeError(`Expected a routing key, but it yielded ${inspect(key)}.`);
 }
 
 const bytesOf = (instance: KeyedInstance): Buffer =>

@@ -13,7 +13,7 @@ import { VALUES_PER_STEP } from '../../../../src/machine/plain-state/state-walk.
 
 const test = suite('machine/plain-state/state-image');
 
-const imageOf = (state: unknown, codec: Codec<unknown>) => finishSteps(encodeState(state, codec)).chunks;
+const imageOf = (state: unknown, codec: Codec<unknown>) => finishSteps(encodeState(state, codec));
 const roundTrip = <State>(state: State, codec: Codec<unknown> = json) =>
   finishSteps(decodeState(imageOf(state, codec), codec)) as State;
 const hashOf = (state: unknown) => finishSteps(fingerprintState(state)).hash;

@@ -210,6 +210,38 @@ test('the checksum follows the values of a plain state, but not their sharing or
   assert.is.not(withPlans([plan, { price: 8 }]), withPlans([plan, plan]));
 });
 
+test('a plain state that its entries do not reproduce is refused, and the error names the place', () => {
+  type State = { visits: Map<string, { count: number; note?: undefined }>; names: Map<string, string>; total: number };
+  const reshard = (importByKey: (state: State, key: string, value: { count: number }) => void): void => {
+    const { definition, createMachine } = defineMachine({
+      init: (): State => ({ visits: new Map(), names: new Map(), total: 0 }),
+      apply: () => 0,
+      query: () => 0,
+      exportByKey: (state) => [...state.visits].reverse(),
+      importByKey,
+    });
+    const create = (groupId: number) => createMachine({ groupId, replicaIndex: 0 }) as PlainMachine;
+    const visits = new Map([
+      ['{tag}a', { count: 1, note: undefined }],
+      ['{tag}b', { count: 2 }],
+    ]);
+    const state = { visits, names: new Map([['{tag}a', 'Ann']]), total: 3 };
+    const owner: ImageOwner = { kind: 'user', keyed: keyedMachine(create, 0, definition as never) };
+    checksumOf(owner, Object.assign(create(0), { state }).snapshot(), head(0));
+  };
+  const importing = (omitted: string) => (state: State, key: string, value: { count: number }) => {
+    state.visits.set(key, { count: omitted === 'count' ? 0 : value.count });
+    if (omitted !== 'names' && key === '{tag}a') state.names.set(key, 'Ann');
+    if (omitted !== 'total') state.total += value.count;
+    assert.is.not(value.count, 0, 'an entry is imported once');
+    value.count = 0;
+  };
+  reshard(importing(''));
+  refuses(() => reshard(importing('names')), /do not reproduce state\.names in the old shard \d+\. Export/);
+  refuses(() => reshard(importing('total')), /do not reproduce state\.total in/);
+  refuses(() => reshard(importing('count')), /do not reproduce state\.visits\.get\(…\)\.count in/);
+});
+
 test('nodes with and without the addon compute the same checksum, whatever the sizes of the chunks', () => {
   const [shard] = new ShardSet(1).shards;
   for (let n = 0; n < 150; n++) shard.call('apply', kv.put(`key-${n + 100}`, 'x'.repeat(n === 149 ? 150_000 : 50 * n)));
