@@ -68,7 +68,7 @@ test('Set, Map, Date, bigint, typed arrays and shared references survive a snaps
   await until(() => cluster.status().shards[0].replicas[0].snapshot.watermark > 0);
 });
 
-test('a class instance is reported at open, survives a close, and is flattened with a warning by other snapshots', async () => {
+test('a class instance is reported at open, fails every snapshot, and so survives a restart', async () => {
   const machine = define(
     'init: () => new Account(), apply: (s, c) => (s.sum += c), query: (s) => [s.sum, s instanceof Account]',
   );
@@ -83,13 +83,9 @@ test('a class instance is reported at open, survives a close, and is flattened w
     await using cluster = await open(machine, { logger });
     assert.equal(await cluster.read('k', 0), [2, true]);
     cluster.snapshot(0);
-    await until(
-      () =>
-        cluster.status().shards[0].replicas[0].snapshot.taken > 0 &&
-        /snapshot of shard 0 is incomplete/.test(said.join()),
-    );
+    await until(() => cluster.status().shards[0].replicas[0].snapshot.failures > 0);
   }
-  assert.equal(await using(machine, (c) => c.read('k', 0)), [2, false]);
+  assert.equal(await using(machine, (c) => c.read('k', 0)), [2, true]);
 });
 
 test('a directory without a command keeps neither the name nor the initial state of a machine without a version', async () => {
