@@ -46,9 +46,9 @@ const show = (id: string | undefined): string => inspect(id, { maxStringLength: 
 export function idReused(call: Call, id: string): SynodError {
   const scope = call === 'transaction' ? '' : ' with this key';
   return new SynodError(
-    'ERR_SYNOD_REJECTED',
-    `The id ${show(id)} was already used for another ${call}${scope}. Nothing was done. A repetition must be ` +
-      `identical, including its options and the order of its fields, and a new ${call} needs a new id.`,
+    'ERR_SYNOD_ID_USED',
+    `The id ${show(id)} was already used for another ${call}${scope}. That one may have taken effect, and this ` +
+      'one has not. Do not repeat it with a new id: read the state, or repeat the first exactly, with the same options and order of fields.',
   );
 }
 

@@ -96,6 +96,9 @@ function readTimes(port: KvPort | undefined, logTimeMs: number): number {
   return length / TIME_BYTES;
 }
 
+/** What a machine needs of its shard's timers. */
+export type TimerWriter = Pick<Timers, 'change'>;
+
 export class Timers {
   readonly #port: (mayCreate: boolean) => KvPort | undefined;
 

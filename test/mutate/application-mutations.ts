@@ -17,7 +17,13 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   m('api/kinds', 'since <= version &&', '', 'kinds: a new kind applies before the switch', KINDS),
   m('api/kinds', 'version < until', 'true', 'kinds: a removed kind stays', KINDS),
   m(MACHINE, 'this.#selectKind(timer.route,', 'void (timer.route,', 'kinds: a timer runs in the last kind', KINDS),
-  m(MACHINE, 'send(sender, reply)', 'reply', 'kinds: the reply of onMessage is dropped', KINDS),
+  m(
+    'machine/store-backed/message-results',
+    'send(sender, result)',
+    'result',
+    'kinds: the reply of onMessage is dropped',
+    KINDS,
+  ),
   m(
     MACHINE,
     'handler = this.applierOf(value, command)',

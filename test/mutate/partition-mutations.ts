@@ -19,12 +19,7 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(KEYS, 'if (isWholeKey(key))', 'if (isWholeKey(key) || /^[^{]/.test(key))', 'a key needs no partition'),
   mutation(KEYS, ' && !/\\p{Surrogate}/u.test(key)', '', 'a partition may have a lone surrogate'),
-  mutation(
-    'machine/store-backed/nested-calls',
-    "!(key.includes('{') || key.includes('}'))",
-    'true',
-    'a call takes a key with braces',
-  ),
+  mutation('machine/store-backed/nested-calls', '!hasBrace(key)', 'true', 'a call takes a key with braces'),
   mutation(
     ATOMIC,
     'if (!entry[0].startsWith(partition))',

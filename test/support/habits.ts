@@ -81,10 +81,10 @@ const RECEIVERS = {
 const PLAIN_HABITS = {
   draw: (state: Any, _command: Any, { random, key }: Any) => void (state[`${key} draw`] = random()),
   reply: () => ({ at: new Date(0), seen: new Set([1]) }),
-  timer: (_state: Any, _command: Any, { setTimer }: Any) => setTimer('failing', 1),
 };
 /** Under the rules of 0.13, these stop the shard of a plain state. */
 const FATAL_PLAIN_HABITS = {
+  timer: (_state: Any, _command: Any, { setTimer }: Any) => setTimer('failing', 1),
   uuid: (state: Any, _command: Any, { key }: Any) => void (state[`${key} uuid`] = randomUUID().length),
   delay: (_state: Any, _command: Any, { setTimer }: Any) => setTimer('far', Date.now() + 500),
 };

@@ -243,7 +243,7 @@ export class StoreModel {
     assert.equal(result, predict());
     if (takesId && step.id === 'repeated') assert.equal(await send(), result);
     if (takesId && step.id === 'reused')
-      assert.is(await codeOf(this.#store.put(key, 'another write', named)), 'ERR_SYNOD_REJECTED');
+      assert.is(await codeOf(this.#store.put(key, 'another write', named)), 'ERR_SYNOD_ID_USED');
   }
 
   /** Returns the call of a step, and a function that applies it to the model and returns the expected result. */

@@ -84,7 +84,7 @@ const district = defineMachine({
       state.put('orders', id);
       for (const [item, units, supplier = partition] of lines) {
         if (supplier === partition) call(`stock:${item}`, { type: 'take', units });
-        else send(`{${supplier}}stock:${item}`, { type: 'take', units });
+        else send(`stock:${item}`, { type: 'take', units }, { partition: supplier as string });
       }
       call(`order:${key}/${id % ORDERS_KEPT}`, { type: 'put', order: { id, customer, lines } });
       return id;

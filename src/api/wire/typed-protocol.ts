@@ -2,7 +2,7 @@
  * The bytes that callers and a `defineMachine` machine exchange.
  *
  *   command, query   value                                       plain state
- *                    0xfe | key length (2 bytes) | key | value   store-backed: the key is the routing key's hash tag
+ *                    0xfe | key length (2 bytes) | key | value   store-backed
  *                    EXTENDED | 0xfe | key length | key | value  both kinds, once every member supports it
  *   reply            0 | value      1 | text (unreadable)      16 (undefined)      17 | text (rejected)
  *                    18 | text (the shard's backlog of messages is full, so the command may be repeated)
@@ -31,8 +31,7 @@ import { readSmallJson, writeSmallJson } from '../codecs/small-json.ts';
 import { encodeBriefly, readStructured, structured } from '../codecs/structured-codec.ts';
 import { textFormOf } from '../codecs/text-form.ts';
 import { kindsOf, messageHandlerOf, requireKind } from '../kinds.ts';
-import { checkedWholeKey, isPartitioned, localKeyOf } from '../partitions.ts';
-import { tagOf } from '../routing.ts';
+import { checkedKey, checkedWholeKey, isPartitioned, localKeyOf } from '../partitions.ts';
 import { StagingBuffer } from '../staging-buffer.ts';
 import { decodeData, readRefusal } from './refusals.ts';
 
@@ -157,19 +156,25 @@ const staging = new StagingBuffer();
 /**
  * Returns the encoders and the reply decoder for a `defineMachine` machine. If `isStaged` is true, payloads are encoded
  * into a reused buffer and are valid only until the next payload is encoded. That is enough for a `Sender`, which
- * copies them. `isExtended` is false only for calls without a key, and for those of older clients.
+ * copies them. `isExtended` is false only for calls without a key, and for those of older clients. `routeOf`
+ * checks a key of a store-backed machine without partitions, unless that key is plain.
  */
-export function typedProtocol(definition: CallerDefinition, isStaged = false, isExtended = true): TypedProtocol {
+export function typedProtocol(
+  definition: CallerDefinition,
+  isStaged = false,
+  isExtended = true,
+  routeOf = checkedKey,
+): TypedProtocol {
   const { codec = json, command: schema, state } = definition;
   const [kinds, hasPartitions] = [kindsOf(definition), isPartitioned(definition)];
   const kindAt = (key: string, version?: number): CallerDefinition =>
-    kinds === undefined ? definition : requireKind(kinds, checkedLocalKey(key, hasPartitions), version);
+    kinds === undefined ? definition : requireKind(kinds, checkedLocalKey(key, hasPartitions, routeOf), version);
   const form = textFormOf(codec);
   const isJson = codec.encode === json.encode;
   const hasKey = isExtended || state === 'store';
   const encode = (key: string, value: unknown, isSchemaOutput: boolean): Uint8Array => {
     const isPlain = isPlainKey(key);
-    const route = hasPartitions ? checkedWholeKey(key) : state === 'store' && !isPlain ? checkedTag(key) : key;
+    const route = hasPartitions ? checkedWholeKey(key) : state === 'store' && !isPlain ? routeOf(key) : key;
     // A small payload is written in one piece, which saves copying the value behind its key.
     const isDirect = isJson && (!hasKey || isPlain || isShortAscii(route));
     const keyAt = (isExtended ? EXTENDED_BYTES : 0) + KEYED_HEADER_BYTES;
@@ -272,20 +277,8 @@ function parseCommand(schema: Schema<unknown>, command: unknown): unknown {
 }
 
 /** Returns the part of a routing key that selects its kind. */
-function checkedLocalKey(key: string, hasPartitions: boolean): string {
-  return hasPartitions ? localKeyOf(checkedWholeKey(key)) : isPlainKey(key) ? key : checkedTag(key);
-}
-
-/** Returns the hash tag under which a store-backed machine keeps the data of a routing key. */
-function checkedTag(key: string): string {
-  const tag = typeof key === 'string' ? tagOf(key) : '';
-  // A store-backed machine stores its keys as `{tag}name`. If the tag were empty or contained '}', those keys would be
-  // routed to a different shard than the command.
-  if (tag === '' || tag.includes('}')) {
-    const text = `Invalid routing key ${JSON.stringify(key)}: a store-backed machine needs a non-empty string without a stray '}'.`;
-    throw new SynodError('ERR_SYNOD_KEY', text);
-  }
-  return tag;
+function checkedLocalKey(key: string, hasPartitions: boolean, routeOf: (key: string) => string): string {
+  return hasPartitions ? localKeyOf(checkedWholeKey(key)) : isPlainKey(key) ? key : routeOf(key);
 }
 
 /** Writes a payload's header into the staging buffer, and returns its length. Routing rejects an invalid key later. */
@@ -296,7 +289,7 @@ function writeKey(key: string, isExtended: boolean): number {
   return at + length;
 }
 
-/** True for a short ASCII key that has no braces, and so is its own hash tag. */
+/** True for a short ASCII key that has no braces. */
 function isPlainKey(key: string): boolean {
   if (typeof key !== 'string' || key.length > DIRECT_KEY_LENGTH_MAX) return false;
   for (let i = 0; i < key.length; i++) if (key.charCodeAt(i) >= OPENING_BRACE) return false;

@@ -1,11 +1,16 @@
-/** The refused messages that their senders did not take back. They stay until an operator retries or removes them. */
+/**
+ * The refused messages that their senders did not take back, and the failed timers (machine/messages/failed-timers). They
+ * stay until an operator retries or removes them.
+ */
 import { item } from '../kv/protocol/encode.ts';
-import { keyWithId, RESERVED_FAILED, rangeOfKind } from '../kv/protocol/message-format.ts';
+import { FAILED_TIMER, KIND_AT, keyWithId, RESERVED_FAILED, rangeOfKind } from '../kv/protocol/message-format.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 
 export class FailedMessages {
   count = 0;
+  /** How many of them are timers. */
+  timerCount = 0;
   bytes = 0;
   readonly #store: ReservedStore;
 
@@ -14,7 +19,7 @@ export class FailedMessages {
   }
 
   rebuild(): void {
-    this.count = this.bytes = 0;
+    this.count = this.timerCount = this.bytes = 0;
     for (const { value } of this.#store.list(rangeOfKind(RESERVED_FAILED))) this.#note(value, 1);
   }
 
@@ -37,6 +42,7 @@ export class FailedMessages {
   #note(record: Uint8Array, sign: 1 | -1): void {
     // Before release 0.7, a caller could store a record that was never counted.
     this.count = Math.max(0, this.count + sign);
+    if (record[KIND_AT] === FAILED_TIMER) this.timerCount += sign;
     this.bytes += sign * (record.length + MESSAGE_OVERHEAD_BYTES);
   }
 }

@@ -31,6 +31,7 @@ import {
   channelKey,
   encodeCursor,
   encodeMessage,
+  FAILED_TIMER,
   failedId,
   isAfter,
   MESSAGE_FAILURE,
@@ -134,7 +135,7 @@ export class Inbox {
     let [status, digest, count] = [isEarly ? WAITING : DONE, 0, 0];
     for (let at = DELIVER_HEADER_BYTES, number = first; !isEarly && at + 4 <= payload.length; number++) {
       const end = at + 4 + message.view.getUint32(at, true);
-      if (end > payload.length || !message.read(at + 4, end)) status = MALFORMED;
+      if (end > payload.length || !message.read(at + 4, end) || message.kind === FAILED_TIMER) status = MALFORMED;
       else if (rules < DEFERRED_MESSAGES_FROM && (message.depth > 0 || message.kind === MESSAGE_FAILURE))
         status = MALFORMED;
       else if (message.version > version) status = WAITING;

@@ -51,8 +51,8 @@ test('an id is rejected for another write, and an answer that was not kept is a 
   const [revision] = await Promise.all([store.put('k', 'first', { id: 'a' }), store.put('order', 'x')]);
   assert.ok(revision < ((await store.get('order'))?.revision as number), 'the version check does not reorder writes');
   assert.is(await store.put('k', 'first', { id: 'a' }), revision);
-  assert.is(await codeOf(store.put('k', 'second', { id: 'a' })), 'ERR_SYNOD_REJECTED');
-  assert.is(await codeOf(store.delete('k', { id: 'a' })), 'ERR_SYNOD_REJECTED');
+  assert.is(await codeOf(store.put('k', 'second', { id: 'a' })), 'ERR_SYNOD_ID_USED');
+  assert.is(await codeOf(store.delete('k', { id: 'a' })), 'ERR_SYNOD_ID_USED');
   assert.is((await store.get('k'))?.value, 'first');
   for (const key of ['a', 'b']) await store.put(key, 'x'.repeat(40_000));
   const large = () => store.atomic().get('a').get('b').increment('n').commit({ id: 'b' });

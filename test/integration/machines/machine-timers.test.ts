@@ -23,19 +23,27 @@ const alarms = (version: number) => `name: 'alarms', version: ${version}, init: 
   exportByKey: (state) => Object.entries(state),
   importByKey: (state, key, value) => void (state[key] = value)`;
 
-test('a timer fires once on an idle shard whose leader has changed, and a throw is reported', async () => {
+test('a timer fires once on an idle shard whose leader has changed', async () => {
   using modules = new MachineModules();
   await using cluster = await modules.open(modules.define(alarms(1)), { replicas: 3, durability: 'memory' });
-  const warnings: string[] = [];
-  cluster.on('warning', (warning) => warnings.push(JSON.stringify(warning, ['message'])));
-  await cluster.proposeMany([
-    ['a', { ms: 400 }],
-    ['b', { ms: 1, value: 'throw' }],
-  ]);
+  await cluster.propose('a', { ms: 400 });
   cluster.terminateWorker(cluster.status().shards[0].leader as number, 0);
   await until(async () => (await cluster.read('a', 0))[1] > 0);
   assert.equal([await cluster.propose('a', { ms: HOUR }), await cluster.read('a', 0)], [2, [2, 1]]);
-  await until(() => warnings.some((text) => /onTimer threw.*broken/.test(text)));
+});
+
+test('a timer that throws stops the shard of a plain state, and fires once the code is repaired', async () => {
+  using modules = new MachineModules();
+  {
+    await using cluster = await modules.open(modules.define(alarms(1)));
+    const warnings: string[] = [];
+    cluster.on('warning', (warning) => warnings.push(JSON.stringify(warning, ['message'])));
+    await cluster.propose('b', { ms: 1, value: 'throw' });
+    await until(() => warnings.some((text) => /onTimer threw.*broken/.test(text)));
+    assert.is(await codeOf(cluster.read('b', 0)), 'ERR_SYNOD_MACHINE_FAILED');
+  }
+  await using cluster = await modules.open(modules.define(alarms(1).replace("value === 'throw'", 'false')));
+  assert.equal(await cluster.read('b', 0), [1, 1]);
 });
 
 test('timers and ids survive a backup, resharding and a migration, and follow their keys', async () => {

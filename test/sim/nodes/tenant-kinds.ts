@@ -1,4 +1,6 @@
 /** The kinds that the partitioned ledger (ledger-machine.ts) has for its tenants. `tenant-model.ts` predicts them. */
+
+import { localKeyOf, partitionOf } from '../../../src/api/partitions.ts';
 import type { CommandContext } from '../../../src/index.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';
@@ -44,7 +46,8 @@ function applyToItem(state: StoreState, command: Command, context: CommandContex
   if (command.type === 'later') context.setTimer(`${number}`, command.ms, { event, amount, to: command.to });
   if (command.type === 'ship') {
     const { to, isRefused } = command;
-    context.send(to, { type: 'receive', amount, event, from: PARTITIONS.indexOf(partition), isRefused });
+    const receive = { type: 'receive', amount, event, from: PARTITIONS.indexOf(partition), isRefused };
+    context.send(localKeyOf(to), receive, { partition: partitionOf(to).slice(1, -1) || partition });
   }
   const count = change(state, command.type === 'add' ? amount : -amount, sender);
   if (count < COUNT_MIN) throw refusal('EMPTY', record(context));

@@ -13,9 +13,10 @@ export const desk = defineMachine({ state: 'store',
     exactly<string | undefined>()(partition);
     exactly<number>()(call<typeof hall>('seat:1', { type: 'book', row: 1 }));
     send<typeof hall>('seat:1', { type: 'book', row: 1 });
-    send<typeof hall>(\`{\${tenant}}seat:1\`, { type: 'book', row: 1 });
+    send<typeof hall>('seat:1', { type: 'book', row: 1 }, { partition: tenant });
+    send<typeof hall>('{b}seat:1', { type: 'book', row: 1 }); // error: not assignable
     call<typeof hall>('{b}seat:1', { type: 'book', row: 1 }); // error: {b}seat:1
-    send<typeof hall>('{b}seat:1', { type: 'sell' }); // error: not assignable
+    send<typeof hall>('seat:1', { type: 'sell' }, { partition: 'b' }); // error: not assignable
     return '';
   } } });
 const kinds = { 'seat:': seat, 'desk:': desk };

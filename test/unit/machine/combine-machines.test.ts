@@ -57,9 +57,9 @@ const only = (type: string): Schema<unknown> => ({
   },
 });
 
-test('the prefix of the hash tag selects the kind of commands, queries, messages, returns and timers', () => {
+test('the prefix of the key selects the kind of commands, queries, messages, returns and timers', () => {
   const shard = start(combine({ '': kind('rest'), 'a:': kind('a'), 'é:': kind('e') }));
-  for (const key of ['é:{a:1}', 'a', 'è:1']) shard.propose(key, { type: 'touch' });
+  for (const key of ['a:1', 'a', 'è:1']) shard.propose(key, { type: 'touch' });
   tell(shard, 'a:1', 'é:1', 'touch');
   tell(shard, 'a:1', 'é:1', 'unknown');
   for (const key of ['a:1', 'é:1']) shard.propose(key, { type: 'wait' });
@@ -225,10 +225,10 @@ test('until the switch, the first command of a kind is unknown, but old types th
   assert.is(shard.propose('new:1', { type: 'reset' }), 'done');
 });
 
-test('a refused reply returns to the replier', () => {
+test('a result that the sender has no handler for is dropped', () => {
   const shard = start(kind('a', { version: 1, onMessage }));
   tell(shard, 'ann', 'bob', 'babble');
-  assert.equal([shard.read('ann'), shard.read('bob')], ['a: ', 'a: a ERR_SYNOD_VALUE']);
+  assert.equal([shard.read('ann'), shard.read('bob')], ['a: ', 'a: ']);
 });
 
 test('an older machine keeps its meaning: apply wins, its reply is dropped, and its own properties stay its own', () => {

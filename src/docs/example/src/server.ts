@@ -13,7 +13,7 @@ const shop = env.SYNOD_MEMBERS
   ? await openNode({ ...(await loadNodeConfig({ environment: env })).config, ...options })
   : await openCluster({ ...options, directory: 'data/single', replicas: 1 });
 
-// The id becomes a part of a routing key, in which braces would select another key's data.
+// The id becomes a part of a routing key, which must have no brace.
 const orderPath = z.object({ id: z.string().regex(/^[\w-]{1,64}$/) });
 const orderBody = z.object({ sku: z.string().max(64), units: z.int().positive() });
 const file = (name: string) => readFileSync(new URL(`../${name}`, import.meta.url));

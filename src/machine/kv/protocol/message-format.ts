@@ -8,7 +8,8 @@
  *   in the target   DELIVERED │ source, 4 bytes                 ─▶ the cursor: the position of the last message taken
  *                   DEFERRED │ source │ pair of keys │ position ─▶ a record that the cursor has passed, and that waits
  *                   DEFERRED_ORDER │ source │ DEPTH_COUNTED − depth │ position ─▶ its pair of keys
- *   in any shard    FAILED │ id, 24 bytes                       ─▶ the record of a return that the sender did not take
+ *   in any shard    FAILED │ id, 24 bytes                       ─▶ the record of a return that the sender did not take, or
+ *                                                                  of a timer whose handler threw
  *                   HOLD │ id                                   ─▶ nothing, with an expiry
  *
  *   record   0 AT_MS, a double   8 VERSION, a double   16 KIND   17 DEPTH   18, 20, 22 the next three lengths
@@ -34,6 +35,13 @@ export const MESSAGE_JOB = 2;
 export const MESSAGE_RETURN = 3;
 /** A return that its sender keeps as failed without calling `onReturn`, because Synod has refused it. From RULES_07 on. */
 export const MESSAGE_FAILURE = 4;
+/**
+ * A failed timer of the routing key `to`. `from` is its name, `extra` the JSON of the error's code, and `body` its stored
+ * value. It is in no channel. From RULES_13 on.
+ */
+export const FAILED_TIMER = 5;
+/** The first byte of a failed timer's id. The id of a message begins with its date, and so sorts before it. */
+export const FAILED_TIMER_ID_BYTE = 0xff;
 
 /**
  * Up to this value, a message's depth counts the handlers that have led to it while their shards had a backlog. Beyond
@@ -284,9 +292,7 @@ export class RecordReader {
     this.extraAt = this.toAt + view.getUint16(start + 20, true);
     this.bodyAt = this.extraAt + view.getUint16(start + 22, true);
     this.end = end;
-    return (
-      this.bodyAt <= end && this.kind >= MESSAGE_COMMAND && this.kind <= MESSAGE_FAILURE && this.depth <= DEPTH_MAX
-    );
+    return this.bodyAt <= end && this.kind >= MESSAGE_COMMAND && this.kind <= FAILED_TIMER && this.depth <= DEPTH_MAX;
   }
 
   /** True if the current record is a command from a key to itself. */

@@ -200,7 +200,7 @@ export class TenantWorkload implements Workload {
     const key = wholeKey(history.partition, ITEMS.find((item) => item !== transaction.entries[0][0]) as string);
     await this.#call(
       { method: 'proposeAtomic', entries: [[key, { type: 'add', amount: 1 }]] },
-      ({ error }) => deepStrictEqual(error, { code: 'ERR_SYNOD_REJECTED' }),
+      ({ error }) => deepStrictEqual(error, { code: 'ERR_SYNOD_ID_USED' }),
       { id: transaction.id },
     );
   }

@@ -10,7 +10,7 @@ test('another write under a used id is rejected by name, and changes nothing', a
   const store = kv(new KvCluster().process());
   await store.put('order', 'first', { id: 'request-1' });
   const error = await store.put('order', 'second', { id: 'request-1' }).catch((thrown) => thrown);
-  assert.is(error.code, 'ERR_SYNOD_REJECTED');
+  assert.is(error.code, 'ERR_SYNOD_ID_USED');
   assert.match(error.message, /request-1.* was already used for another write/);
   assert.is((await store.get('order'))?.value, 'first');
 });

@@ -43,8 +43,8 @@ test('an id applies once per routing key, survives a restore, and expires', asyn
   assert.equal([await propose('a', 10, options), await propose('a', 1), await propose('b', 3, options)], [10, 11, 3]);
   replica.restart(till);
   replica.logTimeMs = 99;
-  assert.equal([await propose('a', 10, options), await propose('x/{a}', 10, options)], [10, 10]);
-  assert.is(await codeOf(propose('a', 20, options)), 'ERR_SYNOD_REJECTED');
+  assert.equal([await propose('a', 10, options), await propose('a', 10, options)], [10, 10]);
+  assert.is(await codeOf(propose('a', 20, options)), 'ERR_SYNOD_ID_USED');
   replica.logTimeMs = 100;
   assert.is(await propose('a', 10, options), 21);
 });

@@ -1,0 +1,65 @@
+/**
+ * Runs a handler of `onMessage` for a message, and decides whether its result goes back to the sender as a command. Any
+ * other result is meant for `call`, and is dropped.
+ */
+import { kindOf, kindsOf, messageHandlerOf } from '../../api/kinds.ts';
+import { isPartitioned, localKeyOf } from '../../api/partitions.ts';
+import { hasTransactions } from '../../api/transactions-option.ts';
+import { isPromise } from '../../base/promises.ts';
+import { HANDLED_RESULTS_FROM } from '../../base/rules.ts';
+import type { CallContext } from '../definition/call-context.ts';
+import { type AnyDefinition, type ApplyContext, isTable, type StoreContext } from '../definition/machine-definition.ts';
+import { NewCommands } from '../definition/new-commands.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
+
+export class MessageResults {
+  readonly #machine: AnyDefinition;
+  readonly #context: CallContext;
+  readonly #newCommands = new Map<AnyDefinition, NewCommands>();
+
+  constructor(machine: AnyDefinition, context: CallContext) {
+    this.#machine = machine;
+    this.#context = context;
+  }
+
+  readonly handle = (state: unknown, command: unknown, context: ApplyContext): unknown => {
+    const { send, sender = '' } = context as StoreContext;
+    const { definition } = this.#context;
+    const { version = 0, rules = 0 } = this.#context.call as HostedCommand;
+    const result = messageHandlerOf(definition, command)?.call(definition, state, command, context);
+    if (result === undefined || isPromise(result)) return result;
+    if (rules < HANDLED_RESULTS_FROM || this.#isHandled(result, sender, version)) send(sender, result);
+    return undefined;
+  };
+
+  #isHandled(result: unknown, sender: string, version: number): boolean {
+    const type = (result as { type?: unknown } | null)?.type;
+    if (typeof type !== 'string') return false;
+    const kind = this.#kindAt(sender, version);
+    if (kind !== undefined && hasHandler(kind, type)) return !this.#isEarly(kind, result, version);
+    // Without transactions, no `call` can have a use for the result.
+    if (!hasTransactions(this.#machine)) this.#context.warnOnce('result', () => describeDrop(type));
+    return false;
+  }
+
+  #kindAt(key: string, version: number): AnyDefinition | undefined {
+    const kinds = kindsOf(this.#machine);
+    if (kinds === undefined) return this.#machine;
+    return kindOf(kinds, isPartitioned(this.#machine) ? localKeyOf(key) : key, version)?.definition;
+  }
+
+  /** Until a switch, the new code must drop what the previous code has no handler for. */
+  #isEarly(kind: AnyDefinition, result: unknown, version: number): boolean {
+    if (version >= (this.#machine.version ?? 0)) return false;
+    const commands = this.#newCommands.get(kind) ?? new NewCommands(kind);
+    this.#newCommands.set(kind, commands);
+    return commands.isEarly(result, version);
+  }
+}
+
+/** A single function as `apply` takes every type. */
+const hasHandler = (kind: AnyDefinition, type: string): boolean =>
+  !isTable(kind.apply) || Object.hasOwn(kind.apply, type) || messageHandlerOf(kind, { type }) !== undefined;
+
+const describeDrop = (type: string): string =>
+  `a handler in onMessage returned a result of the type ${JSON.stringify(type.slice(0, 100))}, which was dropped, because the sender has no handler for that type.`;

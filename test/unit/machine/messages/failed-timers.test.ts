@@ -1,0 +1,110 @@
+/** What becomes of a timer whose handler throws. */
+import { throws } from 'node:assert/strict';
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { LATEST_RULES, RULES_08 } from '../../../../src/base/rules.ts';
+import { combineMachines } from '../../../../src/machine/combine-machines.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
+import { DONE, encodeOperation, OP_REMOVE, OP_RETRY } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import { failedTimerId } from '../../../../src/machine/messages/failed-timers.ts';
+import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
+import { MessageShard } from '../../../support/message-shards.ts';
+
+const test = suite('machine/messages/failed-timers');
+
+type Command = { set?: string; value?: number; cancel?: string; isBroken?: boolean; refuses?: boolean };
+
+const machine = defineMachine({
+  state: 'store',
+  apply(state, { set, value, cancel, isBroken, refuses }: Command, { setTimer, cancelTimer }) {
+    if (set !== undefined) setTimer(set, 1, value);
+    if (cancel !== undefined) cancelTimer(cancel);
+    if (isBroken !== undefined) state.put('isBroken', isBroken);
+    if (refuses) throw refusal('REFUSED');
+  },
+  onTimer(state, { value }) {
+    state.put('sum', (state.get<number>('sum') ?? 0) + value);
+    if (state.get('isBroken') !== false) throw refusal('BROKEN');
+  },
+  query: (state) => state.get('sum') ?? 0,
+});
+
+function tick(shard: MessageShard): void {
+  shard.logTimeMs += 10;
+  shard.apply();
+}
+
+const KEYS = ['ann', 'an'];
+const NAMES = ['a', 'na'];
+const STEPS = ['set', 'cancel', 'refused', 'retry', 'remove', 'break', 'repair', 'restart'] as const;
+
+test('a failed timer stays until it is retried, removed, set again or canceled, and takes effect once', () => {
+  const step = fc.tuple(fc.constantFrom(...STEPS, 'set'), fc.constantFrom(...KEYS), fc.constantFrom(...NAMES));
+  const run = (steps: [(typeof STEPS)[number], string, string][]): void => {
+    const shard = new MessageShard(machine, 0, 1).withLatestRules();
+    const [failed, repaired, sums] = [new Map<string, number>(), new Set<string>(), new Map<string, number>()];
+    for (const [at, [what, key, name]] of steps.entries()) {
+      const timer = `${key} ${name}`;
+      const fired = what === 'set' ? at + 1 : what === 'retry' ? failed.get(timer) : undefined;
+      if (what === 'retry' || what === 'remove') {
+        const id = failedTimerId({ route: Buffer.from(key), name: Buffer.from(name) });
+        const { status } = shard.run(encodeOperation(what === 'retry' ? OP_RETRY : OP_REMOVE, [], id));
+        assert.is(status === DONE, failed.delete(timer));
+      } else if (what === 'set' || what === 'cancel') {
+        shard.propose(key, { [what]: name, value: fired });
+        failed.delete(timer);
+      } else if (what === 'refused') throws(() => shard.propose(key, { cancel: name, refuses: true }));
+      else if (what === 'restart') shard.restart(machine);
+      else {
+        shard.propose(key, { isBroken: what === 'break' });
+        repaired[what === 'break' ? 'delete' : 'add'](key);
+      }
+      tick(shard);
+      if (fired !== undefined && repaired.has(key)) sums.set(key, (sums.get(key) ?? 0) + fired);
+      else if (fired !== undefined) failed.set(timer, fired);
+      assert.equal([shard.messages.failed, shard.read(key)], [failed.size, sums.get(key) ?? 0]);
+    }
+  };
+  fc.assert(fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), run), { numRuns: 25 });
+});
+
+test('earlier rules drop the timer, and so does a kind that has been removed', () => {
+  const earlier = new MessageShard(machine, 0, 1);
+  earlier.raiseRules(RULES_08);
+  const kinds = { a: machine, b: machine };
+  const ending = new MessageShard(combineMachines({ name: 'ending', version: 2, kinds, until: { a: 2 } }), 0, 1);
+  ending.withLatestRules().switchTo(1);
+  const command = earlier.protocol.encodeCommand('ann', { set: 'a', value: 1 });
+  for (const shard of [earlier, ending]) shard.apply(command);
+  ending.switchTo(2);
+  for (const shard of [earlier, ending]) {
+    tick(shard);
+    assert.match(shard.machine.timerFailure ?? '', /onTimer threw/);
+    assert.is(shard.messages.failed, 0);
+  }
+});
+
+test('a plain state cannot undo the throw, so its shard stops, except under earlier rules', () => {
+  const plain = defineMachine({
+    init: () => ({ count: 0 }),
+    apply: (_state, _command, { setTimer }) => setTimer('bell', 1),
+    onTimer(state) {
+      state.count += 1;
+      throw new Error('Broken.');
+    },
+    query: (state) => state.count,
+  });
+  const [earlier, latest] = [RULES_08, LATEST_RULES].map((rules) => {
+    const shard = new MessageShard(plain, 0, 1);
+    shard.raiseRules(rules);
+    shard.propose('ann', null);
+    return shard;
+  });
+  tick(earlier);
+  assert.is(earlier.read('ann'), 1);
+  throws(() => tick(latest), MachineFailure);
+});
+
+test.run();
