@@ -206,7 +206,7 @@ export interface Named {
   /**
    * Makes the write idempotent. If the write is repeated with the same id and key within the store's `idsKeptMs`, it
    * changes nothing and returns the original result. A different write to that key with the same id is rejected with
-   * `ERR_SYNOD_REJECTED`.
+   * `ERR_SYNOD_ID_USED`.
    */
   id?: string;
 }

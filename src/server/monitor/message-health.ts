@@ -19,7 +19,10 @@ export function withMessages(verdict: Verdict, messages: MessagesOverview | unde
   const [what, why] =
     messages.oldestMs >= LATE_MS
       ? ['messages are delayed', "A shard does not take the messages of another. The node's log names the cause."]
-      : ['messages have failed', 'They were refused, and onReturn did not take them back. Use failedMessages.'];
+      : [
+          'messages or timers have failed',
+          'A handler threw, and no caller got the error. Use failedMessages and failedTimers.',
+        ];
   const problem = { level: 'warn', since, what, why, where: 'on any member', command: 'synod status --json' } as const;
   const problems = [...verdict.problems, problem];
   return verdict.level === 'ok'

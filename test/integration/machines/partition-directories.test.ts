@@ -21,10 +21,11 @@ test('a directory or a backup is refused with the other choice, and still opens 
     [ONE_SHARD, PARTITIONED],
   ]) {
     using scratch = new MachineModules();
+    const key = own === PARTITIONED ? '{a}k' : 'k';
     const [backup, restored] = ['backup', 'restored'].map((name) => join(scratch.root, name));
     {
       await using db = await scratch.open(own);
-      await db.propose('{a}k', { put: 1 });
+      await db.propose(key, { put: 1 });
       await db.backup(backup);
     }
     await rejects(restore(backup, restored, { shards: 2, machine: other }), /one shard|cannot be added or removed/);
@@ -35,7 +36,7 @@ test('a directory or a backup is refused with the other choice, and still opens 
         message: /cannot be added or removed.*copy the data/,
       });
       await using db = await scratch.open(own, { directory });
-      assert.is(await db.read('{a}k', 'n'), 1);
+      assert.is(await db.read(key, 'n'), 1);
     }
   }
 });

@@ -25,10 +25,10 @@ const codec = {
 const counter = defineMachine({
   state: 'store',
   codec,
-  apply(state, { add = 0, call, send, ms, cancel, job, refuses }: Any, context): number {
+  apply(state, { add = 0, call, send, partition, ms, cancel, job, refuses }: Any, context): number {
     state.put('count', (state.get<number>('count') ?? 0) + add);
     if (call) context.call(call, { add });
-    if (send) context.send(send, { add, refuses: send.endsWith('closed') });
+    if (send) context.send(send, { add, refuses: send === 'closed' }, { partition });
     if (ms) context.setTimer('due', ms, { add: 100, call: 'third', job: 'timer' });
     if (cancel) context.cancelTimer('due');
     if (job) context.enqueue('mail', `${job} ${context.partition} ${context.key}`);
@@ -81,8 +81,8 @@ for (const kind of ['embedded', 'resp', 'http'])
         at + 11,
       );
     }
-    await caller.propose('{a}one', { add: 5, send: '{müller}one' });
-    await caller.propose('{a}one', { add: 7, send: '{ab}closed' });
+    await caller.propose('{a}one', { add: 5, send: 'one', partition: 'müller' });
+    await caller.propose('{a}one', { add: 7, send: 'closed', partition: 'ab' });
     await db.delivered();
     assert.is(await caller.read('{müller}one', null), 8);
     const failed: unknown[] = [];

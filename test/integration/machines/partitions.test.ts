@@ -141,9 +141,11 @@ for (const shards of [1, 8]) {
     await using all = await open(shards);
     const { db } = all;
     await db.propose('{a}k', { call: ['called', {}], timer: 10 });
-    for (const to of ['one', '{a}two', '{ab}three']) await db.propose('{a}k', { send: [to, {}] });
-    await db.propose('{a}near', { send: ['{a}shut', { refuses: true }] });
-    await db.propose('{a}far', { send: ['{ab}shut', { refuses: true }] });
+    await db.propose('{a}k', { send: ['one', {}] });
+    await db.propose('{a}k', { send: ['two', {}, { partition: 'a' }] });
+    await db.propose('{a}k', { send: ['three', {}, { partition: 'ab' }] });
+    await db.propose('{a}near', { send: ['shut', { refuses: true }] });
+    await db.propose('{a}far', { send: ['shut', { refuses: true }, { partition: 'ab' }] });
     await db.advance(100);
     await db.delivered();
     const read = (name: string, ...keys: string[]) => Promise.all(keys.map((key) => db.read(key, name)));
@@ -271,7 +273,7 @@ test('a subscription runs again only for changes that it can see, however much i
 
 test('a client with the other choice is told so', async () => {
   for (const [served, given, key, message] of [
-    ['partitioned', true, '{a}k', /upgrade the client/],
+    ['partitioned', true, 'k', /upgrade the client/],
     [true, 'partitioned', '{a}k', /has no partitions/],
   ] as const) {
     await using all = await open(1, 'resp', tenantMachine(served));

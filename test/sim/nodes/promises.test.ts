@@ -68,11 +68,11 @@ scripted('an id gives the first reply or rejection at another node, after its le
   await leader.stop('power cut');
   assert.is(await propose(one, COUNT, { id: 'paid' }), 1);
   assert.is(((await propose(other, refuse, { id: 'refused' })) as SynodError).machineCode, 'NO');
-  assert.is(code(await propose(other, { type: 'draw' }, { id: 'paid' })), 'ERR_SYNOD_REJECTED');
+  assert.is(code(await propose(other, { type: 'draw' }, { id: 'paid' })), 'ERR_SYNOD_ID_USED');
   await expectAt(operator, [one, other], 'count', 1);
 });
 
-scripted('timers fire once and in order across a failover, and one that throws is gone', async (operator) => {
+scripted('timers fire once and in order across a failover, and one that throws has no effect', async (operator) => {
   const hosts = leaderFirst(await startVoters(operator, 3));
   for (const [name, ms] of Object.entries({ last: 3000, throws: 2000, first: 1000 }))
     await propose(hosts[1], { type: 'timer', name, ms });

@@ -153,7 +153,7 @@ test('a schema types the commands of a table of handlers, and those of its calle
   assert.is(await callsOf(plain).propose('k', { type: 'release', count: 'x' }), '1x');
 });
 
-test('apply and query may have different reply types, and a store-backed machine gets the hash tag as its key', () => {
+test('apply and query may have different reply types, and a store-backed machine gets its key', () => {
   const machine = defineMachine({
     state: 'store',
     apply: (_, _n: 0, { key }) => key,
@@ -161,7 +161,7 @@ test('apply and query may have different reply types, and a store-backed machine
   });
   const typed: Machine<0, 0, string, unknown, string[]> = machine;
   const replica = new AppliedMachine(typed);
-  assert.equal([replica.propose('orders/{t}', 0), replica.read('u')], ['t', ['u']]);
+  assert.equal([replica.propose('t', 0), replica.read('u')], ['t', ['u']]);
 });
 
 test('what a command does to its context does not reach the next command', () => {

@@ -69,9 +69,9 @@ test('timers, messages and jobs commit with the last entry', async () => {
   assert.equal(await outcome(), [[{ rang: 1 }, { rang: 1 }, { ann: 1, bob: 1 }], 2]);
 });
 
-test('entries with the same hash tag share their pending writes, and others do not', async () => {
+test('entries with the same key share their pending writes, and others do not', async () => {
   const names = (key: string): Entry => [key, { type: 'names' }];
-  const entries = [add('ann', 5), names('ann'), add('an', 1, 'other'), names('an'), add('x/{ann}', -2), names('ann')];
+  const entries = [add('ann', 5), names('ann'), add('an', 1, 'other'), names('an'), add('ann', -2), names('ann')];
   assert.equal(await open().propose(entries), [5, ['balance'], 1, ['other'], 3, ['balance']]);
 });
 
