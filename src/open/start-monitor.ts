@@ -6,7 +6,6 @@ import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import type { Node } from '../engine/node.ts';
-import { healthSamples } from '../server/metrics/prom-client.ts';
 import { Monitor, type MonitorSource } from '../server/monitor/monitor.ts';
 import {
   describeCredentials,
@@ -128,10 +127,10 @@ export async function watch(
     if (replicas.some(({ commitWatermark }) => commitWatermark > 0)) onDemand.markServed();
     return onDemand.look(Date.now());
   };
-  healthSamples.set(handle, () => [
+  handle.healthSamples = () => [
     ...overviewSamples(handle.monitor?.overview ?? onDemand.look(Date.now())),
     ...refusalSamples(handle),
-  ]);
+  ];
   if (listen === 'off') return;
   const server = await MonitorServer.open({ source, target: handle, listen, ...more });
   handle.monitor = server;

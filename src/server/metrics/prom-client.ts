@@ -11,12 +11,6 @@ export interface MetricsRegistry {
 }
 
 /**
- * Maps each open cluster or node to a function that returns its additional metric samples, which `status()` does not
- * contain.
- */
-export const healthSamples = new WeakMap<object, () => Sample[]>();
-
-/**
  * Registers the metrics of an open cluster or node. They include every metric needed by the alert rules that `synod
  * manifests alerts` generates. The values are read at each scrape.
  *
@@ -29,11 +23,12 @@ export const healthSamples = new WeakMap<object, () => Sample[]>();
 export function registerMetrics(registry: MetricsRegistry, handle: { status(): object }): void {
   if (typeof registry?.registerMetric !== 'function') throw invalid('registry', 'a registry of prom-client', registry);
   if (typeof handle?.status !== 'function') throw invalid('handle', 'a cluster or a node', handle);
+  const { healthSamples } = handle as { healthSamples?: () => Sample[] };
   let taken: Map<string, Sample[]> | undefined;
   // A registry collects all its metrics synchronously, so one cached `status()` result serves the whole scrape.
   const samples = (): Map<string, Sample[]> => {
     if (taken !== undefined) return taken;
-    taken = familiesOf([...samplesOf(handle.status()), ...(healthSamples.get(handle)?.() ?? [])]);
+    taken = familiesOf([...samplesOf(handle.status()), ...(healthSamples?.() ?? [])]);
     queueMicrotask(() => {
       taken = undefined;
     });

@@ -120,8 +120,8 @@ const MS_PER_S = 1000;
 export function overviewSamples(overview: Overview): Sample[] {
   const { level, voting, needed, inFlight, p50, p99, nodes, self, kind } = overview;
   const inSeconds = (ms: number | null | undefined): number | null => (typeof ms === 'number' ? ms / MS_PER_S : null);
-  // An in-process cluster has no per-node figures, because its replicas share one process and disk.
-  const own = kind === 'node' ? nodes[self] : undefined;
+  // The replicas of an in-process cluster share one disk, and the one that lags most stands for all.
+  const own = kind === 'node' ? nodes[self] : nodes.toSorted((a, b) => (b.behind ?? 0) - (a.behind ?? 0))[0];
   const figures: [string, string, number | null | undefined][] = [
     ['cluster', 'level', LEVELS.indexOf(level)],
     ['cluster', 'voting', voting],

@@ -1,4 +1,5 @@
 /** A handle that speaks in values, over one that speaks in bytes. */
+import { EventEmitter } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../src/api/codecs/codecs.ts';
@@ -6,7 +7,7 @@ import { extensionBytes, TYPED_OK, TYPED_REFUSED } from '../../../src/api/wire/t
 import { typedHandle } from '../../../src/engine/typed-handle.ts';
 import { codeOf } from '../../support/code-of.ts';
 
-class Handle {
+class Handle extends EventEmitter {
   readonly routing = { shards: 1, byTag: true };
   #isOpen = true;
   async propose(key: string, command: Uint8Array): Promise<Uint8Array> {
@@ -45,6 +46,24 @@ test('typed calls take and return values, and other members pass through to the 
   assert.is(typed.isOpen, false);
   assert.instance(typed, Handle);
   assert.is((typed as unknown as { inBytes: Handle }).inBytes, handle);
+});
+
+test('`on` and its relatives return the typed handle, and listeners get it as `this`', () => {
+  const handle = new Handle();
+  const typed = typedHandle(handle, { init() {}, apply() {}, query() {} });
+  const seen: boolean[] = [];
+  function listener(this: unknown): void {
+    seen.push(this === typed);
+  }
+  for (const name of ['on', 'once', 'addListener', 'prependListener', 'prependOnceListener'] as const)
+    assert.is(typed[name]('warning', listener), typed, name);
+  assert.is(handle.listenerCount('warning'), 5);
+  handle.emit('warning');
+  assert.equal(seen, new Array(5).fill(true));
+  for (const name of ['off', 'removeListener'] as const) assert.is(typed[name]('warning', listener), typed, name);
+  assert.is(handle.listenerCount('warning'), 1);
+  assert.is(typed.setMaxListeners(3).removeAllListeners(), typed);
+  assert.equal([handle.getMaxListeners(), handle.eventNames()], [3, []]);
 });
 
 test('every call rejects a value that cannot be encoded, instead of throwing', async () => {

@@ -51,10 +51,12 @@ test('the metrics of a node without a quorum report that, with its disk space an
   assert.not.ok('synod_node_certificate_end_seconds' in found);
 });
 
-test('an in-process cluster exports no per-node metrics', () => {
+test('an in-process cluster exports its disk space, and the lag of its slowest replica', () => {
   const { overview } = watchScene({}, Date.now());
-  const found = told({ ...(overview as Overview), kind: 'replica', p99: null });
-  assert.not.ok('synod_node_disk_free_bytes' in found || 'synod_calls_p99_seconds' in found);
+  const nodes = (overview as Overview).nodes.map((node, at) => ({ ...node, free: 5, behind: at === 1 ? 9 : at }));
+  const found = told({ ...(overview as Overview), kind: 'replica', p99: null, nodes });
+  assert.equal([found['synod_node_disk_free_bytes'], found['synod_node_behind_slots']], [5, 9]);
+  assert.not.ok('synod_calls_p99_seconds' in found);
 });
 
 test.run();
