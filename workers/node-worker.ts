@@ -12,7 +12,7 @@ import { loadNative } from '../src/platform/addon/binding.ts';
 import { WORKER_HEARTBEAT_WORD } from '../src/rings/layout.ts';
 import { beginTask, noteLoaded } from '../src/rings/task-startup.ts';
 
-export async function run({ block, ownerEpoch, control, config, piped }: NodeTaskData): Promise<void> {
+export async function run({ block, ownerEpoch, control, config, piped, certificates }: NodeTaskData): Promise<void> {
   const words = new Int32Array(block);
   beginTask(words, ownerEpoch);
   const post = (message: NodeTaskMessage): void => control.postMessage(message);
@@ -22,6 +22,8 @@ export async function run({ block, ownerEpoch, control, config, piped }: NodeTas
   const heartbeat = setInterval(() => Atomics.add(words, WORKER_HEARTBEAT_WORD, 1), IDLE_MS);
   hostThread.onOpen = (resources) => post({ kind: 'resources', resources });
   hostThread.piped = piped;
+  hostThread.certificates = certificates;
+  hostThread.onCertificates = (working) => post({ kind: 'certificates', working });
   try {
     loadNative(config.native);
     noteLoaded(words, ownerEpoch);

@@ -5,6 +5,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { NodeConfig } from '../config/index.ts';
 import type { NodeResources, PipedFiles } from '../coordinator/workers/thread-sharing.ts';
+import type { TlsFiles } from '../transport/tls/checks.ts';
 import type { Node } from './node.ts';
 
 export interface NodeTaskData {
@@ -14,6 +15,7 @@ export interface NodeTaskData {
   block: SharedArrayBuffer;
   config: NodeConfig;
   piped: PipedFiles;
+  certificates?: TlsFiles['working'];
 }
 
 export type NodeTaskMessage =
@@ -21,6 +23,7 @@ export type NodeTaskMessage =
   | { kind: 'error'; code: string; message: string }
   | { kind: 'log'; level: 'info' | 'warn' | 'error'; fields: object; text: string }
   | { kind: 'resources'; resources: NodeResources }
+  | { kind: 'certificates'; working: TlsFiles['working'] }
   | { kind: 'closed'; failure?: string };
 
 /** The line that `synod node --json` prints once the node is open. */

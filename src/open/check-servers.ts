@@ -13,6 +13,7 @@ import { listenError } from '../server/listen-error.ts';
 import { loadNodeTls, tlsFilesOf } from '../server/tls.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
+import type { TlsFiles } from '../transport/tls/checks.ts';
 
 /** Rejects with the error that listening would give. Only stored data and a join need this protection. */
 export async function checkServers(config: Config | NodeConfig): Promise<void> {
@@ -32,15 +33,17 @@ export async function checkServers(config: Config | NodeConfig): Promise<void> {
 /**
  * Rejects if the certificates or the access file are invalid. The access file is returned only if it is a pipe, which the
  * servers cannot read a second time. The contents of pipes are taken from `piped`, or else added to it.
+ * `working` has the certificates of a thread that this one replaces.
  */
 export async function loadCredentials(
   config: NodeConfig,
   piped: PipedFiles = {},
+  working?: TlsFiles['working'],
 ): Promise<{ material: TlsCertificates | undefined; pipedAccess?: AccessFile | undefined }> {
   const { client, resp, cluster } = config;
   const files = tlsFilesOf(config);
   // One writer may fill the pipes in turn, so the certificates stay first.
-  const material = await loadNodeTls(config, files && { ...files, ...(piped.tls && { piped: piped.tls }) });
+  const material = await loadNodeTls(config, files && { ...files, working, ...(piped.tls && { piped: piped.tls }) });
   piped.tls = material?.files.piped;
   if (client.access === undefined || (client.listen ?? resp.listen) === undefined) return { material };
   const file = await AccessFile.read(client.access, cluster, piped.access);

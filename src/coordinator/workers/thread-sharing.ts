@@ -68,6 +68,9 @@ export const hostThread: {
   onOpen?: (resources: NodeResources) => void;
   /** Filled in by the first open, and passed on to the threads that replace this one. */
   piped?: PipedFiles;
+  /** The certificates that the replaced thread has used last, and the callback that keeps them for the next one. */
+  certificates?: TlsFiles['working'];
+  onCertificates?: (working: TlsFiles['working']) => void;
 } = {};
 
 /** A state of this size takes a few seconds to load. */

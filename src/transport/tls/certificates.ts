@@ -12,7 +12,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isPipe } from '../../api/pipes.ts';
 import type { CredentialStatus } from '../../api/status/credential-status.ts';
 import { SynodError } from '../../base/errors.ts';
-import { checkForms, checkNode, explainHandshakeError, type TlsFiles } from './checks.ts';
+import { checkForms, checkNode, explainHandshakeError, type TlsContents, type TlsFiles } from './checks.ts';
 import { splitLists } from './revocation-list.ts';
 import { findHandshakeError } from './self-handshake.ts';
 import { Trust } from './trust.ts';
@@ -51,6 +51,8 @@ export class TlsCertificates {
   readonly clusterName: string;
   readonly #files: TlsFiles;
   #loaded: Loaded;
+  /** The contents that `adopt` is about to put into use. */
+  #adopted: Contents | undefined;
   #version: string;
   #expiry: CredentialStatus['expiry'];
   /** The files whose present contents are not in use, and the reason. */
@@ -71,9 +73,14 @@ export class TlsCertificates {
     this.#use(loaded);
   }
 
-  /** Rejects with ERR_SYNOD_TLS if a file cannot be read or the files do not match each other. */
-  static async load(given: TlsFiles): Promise<TlsCertificates> {
+  /** Rejects with ERR_SYNOD_TLS if there are no `working` contents, and a file is unreadable or does not match the others. */
+  static async load({ working, ...given }: TlsFiles): Promise<TlsCertificates> {
     const files = { ...given, piped: given.piped ?? (await readPipes(given)) };
+    if (working !== undefined) {
+      const material = new TlsCertificates(files, await examine(files, buffersOf(working)), '');
+      await material.#read();
+      return material;
+    }
     const version = await versionOfAll(files);
     const contents = {} as Contents;
     for (const name of START_ORDER) contents[name] = await readPart(files, name);
@@ -84,9 +91,23 @@ export class TlsCertificates {
     return new TlsCertificates(files, loaded, version);
   }
 
-  /** Pass this to `load` for a further instance, also on another thread. It includes the contents of pipes. */
-  get files(): TlsFiles {
-    return this.#files;
+  /** Pass this to `load` for a further instance, also on another thread. It includes the contents in use. */
+  get files(): TlsFiles & { working: Required<TlsContents> } {
+    return { ...this.#files, working: this.#adopted ?? this.#loaded.contents };
+  }
+
+  /** Takes over the contents that another instance has put into use, because the files may not have them any more. */
+  adopt(working: Required<TlsContents>): Promise<void> {
+    const contents = buffersOf(working);
+    this.#adopted = contents;
+    return this.#enqueue(async () => {
+      if (!isDeepStrictEqual(contents, this.#loaded.contents)) {
+        this.#use(await examine(this.#files, contents));
+        this.#malformed = undefined;
+        await this.#read();
+      }
+      if (this.#adopted === contents) this.#adopted = undefined;
+    });
   }
 
   /** The TLS options for this node's servers and clients. The object is replaced when other files come into use. */
@@ -255,6 +276,11 @@ async function examine(files: TlsFiles, contents: Contents): Promise<Loaded> {
   }
   if (files.nodeId !== undefined) checkNode(files, contents, files.nodeId);
   return { contents, options, context, failure: await findHandshakeError(options, context) };
+}
+
+/** Buffers arrive from another thread as plain arrays. */
+function buffersOf(contents: Required<TlsContents>): Contents {
+  return Object.fromEntries(NAMES.map((name) => [name, Buffer.from(contents[name])])) as Contents;
 }
 
 async function versionOfAll(files: TlsFiles): Promise<string> {

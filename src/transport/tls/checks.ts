@@ -175,4 +175,6 @@ export interface TlsFiles {
   isAlone?: boolean;
   /** The contents of the files that are pipes. Those paths are never read or checked again. */
   piped?: Partial<TlsContents>;
+  /** The contents that the node has used so far. They stay in effect for the files that are unusable. */
+  working?: Required<TlsContents> | undefined;
 }

@@ -49,9 +49,11 @@ export class TlsWatch {
         this.#options = options;
         if (options.ca !== ca || options.cert !== cert) onRenewed();
         this.#dialed.renew(options);
+        this.#share();
       }
       this.#report();
     });
+    this.#share();
     this.#report();
   }
 
@@ -62,6 +64,11 @@ export class TlsWatch {
 
   close(): void {
     this.#unwatch?.();
+  }
+
+  /** The node keeps the contents for its next transport. */
+  #share(): void {
+    this.#post({ kind: 'certificates', working: this.#material.files.working });
   }
 
   #report(): void {

@@ -44,6 +44,31 @@ test('a key of another certificate is refused', async () => {
   assert.match(error.message, /do not match/);
 });
 
+test('a further instance starts with the working contents, and takes the files that are usable', async () => {
+  const [files, other] = [await certificates.node(1), await certificates.node(1)];
+  const first = await TlsCertificates.load(files);
+  renameSync(other.certificate, files.certificate);
+  const second = await TlsCertificates.load(structuredClone(first.files));
+  assert.equal([second.options.cert, second.status.unusableFiles], [first.options.cert, [files.certificate]]);
+  assert.match(String(second.warning), 'previous ones stay in effect');
+  renameSync(other.key, files.key);
+  const third = await TlsCertificates.load(first.files);
+  assert.equal([third.options.cert, third.warning], [readFileSync(files.certificate), undefined]);
+});
+
+test('an instance adopts a renewal that it has missed and that the files no longer hold', async () => {
+  const [files, other] = [await certificates.node(1), await certificates.node(1)];
+  const [owner, transport] = [await TlsCertificates.load(files), await TlsCertificates.load(files)];
+  renameSync(other.certificate, files.certificate);
+  renameSync(other.key, files.key);
+  await transport.reload();
+  writeFileSync(files.key, '');
+  const adoption = owner.adopt(structuredClone(transport.files.working));
+  assert.equal(owner.files.working, transport.files.working, 'a transport may start at once');
+  await adoption;
+  assert.equal([owner.options.key, owner.status.unusableFiles], [transport.options.key, [files.key]]);
+});
+
 test('a replaced file is noticed, and unusable files leave the previous certificates in use', async () => {
   const [files, other] = [await certificates.node(1), await certificates.node(1)];
   const material = await TlsCertificates.load(files);
