@@ -107,6 +107,34 @@ for (const [how, limit, warning] of [
     await switched(operator, 3);
   });
 
+for (const step of ['switch', 'done'] as const)
+  scripted(
+    `a node whose disk fills in the step ${step} lets the others serve, and follows by itself`,
+    async (operator) => {
+      const [first, second, third] = await operator.bootstrap([1, 2, 3]);
+      let isFull = true;
+      let warnings = 0;
+      onStep(third, step, () => {
+        third.onLog = (text) => void (text.startsWith('Resharding waits for disk space') && warnings++);
+        (third.process as Process).beforeWrite = () => {
+          if (isFull) throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC', errno: -28 });
+        };
+      });
+      await deploy(operator, [first, second, third], ROLLING);
+      await operator.until('the others have switched', () =>
+        [first, second].every((one) => statusOf(one)?.shards.length === 3),
+      );
+      await operator.expectService(first);
+      await operator.around.world.sleep(3000);
+      const { node } = third;
+      assert.equal([warnings, statusOf(third)?.reshard?.isPaused], [1, true]);
+      isFull = false;
+      await switched(operator, 3);
+      await operator.expectService(third);
+      assert.is(third.node, node);
+    },
+  );
+
 scripted('a node blames the stuck member, and not one that it has lost just before the deadline', async (operator) => {
   const { world } = operator.around;
   const [first, second, third] = await operator.bootstrap([1, 2, 3]);

@@ -34,8 +34,9 @@ export async function reshardAtStart(config: DurableConfig, held: HeldDirectory,
   finishGeneration(directory);
   const run = mintId();
   let wish: ReshardWish | undefined;
+  const warn = (text: string): void => config.logger?.warn({}, text);
   const change = (from: number): NodeResharding =>
-    new NodeResharding(config, { ...ports, wish: () => wish }, held, run, from);
+    new NodeResharding(config, { ...ports, warn, wish: () => wish }, held, run, from);
   const stored = readNodeFile(directory);
   if (stored?.prepared !== undefined) await change(stored.shards).resume(stored.prepared);
   if (config.reshard !== true) return;

@@ -56,6 +56,7 @@ import {
   laggards,
   noncesOf,
 } from './agreement.ts';
+import { awaitSpace } from './await-space.ts';
 import type { EarlyBuild } from './early-build.ts';
 import { MemberExchange } from './member-exchange.ts';
 import type { DurableConfig } from './node-layout.ts';
@@ -71,6 +72,8 @@ const IDLE_POLL_MS = 250;
 const SNAPSHOT_POLL_MS = { own: 15, members: 500 };
 /** A member that has finished keeps answering until the others have been finished or silent for this many polls. */
 const SILENT_POLLS = { committed: 1, refused: 20 };
+/** A member that has committed waits at most this long for those that have not. */
+const BEHIND_MS = 2000;
 
 /** A pause does not wait for its deadline if a member has not answered for this long. */
 const SILENCE_MS = 5000;
@@ -79,6 +82,7 @@ export interface AttemptPorts {
   material: TlsCertificates | undefined;
   /** Shows the progress in the answers of `/readyz`. */
   show(text: string): void;
+  warn(text: string): void;
   wish(): ReshardWish | undefined;
   /** Given if the node has paused its callers. */
   pause?: Pause;
@@ -408,27 +412,40 @@ export class NodeResharding {
       else if (outcome === undefined)
         this.#wait(awaited, `${listOf('node', awaited)}, without which the outcome is unknown`);
       else {
-        this.#checkLock();
-        abandonGeneration(directory);
+        await this.#write(() => abandonGeneration(directory));
         this.#checkRefusals(answers);
         return this.#giveUp();
       }
     }
-    this.#checkLock();
     this.#progress.begin('switch');
-    commitGeneration(directory, cluster);
+    await this.#write(() => commitGeneration(directory, cluster));
     this.#publish({ step: 'committed' });
     // Otherwise a member that is a poll behind would learn of the commit only after this node has deleted its old
-    // data and loaded its shards.
+    // data and loaded its shards. One that stays behind may wait for disk space, and must not hold up this node.
+    const untilMs = performance.now() + BEHIND_MS;
     const isBehind = ({ about: peer }: Answer): boolean =>
       peer?.reshard?.step === 'prepared' && peer.reshard.attempt === this.#report.attempt;
-    await this.#linger(about, SILENT_POLLS.committed, (answers) => answers.some(isBehind)).finally(() => {
+    const isAwaited = (answers: Answer[]): boolean => performance.now() < untilMs && answers.some(isBehind);
+    await this.#linger(about, SILENT_POLLS.committed, isAwaited).finally(() => {
       this.#checkLock();
       if (this.#ports.pause !== undefined) retireFiles(directory, this.#next.logs);
-      finishGeneration(directory);
+      return this.#write(() => finishGeneration(directory));
     });
     this.#progress.begin('done');
     return true;
+  }
+
+  /** Carries out a decided step in the directory, as soon as the disk has space for it. */
+  async #write(step: () => void): Promise<void> {
+    const onFull = (warning: string): void => {
+      this.#ports.warn(warning);
+      this.#wait([this.#config.id], 'disk space');
+    };
+    const locked = (): void => {
+      this.#checkLock();
+      step();
+    };
+    await awaitSpace(locked, onFull, this.#ports.signal);
   }
 
   /**

@@ -24,6 +24,7 @@ import { checkDiskSpace } from '../build/disk-space.ts';
 import { type ImageOwner, loadImageOwner } from '../build/keyed-machine.ts';
 import { storedStateBytes } from '../build/old-snapshot.ts';
 import type { Answer } from './agreement.ts';
+import { awaitSpace } from './await-space.ts';
 import { whyInPause } from './early-build.ts';
 import { MemberExchange } from './member-exchange.ts';
 import { changeFrom, type DurableConfig, wishFor } from './node-layout.ts';
@@ -295,6 +296,7 @@ export class RollingResharding {
     const ports = {
       material: this.#ports.material,
       show: (): void => {},
+      warn: old.reporter.warn,
       pause,
       early,
       signal,
@@ -327,7 +329,8 @@ export class RollingResharding {
     if (outcome !== true) await early?.discard();
     // Without room for two copies, the old shards must be gone from memory before the workers load the new ones.
     if (early?.inPause !== undefined) freeDeadBuffers();
-    const next = await this.#ports.reopen(outcome === true ? { spares: preparation.spares } : { floors: pause.floors });
+    const start = outcome === true ? { spares: preparation.spares } : { floors: pause.floors };
+    const next = await awaitSpace(() => this.#ports.reopen(start), old.reporter.warn, signal);
     if (outcome === true) this.#verdict = undefined;
     this.#hasNewLink = true;
     host.resume(next);
