@@ -35,14 +35,16 @@ export interface MemberView {
  */
 export function shardsWithoutVote(
   { id, members }: Omit<MemberView, 'links'>,
-  shards: readonly Pick<ReplicaStatus, 'role' | 'slotsBehind'>[],
+  shards: readonly (Pick<ReplicaStatus, 'role' | 'slotsBehind'> & { needsSnapshot?: boolean })[],
   isUnverified: boolean,
 ): number[] {
   const self = members.find((member) => member.id === id);
   if (self?.votes === false && self.isLearning !== true) return [];
   const hasNoVote = isUnverified || self?.votes !== true;
-  return shards.flatMap(({ role, slotsBehind = 0 }, shard) =>
-    hasNoVote || ROLES_WITHOUT_VOTE.includes(role) || slotsBehind > VOTING_LAG_SLOTS_MAX ? [shard] : [],
+  return shards.flatMap(({ role, slotsBehind = 0, needsSnapshot }, shard) =>
+    hasNoVote || needsSnapshot || ROLES_WITHOUT_VOTE.includes(role) || slotsBehind > VOTING_LAG_SLOTS_MAX
+      ? [shard]
+      : [],
   );
 }
 

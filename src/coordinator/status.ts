@@ -33,7 +33,7 @@ import type { OverloadReport } from './overload-report.ts';
 import type { StateComparison } from './rollout/machine-state-comparison.ts';
 import type { IndexReports } from './workers/index-reports.ts';
 import type { WorkerSlot } from './workers/supervisor.ts';
-import { logsOfWorker, preferredMember, type Topology } from './workers/topology.ts';
+import { logsOfWorker, preferredMember, type Topology, workerOfGroup } from './workers/topology.ts';
 
 const LOG_STATES = ['sound', 'full', 'slow', 'failed'] as const;
 
@@ -63,7 +63,7 @@ export function describeCluster(parts: StatusParts, shards: number): ClusterStat
       refusedCalls: parts.overload?.refusedCalls(shard) ?? 0,
       replicas: topology.hosted.map((replica) => describeReplica(parts, shard, replica)),
     })),
-    workers: describeWorkers(parts),
+    workers: describeWorkers(parts, shards),
   };
 }
 
@@ -92,7 +92,7 @@ export function describeNode(
         ...status,
       };
     }),
-    workers: describeWorkers(parts),
+    workers: describeWorkers(parts, shards),
   };
 }
 
@@ -115,13 +115,18 @@ function describeMemory({ memory: { usedBytes, limitBytes, budgetBytes }, isFull
   return { usedBytes, limitBytes, budgetBytes, isFull };
 }
 
-function describeWorkers({ topology, router, slots }: StatusParts): WorkerStatus[] {
+function describeWorkers({ topology, router, slots }: StatusParts, shards: number): WorkerStatus[] {
   return slots.map((slot) => {
     const logs = logsOfWorker(slot.worker, topology.logs, topology.workers);
-    return describeWorker(
+    const worker = describeWorker(
       slot,
       logs.map((log) => router.statusOf(log, slot.replica)),
     );
+    // No space for a snapshot is a full disk, although the log may have some left.
+    for (let shard = 0; shard < shards && worker.log !== 'failed'; shard++)
+      if (workerOfGroup(shard, topology) === slot.worker && router.statusOf(shard, slot.replica).lacksSnapshotSpace)
+        worker.log = 'full';
+    return worker;
   });
 }
 
@@ -170,6 +175,7 @@ function describeSnapshot(status: StatusReader): SnapshotStatus {
     sentBytes: status.snapshot(SNAPSHOT_SENT_BYTES),
     keptBytes: status.snapshot(SNAPSHOT_KEPT_BYTES),
     diskBytes: status.snapshot(SNAPSHOT_DISK_BYTES),
+    isNeeded: status.needsSnapshot,
   };
 }
 

@@ -66,6 +66,7 @@ import {
   STATUS_REUSES_WORD,
   STATUS_ROLE_WORD,
   STATUS_SHRUNK_WORD,
+  STATUS_SNAPSHOT_NEED_WORD,
   STATUS_SNAPSHOT_WORD,
   STATUS_STATE_FULL_WORD,
   STATUS_STORE_BYTES_WORD,
@@ -202,6 +203,11 @@ export class StatusWriter {
 
   setCatchingUp(isCatchingUp: boolean): void {
     Atomics.store(this.words, STATUS_CATCHING_UP_WORD, isCatchingUp ? 1 : 0);
+  }
+
+  setSnapshotNeed(isNeeded: boolean, lacksSpace: boolean): void {
+    const need = lacksSpace ? 2 : isNeeded ? 1 : 0;
+    if (this.words[STATUS_SNAPSHOT_NEED_WORD] !== need) Atomics.store(this.words, STATUS_SNAPSHOT_NEED_WORD, need);
   }
 
   setLog(flushes: number, bytes: number): void {
@@ -364,6 +370,15 @@ export class StatusReader {
   /** True if the replica knows a leader, and has not caught up with one since its start. */
   get isCatchingUp(): boolean {
     return !this.hasCaughtUp && this.leaderHint >= 0 && this.error === 0;
+  }
+
+  /** True while the replica can apply nothing until it has restored a peer's snapshot. */
+  get needsSnapshot(): boolean {
+    return Atomics.load(this.words, STATUS_SNAPSHOT_NEED_WORD) !== 0;
+  }
+
+  get lacksSnapshotSpace(): boolean {
+    return this.words[STATUS_SNAPSHOT_NEED_WORD] === 2;
   }
 
   get messageUs(): number {

@@ -191,18 +191,22 @@ export class Router {
   }
 
   /**
-   * Returns an error if the replica that serves the group's calls has no disk space for its WAL. That replica cannot
-   * apply further commands, and all replies come from it, so a command would get no reply even if another member leads.
+   * Returns an error if the replica that serves the group's calls has no disk space for its WAL, or for a snapshot that it
+   * needs. It cannot apply further commands, and all replies come from it, so a command would get no reply even if another
+   * member leads.
    */
   refusalOf(group: GroupId): SynodError | undefined {
     const { server, statuses } = this.#groups[group];
-    if (server < 0 || statuses[server].logState !== LOG_FULL) return undefined;
+    if (server < 0) return undefined;
+    const { lacksSnapshotSpace } = statuses[server];
+    if (!lacksSnapshotSpace && statuses[server].logState !== LOG_FULL) return undefined;
+    const subject = lacksSnapshotSpace ? `The snapshot that shard ${group} needs` : `The log of shard ${group}`;
     const others = this.#isWhole
       ? ', and no replica with free space leads the shard'
       : ' on this node, although other nodes may accept commands';
     return new SynodError(
       'ERR_SYNOD_DISK_FULL',
-      `The log of shard ${group} has no space${others}. The command had no effect. Free disk space and retry.`,
+      `${subject} has no space${others}. The command had no effect. Free disk space and retry.`,
     );
   }
 

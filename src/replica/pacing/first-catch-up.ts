@@ -49,7 +49,7 @@ export class FirstCatchUp {
     this.#worker = worker;
   }
 
-  /** Call this while no leader is known, because that time says nothing about this replica. */
+  /** Call this while no leader is known or a snapshot is needed, because that time says nothing about the pace. */
   restart(): void {
     this.#round = this.#period = undefined;
     this.#bestMs = Number.POSITIVE_INFINITY;

@@ -341,7 +341,7 @@ export class SnapshotManager {
     const logBlocks = this.writer.isTaking ? Math.floor((position - this.#begunAtPosition) / SNAPSHOT_BLOCK_BYTES) : 0;
     const work = this.writer.work(logBlocks, this.#isFinal) + this.receiver.work() + this.#send();
     if (this.writer.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first, isFull);
-    if (work > 0) this.#look();
+    if (work > 0 || this.receiver.failed > this.#reportedReceiveFailures) this.#look();
     return work;
   }
 
@@ -361,7 +361,9 @@ export class SnapshotManager {
   #refuseToServe(error: unknown): void {
     this.sender.close();
     const reason = error instanceof Error ? error.message : String(error);
-    this.#options.warn(`A snapshot of shard ${this.driver.groupId} cannot be sent to a peer: ${reason}.`);
+    this.#options.warn(
+      `A snapshot of shard ${this.driver.groupId} cannot be sent to a peer: ${reason.replace(/\.$/, '')}.`,
+    );
   }
 
   /**
@@ -369,8 +371,10 @@ export class SnapshotManager {
    * the rest of the log. Returns true if the disk is full.
    */
   #freeFullDisk(position: LogPosition): boolean {
-    if (this.#options.isDiskFull?.() !== true) return false;
+    if (this.#options.isDiskFull?.() !== true && !this.receiver.lacksSpace) return false;
     this.writer.keepOnlyNewest();
+    // A replica that needs a peer's snapshot would only waste space on one of its own.
+    if (this.receiver.lacksSpace) return true;
     // A full WAL still grows a little, and a failed snapshot is retried by the schedule.
     if (this.#options.everyBytes > 0 && position - this.#fullPosition >= LOG_SEGMENT_BYTES / 2) {
       this.#fullPosition = position;
@@ -484,8 +488,7 @@ export class SnapshotManager {
     }
     if (receiver.failed > this.#reportedReceiveFailures) {
       this.#reportedReceiveFailures = receiver.failed;
-      const sequel = receiver.lacksCode ? 'The snapshot was discarded' : 'The transfer will be restarted';
-      this.#reportFailure("Receiving a peer's snapshot", receiver.failure, sequel);
+      this.#reportFailure("Receiving a peer's snapshot", receiver.failure, receiver.sequel);
     }
     this.figures[SNAPSHOT_FAILURES] = writer.failed + receiver.failed;
     this.figures[SNAPSHOT_SENT_BYTES] = this.sender.sentBytes;
@@ -498,6 +501,7 @@ export class SnapshotManager {
     }
     if (receiver.installed > this.#reportedInstalled) {
       this.#reportedInstalled = receiver.installed;
+      this.#options.onFailure('');
       this.#describe();
     }
   }
@@ -552,7 +556,7 @@ export class SnapshotManager {
 
   #reportFailure(what: string, reason: string, consequence: string): void {
     this.#options.onFailure(reason);
-    this.#options.warn(`${what} of shard ${this.driver.groupId} failed: ${reason}. ${consequence}.`);
+    this.#options.warn(`${what} of shard ${this.driver.groupId} failed: ${reason.replace(/\.$/, '')}. ${consequence}.`);
   }
 
   #serve(message: Float64Array): void {

@@ -8,6 +8,8 @@
  * An interrupted transfer resumes, with the same peer or any other whose snapshot has the same slot and size. Block
  * checksums are chained, so verification detects parts of two different images. Once the snapshot is installed, the
  * replica votes and learns later slots; only applying and answering wait for the restore.
+ *
+ * A snapshot that does not fit the disk is not fetched. Peers repeat their offers, so it is once there is space.
  */
 
 import { CONTRACTS, ensures } from '../../base/assert.ts';
@@ -32,6 +34,7 @@ import {
 import type { GroupDriver } from '../group/driver.ts';
 import { isDamage, readContext, readMachine, restoreSnapshot, type SnapshotContext } from './restore.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PARTS } from './sender.ts';
+import { mebibytes } from './volume.ts';
 import { giveUp } from './writer.ts';
 
 /**
@@ -48,6 +51,13 @@ const RETRY_TICKS_MAX = 160;
 const INITIAL_ROUND_TRIP_TICKS = 32;
 const SILENT_TICKS = 100;
 const GIVE_UP_TICKS = 30_000;
+/**
+ * The wait before the free space is measured again. It doubles with each transfer that runs out of space all the same,
+ * up to GIVE_UP_TICKS, because a quota may not show in the free space.
+ */
+const SPACE_TICKS = 50;
+const NO_SPACE = /ENOSPC|EDQUOT/;
+const AWAITS_SPACE = 'Free some disk space, and the transfer will start by itself';
 
 /** Sends a SNAPSHOT_FETCH request to member `from`, for the bytes of its snapshot from `offset` on. */
 export type SendFetch = (from: MemberIndex, watermark: Slot, offset: number, wish: number) => void;
@@ -57,6 +67,8 @@ interface Receiving {
   target: SnapshotTarget;
   size: number;
   isPublishing: boolean;
+  /** True if the parts come from several peers, whose images of the same state may differ. */
+  isMixed: boolean;
   /** The number of snapshot parts received since the last request to the sender. */
   parts: number;
   heardTick: Tick;
@@ -110,14 +122,19 @@ export class SnapshotReceiver {
   #lacksCodeFrom: Slot = Number.POSITIVE_INFINITY;
   /** The last snapshot of each peer that was discarded for its machine. Peers keep offering it to a replica that lags. */
   readonly #discarded = new Map<MemberIndex, { watermark: Slot; size: number }>();
+  /** The commit watermark when a peer last offered a later snapshot. While it stays there, no log has helped. */
+  #offeredAt: Slot = -1;
+  /** The tick until which offers are ignored for lack of space, or -1 if the last one found space. */
+  #spaceTick: Tick = -1;
+  #spaceWaitTicks = SPACE_TICKS;
   installed = 0;
   /** The number of transfers that resumed after an interruption. */
   resumed = 0;
   /** The number of failed attempts to receive or restore a snapshot, and the reason for the last failure. */
   failed = 0;
   failure = '';
-  /** True if the last failure was a snapshot whose machine this process cannot run. */
-  lacksCode = false;
+  /** What follows from the last failure, as a sentence for the log. */
+  sequel = '';
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
@@ -130,6 +147,17 @@ export class SnapshotReceiver {
 
   get isRestoring(): boolean {
     return this.#restoring !== undefined;
+  }
+
+  /** True while this replica can apply nothing until it has received and restored a peer's snapshot. */
+  get isNeeded(): boolean {
+    const { hasState, commitWatermark } = this.#options.driver.replica.state;
+    return !hasState || commitWatermark === this.#offeredAt;
+  }
+
+  /** True while the disk has no space for the snapshot that this replica needs. */
+  get lacksSpace(): boolean {
+    return this.#spaceTick >= 0 && this.isNeeded;
   }
 
   /**
@@ -178,6 +206,8 @@ export class SnapshotReceiver {
     const watermark = message[M_SLOT] as Slot;
     const size = message[SNAPSHOT_OFFER_BYTES];
     const from = message[M_FROM] as MemberIndex;
+    const { commitWatermark } = this.#options.driver.replica;
+    if (watermark > commitWatermark) this.#offeredAt = commitWatermark;
     if (this.isRestoring || !this.#isUseful(watermark) || !Number.isSafeInteger(size) || size <= 0) return;
     const discarded = this.#discarded.get(from);
     if (discarded?.watermark === watermark && discarded.size === size) return;
@@ -204,10 +234,11 @@ export class SnapshotReceiver {
 
   #begin(from: MemberIndex, watermark: Slot, size: number): void {
     const tick = this.#tick;
+    if (tick < this.#spaceTick || !this.#checkSpace(size)) return;
     try {
       const target = this.#options.store.create(watermark);
       const asked = { heardTick: tick, askedTick: tick, timedOffset: 0, timedTick: tick };
-      this.#receiving = { from, target, size, isPublishing: false, parts: 0, ...asked };
+      this.#receiving = { from, target, size, isPublishing: false, isMixed: false, parts: 0, ...asked };
     } catch (error) {
       this.#fail(error);
       return;
@@ -216,9 +247,19 @@ export class SnapshotReceiver {
     this.#doubted = -1;
   }
 
+  /** Returns true if `size` bytes fit the disk. A lasting shortage is reported once. */
+  #checkSpace(size: number): boolean {
+    const free = this.#options.store.freeBytes?.() ?? Number.POSITIVE_INFINITY;
+    if (size > free && this.#spaceTick < 0)
+      this.#reportError(`the disk has no space for its ${mebibytes(size)}, with ${mebibytes(free)} free`, AWAITS_SPACE);
+    this.#spaceTick = size > free ? this.#tick + SPACE_TICKS : -1;
+    return size <= free;
+  }
+
   /** Resumes the transfer at its current offset with the peer `from`. */
   #resume(receiving: Receiving, from: MemberIndex): void {
     this.resumed += 1;
+    receiving.isMixed ||= from !== receiving.from;
     receiving.from = from;
     receiving.heardTick = this.#tick;
     this.#requestNext(receiving, FETCH_FROM);
@@ -258,8 +299,11 @@ export class SnapshotReceiver {
     const receiving = this.#receiving;
     if (receiving === undefined) return 0;
     if (receiving.target.state() === SNAPSHOT_FAILED) {
-      this.#doubted = receiving.target.watermark;
-      this.#fail(new Error(receiving.target.failure));
+      const { watermark, failure } = receiving.target;
+      if (!NO_SPACE.test(failure)) this.#doubted = watermark;
+      // Parts of two intact images fail the verification too. The next transfer shows whether there is damage.
+      if (receiving.isMixed && failure.includes('damaged')) this.#abandon();
+      else this.#fail(failure);
       return 1;
     }
     if (receiving.isPublishing) return this.#watch(receiving);
@@ -329,7 +373,7 @@ export class SnapshotReceiver {
     this.#discarded.set(from, { watermark, size });
     // If only this peer's state is ahead of the shard's version, another peer's snapshot may still be usable.
     if (version.refusalOf({ ...machine, convertedTo: machine.version }) !== undefined) this.#lacksCodeFrom = watermark;
-    this.#reportError(refusal.message.replace(/\.$/, ''), true);
+    this.#reportError(refusal, 'The snapshot was discarded');
     try {
       store.remove(watermark);
     } catch {
@@ -389,6 +433,7 @@ export class SnapshotReceiver {
       this.#restoring = undefined;
       driver.restored(watermark);
       this.installed += 1;
+      this.#spaceWaitTicks = SPACE_TICKS;
     }
     if (CONTRACTS)
       ensures(
@@ -428,11 +473,15 @@ export class SnapshotReceiver {
   #fail(error: unknown): void {
     this.#reportError(error);
     this.#abandon();
+    if (!NO_SPACE.test(this.failure)) return;
+    this.sequel = AWAITS_SPACE;
+    this.#spaceWaitTicks = Math.min(2 * this.#spaceWaitTicks, GIVE_UP_TICKS);
+    this.#spaceTick = this.#tick + this.#spaceWaitTicks;
   }
 
-  #reportError(error: unknown, lacksCode = false): void {
+  #reportError(error: unknown, sequel = 'The transfer will be restarted'): void {
     this.failed += 1;
-    this.lacksCode = lacksCode;
+    this.sequel = sequel;
     this.failure = error instanceof Error ? error.message : String(error);
   }
 

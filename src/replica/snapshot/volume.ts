@@ -52,6 +52,6 @@ export function volumeWarning(use: VolumeUse, directory: string, space: VolumeSp
   );
 }
 
-function mebibytes(bytes: number): string {
+export function mebibytes(bytes: number): string {
   return `${Math.floor(bytes / MIB).toLocaleString('en-US')} MiB`;
 }

@@ -212,7 +212,10 @@ export class GroupReporter {
 
   #reportGroup({ groupId, driver, snapshots, isRunning, turn }: GroupRunner): void {
     const status = this.statusOf(groupId);
-    if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
+    if (snapshots !== undefined) {
+      status.setSnapshots(snapshots.figures);
+      status.setSnapshotNeed(snapshots.receiver.isNeeded, snapshots.receiver.lacksSpace);
+    }
     const store = this.storeOf(groupId);
     for (let n = 0; n < turn.unreported; n++) if (store.tick()) snapshots?.request();
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
@@ -232,7 +235,8 @@ export class GroupReporter {
     const catchUp = this.#catchUps.get(groupId);
     const { replica, applier, appliedWatermark: applied } = driver;
     const { leaderHint, relay, commitWatermark, configuration, isRejoining } = replica.state;
-    if (catchUp === undefined || leaderHint < 0 || !configuration.isVoter || isRejoining) {
+    const isWaiting = leaderHint < 0 || isRejoining || snapshots?.receiver.isNeeded === true;
+    if (catchUp === undefined || isWaiting || !configuration.isVoter) {
       catchUp?.restart();
       return;
     }
@@ -247,7 +251,7 @@ export class GroupReporter {
     this.#hasGivenUp = true;
     const message =
       `This node is not catching up with the leader of shard ${groupId}, so readiness no longer waits for that, and its ` +
-      'calls may be slow. Either its disk is full, or this host is too slow for the load.';
+      'calls may be slow. Either its disk is full, or this host or its link is too slow for the load.';
     this.#post({ kind: 'warning', message });
   }
 

@@ -53,7 +53,7 @@ const STATUS_SCHEMAS = {
       ...each('watermark bytes taken installed failures sentBytes keptBytes diskBytes', INTEGER),
       ...each('ageMs durationMs', NUMBER),
     },
-    { error: STRING },
+    { error: STRING, isNeeded: BOOLEAN },
   ),
   WorkerStatus: object({
     ...each('replica worker restarts recoveredRecords recoveredBytes flushes logBytes logKeptBytes heapBytes', INTEGER),

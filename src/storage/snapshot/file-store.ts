@@ -23,6 +23,7 @@ import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
+import { measureFutureVolume } from '../../platform/free-space.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import { writeWhole } from '../datadir/files.ts';
 import {
@@ -235,6 +236,10 @@ export class FileSnapshotStore implements SnapshotStore {
     for (const name of namesIn(this.#directory))
       bytes += statSync(join(this.#directory, name), { throwIfNoEntry: false })?.size ?? 0;
     return bytes;
+  }
+
+  freeBytes(): number | undefined {
+    return measureFutureVolume(this.#directory)?.freeBytes;
   }
 
   publishedAt(watermark: Slot): number {

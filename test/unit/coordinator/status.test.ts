@@ -56,6 +56,7 @@ test('a shard reports its leader, its preferred leader and the state of each rep
         sentBytes: 7,
         keptBytes: 7,
         diskBytes: 7,
+        isNeeded: false,
       },
     });
     assert.ok(replica.snapshot.ageMs > 1e12);

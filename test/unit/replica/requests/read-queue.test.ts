@@ -97,7 +97,8 @@ function make(ringBytes = 1 << 14, laneBytes = 1 << 12, kind = LANE_READS) {
   const tap = new LaneServer(1, lane, ring);
   const driver = new FakeDriver();
   const log = { isFull: false };
-  const queue = new ReadQueue(tap, driver as unknown as GroupDriver, portableBulk, 1024, log);
+  const receiver = { lacksSpace: false };
+  const queue = new ReadQueue(tap, driver as unknown as GroupDriver, portableBulk, 1024, log, receiver);
   const writer = new LaneWriter(lane);
   const consumer = new RingConsumer(ring);
   const route = (): void => {
@@ -108,7 +109,7 @@ function make(ringBytes = 1 << 14, laneBytes = 1 << 12, kind = LANE_READS) {
     for (const value of values) put(writer, value, TYPE_QUERY);
   };
   route();
-  return { tap, driver, queue, log, writer, consumer, route, ask };
+  return { tap, driver, queue, log, receiver, writer, consumer, route, ask };
 }
 
 const words = (consumer: RingConsumer): (number | undefined)[] =>
@@ -532,6 +533,26 @@ test('X15: after a change of leadership, one new round confirms all waiting batc
   assert.equal([answered(), driver.rounds], [[], 4]);
   driver.replica.confirmedRound = 4;
   assert.equal(answered(), [1, 2, 3]);
+});
+
+test('without space for a needed snapshot, only stale reads of an intact state are answered', () => {
+  for (const [kind, hasState, status] of [
+    [LANE_READS, true, REPLY_NO_SPACE],
+    [LANE_READS, false, REPLY_NO_SPACE],
+    [LANE_READS_STALE, true, REPLY_OK],
+    [LANE_READS_STALE, false, REPLY_NO_SPACE],
+  ] as const) {
+    const { driver, queue, receiver, consumer, ask } = make(undefined, undefined, kind);
+    driver.replica.isLeader = false;
+    driver.replica.state.hasState = hasState;
+    receiver.lacksSpace = true;
+    ask(1);
+    while (queue.work() > 0);
+    assert.equal(
+      takeCompletions(consumer).replies.map((reply) => reply.status),
+      [status],
+    );
+  }
 });
 
 test('a full disk rejects all waiting batches together', () => {

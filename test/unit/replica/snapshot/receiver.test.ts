@@ -219,6 +219,60 @@ test('a snapshot that fails verification makes its sender check its own copy', (
   assert.equal(asked.at(-1), [1, 9, 0, FETCH_DOUBTED]);
 });
 
+test('a failed verification is reported as damage only if all parts came from one peer', () => {
+  for (const from of [1, 2]) {
+    const { offer, part, tick, bytes, medium, receiver, asked } = make();
+    offer();
+    part(0, 16);
+    tick(150);
+    offer(from);
+    part(16, bytes.length - 16, from);
+    medium.settle('The snapshot is damaged near byte 16.');
+    receiver.work();
+    assert.equal([receiver.isBusy, receiver.failed], [false, from === 1 ? 1 : 0]);
+    offer(from);
+    assert.equal(asked.at(-1), [from, 9, 0, FETCH_DOUBTED]);
+  }
+});
+
+test('a snapshot is needed from its offer until it is restored', () => {
+  const { receiver, arrive, restore } = make();
+  assert.not(receiver.isNeeded);
+  arrive();
+  assert.ok(receiver.isNeeded);
+  receiver.work();
+  assert.equal([receiver.isRestoring, receiver.isNeeded], [true, true]);
+  restore();
+  assert.not(receiver.isNeeded);
+});
+
+test('a snapshot that does not fit is reported once, and is fetched only when there is space', () => {
+  const { receiver, medium, offer, tick, asked, bytes } = make();
+  let free = bytes.length - 1;
+  Object.assign(medium, { freeBytes: () => free });
+  for (let round = 0; round < 5; round++) {
+    offer();
+    tick(60);
+  }
+  assert.equal([asked, receiver.failed, receiver.lacksSpace], [[], 1, true]);
+  free += 1;
+  offer();
+  assert.equal([asked.length, receiver.lacksSpace], [1, false]);
+});
+
+test('transfers that exceed a quota become ever rarer', () => {
+  const { receiver, medium, offer, part, tick } = make();
+  for (let round = 0; round < 300; round++) {
+    offer();
+    const target = medium.targets.at(-1) as MemoryTarget;
+    target.append = () => assert.unreachable('EDQUOT: disk quota exceeded');
+    part(0, 8);
+    assert.ok(receiver.lacksSpace);
+    tick(10);
+  }
+  assert.is(medium.targets.length, 5);
+});
+
 test('a disk error aborts only the transfer', () => {
   const { offer, part, medium, receiver } = make();
   medium.isFull = true;
