@@ -13,6 +13,7 @@ export interface Alert {
   command: string;
 }
 
+/** An in-process cluster exports as `synod_replica_*` what a node exports as `synod_shard_*`. */
 export const ALERTS: readonly Alert[] = [
   {
     name: 'SynodDown',
@@ -36,7 +37,7 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: 'SynodShardStopped',
-    expression: 'max by (shard) (synod_shard_failed) > 0',
+    expression: 'max by (shard) (synod_shard_failed or synod_replica_failed) > 0',
     ...{ for: '0s', severity: 'page', meaning: 'a shard has stopped on one node', command: 'synod status' },
   },
   {
@@ -76,7 +77,8 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: 'SynodElections',
-    expression: 'max by (shard) (increase(synod_shard_elections_total[10m])) > 5',
+    expression:
+      'max by (shard) (increase(synod_shard_elections_total[10m]) or increase(synod_replica_elections_total[10m])) > 5',
     ...{
       for: '0s',
       severity: 'ticket',
@@ -86,7 +88,7 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: 'SynodSnapshotFails',
-    expression: 'max by (instance) (synod_shard_snapshot_failed) == 1',
+    expression: 'max by (instance) (synod_shard_snapshot_failed or synod_replica_snapshot_failed) == 1',
     ...{ for: '15m', severity: 'ticket', meaning: 'snapshots fail, so the log grows', command: 'synod status --json' },
   },
   {
