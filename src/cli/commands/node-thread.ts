@@ -22,6 +22,7 @@ export class NodeThread {
   readonly #logger: Logger;
   #resources: NodeResources | undefined;
   #piped: PipedFiles = {};
+  #certificates: NodeTaskData['certificates'];
   #heartbeat: NodeJS.Timeout | undefined;
   #onClosed: ((failure?: string) => void) | undefined;
 
@@ -39,7 +40,7 @@ export class NodeThread {
       startTimeoutMs: TIMER_MS_MAX,
       suspect: 'its directory',
       silentBeatsMax: WORKER_SILENT_BEATS,
-      startupData: () => ({ block, config, piped: this.#piped }),
+      startupData: () => ({ block, config, piped: this.#piped, certificates: this.#certificates }),
       cleanUp: () => this.#cleanUp(),
       onMessage: (message) => this.#onMessage(message),
       onUp: () => {},
@@ -84,6 +85,7 @@ export class NodeThread {
   #onMessage(message: NodeTaskMessage): void {
     if (message.kind === 'log') this.#logger[message.level](message.fields, message.text);
     else if (message.kind === 'closed') this.#onClosed?.(message.failure);
+    else if (message.kind === 'certificates') this.#certificates = message.working;
     else if (message.kind === 'resources') {
       this.#resources = message.resources;
       const { lock } = message.resources;

@@ -32,37 +32,41 @@ const CRASH_ON_REQUEST = `const fs = require('node:fs');
 if (!require('node:worker_threads').isMainThread)
   setInterval(() => fs.existsSync('crash') && (fs.rmSync('crash'), process.exit(1)), 20).unref();`;
 
-withTool('bash')("a node's restarted thread keeps the key and the access rules that came from pipes", async () => {
-  const certificates = await TestCertificates.make();
-  const cwd = certificates.directory;
-  const signed = await signBelow(certificates.authority, ['synod-node-1.synod'], validFor(1));
-  const { ca, certificate, key } = certificates.files(signed);
-  const [peerPort, port] = await freePorts(2);
-  writeFileSync(join(cwd, 'access'), `app: { role: write, token: 'sha256:${digestOf('secret')}' }`);
-  writeFileSync(join(cwd, 'crash.cjs'), CRASH_ON_REQUEST);
-  const line = `exec "$NODE" --require ./crash.cjs "$MAIN" node --id 1 --members 1@127.0.0.1:${peerPort} --bootstrap \
+withTool('bash')(
+  "a node's restarted thread keeps what came from pipes, and a certificate whose file is unusable",
+  async () => {
+    const certificates = await TestCertificates.make();
+    const cwd = certificates.directory;
+    const signed = await signBelow(certificates.authority, ['synod-node-1.synod'], validFor(1));
+    const { ca, certificate, key } = certificates.files(signed);
+    const [peerPort, port] = await freePorts(2);
+    writeFileSync(join(cwd, 'access'), `app: { role: write, token: 'sha256:${digestOf('secret')}' }`);
+    writeFileSync(join(cwd, 'crash.cjs'), CRASH_ON_REQUEST);
+    const line = `exec "$NODE" --require ./crash.cjs "$MAIN" node --id 1 --members 1@127.0.0.1:${peerPort} --bootstrap \
     --directory data --shards 1 --client-listen ${port} --client-access <(cat access) \
     --tls-ca "$1" --tls-cert "$2" --tls-key <(cat "$3")`;
-  const child = spawn('bash', ['-c', line, 'bash', ca, certificate, key], { cwd, env });
-  const closed = once(child, 'close');
-  let log = '';
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (part) => (log += part));
-  const statusFor = (token: string): Promise<number> =>
-    fetch(`http://127.0.0.1:${port}/status`, { headers: { authorization: `Bearer ${token}` } }).then(
-      ({ status }) => status,
-      () => 0,
-    );
-  try {
-    await until(() => log.includes('is open') || child.exitCode !== null);
-    assert.match(log, 'is open', log);
-    writeFileSync(join(cwd, 'crash'), '');
-    await until(async () => log.includes("The node's thread exited") && (await statusFor('secret')) !== 0);
-    assert.equal([await statusFor('secret'), await statusFor('wrong')], [200, 401]);
-  } finally {
-    child.kill('SIGKILL');
-    await closed;
-    certificates.remove();
-  }
-});
+    const child = spawn('bash', ['-c', line, 'bash', ca, certificate, key], { cwd, env });
+    const closed = once(child, 'close');
+    let log = '';
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (part) => (log += part));
+    const statusFor = (token: string): Promise<number> =>
+      fetch(`http://127.0.0.1:${port}/status`, { headers: { authorization: `Bearer ${token}` } }).then(
+        ({ status }) => status,
+        () => 0,
+      );
+    try {
+      await until(() => log.includes('is open') || child.exitCode !== null);
+      assert.match(log, 'is open', log);
+      writeFileSync(certificate, '');
+      writeFileSync(join(cwd, 'crash'), '');
+      await until(async () => log.includes("The node's thread exited") && (await statusFor('secret')) !== 0);
+      assert.equal([await statusFor('secret'), await statusFor('wrong')], [200, 401]);
+    } finally {
+      child.kill('SIGKILL');
+      await closed;
+      certificates.remove();
+    }
+  },
+);
 
 test.run();
