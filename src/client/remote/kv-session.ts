@@ -16,7 +16,9 @@ import { SESSION_KEY } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeAtomic, encodeOnce, item } from '../../machine/kv/protocol/encode.ts';
 import { ONCE_KEPT_MS_MIN, ONCE_KEY, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
+import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
+import { withKeyCheck } from '../store/machine-values.ts';
 import { checkPayload } from './check-options.ts';
 
 const TOKEN = /^synod-client\.([0-9a-f]{16})\.([\w-]+)$/;
@@ -138,7 +140,12 @@ export class ClientSession {
   async #send(number: number, command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     const { key, nonce } = this.#place;
     const once = encodeOnce(idOf(nonce, this.#run, number), KEPT_MS, command);
-    const reply = await this.#calls.propose(key, once, options);
+    const checked = withKeyCheck(
+      { calls: this.#calls, hidesMachineValues: true },
+      keyOfKvCommand(command) ?? '',
+      options,
+    );
+    const reply = await this.#calls.propose(key, once, checked);
     if (signatureIn(reply) !== undefined) throw expired();
     this.#keptMs = Math.max(this.#keptMs, LATE_MS + (options?.timeout ?? 0));
     if (number - this.#received > RECEIVED_AT_ONCE) this.#acknowledgeReplies().catch(() => {});

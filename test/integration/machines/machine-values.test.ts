@@ -13,6 +13,7 @@ import { openTestCluster } from '../../../src/testing/index.ts';
 import { codeOf } from '../../support/code-of.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { exchange, pipeline } from '../../support/redis-endpoint.ts';
+import { runCli } from '../../support/run-cli.ts';
 
 const timeout = 120_000;
 const REFUSED = 'ERR_SYNOD_KEY';
@@ -138,6 +139,24 @@ for (const [transactions, ann, stored] of [
     };
     assert.not.match(await initialKeys(''), stored);
     assert.match(await initialKeys('&machineValues=true'), stored);
+    await isUntouched();
+  });
+
+  test('the command line needs --machine-values, and a session of raw commands is refused', async () => {
+    const run = (...words: string[]) => runCli([...words, '--url', all.url]);
+    for (const words of [
+      ['get', stored],
+      ['put', stored, '1'],
+      ['delete', stored],
+      ['increment', stored],
+      ['watch', '{'],
+    ])
+      assert.match((await run(...words)).stderr, '--machine-values', words[0]);
+    assert.not.match((await run('list')).stdout, stored);
+    assert.match((await run('list', '--machine-values')).stdout, stored);
+    assert.is((await run('get', stored, '--machine-values')).stdout, '100\n');
+    await using client = openClient({ url: all.url, timeout });
+    assert.is(await codeOf((await client.session({ key: stored })).propose(kv.delete(stored))), REFUSED);
     await isUntouched();
   });
 
