@@ -1,7 +1,7 @@
 /** Defines the options that all adapters share, and converts them to options of Synod's key-value store. */
 import type { Consistency } from '../api/options.ts';
 import { SynodError } from '../base/errors.ts';
-import { undefinedOption } from '../base/undefined-option.ts';
+import { isUndefinedIn, undefinedOption } from '../base/undefined-option.ts';
 import type { StoreOptions } from '../client/store/open.ts';
 import { TTL_MS_MAX } from '../client/store/operations.ts';
 import type { PutOptions } from '../client/store/types.ts';
@@ -25,7 +25,7 @@ export function checkAdapterOptions(options: AdapterOptions, defaultPrefix: stri
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
     throw new SynodError('ERR_SYNOD_CONFIG', `Unknown option ${unknown}. Remove it or correct its name.`);
-  if ('prefix' in options && options.prefix === undefined)
+  if (isUndefinedIn(options, 'prefix'))
     throw undefinedOption('prefix', `Omit it to share the default, '${defaultPrefix}'.`);
   if (prefix === '')
     throw new SynodError(

@@ -4,6 +4,9 @@
  */
 import { SynodError } from './errors.ts';
 
+export const isUndefinedIn = (options: unknown, name: string): boolean =>
+  typeof options === 'object' && options !== null && name in options && Reflect.get(options, name) === undefined;
+
 export function undefinedOption(name: string, remedy: string): SynodError {
   return new SynodError('ERR_SYNOD_CONFIG', `Invalid ${name}: it is present but undefined. ${remedy}`);
 }

@@ -19,8 +19,8 @@ export function pinNodePaths(config: Readonly<NodeConfig>): Readonly<NodeConfig>
   const { tls, client } = config;
   return Object.freeze({
     ...pinDirectory(config),
-    tls: tls && absoluteFiles(tls),
-    client: Object.freeze({ ...client, access: client.access && resolve(client.access) }),
+    ...(tls && { tls: absoluteFiles(tls) }),
+    client: Object.freeze({ ...client, ...(client.access && { access: resolve(client.access) }) }),
   });
 }
 

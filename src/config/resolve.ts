@@ -39,6 +39,8 @@ export type Resolved = Map<string, Given>;
 
 const DEFAULT = 'default';
 const DEPTH_MAX = 2;
+/** The settings whose default is no protection. A source that names one must give it a value. */
+export const PROTECTIONS: readonly string[] = ['tls.ca', 'tls.cert', 'tls.key', 'tls.revoked', 'client.access'];
 
 /**
  * Returns the final value of each setting. `layers` has the values of each configuration source, highest precedence
@@ -54,9 +56,19 @@ export function resolveSettings(settings: readonly Setting[], layers: readonly L
     const found = layers
       .map((layer) => readFrom(setting, layer.get(setting.name)))
       .find((given) => given !== undefined);
+    if (found === undefined && PROTECTIONS.includes(setting.name)) refuseUnset(setting.name, layers);
     resolved.set(setting.name, found ?? { value: setting.default, source: DEFAULT });
   }
   return resolved;
+}
+
+function refuseUnset(name: string, layers: readonly Layer[]): void {
+  const source = layers.find((layer) => layer.has(name))?.get(name)?.source;
+  if (source === undefined) return;
+  const problem = source === '' ? `${name}: undefined` : `${name} (${source}): empty`;
+  const whole = name === 'tls.ca' ? ', and the rest of tls,' : '';
+  const remedy = `Give a path, or omit the setting${whole} to run without this protection`;
+  throw new SynodError('ERR_SYNOD_CONFIG', `${problem}, perhaps from an unset variable. ${remedy}.`);
 }
 
 function readFrom({ name, allowed, read, expectedFor }: Setting, given: Given | undefined): Given | undefined {
@@ -88,6 +100,7 @@ export function layerOfObject(
       if (!isGroup) layer.set(here.join('.'), { value, source: sourceOf(here) });
       else if (value === null || typeof value !== 'object' || Array.isArray(value)) {
         if (value !== undefined) fail(key, sourceOf(here), value, `an object with ${membersOf(settings, key)}`);
+        if (key === 'tls') layer.set('tls.ca', { value, source: sourceOf(here) });
       } else enter(value, here);
     }
   };

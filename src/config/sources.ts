@@ -4,7 +4,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { suggestName } from '../base/suggest.ts';
-import type { Given, Layer } from './resolve.ts';
+import { type Given, type Layer, PROTECTIONS } from './resolve.ts';
 import { flagOf, SETTINGS, type Setting, variableOf } from './settings.ts';
 
 const PREFIX = 'SYNOD_';
@@ -46,9 +46,8 @@ export function layerOfEnvironment(settings: readonly Setting[], environment: En
   const layer = new Map<string, Given>();
   for (const { name, parse } of settings) {
     const text = environment[variableOf(name)];
-    if (text !== undefined && text !== '' && parse !== undefined) {
-      layer.set(name, { value: parse(text), source: `environment ${variableOf(name)}` });
-    }
+    if (text === undefined || parse === undefined || (text === '' && !PROTECTIONS.includes(name))) continue;
+    layer.set(name, { value: text === '' ? undefined : parse(text), source: `environment ${variableOf(name)}` });
   }
   const known = [...SETTINGS.map(({ name }) => variableOf(name)), ...OTHER_VARIABLES];
   for (const [variable, text] of Object.entries(environment)) {

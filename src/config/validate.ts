@@ -60,11 +60,13 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
   const tls = readTls(resolved);
   checkEncryption(resolved, members, listen, tls);
   const config = pick(resolved, PLAIN_NODE_SETTINGS) as unknown as NodeConfig;
-  config.tls = tls;
+  // Complete settings are valid options, in which these two must not be undefined.
+  if (tls !== undefined) config.tls = tls;
+  const access = get<string | undefined>(resolved, 'client.access');
   config.client = {
     listen: client === 'off' ? undefined : client,
     insecure: get(resolved, 'client.insecure'),
-    access: get(resolved, 'client.access'),
+    ...(access !== undefined && { access }),
     streamsMax: get(resolved, 'client.streamsMax'),
   };
   const resp = get<Address | 'off'>(resolved, 'resp.listen');

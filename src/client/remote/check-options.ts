@@ -5,6 +5,7 @@ import { timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { suggestName } from '../../base/suggest.ts';
+import { isUndefinedIn, undefinedOption } from '../../base/undefined-option.ts';
 import { TIMEOUT_MS_MAX } from './node-pool.ts';
 
 const CLIENT_OPTIONS = ['url', 'tls', 'token', 'timeout', 'machine'];
@@ -31,6 +32,9 @@ export function checkClientOptions(options: { tls?: object; timeout?: number; ti
   // To suggest `timeoutMs` would refuse unrelated names such as `timeoutMinutes`.
   checkNames(options, CLIENT_OPTIONS, 'timeoutMs');
   checkNames(options.tls ?? {}, TLS_OPTIONS);
+  const unset = isUndefinedIn(options, 'tls') ? 'tls' : isUndefinedIn(options.tls, 'ca') ? 'tls.ca' : undefined;
+  if (unset !== undefined && parseUrls(Reflect.get(options, 'url')).some(({ protocol }) => protocol === 'https:'))
+    throw undefinedOption(unset, 'Omit it to trust every authority that Node.js trusts.');
   const name = options.timeout === undefined ? 'timeoutMs' : 'timeout';
   const limit = options[name];
   if (limit !== undefined && !(typeof limit === 'number' && limit >= 0))

@@ -74,7 +74,8 @@ function readAll(tls: ClientTls): (Buffer | undefined)[] {
 export function readPipes(tls: ClientTls): ClientTls {
   const contentsIfPipe = (name: string, value: ClientTls['ca']): ClientTls['ca'] =>
     isPath(value) && isPipe(value) ? readPem(name, value) : value;
-  return Object.fromEntries(NAMES.map((name) => [name, contentsIfPipe(name, tls[name])]));
+  const given = NAMES.filter((name) => tls[name] !== undefined);
+  return Object.fromEntries(given.map((name) => [name, contentsIfPipe(name, tls[name])]));
 }
 
 /** Returns undefined for a file without a complete PEM block. OpenSSL would accept an empty `ca`, and trust no node. */

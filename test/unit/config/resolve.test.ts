@@ -65,7 +65,7 @@ test('a group that is not an object is rejected, and an absent one sets nothing'
   for (const tls of ['x', null, [], 5]) {
     assert.throws(() => layerOfObject(TABLE, { tls }, () => 'f:1'), /^tls \(f:1\): .*expected an object with ca$/);
   }
-  assert.is(layerOfObject(TABLE, { tls: undefined }, () => '').size, 0);
+  assert.is(layerOfObject(TABLE, { tls: undefined }, () => '').get('tls.ca')?.value, undefined);
   for (const options of [null, [], 'x']) assert.throws(() => layerOfObject(TABLE, options, () => ''), /^options: /);
 });
 

@@ -184,13 +184,13 @@ test('a node listens on its own member address and has no client endpoint by def
   assert.is(config.id, 1);
   assert.equal(config.members[2], { id: 3, host: '127.0.0.1', port: 7103 });
   assert.equal(config.listen, { host: '127.0.0.1', port: 7101 });
-  assert.equal(config.client, { listen: undefined, insecure: false, access: undefined, streamsMax: 1024 });
+  assert.equal(config.client, { listen: undefined, insecure: false, streamsMax: 1024 });
   assert.is(config.tls, undefined);
   assert.is(config.bootstrap, false);
   assert.equal(config.resp, { listen: undefined, connectionsMax: 10_000 });
   assert.match(nodeRefusal({ resp: { listen: '0.0.0.0:6379' } }), /^resp.listen.*TLS is off/);
   const plain = NODE_SETTINGS.filter(({ name }) => !name.includes('.')).map(({ name }) => name);
-  assert.equal(Object.keys(config).sort(), [...plain, 'tls', 'client', 'resp', 'chosenWorkers'].sort());
+  assert.equal(Object.keys(config).sort(), [...plain, 'client', 'resp', 'chosenWorkers'].sort());
 });
 
 test('the settings of a node are deeply frozen', () => {

@@ -19,10 +19,7 @@ class Changing extends FakeTarget {
     return { ...super.status(), epoch: this.epoch, isChanging: false, members: this.members, removed: this.removed };
   }
 
-  override async changeMembers(
-    members: string,
-    { standbys, epoch }: { standbys: readonly number[]; epoch: number | undefined },
-  ) {
+  override async changeMembers(members: string, { standbys, epoch }: { standbys: readonly number[]; epoch?: number }) {
     this.calls.push(`${members} standbys ${standbys.join()} epoch ${epoch}`);
     this.members = members.split(',').map((text) => {
       const [, id, port] = /^(\d+)@127\.0\.0\.1:(\d+)$/.exec(text) as unknown as [string, string, string];
