@@ -119,6 +119,15 @@ export function cannotDecode(subject: string, cause: unknown): SynodError {
   return error;
 }
 
+/** Decodes `bytes`, and names them in an error. */
+export function decodeNamed<Value>(codec: Codec<Value>, bytes: Uint8Array, subject: string): Value {
+  try {
+    return codec.decode(bytes);
+  } catch (cause) {
+    throw cannotDecode(subject, cause);
+  }
+}
+
 function readJson(value: Uint8Array): unknown {
   try {
     return JSON.parse(decoder.decode(value));

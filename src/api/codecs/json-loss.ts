@@ -33,13 +33,20 @@ export function refuseUnrestored(value: unknown, read: unknown): void {
   refuse(findUnrestored(value, read, 0), 'The value');
 }
 
+/** Returns what JSON would lose, as in 'contains a Date at .since', or undefined if it reads `value` back. */
+export function describeJsonLoss(value: unknown): string | undefined {
+  const lost = findLoss(value, 0);
+  return lost && describe(lost);
+}
+
 /** A handler can catch and store this error, so its text may change only with a level of the rules. */
 function refuse(lost: Loss | undefined, what: string): void {
-  if (lost === undefined) return;
-  const subject =
-    lost.path.length === 0 ? `is ${lost.kind}` : `contains ${lost.kind} at ${showPath(lost.path.reverse())}`;
-  throw new SynodError('ERR_SYNOD_VALUE', `${what} ${subject}, which JSON cannot keep. ${lost.remedy}.`);
+  if (lost !== undefined)
+    throw new SynodError('ERR_SYNOD_VALUE', `${what} ${describe(lost)}, which JSON cannot keep. ${lost.remedy}.`);
 }
+
+const describe = ({ kind, path }: Loss): string =>
+  path.length === 0 ? `is ${kind}` : `contains ${kind} at ${showPath(path.toReversed())}`;
 
 /** Shows the keys that lead to a part of a value, as in `.items[2]["unit price"]`. Undefined stands for a key of a map. */
 export function showPath(path: readonly (string | number | undefined)[]): string {

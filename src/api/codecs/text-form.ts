@@ -4,7 +4,7 @@
  * overrides `encode` or `decode` has no string-based equivalent.
  */
 import { encodeUtf8 } from '../../base/utf8.ts';
-import { type Codec, json, jsonText, text } from './codecs.ts';
+import { type Codec, decodeNamed, json, jsonText, text } from './codecs.ts';
 
 export interface TextForm {
   /**
@@ -33,7 +33,7 @@ const JSON_TEXT: TextForm = {
       return JSON.parse(stored);
     } catch {
       // Fall back to the `json` codec, which either skips a leading byte order mark or throws the proper SynodError.
-      return json.decode(encodeUtf8(stored));
+      return decodeNamed(json, encodeUtf8(stored), 'the stored value');
     }
   },
 };

@@ -3,7 +3,7 @@
  * keeps the last value that it received.
  */
 import { EventEmitter } from 'node:events';
-import { bytes, type Codec, json, noValue } from '../../api/codecs/codecs.ts';
+import { bytes, type Codec, decodeNamed, json, noValue } from '../../api/codecs/codecs.ts';
 import { waitWithin } from '../../api/deadline.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -102,7 +102,7 @@ export class LiveConfig<Value extends object>
   #receive(bytes: Uint8Array | undefined, revision: number): void {
     this.#revision = revision;
     try {
-      this.#value = { ...this.#defaults, ...(bytes && this.#codec.decode(bytes)) };
+      this.#value = { ...this.#defaults, ...(bytes && decodeNamed(this.#codec, bytes, 'the stored settings')) };
     } catch (error) {
       this.#report(error);
       return;

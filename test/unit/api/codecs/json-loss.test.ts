@@ -10,6 +10,7 @@ import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { textFormOf } from '../../../../src/api/codecs/text-form.ts';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
+import { jsonObject } from '../../../../src/config/value-types.ts';
 
 const test = suite('api/codecs/json-loss');
 
@@ -120,6 +121,13 @@ test('an accepted value is read back, and the fast paths accept no other', () =>
     assert.equal([writeSmallJson(value), copyPlainJson(value)], [undefined, undefined]);
   });
   fc.assert(property, { numRuns: 500 });
+});
+
+test('machineOptions have the same check', () => {
+  const { read, expectedFor } = jsonObject();
+  assert.is(read({ price: new Money() }), undefined);
+  assert.match(expectedFor?.({ since: new Date() }) as string, 'contains a Date at .since');
+  assert.equal(read({ origin: new Point() }), { origin: { x: 1 } });
 });
 
 test('a codec neither quotes unreadable bytes nor says whose they are', () => {

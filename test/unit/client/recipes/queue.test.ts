@@ -64,7 +64,8 @@ test('a job that cannot be decoded fails without affecting others', async () => 
   const working = words.process(async ({ value }) => void done.push(value), { signal: controller.signal });
   await words.add('new');
   await Promise.race([working, until(async () => done.length === 1 && (await words.status()).failed === 1)]);
-  for await (const { id, error } of words.failed()) assert.equal([id, error], ['old', 'no word']);
+  for await (const { id, error } of words.failed())
+    assert.equal([id, error], ['old', 'Cannot decode the job. no word']);
   controller.abort();
   await working;
 });
