@@ -5,7 +5,9 @@
  *   value from code or a file ──────▶ read ─▶ normalized value, or undefined if it is invalid
  *   text of a flag or variable ─▶ parse ─┘
  */
+
 import { isDeepStrictEqual } from 'node:util';
+import { describeJsonLoss } from '../api/codecs/json-loss.ts';
 
 export interface Range {
   /** A description of the allowed values, for help and error messages. */
@@ -99,6 +101,7 @@ export function jsonObject(): Range {
   const read = (value: unknown): unknown => {
     try {
       const copy: unknown = JSON.parse(typeof value === 'string' ? value : JSON.stringify(value));
+      if (describeJsonLoss(typeof value === 'string' ? copy : value) !== undefined) return undefined;
       // Both are cloned, because under Jest a clone has the prototypes of another realm.
       const isExact = typeof value === 'string' || isDeepStrictEqual(structuredClone(copy), structuredClone(value));
       return isExact && typeof copy === 'object' && copy !== null && !Array.isArray(copy) ? copy : undefined;
@@ -106,7 +109,11 @@ export function jsonObject(): Range {
       return undefined;
     }
   };
-  return { allowed: 'an object of JSON values', read, parse: (words) => words };
+  const expectedFor = (value: unknown): string | undefined => {
+    const loss = describeJsonLoss(value);
+    return loss && `an object of JSON values, but it ${loss}`;
+  };
+  return { allowed: 'an object of JSON values', read, expectedFor, parse: (words) => words };
 }
 
 export function yesOrNo(): Range {
