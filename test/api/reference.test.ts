@@ -10,7 +10,7 @@ import * as limits from '../../src/base/limits.ts';
 import { COMMANDS } from '../../src/cli/command-list.ts';
 import { WORKERS_MAX } from '../../src/config/auto-workers.ts';
 import { LISTED_ENTRIES_MAX } from '../../src/machine/indexes/query-indexes.ts';
-import { ENTRY_BYTES_MAX } from '../../src/machine/kv/protocol/index-format.ts';
+import { PARTS_BYTES_MAX } from '../../src/machine/kv/protocol/index-format.ts';
 import { HISTORY_BYTES_MAX, ONCE_REPLY_BYTES_MAX } from '../../src/machine/kv/protocol/layout.ts';
 import { NAME_CHARACTERS_MAX } from '../../src/machine/kv/protocol/queue-jobs.ts';
 import { BACKLOG_BYTES_MAX } from '../../src/machine/messages/backlog.ts';
@@ -77,7 +77,7 @@ test('the page on limits has the values of the constants', () => {
     "A timer's value": TIMER_VALUE_BYTES_MAX,
     'A message or a job': MESSAGE_BYTES_MAX,
     "A shard's backlog of messages": BACKLOG_BYTES_MAX,
-    'An index entry, with its key': ENTRY_BYTES_MAX,
+    'The parts and bounds of a call to an index': PARTS_BYTES_MAX,
     'Entries of `proposeAtomic` or `readAtomic`': ENTRIES_MAX,
     'Depth of calls between keys': CALL_DEPTH_MAX,
     'Index entries that one query lists': LISTED_ENTRIES_MAX,

@@ -77,7 +77,13 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
     UNIT,
   ),
   m(INDEXES, 'this.#changes?.addTouched(bytes, from, to);', '', 'index: a count misses a touched expiry', UNIT),
-  m(READER, 'return hasExpired &&', 'return hasExpired ||', 'index: a count waits for other keys', UNIT),
+  m(
+    READER,
+    'return this.#entries.hasDue(',
+    'return true || this.#entries.hasDue(',
+    'index: a count waits for other keys',
+    UNIT,
+  ),
   m(
     READER,
     'isReverse ? first + total - offset : first',
@@ -88,7 +94,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(TREE, 'leaf.noteDue(due);', '', 'index: a shortened expiry goes unnoticed', UNIT),
   m(TREE, 'due: branch.due', 'due: NEVER_DUE', 'index: a split forgets the expiry', PROPERTY),
   m('machine/kv-port', 'Math.max(0, expiry)', 'Math.abs(expiry)', 'index: a date passes for a log time', UNIT),
-  m(SHARD, 'this.bulk?.mark(record);', '', 'index build: a write leaves an outdated entry', BUILDS),
+  m('machine/indexes/place-entry', 'bulk?.mark(record);', '', 'index build: a write leaves an outdated entry', BUILDS),
   m(SHARD, "this.clear('building');", '', 'index build: a repeated scan adds entries twice', BUILDS),
   m(SHARD, 'this.entries.bytes > 0', 'this.entries.count > 0', 'index build: a dropped one keeps memory', UNIT),
   m(SHARD, "if (this.state === 'building')", '', 'index build: it completes a dropped index', UNIT),

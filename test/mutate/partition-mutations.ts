@@ -35,8 +35,8 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
   mutation(QUERY, "undefined : 'local'", "undefined : 'whole'", "a query's index yields whole keys"),
   mutation(
     'machine/indexes/shard-index',
-    'writeParts(draft, 0, [partition], room)',
-    'writeParts(draft, 0, [partition.normalize()], room)',
+    'writeParts(draft, 0, [partition])',
+    'writeParts(draft, 0, [partition.normalize()])',
     'two partitions share their index entries',
   ),
   mutation(

@@ -18,6 +18,7 @@ import {
   setDueTime,
 } from '../../src/machine/indexes/record.ts';
 import { item } from '../../src/machine/kv/protocol/encode.ts';
+import { FAILING } from '../../src/machine/kv/protocol/index-format.ts';
 import { loadNative } from '../../src/platform/addon/binding.ts';
 import { BindingScope } from '../../src/platform/addon/scoped-binding.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
@@ -54,7 +55,7 @@ function entriesOf({ of, by = () => [] }: IndexDefinition, rows: Row[]): { row: 
   const entries = rows.flatMap((row) => {
     const [, key, name] = /^\{([^}]*)\}(.*)$/.exec(row[0]) as string[];
     const isCovered = of.endsWith('*') ? name.startsWith(of.slice(0, -1)) : name === of;
-    if (!isCovered || (by === INDEXES['unruly'].by && !Array.isArray(row[1]))) return [];
+    if (!isCovered) return [];
     const parts = by(Array.isArray(row[1]) ? [...row[1]] : row[1], { key, name });
     return parts === undefined ? [] : [{ row, parts: parts as IndexPart[] }];
   });
@@ -101,6 +102,10 @@ function compare(replica: IndexedReplica, pick: number): void {
   const rows = replica.scan();
   for (const [name, definition] of Object.entries(INDEXES)) {
     if (replica.indexes.isBusy && replica.count(name) < 0) continue;
+    if (name === 'unruly' && rows.some(([key, value]) => /^\{[^}]*\}v/.test(key) && !Array.isArray(value))) {
+      same([replica.list(name), replica.count(name)], [-FAILING, -FAILING]);
+      continue;
+    }
     const entries = entriesOf(definition, rows);
     same(
       replica.list(name),

@@ -1,8 +1,11 @@
 /**
  * Counts and walks ranges of an index that is up to date. Both give up if an expired value could affect the result. One
  * of the next slots removes that value, and the caller must then ask again.
+ *
+ * A rank here counts the entries of the tree and the long ones together.
  */
 import type { Reply } from '../../api/state-machine.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import {
   AFTER_PARTS,
   ENTRY_BYTES_MAX,
@@ -13,9 +16,11 @@ import {
   typeBit,
 } from '../kv/protocol/index-format.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
-import type { KeyBuffer, KvPort } from '../kv-port.ts';
+import { KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+import { KeyBuffer, type KvPort } from '../kv-port.ts';
 import type { EntryTree } from './entry-tree.ts';
 import type { Leaf } from './leaf.ts';
+import { bisect, type LongEntry } from './long-entries.ts';
 import { draft, makeRecord, packRecord, toDueTime } from './record.ts';
 import { BATCH_ENTRIES, ValueBatch } from './value-batch.ts';
 
@@ -29,22 +34,33 @@ export interface Page extends KeyRange {
   readonly isReverse: boolean;
 }
 
+/** An entry, padded with zeros to whole words. */
+export type EntryBuffer = Pick<KeyBuffer, 'bytes' | 'words' | 'length'>;
+
 /**
  * Receives an entry and its encoded value `source.bytes[from, to)`, which begins at a word, and returns false to end the
  * walk. Both are valid only until it returns, and it must use neither the store nor an index.
  */
-export type Visitor = (entry: KeyBuffer, source: Reply, from: number, to: number) => boolean;
+export type Visitor = (entry: EntryBuffer, source: Reply, from: number, to: number) => boolean;
 
 const bound = makeRecord();
 const batch = new ValueBatch();
+const longWords = new Int32Array(ENTRY_BYTES_MAX / 4 + 1);
+const longEntry: EntryBuffer = { bytes: new Uint8Array(longWords.buffer), words: longWords, length: 0 };
+const longKey = new KeyBuffer(new Uint8Array(0));
+const NO_ENTRIES: readonly LongEntry[] = [];
+/** How the visit of some entries has ended, unless with EXPIRING. */
+const [STOPPED, VISITED] = [0, 1];
 
 /** It must not be kept beyond the current query. */
 export class RangeReader {
   readonly #entries: EntryTree;
+  readonly #long: readonly LongEntry[];
   readonly #store: KvPort;
 
   constructor(entries: EntryTree, store: KvPort) {
     this.#entries = entries;
+    this.#long = entries.long?.all ?? NO_ENTRIES;
     this.#store = store;
   }
 
@@ -85,8 +101,30 @@ export class RangeReader {
     if (wanted <= 0) return total;
     const firstSkipped = isReverse ? first + total - offset : first;
     if (offset > 0 && this.#mayHaveExpired(firstSkipped, offset, logTimeMs)) return EXPIRING;
+    const step = isReverse ? -1 : 1;
+    let rank = first + (isReverse ? total - 1 - offset : offset);
+    // The number of long entries that precede the next entry of the tree.
+    let passed = this.#longBefore(isReverse ? rank + 1 : rank);
+    for (let left = wanted; left > 0; ) {
+      const next = isReverse ? passed - 1 : passed;
+      const run =
+        next < 0 || next === this.#long.length ? left : Math.min(left, step * (this.#rankOfLong(next) - rank));
+      const outcome =
+        run > 0
+          ? this.#visitTree(rank - passed, run, isReverse, logTimeMs, visit)
+          : this.#visitLong(this.#long[next], logTimeMs, visit);
+      if (outcome !== VISITED) return outcome === EXPIRING ? EXPIRING : total;
+      if (run === 0) passed += step;
+      rank += step * (run || 1);
+      left -= run || 1;
+    }
+    return total;
+  }
+
+  /** Visits `wanted` entries of the tree, from its own rank `first` on. */
+  #visitTree(first: number, wanted: number, isReverse: boolean, logTimeMs: number, visit: Visitor): number {
     const store = this.#store;
-    let { leaf, slot } = this.#entries.select(first + (isReverse ? total - 1 - offset : offset));
+    let { leaf, slot } = this.#entries.select(first);
     for (let left = wanted; left > 0; left -= BATCH_ENTRIES) {
       const count = Math.min(left, BATCH_ENTRIES);
       for (let i = 0; i < count; i++, slot += isReverse ? -1 : 1) {
@@ -101,41 +139,72 @@ export class RangeReader {
       for (let i = 0; i < count; i++) {
         const size = batch.read(store, i, logTimeMs);
         if (size < 0) return EXPIRING;
-        if (!visit(batch.entries[i], store.buffers.reply, batch.valueAt, batch.valueAt + size)) return total;
+        if (!visit(batch.entries[i], store.buffers.reply, batch.valueAt, batch.valueAt + size)) return STOPPED;
       }
     }
-    return total;
+    return VISITED;
+  }
+
+  #visitLong({ bytes, keyAt }: LongEntry, logTimeMs: number, visit: Visitor): number {
+    longKey.set(bytes.subarray(keyAt));
+    const size = this.#store.read(longKey, logTimeMs);
+    if (size < 0) return EXPIRING;
+    longWords[bytes.length >> 2] = 0;
+    longEntry.bytes.set(bytes);
+    longEntry.length = bytes.length;
+    return visit(longEntry, this.#store.buffers.reply, KV_REPLY_BYTES, KV_REPLY_BYTES + size) ? VISITED : STOPPED;
+  }
+
+  #rankOfLong(position: number): number {
+    const { bytes } = this.#long[position];
+    draft.set(bytes);
+    return position + this.#rankInTree(bytes.length);
+  }
+
+  /** Returns the number of long entries with a lower rank. */
+  #longBefore(rank: number): number {
+    return bisect(this.#long.length, (position) => this.#rankOfLong(position) < rank);
   }
 
   /** Returns the `typeBit` of each type that follows the parts `bytes[0, length)` in no entry. */
   #absentAfter(bytes: Uint8Array, length: number, position: number): number {
     let absent = 0;
-    draft.set(bytes);
-    let first = this.#rank(TYPE_BOUNDS[0], length);
+    let first = this.#rank(bytes, length, TYPE_BOUNDS[0]);
     for (let type = 0; type < PART_TYPES.length; type++) {
-      const end = this.#rank(TYPE_BOUNDS[type + 1], length);
+      const end = this.#rank(bytes, length, TYPE_BOUNDS[type + 1]);
       if (end === first) absent |= typeBit(position, type);
       first = end;
     }
     return absent;
   }
 
-  /** Ranks the first `kept` bytes of `draft`, followed by `bytes`. */
-  #rank(bytes: Uint8Array, kept = 0): number {
-    draft.set(bytes, kept);
-    packRecord(bound, 0, kept + bytes.length);
+  /** Ranks the first `kept` bytes, followed by `tail`. */
+  #rank(bytes: Uint8Array, kept = bytes.length, tail?: Uint8Array): number {
+    const length = kept + (tail?.length ?? 0);
+    draft.set(bytes);
+    if (tail !== undefined) draft.set(tail, kept);
+    return (this.#entries.long?.rank(draft.subarray(0, length)) ?? 0) + this.#rankInTree(length);
+  }
+
+  /** Ranks `draft[0, length)`. No entry of the tree is long enough to be compared with its end. */
+  #rankInTree(length: number): number {
+    packRecord(bound, 0, Math.min(length, KEY_BYTES_MAX));
     return this.#entries.rank(bound);
   }
 
   /** Checks the values of `count` entries, from the rank `first` on. */
   #mayHaveExpired(first: number, count: number, logTimeMs: number): boolean {
     const hasExpired = (this.#store.kv.dueMs?.() as number) <= logTimeMs;
-    return hasExpired && this.#entries.hasDue(first, first + count, toDueTime(logTimeMs));
+    if (!hasExpired) return false;
+    const now = toDueTime(logTimeMs);
+    const [longFirst, longEnd] = [this.#longBefore(first), this.#longBefore(first + count)];
+    for (let position = longFirst; position < longEnd; position++) if (this.#long[position].due <= now) return true;
+    return this.#entries.hasDue(first - longFirst, first + count - longEnd, now);
   }
 }
 
 /** Returns the offset after the part that both bounds have at `at`, or -1 if they differ there. */
-function sharedPartEnd(from: Uint8Array, to: Uint8Array, at: number): number {
+export function sharedPartEnd(from: Uint8Array, to: Uint8Array, at: number): number {
   const end = partEnd(from, at);
   for (let i = at; i < end; i++) if (from[i] !== to[i]) return -1;
   return end === partEnd(to, at) ? end : -1;

@@ -8,6 +8,7 @@
  * @hot
  */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { ENTRY_BYTES_MAX } from '../kv/protocol/index-format.ts';
 
 export const HASH_WORD = 1;
 export const HEAD_WORDS = 2;
@@ -47,7 +48,7 @@ export function entryByte(words: Int32Array, at: number, offset: number): number
 }
 
 /** The memory in which an entry is put together. `packRecord` also uses the word after it. */
-export const draft = new Uint8Array(KEY_BYTES_MAX + 4);
+export const draft = new Uint8Array(ENTRY_BYTES_MAX + 8);
 export const draftView = new DataView(draft.buffer);
 
 /** Copies the first `length` bytes of an entry to `view`, and up to three more. */

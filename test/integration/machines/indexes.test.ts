@@ -75,7 +75,7 @@ test('invalid parts, cursors, options and names are refused', async () => {
     indexOf(cluster, name as string)
       .list(parts as [], options as never)
       .toArray();
-  for (const parts of [[undefined], [Number.NaN], [{}], [new Date(Number.NaN)], 'ann', null, ['x'.repeat(2000)]])
+  for (const parts of [[undefined], [Number.NaN], [{}], [new Date(Number.NaN)], 'ann', null, ['x'.repeat(9000)]])
     assert.is(await codeOf(list(parts)), 'ERR_SYNOD_KEY');
   const cursors = ['order:1', 'abcd', 'BWJj', 1234, {}].map((after) => ({ after }));
   for (const options of [...cursors, { keysOnly: true }, { limit: -1 }, { reverse: 'yes' }, 20])
@@ -178,13 +178,13 @@ test('a new index needs no version, and its build holds back only its queries an
   assert.is(await count, 10_001);
 });
 
-test('the health summary names an index while it leaves a value out', async () => {
+test('the health summary names an index while it fails for a value', async () => {
   using modules = new MachineModules();
   const { start, get } = await loneNode(modules);
   await using node = await start("up: { of: 'n', by: (n) => [n] }, keys: { of: 'n' }");
   const title = async (): Promise<string> => JSON.parse(await get('/overview')).title;
   await node.propose('a', {});
-  await until(async () => (await title()).endsWith('the index up leaves values out'));
+  await until(async () => (await title()).endsWith('the index up fails for a value'));
   assert.equal(
     node.status().shards.flatMap(({ indexes }) => indexes?.incomplete ?? []),
     ['up'],

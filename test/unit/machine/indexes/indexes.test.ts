@@ -1,4 +1,4 @@
-/** The indexes of one replica: what they follow, when they answer, and what they leave out. */
+/** The indexes of one replica: what they follow, when they answer, and when they fail. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LATEST_RULES } from '../../../../src/base/rules.ts';
@@ -11,7 +11,7 @@ import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import type { Leaf } from '../../../../src/machine/indexes/leaf.ts';
 import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
 import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
-import { OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
+import { FAILING, OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
 import { KV_VERSION_REQUIRED } from '../../../../src/machine/kv/protocol/layout.ts';
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { encodeRun } from '../../../../src/machine/kv/protocol/run.ts';
@@ -274,14 +274,12 @@ function checkExpiring(replica: IndexedReplica): void {
   assert.is(replica.count('all'), 1);
 }
 
-test('a value whose by fails loses its entry, with one warning per index', () => {
+test('a value whose by fails makes the reads of that index fail, and the log names it', () => {
   const unprintable = Object.defineProperty(new Error(), 'message', { get: () => assert.unreachable() });
   const mistakes: [() => unknown, RegExp][] = [
     [() => [{}], /Invalid part: .* {}/],
-    [() => [1n << 20_000n], /at most 1020 bytes/],
     [() => assert.unreachable('a\n\x1b[2J\x9b\u2028'), /: "a\\n\\u001b\[2J\\u009b\\u2028"$/],
     [() => 'open', /expected an array/],
-    [() => ['é'.repeat(600)], /at most 1020 bytes/],
     [() => Promise.reject(new Error('late')), /must be synchronous/],
     [
       () => {
@@ -299,20 +297,41 @@ test('a value whose by fails loses its entry, with one warning per index', () =>
     replica.build().fill('a', 3).fill('a', 2, { value: -1 });
     assert.equal(
       [replica.count('odd'), replica.count('all'), replica.indexes.all[0].failures, warnings.length],
-      [1, 3, 2, 1],
+      [-FAILING, 3, 2, 1],
     );
-    assert.match(warnings[0], 'the index "odd" leaves out the value "v0" of "a"');
+    assert.match(warnings[0], 'the index "odd" cannot be read, because it failed for the value "v0" of "a"');
     assert.match(warnings[0], why);
+    replica.fill('a', 1);
+    assert.is(replica.list('odd'), -FAILING);
+    assert.match(warnings[1], 'the value "v1" of "a"');
+    assert.is(replica.fill('a', 2).count('odd'), 3);
   }
 });
 
-test('an entry may have 1,020 bytes; unreadable values and keys without a routing key have none', () => {
+test('an unreadable value fails the reads, the longest key has an entry, and a key without a routing key has none', () => {
   const replica = new IndexedReplica({ ...ALL, keys: { of: '*' }, misspelled: { of: 'w' } }).build();
   replica.fill('a', 1, { value: 'x'.repeat(1012) }).fill('b', 1, { value: 'x'.repeat(1013) });
   const put = (key: string, text: string) => item.put(encodeUtf8(key), encodeUtf8(text));
   replica.apply(kvCommand(put('{c}v', 'not JSON'), put('{}v', '1'), put('{v', '1'), put('{d}'.padEnd(1024, 'v'), '1')));
-  assert.equal(replica.list('all'), [['{a}v0', 'x'.repeat(1012)]]);
-  assert.equal([replica.count('keys'), replica.indexes.unmatched], [2, ['misspelled']]);
+  assert.equal([replica.count('all'), replica.count('keys')], [-FAILING, -FAILING]);
+  replica.propose('c', [{ name: 'v' }]);
+  assert.equal(
+    (replica.list('all') as Row[]).map(([key]) => key),
+    ['{d}'.padEnd(1024, 'v'), '{a}v0', '{b}v0'],
+  );
+  assert.equal([replica.count('keys'), replica.indexes.unmatched], [3, ['misspelled']]);
+});
+
+test('any number of failing values can be repaired, and their memory counts', () => {
+  const replica = new IndexedReplica(ALL).build();
+  for (let key = 0; key < 30; key++) replica.fill(`k${key}`, 50, { value: {} });
+  const { entries } = replica.indexes.all[0];
+  assert.ok(entries.bytes > 1500 * 50);
+  for (let key = 0; key < 30; key++) {
+    assert.is(replica.count('all'), -FAILING);
+    replica.fill(`k${key}`, 50, { value: undefined });
+  }
+  assert.equal([replica.count('all'), entries.bytes], [0, 0]);
 });
 
 test('a by that is no function is named', () => {
