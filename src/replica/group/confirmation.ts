@@ -4,6 +4,7 @@
  * handles any mismatch.
  * @hot
  */
+import { MEMBERS_MAX } from '../../base/limits.ts';
 import type { MemberIndex, Slot } from '../../base/types.ts';
 import {
   HEARTBEAT_APPLIED,
@@ -31,9 +32,11 @@ export class Confirmation {
   /** The mask of the members of `#epoch` that have agreed at or above that watermark. */
   #agreeing = 0;
   #epoch = -1;
-  /** The mask of the members that have asked for a watermark which this replica had not reached, and the latest such. */
+  /** The mask of the members that have asked for a watermark which this replica had not reached, and those watermarks. */
   #owed = 0;
-  #owedAt: Slot = 0;
+  #owedAt: Float64Array | undefined;
+  /** True if a member has answered the last request with a later watermark, because it no longer knows the earlier one. */
+  isOutrun = false;
 
   constructor(group: Confirmed) {
     this.#group = group;
@@ -43,6 +46,7 @@ export class Confirmation {
   request(): void {
     this.#wanted = this.#group.appliedWatermark;
     this.#agreeing = 0;
+    this.isOutrun = false;
     this.askAgain();
   }
 
@@ -71,14 +75,22 @@ export class Confirmation {
   /** Takes a question about a watermark that this replica has not reached yet. */
   onEarlyQuestion(from: MemberIndex, watermark: Slot): void {
     this.#owed |= 1 << from;
-    this.#owedAt = watermark;
+    (this.#owedAt ??= new Float64Array(MEMBERS_MAX))[from] = watermark;
+  }
+
+  /** Takes an answer about a watermark that this replica has not reached yet. */
+  onEarlyAnswer(): void {
+    this.isOutrun = true;
   }
 
   /** Call it after applying slots. */
   onApplied(): void {
-    if (this.#owed === 0 || this.#group.appliedWatermark < this.#owedAt) return;
-    this.#sendAll(this.#owed & this.#group.replica.state.configuration.peers, HISTORY_DIGEST_ANSWER, this.#owedAt);
-    this.#owed = 0;
+    for (let m = 0, left = this.#owed; left !== 0; m++, left >>>= 1) {
+      const watermark = (this.#owedAt as Float64Array)[m];
+      if ((left & 1) === 0 || this.#group.appliedWatermark < watermark) continue;
+      this.#sendAll((1 << m) & this.#group.replica.state.configuration.peers, HISTORY_DIGEST_ANSWER, watermark);
+      this.#owed &= ~(1 << m);
+    }
   }
 
   #sendAll(members: number, purpose: number, watermark: Slot): void {

@@ -48,7 +48,7 @@ export interface Compared {
   readonly appliedWatermark: Slot;
   readonly applier: Pick<Applier, 'knowsDigestAt' | 'digestAt'>;
   readonly history: Pick<HistoryGuard, 'send'>;
-  readonly confirmation?: Pick<Confirmation, 'onAgreement' | 'onEarlyQuestion'>;
+  readonly confirmation?: Pick<Confirmation, 'onAgreement' | 'onEarlyQuestion' | 'onEarlyAnswer'>;
   readonly replica: Pick<Replica, 'state' | 'isLeader' | 'quiescence'>;
 }
 
@@ -89,6 +89,7 @@ export class DivergenceGuard {
       this.#send(message[M_FROM] as MemberIndex, HISTORY_DIGEST_ANSWER, isKnown ? watermark : appliedWatermark);
     if (message[HISTORY_PURPOSE] === HISTORY_DIGEST_QUERY && watermark > appliedWatermark)
       this.#group.confirmation?.onEarlyQuestion(message[M_FROM] as MemberIndex, watermark);
+    else if (watermark > appliedWatermark) this.#group.confirmation?.onEarlyAnswer();
     if (isKnown && watermark > 0) this.onCompared(message, applier.digestAt(watermark) === message[HEARTBEAT_DIGEST]);
   }
 
