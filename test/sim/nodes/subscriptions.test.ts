@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { MachineCalls, SubscribeCall } from '../../../src/api/typed-calls.ts';
 import { openClient } from '../../../src/client/remote/client.ts';
+import { HttpClient } from '../../../src/client/remote/http-client.ts';
 import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
@@ -10,6 +11,7 @@ import type { Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import { launch, startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
+import { deploy as deploySum, scripted as scriptedSums, sum } from './sum-scene.ts';
 
 type Counters = MachineCalls<{ type: string }, string, number> & SubscribeCall<string, number>;
 
@@ -182,5 +184,43 @@ test("subscriptions with small answers leave room for the client's other calls o
       [],
     );
   }));
+
+for (const protocol of ['a link', 'plain HTTP'] as const)
+  test(`subscriptions run again after a restart and after a switch, at a node and over ${protocol}`, () => {
+    const [first, edited, second] = ['1', '1&label=edited', '2&label=edited'].map((rest) =>
+      sum(`labels&version=${rest}`),
+    );
+    return scriptedSums([first, edited, second], async (operator) => {
+      operator.around.hasEndpoints = true;
+      const [own, ...others] = await startVoters(operator, 3);
+      const { upgrade } = HttpClient.prototype;
+      if (protocol === 'plain HTTP') HttpClient.prototype.upgrade = () => Promise.reject(new Error('a proxy'));
+      await using client = openClient({ url: own.url, timeout: 3000 });
+      const stop = new AbortController();
+      const last = new Map<object, unknown>();
+      const collect = async (caller: object): Promise<void> => {
+        for await (const answer of (caller as Counters).subscribe('k', '', { signal: stop.signal }))
+          last.set(caller, answer);
+      };
+      const shows = (caller: object, answer: string) =>
+        operator.until(`it shows ${answer}`, () => last.get(caller) === answer);
+      try {
+        const loops = [collect(client)];
+        await shows(client, 'usual 1');
+        await deploySum(operator, own, edited);
+        await shows(client, 'edited 1');
+        await deploySum(operator, own, second);
+        const node = own.node as object;
+        loops.push(own.execute(() => collect(node)));
+        await shows(node, 'edited 1');
+        for (const host of others) await deploySum(operator, host, second);
+        for (const caller of [node, client]) await shows(caller, 'edited 2');
+        stop.abort();
+        await Promise.all(loops);
+      } finally {
+        HttpClient.prototype.upgrade = upgrade;
+      }
+    });
+  });
 
 test.run();

@@ -31,5 +31,12 @@ const storeBacked = () =>
     query: (state) => state.get<number>('sum') ?? 0,
   });
 
+/** Its answer depends only on the code and the active version. */
+const labelled = () =>
+  defineMachine<number, string, string | undefined>({
+    ...{ ...identity, state: 'store', apply: () => undefined },
+    query: (_state, _query, { version }) => `${query.get('label') ?? 'usual'} ${version}`,
+  });
+
 // biome-ignore lint/style/noDefaultExport: reason: Synod loads a machine from the default export
-export default query.get('kind') === 'plain' ? plain() : storeBacked();
+export default query.get('kind') === 'plain' ? plain() : query.has('labels') ? labelled() : storeBacked();
