@@ -23,6 +23,16 @@ export interface ClientTls {
 
 const NAMES = ['ca', 'cert', 'key'] as const;
 
+/** Throws if settings for TLS are given with an address that would not use them. */
+export function checkTlsUrls(tls: ClientTls, urls: readonly URL[]): void {
+  const plain = urls.find(({ protocol }) => protocol === 'http:');
+  if (plain === undefined || NAMES.every((name) => tls?.[name] === undefined)) return;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `tls (--tls-ca, --tls-cert, --tls-key) is set, but ${plain.origin} would be reached without encryption. Write https://${plain.host}, or remove the TLS settings.`,
+  );
+}
+
 /** A client's certificates, as its files hold them now. Error messages never include a value that could be a key. */
 export class ClientCertificates {
   readonly #tls: ClientTls;

@@ -9,6 +9,7 @@
 import { isIP } from 'node:net';
 import { resolveName } from '../../api/net/name-lookup.ts';
 import { REASONS, type Reason } from '../../api/status/link-reasons.ts';
+import { GrowingBytes } from '../../base/growing-bytes.ts';
 import { HANDSHAKE_MS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { type Dial, makeDial, type Target } from './dialer.ts';
@@ -109,14 +110,14 @@ export function probeNode(
       onFailed: fail,
       onLine: ({ stream }) => {
         end = () => void stream.destroy();
-        const parts: Buffer[] = [];
+        const answer = new GrowingBytes();
         stream.on('error', () => {});
         stream.on('data', (part: Buffer) => {
-          parts.push(part);
-          if (parts.reduce((sum, { length }) => sum + length, 0) > ANSWER_BYTES_MAX) fail('tooLong', 'its answer');
+          answer.add(part);
+          if (answer.length > ANSWER_BYTES_MAX) fail('tooLong', 'its answer');
         });
         stream.once('close', () => {
-          const bytes = Buffer.concat(parts);
+          const bytes = answer.take();
           const hello = bytes.length < HELLO_BYTES ? 'notSynod' : decodeHello(bytes.subarray(0, HELLO_BYTES));
           if (typeof hello === 'string') {
             fail(hello, `${target.host}:${target.port}`);

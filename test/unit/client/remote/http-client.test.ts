@@ -117,10 +117,10 @@ test('a corrupt TLS response to a command means an unknown outcome', async () =>
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as { port: number };
-  const urls = [new URL(`https://127.0.0.1:${port}`), new URL(endpoint.url)];
+  const urls = ['first', 'second'].map((prefix) => new URL(`https://127.0.0.1:${port}/${prefix}`));
   const client = new HttpClient({ urls, timeoutMs: 1000, tls: { ca } });
   assert.is(await codeOf(client.post('/propose', { key: 'k' }, BYTES)), 'ERR_SYNOD_OUTCOME_UNKNOWN');
-  assert.equal([target.calls, raws.length], [[], 1]);
+  assert.is(raws.length, 1);
   raws[0]?.destroy();
   server.close();
   certificates.remove();
@@ -164,6 +164,16 @@ test('a large upload is announced as a quiet time, and each part of a response a
   // The pool adds its 400 ms to each quiet time, so a call with a short timeout must get none.
   await post(new Uint8Array(32_000), 500);
   assert.equal(reports, [0, 600, 100]);
+});
+
+test('settings for TLS are refused with an address that would not use them', () => {
+  const urls = [new URL('https://127.0.0.1:1'), new URL('http://127.0.0.1:2')];
+  for (const name of ['ca', 'cert', 'key'])
+    assert.throws(
+      () => new HttpClient({ urls, timeoutMs: 1, tls: { [name]: 'file.pem' } }),
+      ({ code, message }: SynodError) => code === 'ERR_SYNOD_CONFIG' && message.includes('Write https://127.0.0.1:2'),
+    );
+  new HttpClient({ urls, timeoutMs: 1, tls: { ca: undefined } }).close();
 });
 
 test.run();

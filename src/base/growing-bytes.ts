@@ -1,0 +1,34 @@
+/** Collects the chunks of a stream in one buffer. A list would cost an object per chunk, which may hold a single byte. */
+
+const EMPTY: Buffer = Buffer.alloc(0);
+
+export class GrowingBytes {
+  length = 0;
+  #buffer = EMPTY;
+  readonly #expectedMax: number;
+
+  /** No room is set aside beyond `expectedMax` bytes. */
+  constructor(expectedMax = Number.POSITIVE_INFINITY) {
+    this.#expectedMax = expectedMax;
+  }
+
+  /** Appends a copy of `chunk`. */
+  add(chunk: Uint8Array): void {
+    const end = this.length + chunk.length;
+    if (end > this.#buffer.length) {
+      const grown = Buffer.allocUnsafe(Math.max(end, Math.min(2 * this.#buffer.length, this.#expectedMax)));
+      this.#buffer.copy(grown, 0, 0, this.length);
+      this.#buffer = grown;
+    }
+    this.#buffer.set(chunk, this.length);
+    this.length = end;
+  }
+
+  /** Returns the bytes, and begins anew. */
+  take(): Buffer {
+    const bytes = this.length === this.#buffer.length ? this.#buffer : this.#buffer.subarray(0, this.length);
+    this.#buffer = EMPTY;
+    this.length = 0;
+    return bytes;
+  }
+}
