@@ -89,7 +89,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(WINDOW, '4 * ms < this.#latencyMs', 'false', 'load: cheap calls inherit the latency of costly ones', OVERLOAD),
   m(WINDOW, 'this.#guess.learn(batch.signalUse, wasSent)', 'void 0', 'load: calls with signals get nothing', OVERLOAD),
   m(WRITES, 'firstWindowBytes(roundTripMs)', '0', 'load: a distant burst takes several round trips', OVERLOAD),
-  m(WRITES, 'this.#groupWindow.size)', 'Infinity)', 'load: groups of commands have no window', OVERLOAD),
+  m(WRITES, 'this.#groupWindow.size -', 'Infinity -', 'load: groups of commands have no window', OVERLOAD),
   m(WRITES, 'this.#openRunBytes >= this.#runWindow.size', 'false', 'load: runs have no window', OVERLOAD),
   m(WRITES, 'this.#groupWindow.isLoaded', 'false', 'load: a command is executed long after its deadline', OVERLOAD),
   m('client/remote/read-queue', 'this.#inFlight < this.#window.size', 'true', 'load: reads have no window', OVERLOAD),

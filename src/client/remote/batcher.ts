@@ -52,8 +52,12 @@ export class Batch implements Limits {
   readonly contexts: unknown[] = [];
   bytes = 0;
   signalUse?: SignalUse;
-  /** The amount that its window had been offered before it (request-window.ts). */
+  /** Its window, and the amounts that the window and its neighbor had been offered before it (request-window.ts). */
+  window: object | undefined = undefined;
   offeredBefore = 0;
+  neighborOfferedBefore = 0;
+  /** Set if the same iteration of the event loop adds a further batch to its queue of writes. */
+  followedBy: Delivery | undefined = undefined;
 
   constructor(target: Target, mode: RunMode, delivery: Delivery, timeoutMs: number, signal: AbortSignal | undefined) {
     this.target = target;
@@ -116,6 +120,7 @@ export class Batcher {
       const hasRoom = open.payloads.length < RUN_RECORDS_MAX && open.bytes + payload.length <= BATCH_BYTES_MAX;
       const hasSameLimits = open.timeoutMs === timeoutMs && open.signal === signal;
       if (!isAlone && hasRoom && hasSameLimits && open.target === target && open.delivery === delivery) return open;
+      if (open.target === target && delivery !== 'urgent') open.followedBy = delivery;
       this.#send(open);
     }
     const batch = new Batch(target, mode, delivery, timeoutMs, signal);

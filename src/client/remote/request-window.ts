@@ -67,8 +67,15 @@ export class RequestWindow {
 
   /** Must be called for each new batch. */
   offer(batch: Batch, amount: number): void {
+    batch.window = this;
     batch.offeredBefore = this.#offered;
+    batch.neighborOfferedBefore = this.neighbor.#offered;
     this.#offered += amount;
+  }
+
+  /** A batch can also travel in a request of the other window. */
+  #offeredBefore(batch: Batch): number {
+    return batch.window === this ? batch.offeredBefore : batch.neighborOfferedBefore;
   }
 
   /** Notes that the shard has served a request. `amount` was in flight once that request was sent. */
@@ -149,7 +156,7 @@ export class RequestWindow {
     if (batch.signalUse?.hasTimedOut !== true) return;
     this.#lateAtMs = performance.now();
     // One slow answer, as after a stall, does not show the capacity.
-    if (this.isLoaded && this.#isExceededSince(batch.madeAt, batch.offeredBefore, this.#lateAtMs)) {
+    if (this.isLoaded && this.#isExceededSince(batch.madeAt, this.#offeredBefore(batch), this.#lateAtMs)) {
       this.#noteOverload(this.#lateAtMs);
       this.#guess.learn(batch.signalUse, wasSent);
     }
@@ -195,7 +202,7 @@ export class RequestWindow {
   isTooLate(batch: Batch, inFlight: number): boolean {
     const now = performance.now();
     // A guess refuses only the calls for which the window has no room.
-    const isExcess = inFlight + this.#offered - batch.offeredBefore > this.size;
+    const isExcess = inFlight + this.#offered - this.#offeredBefore(batch) > this.size;
     const use = isExcess || this.#hasMissed ? batch.signalUse : undefined;
     const timeoutMs = Math.min(batch.timeoutMs, this.#guessAt(now).timeoutOf(use, now));
     const ageMs = now - batch.madeAt;

@@ -304,11 +304,16 @@ test('a call that waits into an outage is not said to be refused because of over
   await service.settle(client.propose('k', withId(0)));
   service.delayMs = 20;
   service.intercept = ({ n }) => (n === 1 ? undefined : 'silence');
-  const calls = [
-    client.propose('k', plain(1)),
-    client.propose('k', withId(2)),
-    client.propose('k', plain(3), { timeout: 3000 }),
-  ];
+  const calls: Promise<unknown>[] = [];
+  // Each call is made while the one before it is on its way.
+  for (const [command, timeout] of [
+    [plain(1), 10_000],
+    [withId(2), 10_000],
+    [plain(3), 3000],
+  ] as const) {
+    calls.push(client.propose('k', command, { timeout }));
+    await service.time.pass(30);
+  }
   assert.is((await service.settle(Promise.all(calls.map(outcomeOf))))[2], 'ERR_SYNOD_TIMEOUT');
 });
 
