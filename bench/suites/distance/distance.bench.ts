@@ -4,6 +4,7 @@
  *
  *   <call>-<distance>     one call at a time, in round trips at the leader and at a follower
  *   pipeline-<distance>   puts per second with a full pipeline at either, in alternating rounds with loopback
+ *   mixed-<distance>      a remote client's mixed writes, with 0 or 50 ms between it and the nodes
  */
 import { failureOf, middle } from '../../harness/compare.ts';
 import type { Settings } from '../../harness/flags.ts';
@@ -17,9 +18,11 @@ import { type Closers, closing, distsOf } from '../calls/setup.ts';
 import { CALLS, type CallName, type Side } from './calls.ts';
 import { measureRoundTrip } from './delay-proxy.ts';
 import { deploy, MEMBERS, ROLES, type Role } from './deployment.ts';
+import { measureMixes } from './mixed-writes.ts';
 
 const SUITE = 'distance';
 const ROUND_TRIPS_MS = [2, 60];
+const CLIENT_ROUND_TRIPS_MS = [0, 50];
 /** The puts in flight, which are enough for a million per second at 60 ms, and the most bytes in them. */
 const [IN_FLIGHT, IN_FLIGHT_BYTES] = [65_536, 1 << 25];
 const SMOKE_IN_FLIGHT = 256;
@@ -46,6 +49,10 @@ export function distanceSteps(settings: Settings, isSelected: (name: string) => 
   const seconds = distances.length * sides * (OPEN_SECONDS + 5 * settings.seconds);
   const names = distances.map((ms) => nameOf('pipeline', ms));
   steps.push(stepOf(names, seconds, settings, (...args) => measurePipelines(distances, ...args)));
+  for (const ms of CLIENT_ROUND_TRIPS_MS.filter((one) => isSelected(nameOf('mixed', one)))) {
+    const measure: Measure = async (...args) => [await measureMixes(ms, ...args)];
+    steps.push(stepOf([nameOf('mixed', ms)], OPEN_SECONDS + 8 * settings.seconds, settings, measure));
+  }
   return steps.filter((step) => step.names.length > 0);
 }
 
