@@ -5,6 +5,7 @@ const PROGRESS = ['unit/client/remote/progress.test'];
 const OVERLOAD = ['unit/client/remote/overload.test'];
 const [WINDOW, WRITES] = ['client/remote/request-window', 'client/remote/write-queue'];
 const HTTP = ['unit/client/remote/http-client.test'];
+const MIXED = ['unit/client/remote/mixed-writes.test'];
 const BUDGET = ['unit/server/http/loop-budget.test'];
 const [LINK, POOL] = ['client/remote/link', 'client/remote/node-pool'];
 
@@ -88,6 +89,10 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(WINDOW, ', this.#rounds[2])', ')', 'load: any gap is a pause', ['unit/client/remote/request-window']),
   m(WINDOW, '4 * ms < this.#latencyMs', 'false', 'load: cheap calls inherit the latency of costly ones', OVERLOAD),
   m(WINDOW, 'this.#guess.learn(batch.signalUse, wasSent)', 'void 0', 'load: calls with signals get nothing', OVERLOAD),
+  m(WRITES, '!this.#reachesCommand()', 'true', 'mix: a put before a command costs a round trip', MIXED),
+  m(WRITES, 'hasChanged &&', 'false &&', 'mix: the first batch leaves alone', MIXED),
+  m(WRITES, 'i < lastLost &&', 'false &&', 'mix: a refused put is repeated after a later command', MIXED),
+  m(WRITES, 'entries.filter(isRepeatable)', '[]', 'mix: a put stays with a silent node', MIXED),
   m(WRITES, 'firstWindowBytes(roundTripMs)', '0', 'load: a distant burst takes several round trips', OVERLOAD),
   m(WRITES, 'this.#groupWindow.size -', 'Infinity -', 'load: groups of commands have no window', OVERLOAD),
   m(WRITES, 'this.#openRunBytes >= this.#runWindow.size', 'false', 'load: runs have no window', OVERLOAD),

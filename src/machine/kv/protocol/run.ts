@@ -54,15 +54,17 @@ export function writeRunHeader(bytes: Uint8Array, at: number, header: RunHeader,
   view.setInt32(36, highWord(header.deadlineMs), true);
 }
 
-export function encodeRun(header: RunHeader, commands: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(commands.reduce((sum, { length }) => sum + 4 + align(length, 4), RUN_HEADER_BYTES));
-  const words = new Int32Array(bytes.buffer);
-  writeRunHeader(bytes, 0, header, commands.length);
-  let at = RUN_HEADER_BYTES;
+/** The run follows `prefix`. It comes from Node's buffer pool, because a run may hold a single small command. */
+export function encodeRun(header: RunHeader, commands: readonly Uint8Array[], prefix?: Uint8Array): Uint8Array {
+  const start = prefix?.length ?? 0;
+  let at = start + RUN_HEADER_BYTES;
+  const bytes = Buffer.allocUnsafe(commands.reduce((sum, { length }) => sum + 4 + align(length, 4), at));
+  if (prefix !== undefined) bytes.set(prefix);
+  writeRunHeader(bytes, start, header, commands.length);
   for (const command of commands) {
-    words[at / 4] = command.length;
-    bytes.set(command, at + 4);
-    at += 4 + align(command.length, 4);
+    at = bytes.writeInt32LE(command.length, at);
+    bytes.set(command, at);
+    for (at += command.length; (at - start) % 4 !== 0; at++) bytes[at] = 0;
   }
   return bytes;
 }
