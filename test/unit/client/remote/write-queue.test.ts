@@ -163,7 +163,8 @@ for (const [protocol, options] of [
       applied.push(command[command.length - 1]);
       return losses-- > 0 ? Promise.reject(lost()) : command.slice(-1);
     });
-    rejections = protocol === 'HTTP' ? 2 : 200;
+    // Two whole requests are refused.
+    rejections = protocol === 'HTTP' ? 2 : 2 * 101;
     const entries = range(100).map((i) => ['k', Uint8Array.of(i)] as const);
     const [replies] = await Promise.all([
       client.proposeMany(entries),
