@@ -10,7 +10,7 @@ import { queue } from '../../../../src/client/recipes/queue.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
-import { KV_RUN } from '../../../../src/machine/kv/protocol/layout.ts';
+import { KV_RUN, SIDECAR_PREFIX_BYTES } from '../../../../src/machine/kv/protocol/layout.ts';
 import { encodeRequest } from '../../../../src/machine/kv/protocol/request.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { effort } from '../../../support/effort.ts';
@@ -176,6 +176,26 @@ for (const [protocol, options] of [
     losses = 1;
     await client.propose('k', encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, Uint8Array.of(2)));
     assert.equal(applied, [1, 2, 2]);
+  });
+
+  test('a mix keeps its order through a lost reply, and needs no more requests than commands alone', async () => {
+    const cluster = new KvCluster(1, true, true);
+    const { client, store, intercept } = await open(cluster);
+    const arrived: (number | 'run')[] = [];
+    intercept(async (key, command) => {
+      const isRun = command[SIDECAR_PREFIX_BYTES] === KV_RUN;
+      const reply = isRun ? cluster.apply(key, command) : command.slice(-1);
+      return arrived.push(isRun ? 'run' : reply[0]) === 5 ? Promise.reject(lost()) : reply;
+    });
+    const withId = encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, Uint8Array.of(2));
+    const [first, , , , second] = await Promise.all([
+      store.increment('n'),
+      client.propose('k', Uint8Array.of(1)),
+      client.propose('k', withId),
+      client.propose('k', Uint8Array.of(3)),
+      store.increment('n'),
+    ]);
+    assert.equal([first, second, arrived], [1, 2, ['run', 1, 2, 3, 'run', 'run']]);
   });
 
   test('a command that a silent node holds does not block later ones', async () => {
