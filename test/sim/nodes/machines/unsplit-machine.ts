@@ -9,16 +9,24 @@ function exportByKey(): [string, unknown][] {
   const nodeId = readNodeFile(DIRECTORY)?.nodeId;
   if (defect === 'throws' && nodeId === 2) throw new Error('cannot export');
   if (defect === 'throws') return [];
-  return [['a', defect === 'random' ? nodeId : 0]];
+  // Each node reproduces the state's values, but one of them in another order.
+  return [[nodeId === 2 ? 'a' : 'b', 0]];
 }
 
 // biome-ignore lint/style/noDefaultExport: reason: Synod loads a machine from the default export
 export default defineMachine({
-  init: () => new Map<string, unknown>(),
+  init: () =>
+    new Map<string, unknown>([
+      ['a', 0],
+      ['b', 0],
+    ]),
   apply: () => 0,
   query: () => 0,
   ...(defect !== 'missing' && {
     exportByKey,
-    importByKey: (state: Map<string, unknown>, key: string, value: unknown) => void state.set(key, value),
+    importByKey: (state: Map<string, unknown>, key: string, value: unknown) => {
+      state.delete(key);
+      state.set(key, value);
+    },
   }),
 });
