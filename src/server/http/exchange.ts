@@ -9,6 +9,7 @@ import type { Socket } from 'node:net';
 import { tooLarge } from '../../api/command-size.ts';
 import { wireDetailsOf } from '../../api/wire/refusals.ts';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
+import { GrowingBytes } from '../../base/growing-bytes.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { HttpError } from '../http-error.ts';
 import { SMALL_BODY_BYTES, type TransferBudget } from './transfer-budget.ts';
@@ -134,16 +135,16 @@ export class HttpExchange {
     const declared = Number(request.headers['content-length'] ?? bytesMax);
     if (declared > bytesMax) return Promise.reject(tooLarge(undefined, payloadBytesMax));
     return new Promise((resolve, reject) => {
-      const chunks: Uint8Array[] = [];
+      const received = new GrowingBytes(declared);
       let length = 0;
       request.on('data', (chunk: Uint8Array) => {
         length += chunk.length;
         if (length > bytesMax) return reject(tooLarge(undefined, payloadBytesMax));
-        chunks.push(chunk);
+        received.add(chunk);
         if (length > SMALL_BODY_BYTES && this.#freeBody === undefined) this.#awaitRoom(declared);
       });
       request.on('end', () => {
-        const body = Buffer.concat(chunks.splice(0), Math.min(length, bytesMax));
+        const body = received.take();
         void endOfTurn().then(() => resolve(body));
       });
       request.on('error', reject);
