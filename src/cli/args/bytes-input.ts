@@ -1,5 +1,6 @@
 /** Reads bytes for a command from an argument, as text or hexadecimal, or from standard input. */
 import { inspect } from 'node:util';
+import { GrowingBytes } from '../../base/growing-bytes.ts';
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { FlagError } from './flags.ts';
 
@@ -20,14 +21,14 @@ export async function readBytes(
 }
 
 async function readAll(input: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer> {
-  const chunks: Uint8Array[] = [];
+  const received = new GrowingBytes(bytesMax);
   let length = 0;
   for await (const chunk of input) {
     length += chunk.length;
     if (length > bytesMax) throw new FlagError('-', `standard input is longer than the limit of ${bytesMax} bytes`);
-    chunks.push(chunk);
+    received.add(chunk);
   }
-  return Buffer.concat(chunks);
+  return received.take();
 }
 
 function fromHex(word: string): Uint8Array {
