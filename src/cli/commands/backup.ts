@@ -1,12 +1,13 @@
 /** `synod backup <file>` streams a backup of all shards to a file or to standard output. */
 
 import { Console } from 'node:console';
+import type { Writable } from 'node:stream';
 import type { ClusterStatus, NodeStatus, SnapshotStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { backupStopped } from '../../engine/backup/offline-source.ts';
-import { reserveOutput, tolerateCallbacks } from '../../engine/backup/replay-process.ts';
+import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { writeBackup } from '../../engine/backup/writer.ts';
 import { describeMessageLosses, type MessageLoss } from '../../engine/capture/message-channels.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp, MACHINE_FLAG } from '../args/client-flags.ts';
@@ -14,6 +15,7 @@ import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes
 import { anyText, FlagError, type FlagValues, parseCall } from '../args/flags.ts';
 import { jsonOf } from '../output/node-view.ts';
 import { Progress, sizeOf } from '../output/progress.ts';
+import { withOutput } from '../output/reserved-output.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod backup <file> [flags]',
@@ -53,9 +55,15 @@ export async function runBackup(args: readonly string[]): Promise<number> {
         'kubectl exec or ssh (docker compose exec needs -T)',
     );
   const isReplayed = values['directory'] !== undefined;
-  if (isReplayed) tolerateCallbacks();
   const isJson = values['json'] === true;
-  const output = isReplayed && (isJson || file === '-') ? reserveOutput() : process.stdout;
+  return await withOutput(isReplayed && (isJson || file === '-'), ['backup', ...args], (output) => {
+    if (isReplayed) tolerateCallbacks();
+    return backUp(values, file, output);
+  });
+}
+
+async function backUp(values: FlagValues, file: string, output: Writable): Promise<number> {
+  const isJson = values['json'] === true;
   let messageLosses: MessageLoss[] | undefined;
   const parts = await partsOf(values, (losses) => {
     messageLosses = losses;

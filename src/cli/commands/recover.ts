@@ -8,12 +8,13 @@ import type { Member } from '../../config/index.ts';
 import { formatAddress, SETTINGS } from '../../config/index.ts';
 import { listOf } from '../../coordinator/availability.ts';
 import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
-import { reserveOutput, tolerateCallbacks } from '../../engine/backup/replay-process.ts';
+import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, FlagError, integerIn, parseCall } from '../args/flags.ts';
+import { withOutput } from '../output/reserved-output.ts';
 import { startOf, withShardProgress } from './restore.ts';
 
 const HELP: CommandHelp = {
@@ -71,14 +72,16 @@ export async function runRecover(args: readonly string[]): Promise<number> {
   const machine = values['machine'] as string | undefined;
   const others = (values['with'] as string | undefined)?.split(',');
   const minRevision = values['minRevision'] as number | undefined;
-  tolerateCallbacks();
-  const output = values['json'] === true ? new Console(reserveOutput()) : console;
-  const recovery = await withShardProgress((onProgress) =>
-    forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),
-  );
-  if (values['json'] === true) output.log(JSON.stringify({ ok: isForced, ...recovery }));
-  else for (const line of isForced ? describeRecovery(recovery) : dryRunLines(recovery)) console.log(line);
-  return isForced ? EXIT_OK : EXIT_NO;
+  const isJson = values['json'] === true;
+  return await withOutput(isJson, ['recover', ...args], async (output) => {
+    tolerateCallbacks();
+    const recovery = await withShardProgress((onProgress) =>
+      forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),
+    );
+    if (isJson) new Console(output).log(JSON.stringify({ ok: isForced, ...recovery }));
+    else for (const line of isForced ? describeRecovery(recovery) : dryRunLines(recovery)) console.log(line);
+    return isForced ? EXIT_OK : EXIT_NO;
+  });
 }
 
 function addressesOf(text: string | undefined): Record<string, string> | undefined {

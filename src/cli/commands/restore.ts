@@ -1,7 +1,9 @@
 /** `synod restore <file> <directory>` creates the data directory of a new cluster from a backup. */
 
+import { Console } from 'node:console';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { plural } from '../../base/plural.ts';
+import { loadConfig } from '../../config/load.ts';
 import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
 import type { BackupProgress } from '../../engine/backup/take.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
@@ -9,6 +11,7 @@ import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/cli
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, type FlagSetting, integerIn, parseCall } from '../args/flags.ts';
 import { sizeOf, withProgress } from '../output/progress.ts';
+import { withOutput } from '../output/reserved-output.ts';
 
 const FLAGS: readonly FlagSetting[] = [
   {
@@ -26,8 +29,7 @@ const FLAGS: readonly FlagSetting[] = [
   {
     name: 'machineOptions',
     default: undefined,
-    allowed: 'a JSON object',
-    parse: (text) => (isJson(text) ? text : undefined),
+    ...anyText('a JSON object'),
     doc: 'the machineOptions of that machine',
   },
   {
@@ -55,15 +57,6 @@ const HELP: CommandHelp = {
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
 };
 
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 const SEVERAL_NODES = 'For a cluster of several nodes, give each its own --id, and list them all in --members.';
 
 export async function runRestore(args: readonly string[]): Promise<number> {
@@ -74,19 +67,23 @@ export async function runRestore(args: readonly string[]): Promise<number> {
   }
   const [file = '', directory = ''] = words;
   const asked = values as { shards?: number; machine?: string; machineOptions?: string; minRevision?: number };
-  const machineOptions = asked.machineOptions === undefined ? undefined : (JSON.parse(asked.machineOptions) as object);
+  const flags = { machineOptions: asked.machineOptions };
+  const { machineOptions } = (await loadConfig({ options: { durability: 'memory' }, flags })).config;
   const options = { shards: asked.shards, machine: asked.machine, machineOptions, minRevision: asked.minRevision };
-  const restored = await withShardProgress((onProgress) => restore(file, directory, { ...options, onProgress }));
-  const { shards, madeAt, bytes, warning, messageLosses } = restored;
-  if (warning !== undefined) console.error(`warning: ${warning}`);
-  if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
-  const start = startOf(directory, restored.machine || (asked.machine ?? ''));
-  if (values['json'] === true) console.log(JSON.stringify(restored));
-  else
-    console.log(
-      `${directory}: ${plural(shards, 'shard')} as of ${madeAt}, ${sizeOf(bytes)}. ${start}\n${SEVERAL_NODES}`,
-    );
-  return EXIT_OK;
+  const isJson = values['json'] === true;
+  return await withOutput(isJson && asked.machine !== undefined, ['restore', ...args], async (output) => {
+    const restored = await withShardProgress((onProgress) => restore(file, directory, { ...options, onProgress }));
+    const { shards, madeAt, bytes, warning, messageLosses } = restored;
+    if (warning !== undefined) console.error(`warning: ${warning}`);
+    if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
+    const start = startOf(directory, restored.machine || (asked.machine ?? ''));
+    if (isJson) new Console(output).log(JSON.stringify(restored));
+    else
+      console.log(
+        `${directory}: ${plural(shards, 'shard')} as of ${madeAt}, ${sizeOf(bytes)}. ${start}\n${SEVERAL_NODES}`,
+      );
+    return EXIT_OK;
+  });
 }
 
 export async function withShardProgress<Result>(

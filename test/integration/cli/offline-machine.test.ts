@@ -1,5 +1,6 @@
-/** Offline commands replay a user's machine in the CLI's own process. The machine must not disturb them. */
-import { spawnSync } from 'node:child_process';
+/** Offline commands replay a user's machine in a process of the CLI. The machine must not disturb them. */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -36,8 +37,8 @@ async function start(options: Partial<NodeOptions>) {
 
 test('the output and the failing callbacks of a machine spoil neither an offline backup nor a recovery', async () => {
   const machine = define(
-    "state: 'store', query: (s) => s.get('n'), apply(s, n) { s.put('n', n); if (isMainThread) console.log(n); if (n > 1) audit(); }",
-    "import { isMainThread } from 'node:worker_threads'; const audit = async () => { throw new Error('no log server'); };",
+    "state: 'store', query: (s) => s.get('n'), apply(s, n) { s.put('n', n); if (isMainThread) { console.log(n); writeSync(1, 'applied'); } if (n > 1) audit(); }",
+    "import { writeSync } from 'node:fs'; import { isMainThread } from 'node:worker_threads'; const audit = async () => { throw new Error('no log server'); };",
   );
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const copy = (name: string) =>
@@ -52,6 +53,11 @@ test('the output and the failing callbacks of a machine spoil neither an offline
   const synod = (...args: string[]) => spawnSync(process.execPath, [MAIN, ...args, '--machine', machine]);
   writeFileSync(at('piped'), synod('backup', '-', '--directory', at('logging')).stdout);
   await restore(at('piped'), at('data'));
+  const restored = synod('restore', at('piped'), at('restored'), '--json');
+  assert.is(JSON.parse(String(restored.stdout)).shards, 1);
+  const unread = spawn(process.execPath, [MAIN, 'backup', '-', '--directory', at('logging'), '--machine', machine]);
+  unread.stdout.destroy();
+  assert.equal(await once(unread, 'exit'), [1, null], 'a backup that nobody has read fails');
   for (const args of [
     ['backup', at('backup'), '--directory', at('failing')],
     ['recover', at('failing'), '--force-new-cluster'],
