@@ -37,7 +37,7 @@ try {
 process.channel?.unref();
 
 // So would a timer or socket that the module of a machine holds. Its logger first gets some time to finish.
-const LOADS_MACHINE = ['node', 'backup', 'recover', 'restore'];
+const LOADS_MACHINE = ['node', 'config', 'backup', 'recover', 'restore'];
 const EXIT_DELAY_MS = 2000;
 if (isMainThread && LOADS_MACHINE.includes(args[0]))
   setInterval(() => {

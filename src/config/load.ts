@@ -58,17 +58,20 @@ export async function loadNodeConfig(sources: ConfigSources<NodeOptions>): Promi
   return { config: nodeConfig(resolved), resolved };
 }
 
-/**
- * Validates a configuration that several nodes or programs share. Returns the names of the missing settings, such as
- * `id`, that each node or program must supply itself.
- */
-export async function checkShared(kind: 'cluster' | 'node', sources: ConfigSources<object>): Promise<string[]> {
+/** A configuration that several nodes or programs share. */
+export interface SharedConfig {
+  /** The settings, with placeholders for those that are missing. */
+  config: Readonly<Config | NodeConfig>;
+  /** The names of the settings, such as `id`, that each node or program must supply itself. */
+  missing: string[];
+}
+
+/** Validates a configuration that several nodes or programs share. */
+export async function checkShared(kind: 'cluster' | 'node', sources: ConfigSources<object>): Promise<SharedConfig> {
   const settings = kind === 'node' ? NODE_SETTINGS : CLUSTER_SETTINGS;
   const resolved = resolveSettings(settings, await layersOf(settings, sources));
   const missing = fillPerNode(resolved);
-  if (kind === 'node') nodeConfig(resolved);
-  else clusterConfig(resolved);
-  return missing;
+  return { config: kind === 'node' ? nodeConfig(resolved) : clusterConfig(resolved), missing };
 }
 
 async function layersOf(settings: readonly Setting[], sources: ConfigSources<object>): Promise<Layer[]> {

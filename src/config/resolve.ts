@@ -71,10 +71,15 @@ function refuseUnset(name: string, layers: readonly Layer[]): void {
   throw new SynodError('ERR_SYNOD_CONFIG', `${problem}, perhaps from an unset variable. ${remedy}.`);
 }
 
-function readFrom({ name, allowed, read, expectedFor }: Setting, given: Given | undefined): Given | undefined {
+function readFrom(
+  { name, allowed, read, expectedFor, problemOf }: Setting,
+  given: Given | undefined,
+): Given | undefined {
   if (given?.value === undefined) return undefined;
   const value = read(given.value);
   if (value === undefined) fail(name, given.source, given.value, expectedFor?.(given.value) ?? allowed);
+  const problem = problemOf?.(given.value);
+  if (problem !== undefined) refuse(name, given.source, problem);
   return { ...given, value };
 }
 
@@ -92,12 +97,17 @@ export function layerOfObject(
     fail('options', sourceOf([]), given, 'an object');
   const groups = new Set(settings.flatMap(({ name }) => (name.includes('.') ? [name.split('.')[0]] : [])));
   const layer = new Map<string, Given>();
+  const set = (name: string, given: Given): void => {
+    if (layer.get(name)?.value === undefined) layer.set(name, given);
+    else if (given.value !== undefined)
+      refuse(name, given.source, 'given both with a dot and inside its group; remove one');
+  };
   const enter = (object: object, path: readonly string[]): void => {
     for (const key of Object.keys(object)) {
       const value = (object as Record<string, unknown>)[key];
       const here = [...path, key];
       const isGroup = here.length < DEPTH_MAX && groups.has(key);
-      if (!isGroup) layer.set(here.join('.'), { value, source: sourceOf(here) });
+      if (!isGroup) set(here.join('.'), { value, source: sourceOf(here) });
       else if (value === null || typeof value !== 'object' || Array.isArray(value)) {
         if (value !== undefined) fail(key, sourceOf(here), value, `an object with ${membersOf(settings, key)}`);
         if (key === 'tls') layer.set('tls.ca', { value, source: sourceOf(here) });
@@ -119,9 +129,13 @@ function membersOf(settings: readonly Setting[], group: string): string {
 }
 
 export function fail(name: string, source: string, value: unknown, allowed: string): never {
-  const at = source === '' || source === DEFAULT ? '' : ` (${source})`;
   const problem = value === undefined || value === null ? 'missing' : `${show(value)} is invalid`;
-  throw new SynodError('ERR_SYNOD_CONFIG', `${name}${at}: ${problem}; expected ${allowed}`);
+  return refuse(name, source, `${problem}; expected ${allowed}`);
+}
+
+function refuse(name: string, source: string, problem: string): never {
+  const at = source === '' || source === DEFAULT ? '' : ` (${source})`;
+  throw new SynodError('ERR_SYNOD_CONFIG', `${name}${at}: ${problem}`);
 }
 
 function failUnknown(name: string, source: string, names: readonly string[]): never {

@@ -8,6 +8,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { describeJsonLoss } from '../api/codecs/json-loss.ts';
+import { findJsonProblem, findPathProblem } from './exact-values.ts';
 
 export interface Range {
   /** A description of the allowed values, for help and error messages. */
@@ -21,6 +22,8 @@ export interface Range {
   parse?: (text: string) => unknown;
   /** Returns a description that explains better than `allowed` why this invalid value was rejected, if there is one. */
   expectedFor?: ((value: unknown) => string | undefined) | undefined;
+  /** Says why a value that `read` accepts would not mean what it says, and names the remedy. */
+  problemOf?: (value: unknown) => string | undefined;
   /** True if the setting's command-line flag may be given without a value, which then means true. */
   isSwitch?: boolean;
 }
@@ -90,10 +93,14 @@ export function text(allowed: string): Range {
   return { allowed, read: (value) => (isText(value) ? value : undefined), parse: (words) => words };
 }
 
-/** Returns a setting type that accepts a non-empty string, or a URL object, which is converted to its `href`. */
+export function path(allowed = 'a path'): Range {
+  return { ...text(allowed), problemOf: (value) => findPathProblem(String(value)) };
+}
+
+/** Returns a setting type that accepts a path, or a URL object, which is converted to its `href`. */
 export function textOrUrl(allowed: string): Range {
   const read = (value: unknown): unknown => (value instanceof URL ? value.href : isText(value) ? value : undefined);
-  return { allowed, read, parse: (words) => words };
+  return { ...path(allowed), read };
 }
 
 /** Accepts an object that survives a JSON round trip unchanged, or the JSON text of an object. */
@@ -113,7 +120,10 @@ export function jsonObject(): Range {
     const loss = describeJsonLoss(value);
     return loss && `an object of JSON values, but it ${loss}`;
   };
-  return { allowed: 'an object of JSON values', read, expectedFor, parse: (words) => words };
+  // An object holds its numbers exactly as they are.
+  const problemOf = (value: unknown): string | undefined =>
+    typeof value === 'string' ? findJsonProblem(value) : undefined;
+  return { allowed: 'an object of JSON values', read, expectedFor, problemOf, parse: (words) => words };
 }
 
 export function yesOrNo(): Range {
@@ -183,7 +193,7 @@ function numberLike(allowed: string, accepts: (value: number) => boolean): Range
   return {
     allowed,
     read: (value) => (accepts(value as number) ? value : undefined),
-    parse: (words) => (/^\d{1,16}$/.test(words) ? Number(words) : words),
+    parse: (words) => (/^\d+$/.test(words) && Number.isSafeInteger(Number(words)) ? Number(words) : words),
   };
 }
 

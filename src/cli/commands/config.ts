@@ -3,6 +3,7 @@
  * and reports the source of each value.
  */
 
+import { Console } from 'node:console';
 import { type Address, formatAddress, formatMember, type Member } from '../../config/addresses.ts';
 import { type ConfigSources, checkShared, loadConfig, loadNodeConfig } from '../../config/load.ts';
 import { settingHelp } from '../../config/settings.ts';
@@ -12,6 +13,8 @@ import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config
 import { type CommandTable, dispatch } from '../args/dispatch.ts';
 import { EXIT_OK } from '../args/exit-codes.ts';
 import { type FlagSetting, type FlagValues, oneOf, parseCall } from '../args/flags.ts';
+import { withOutput } from '../output/reserved-output.ts';
+import { checkNamedFiles } from './config-files.ts';
 
 const OWN_FLAGS: readonly FlagSetting[] = [
   CONFIG_FLAG,
@@ -22,7 +25,7 @@ const OWN_FLAGS: readonly FlagSetting[] = [
 
 const COMMANDS: CommandTable = {
   check: {
-    summary: 'check that the file, environment and flags form a valid configuration',
+    summary: 'check that the file, environment and flags form a valid configuration, and read the files that it names',
     load: async () => runCheck,
   },
   print: { summary: 'print every setting with its value and its source', load: async () => runPrint },
@@ -36,15 +39,17 @@ async function runCheck(args: readonly string[]): Promise<number> {
   const { values, words } = parse(args);
   if (values['help'] === true) return help('check', values);
   const { kind, sources } = sourcesOf(values, words);
-  const missing = await checkShared(kind, sources);
-  const { file } = sources;
-  if (values['json'] === true) {
-    console.log(JSON.stringify({ ok: true, file: file ?? null, ...(missing.length === 0 ? {} : { missing }) }));
+  const isJson = values['json'] === true;
+  // The machine's module may log when it is loaded.
+  return await withOutput(isJson, ['config', 'check', ...args], async (output) => {
+    const shared = await checkShared(kind, sources);
+    await checkNamedFiles(shared);
+    const [{ file }, { missing }] = [sources, shared];
+    const left = missing.length === 0 ? '' : `; each ${SUPPLIER[kind]} must still set ${missing.join(', ')}`;
+    const result = { ok: true, file: file ?? null, ...(missing.length === 0 ? {} : { missing }) };
+    new Console(output).log(isJson ? JSON.stringify(result) : `${file ?? 'environment and flags'}: valid${left}`);
     return EXIT_OK;
-  }
-  const left = missing.length === 0 ? '' : `; each ${SUPPLIER[kind]} must still set ${missing.join(', ')}`;
-  console.log(`${file ?? 'environment and flags'}: valid${left}`);
-  return EXIT_OK;
+  });
 }
 
 async function runPrint(args: readonly string[]): Promise<number> {

@@ -160,6 +160,45 @@ test('a no-break space beside a key is named, unless the file fails for another 
   assert.match(await refusal('other.yaml', 'directory: "a\u00a0: b"\nid: "x"'), /^id \(.*:2\): "x" is invalid/);
 });
 
+test('a number that would be rounded is rejected with its key, and is kept in quotes', async () => {
+  for (const number of [
+    '918756876419824312',
+    '-9007199254740992',
+    '0x20000000000001',
+    '0.12345678901234567891',
+    '1e999',
+  ])
+    assert.match(
+      await refusal('long.yaml', `id: 1\nmachineOptions:\n  owners: [1, ${number}]`),
+      /^long.yaml:3: the number in machineOptions.owners would be rounded; put it in quotes/,
+    );
+  assert.match(await refusal('long.json', '{"machineOptions":{"owner":918756876419824312}}'), 'would be rounded');
+  const kept = await read(
+    'kept.yaml',
+    'machineOptions: { 918756876419824312: ["918756876419824312", 0.10, 1e21, .5, 0xff] }',
+  );
+  assert.equal(kept.get('machineOptions')?.value, {
+    '918756876419824312': ['918756876419824312', 0.1, 1e21, 0.5, 255],
+  });
+});
+
+test('deep nesting is rejected in every notation', async () => {
+  const nested = (depth: number): string => `machineOptions: { a: ${'['.repeat(depth)}1${']'.repeat(depth)} }`;
+  assert.is((await read('deep.yaml', nested(98))).size, 1);
+  for (const text of [
+    nested(100),
+    '['.repeat(1_000_000),
+    '{a: '.repeat(200_000),
+    '- '.repeat(500_000),
+    '? '.repeat(500_000),
+  ])
+    assert.match(await refusal('deep.yaml', text), /^deep.yaml:1: objects and lists are nested more than 100 levels/);
+});
+
+test('a setting that is given with a dot and inside its group is rejected', async () => {
+  assert.match(await refusal('twice.yaml', 'tls.ca: a\ntls: { ca: b }'), /^tls.ca \(twice.yaml:2\): given both/);
+});
+
 test('YAML aliases are rejected, so that a small file cannot expand', async () => {
   const bomb = 'a: &a [x, x]\nb: &b [*a, *a]\nc: &c [*b, *b]\n';
   assert.match(await refusal('bomb.yaml', bomb), /Alias resolution is disabled/);

@@ -38,6 +38,40 @@ test('check reports a valid configuration, or the error and its source', () => {
   });
 });
 
+test('check reads the files that the settings name', () => {
+  writeFileSync(join(home, 'access.yaml'), 'ann: { role: boss }');
+  writeFileSync(join(home, 'empty.pem'), '');
+  const tls = ['--tls-ca', 'empty.pem', '--tls-cert', 'empty.pem', '--tls-key', 'empty.pem'];
+  for (const [flags, problem] of [
+    [['--client-access', 'access.yaml'], /client\.access: access\.yaml:1: ann: role must be/],
+    [['--tls-ca', 'missing.pem'], /tls\.ca: .*missing\.pem/],
+    [['--id', '1', ...tls], /tls: .*empty\.pem/],
+    [['--machine', './missing.mjs'], /machine: .*missing\.mjs/],
+    [['--directory', '.next/data'], /is inside \.next/],
+  ] as const) {
+    const { status, stderr } = run(['check', 'good.yaml', ...flags]);
+    assert.is(status, 2, stderr);
+    assert.match(stderr, problem);
+  }
+});
+
+test("a machine's log line and timer spoil neither the result nor the end of a check", () => {
+  const entry = new URL('../../../../src/index.js', import.meta.url);
+  const machine = "export default defineMachine({ state: 'store', apply() {}, query() {} });";
+  const head = `import { defineMachine } from '${entry}'; console.log('loaded'); setInterval(() => {}, 1000);`;
+  writeFileSync(join(home, 'machine.mjs'), `${head}\n${machine}`);
+  assert.is(JSON.parse(run(['check', 'good.yaml', '--machine', './machine.mjs', '--json']).stdout).ok, true);
+});
+
+(process.platform === 'linux' ? test : test.skip)(
+  'check --json reads a file that a shell passes as a descriptor',
+  () => {
+    const script = '"$0" "$1" config check /dev/fd/3 --json 3< good.yaml';
+    const { stdout } = spawnSync('sh', ['-c', script, process.execPath, MAIN], { encoding: 'utf8', cwd: home });
+    assert.equal(JSON.parse(stdout).missing, ['id']);
+  },
+);
+
 test('a file for all nodes is valid, and check says what each must still set', () => {
   const { status, stdout } = run(['check', 'good.yaml']);
   assert.is(status, 0);
