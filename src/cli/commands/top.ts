@@ -22,7 +22,7 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     name: 'once',
     default: false,
     allowed: '',
-    doc: 'print one screen and exit; the default if the output is not a terminal',
+    doc: 'measure for a second, print one screen and exit; the default if the output is not a terminal',
   },
 ];
 
@@ -43,14 +43,22 @@ export async function runTop(args: readonly string[]): Promise<number> {
   const client = clientOf(values);
   let view = await viewOf(client);
   const monitor = monitorOf(() => view);
-  const overview = monitor.look(Date.now());
-  if (values['json'] === true) console.log(JSON.stringify(overview));
-  else if (values['once'] === true || !process.stdout.isTTY) console.log(screen(monitor));
-  else {
-    await live(monitor, async () => {
-      view = await viewOf(client);
-    });
+  const refresh = async (): Promise<void> => {
+    view = await viewOf(client);
+  };
+  if (values['json'] !== true && values['once'] !== true && process.stdout.isTTY) {
+    monitor.look(Date.now());
+    await live(monitor, refresh);
+    return EXIT_OK;
   }
+  // A rate needs two samples. They have the node's times, because it may answer with one that it took earlier.
+  monitor.look(view.overview.at);
+  await delay(POLL_MS);
+  await refresh();
+  const overview = monitor.look(view.overview.at);
+  // An overview has no counters of the logs, so their rates are the node's own.
+  const nodes = overview.nodes.map((node, index) => ({ ...node, logRate: view.overview.nodes[index].logRate }));
+  console.log(values['json'] === true ? JSON.stringify({ ...overview, nodes }) : screen(monitor));
   return EXIT_OK;
 }
 

@@ -8,8 +8,8 @@ import { observeOverview } from '../../server/monitor/observe.ts';
 import { REFUSED } from '../../server/monitor/refusal-remedies.ts';
 
 export interface NodeView {
-  kind: Overview['kind'];
-  self: number;
+  /** The overview as the node reported it. */
+  overview: Overview;
   /** False while the node may still be starting, so that missing leaders are not yet a fault. */
   hasServed: boolean;
   observation: Observation;
@@ -17,13 +17,13 @@ export interface NodeView {
 
 export async function viewOf(client: HttpClient): Promise<NodeView> {
   const overview = await jsonOf<Overview>(client, '/overview');
-  const { kind, self, level } = overview;
-  return { kind, self, hasServed: level !== 'wait', observation: observeOverview(overview) };
+  return { overview, hasServed: overview.level !== 'wait', observation: observeOverview(overview) };
 }
 
 /** Creates a local health monitor that evaluates the node data returned by `view`. */
 export function monitorOf(view: () => NodeView): Monitor {
-  const { kind, self, hasServed } = view();
+  const { overview, hasServed } = view();
+  const { kind, self } = overview;
   const started = hasServed ? { startedAt: 0 } : {};
   return new Monitor({ cluster: '', kind, self, canBreak: false, ...started, observe: () => view().observation });
 }

@@ -4,10 +4,12 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { Overview } from '../../../../src/api/status/overview.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import type { TargetStatus } from '../../../../src/server/target.ts';
 import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { effort } from '../../../support/effort.ts';
+import { watchScene } from '../../../support/monitor-scenes.ts';
 import { runCli } from '../../../support/run-cli.ts';
 import { until } from '../../../support/until.ts';
 
@@ -33,6 +35,29 @@ test('a screen begins with the health summary, and --json prints the whole overv
     await endpoint.close();
   }
   assert.is((await runCli(['top', '--url', 'http://127.0.0.1:1'])).code, 3);
+});
+
+test('a single screen and --json show the rates between two samples', async () => {
+  const { overview } = watchScene({}, Date.now());
+  const first = overview as Overview;
+  let samples = 0;
+  const assess = async (): Promise<Overview> => {
+    const nodes = first.nodes.map((node) => ({ ...node, logRate: 4096 }));
+    samples += 1;
+    return { ...first, nodes, rate: 0, at: first.at + 2000 * samples, acknowledged: 500 * samples };
+  };
+  const target = Object.assign(new AssessedTarget(), { assess });
+  const listen = { host: '127.0.0.1', port: 0 };
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  try {
+    const top = async (flag: string) => (await runCli(['top', flag, '--url', endpoint.url])).stdout;
+    const [screen, json] = await Promise.all([top('--once'), top('--json')]);
+    assert.match(screen, /commands\/s +250 /);
+    const { rate, nodes } = JSON.parse(json) as Overview;
+    assert.equal([rate, nodes[0].logRate], [250, 4096]);
+  } finally {
+    await endpoint.close();
+  }
 });
 
 const hasScript = spawnSync('script', ['--version']).status === 0;
