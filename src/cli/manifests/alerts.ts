@@ -136,7 +136,7 @@ export function alertsFile({ name }: Deployment): string {
 #     - targets: [host-1:${MONITOR_PORT}, host-2:${MONITOR_PORT}, host-3:${MONITOR_PORT}]
 #       labels: { cluster: ${name} }
 # SynodDown fires if no target has it.
-${stringify({ groups: [{ name, rules }] }, { lineWidth: 0 })}`;
+${stringify({ groups: [{ name, rules }] }, { compat: 'yaml-1.1', lineWidth: 0 })}`;
 }
 
 /** Restricts every metric of an expression to the targets of one cluster. */

@@ -25,7 +25,7 @@ export function composeFile(deployment: Deployment): string {
   const services = Object.fromEntries(ids.map((id) => [`node-${id}`, serviceOf(id, deployment, environment)]));
   const volumes = Object.fromEntries(ids.map((id) => [`node-${id}`, {}]));
   const file: Compose = { name: deployment.name, services, volumes };
-  return headOf(deployment) + stringify(file, { aliasDuplicateObjects: false });
+  return headOf(deployment) + stringify(file, { compat: 'yaml-1.1', aliasDuplicateObjects: false });
 }
 
 const headOf = (

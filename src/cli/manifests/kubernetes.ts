@@ -35,7 +35,9 @@ export function kubernetesFile(deployment: Deployment): string {
   ];
   return (
     headOf(deployment) +
-    parts.map((part) => stringify(part, { aliasDuplicateObjects: false, lineWidth: 0 })).join('---\n')
+    parts
+      .map((part) => stringify(part, { compat: 'yaml-1.1', aliasDuplicateObjects: false, lineWidth: 0 }))
+      .join('---\n')
   );
 }
 

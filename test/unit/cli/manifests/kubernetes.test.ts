@@ -1,6 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { parseAllDocuments } from 'yaml';
+import { alertsFile } from '../../../../src/cli/manifests/alerts.ts';
+import { composeFile } from '../../../../src/cli/manifests/compose.ts';
 import { kubernetesFile } from '../../../../src/cli/manifests/kubernetes.ts';
 import { loadNodeConfig } from '../../../../src/config/index.ts';
 
@@ -24,6 +26,15 @@ test('every pod finds the others by name and has valid settings', async () => {
   );
   assert.is(spec.serviceName, documents[0].metadata.name);
   assert.equal(spec.selector.matchLabels, spec.template.metadata.labels);
+});
+
+test('a name that YAML 1.1 would read as a boolean or a number is quoted', () => {
+  for (const file of [kubernetesFile, composeFile, alertsFile].map((of) =>
+    of({ name: 'no', nodes: 3, shards: 8, image: '1:30', storage: '5Gi' }),
+  )) {
+    const read = (version: '1.1' | '1.2') => parseAllDocuments(file, { version }).map((document) => document.toJS());
+    assert.equal(read('1.1'), read('1.2'));
+  }
 });
 
 test('the key of the CA is neither stored in the secret nor mounted from it', () => {
