@@ -4,14 +4,19 @@
  * more.
  */
 import { SynodError } from '../base/errors.ts';
+import { PAYLOAD_BYTES_MAX } from '../base/limits.ts';
 import { extensionBytes } from './wire/typed-protocol.ts';
 
 /** `length` is undefined if the payload was not read to its end. */
 export function tooLarge(length: number | undefined, payloadBytesMax: number): SynodError {
   const subject = length === undefined ? 'The payload' : `The payload has ${length} bytes, which`;
+  const remedy =
+    payloadBytesMax < PAYLOAD_BYTES_MAX && (length ?? 0) <= PAYLOAD_BYTES_MAX
+      ? 'Send less, or raise the setting on every replica.'
+      : `No setting allows more than ${PAYLOAD_BYTES_MAX} bytes, so split the data, or store it elsewhere and send its name.`;
   return new SynodError(
     'ERR_SYNOD_PAYLOAD_TOO_LARGE',
-    `${subject} exceeds payloadBytesMax (${payloadBytesMax}). Send less, or raise the setting on every replica.`,
+    `${subject} exceeds payloadBytesMax (${payloadBytesMax}). ${remedy}`,
   );
 }
 

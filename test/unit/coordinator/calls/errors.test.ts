@@ -13,7 +13,9 @@ test('each error has its code and names the relevant values', () => {
     [closed(), tooLarge(9, 8), unknown('session')].map(({ code }) => code),
     ['ERR_SYNOD_CLOSED', 'ERR_SYNOD_PAYLOAD_TOO_LARGE', 'ERR_SYNOD_OUTCOME_UNKNOWN'],
   );
-  assert.match(tooLarge(9, 8).message, /9 bytes.*\(8\)/);
+  assert.match(tooLarge(9, 8).message, /9 bytes.*\(8\).*raise the setting/);
+  for (const error of [tooLarge(undefined, 2 ** 20), tooLarge(2 ** 21, 8)])
+    assert.match(error.message, /\)\. No setting allows more/);
   assert.match(unknown('session').message, /session .* may or may not/);
 });
 
