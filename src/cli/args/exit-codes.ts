@@ -2,6 +2,7 @@
 import { SynodError } from '../../base/errors.ts';
 import { DirectoryError } from '../load/scratch-directory.ts';
 import { FlagError } from './flags.ts';
+import type { ShownValue } from './machine-values.ts';
 
 export const EXIT_OK = 0;
 export const EXIT_FAILED = 1;
@@ -17,7 +18,7 @@ export const EXIT_CODES: Readonly<Record<number, string>> = {
   [EXIT_USAGE]: 'invalid command line, configuration or environment; nothing was attempted',
   [EXIT_RETRY]: 'not executed, and safe to retry: no leader, a timeout, or an unreachable node',
   [EXIT_UNKNOWN]: 'sent, but the outcome is unknown',
-  [EXIT_NO]: 'negative result: key not found, revision mismatch, damage found, or not ready',
+  [EXIT_NO]: 'negative result: key not found, revision mismatch, refusal by the machine, damage found, or not ready',
   [EXIT_INTERRUPTED]: 'interrupted, after a clean shutdown',
 };
 
@@ -32,15 +33,22 @@ export function exitCodeOf(error: unknown): number {
   return error.retryable ? EXIT_RETRY : EXIT_FAILED;
 }
 
-/** Formats an error as text or as one line of JSON. */
-export function describeError(error: unknown, isJson: boolean): string {
+/** Formats an error as text or as one line of JSON. `machineData` is the data of a machine's refusal. */
+export function describeError(error: unknown, isJson: boolean, machineData?: ShownValue): string {
   const code = error instanceof SynodError ? error.code : isUsageError(error) ? 'ERR_SYNOD_CONFIG' : undefined;
   const message = error instanceof Error ? error.message : String(error);
+  const { machineCode, issues } = error instanceof SynodError ? error : ({} as Partial<SynodError>);
   if (isJson) {
     const retryable = error instanceof SynodError && error.retryable;
-    return JSON.stringify({ error: { code: code ?? 'ERR_SYNOD_INVARIANT', message, retryable } });
+    return JSON.stringify({
+      error: { code: code ?? 'ERR_SYNOD_INVARIANT', message, retryable, machineCode, machineData, issues },
+    });
   }
-  if (error instanceof SynodError) return `synod: ${error.code}: ${message}`;
+  if (error instanceof SynodError) {
+    const details = machineCode === undefined ? '' : ` (${[machineCode, machineData?.text ?? []].flat().join(': ')})`;
+    // A machine's message may quote its users, whose text must not control the terminal.
+    return `synod: ${error.code}: ${message}${details}`.replace(/[^\P{Cc}\n\t]/gu, '\ufffd');
+  }
   if (isUsageError(error)) return `synod: ${message}`;
   return error instanceof Error && error.stack !== undefined ? error.stack : message;
 }
