@@ -5,7 +5,7 @@
  */
 
 import { EventEmitter } from 'node:events';
-import type { SynodError } from '../base/errors.ts';
+import { SynodError } from '../base/errors.ts';
 import type { Host } from '../client/store/kv-calls.ts';
 import { kv } from '../client/store/open.ts';
 import type { Store } from '../client/store/types.ts';
@@ -15,6 +15,9 @@ export type { AdapterOptions } from './options.ts';
 
 /** The errors of a `set` after which the cluster still serves the old value, and accepts its deletion. */
 const REFUSALS: readonly string[] = ['ERR_SYNOD_PAYLOAD_TOO_LARGE', 'ERR_SYNOD_STATE_FULL'];
+
+/** Keyv 5 assigns this namespace at first, and the program may then choose another. */
+const DEFAULT_NAMESPACE = 'keyv';
 
 const isInvalidKey = (error: unknown): boolean => (error as SynodError).code === 'ERR_SYNOD_KEY';
 
@@ -26,8 +29,7 @@ const isInvalidKey = (error: unknown): boolean => (error as SynodError).code ===
  * await cache.set('apple', 3, 60_000);
  */
 export class KeyvSynod extends EventEmitter {
-  /** The namespace of the entries, which Keyv assigns. `clear` and `iterator` cover only this namespace. */
-  namespace: string | undefined = undefined;
+  #namespace: string | undefined;
   /**
    * Keyv 5 offers `iterator()` only if `opts.dialect` names a database on Keyv's fixed list. Synod is not on that list,
    * so this adapter reports etcd, the most similar one.
@@ -49,6 +51,24 @@ export class KeyvSynod extends EventEmitter {
   constructor(host: Host, options: AdapterOptions = {}) {
     super();
     this.#store = kv(host, checkAdapterOptions(options, 'keyv/'));
+  }
+
+  /**
+   * The namespace of the entries, which Keyv assigns. `clear` and `iterator` cover only this namespace. Replacing a
+   * chosen namespace throws `ERR_SYNOD_CONFIG`, because two Keyv instances would then share their entries.
+   */
+  get namespace(): string | undefined {
+    return this.#namespace;
+  }
+
+  set namespace(name: string | undefined) {
+    const chosen = this.#namespace;
+    if (chosen && chosen !== DEFAULT_NAMESPACE && chosen !== name)
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        `This adapter already serves the namespace ${JSON.stringify(chosen)}. Create a separate KeyvSynod for each namespace.`,
+      );
+    this.#namespace = name;
   }
 
   /** Reads the string that Keyv stored. Resolves with undefined if the key is missing or has expired. */

@@ -2,7 +2,7 @@
  * Runs many independent calls and returns one promise for all of them. `proposeMany`, `putMany`, `getMany` and
  * `deleteMany` share this code.
  */
-import { inspect } from 'node:util';
+import { inspect, types } from 'node:util';
 import { type ErrorCode, SynodError } from '../base/errors.ts';
 import { copyBytes, type Receiver, type Sender } from './calls.ts';
 import type { CallOptions } from './options.ts';
@@ -184,10 +184,17 @@ export function listOf<Entry>(entries: Iterable<Entry>, limit = Number.POSITIVE_
   if (Array.isArray(entries)) return entries.slice();
   if (typeof entries === 'object' && entries !== null && Symbol.iterator in entries && !ArrayBuffer.isView(entries)) {
     const list: Entry[] = [];
-    for (const entry of entries) if (list.push(entry) >= limit) break;
+    const mayReuse = !(entries instanceof Map || entries instanceof Set);
+    for (const entry of entries) if (list.push(mayReuse ? copyEntry(entry) : entry) >= limit) break;
     return list;
   }
   throw new SynodError('ERR_SYNOD_CONFIG', `Invalid batch: expected an array or an iterable, got ${show(entries)}.`);
+}
+
+/** Copies a key or a pair with its bytes, because a generator may fill the same array or buffer for its next entry. */
+function copyEntry<Entry>(entry: Entry): Entry {
+  const copy = (part: unknown): unknown => (types.isUint8Array(part) ? Uint8Array.prototype.slice.call(part) : part);
+  return (Array.isArray(entry) ? entry.map(copy) : copy(entry)) as Entry;
 }
 
 /** Throws ERR_SYNOD_CONFIG unless `entry` is a `[key, value]` pair. */

@@ -8,6 +8,7 @@ import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../../machine/kv/protocol/s
 import { checkOptions, invalid } from './check-options.ts';
 import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
+import { checkCounter } from './counters.ts';
 import { type AnyKey, ownKey } from './keyspace.ts';
 import { limitOptions } from './kv-calls.ts';
 import { checkAddend, checkOf, checkTtl, decodeValue, notANumber, putOf } from './operations.ts';
@@ -56,6 +57,7 @@ export class AtomicBuilder {
   increment(key: AnyKey, by = 1, options: { ttlMs?: number } = {}): this {
     checkOptions('atomic.increment', options);
     const name = this.#store.keys.encode(key);
+    checkCounter(this.#store.codecOf(key));
     // The kv machine checks that the key holds a number before it applies any of the command's writes, so it would
     // check the wrong value.
     if (this.#replaced.has(binaryText(name)))

@@ -189,4 +189,23 @@ test('a batch of several parts passes a timeout of 0 on, because it means no lim
   assert.equal([...timeouts], [0]);
 });
 
+test('a generator may reuse its buffer and its pair', async () => {
+  const sender: Pick<Sender, 'sendCommand'> = {
+    sendCommand: (key, command, receiver, context) => receiver.reply(context, Buffer.from(key + command[0]), 0, 2),
+  };
+  function* entries() {
+    const pair: [string, Buffer] = ['', Buffer.alloc(1)];
+    for (const key of 'abc') {
+      pair[0] = key;
+      pair[1][0]++;
+      yield pair;
+    }
+  }
+  const replies = await proposeMany(sender, entries());
+  assert.equal(
+    replies.map((reply) => Buffer.from(reply).toString()),
+    ['a1', 'b2', 'c3'],
+  );
+});
+
 test.run();

@@ -1,6 +1,7 @@
 /** The adapters without their libraries. `npm run verify -- ecosystem` runs them with the libraries. */
 import { promisify } from 'node:util';
 import expressSession from 'express-session';
+import Keyv from 'keyv';
 import { kv } from 'synod';
 import { openTestCluster } from 'synod/testing';
 import { suite } from 'uvu';
@@ -20,6 +21,17 @@ test('invalid arguments are rejected at once', async () => {
   assert.throws(() => synodDriver(cluster, { base: 'a' } as never), /Unknown option base/);
   assert.throws(() => fastifySessionStore(cluster, { ttlMs: 0 }), /Invalid ttlMs/);
   assert.throws(() => expressSessionStore(cluster as never, cluster), /express-session module/);
+});
+
+test('a second Keyv cannot take over the namespace of an adapter', async () => {
+  await using cluster = await openTestCluster();
+  const store = new KeyvSynod(cluster);
+  const first = new Keyv({ store });
+  first.namespace = 'users';
+  await first.set('ann', 1);
+  for (const options of [{ namespace: 'prices' }, {}])
+    assert.throws(() => new Keyv({ store, ...options }), /separate KeyvSynod/);
+  assert.is(await new Keyv({ store, namespace: 'users' }).get('ann'), 1);
 });
 
 test('a session expires with its cookie, and touch extends it without overwriting it', async () => {

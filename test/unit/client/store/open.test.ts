@@ -47,9 +47,12 @@ test('a single codec types all values, and keys can be bytes', async () => {
   assert.equal(value, Uint8Array.of(1));
 });
 
-test('a store with the codec structured reads the counters that increment writes', async () => {
-  const store = kv<number>(new KvCluster().process(), { codec: structured });
-  await Promise.all([store.increment('a', 12), store.increment('b', -3), store.put('c', 5)]);
+test('a store with the codec structured reads stored counters, but refuses to write one', async () => {
+  const host = new KvCluster().process();
+  const store = kv<number>(host, { codec: structured });
+  await Promise.all([kv(host).increment('a', 12), kv(host).increment('b', -3), store.put('c', 5)]);
+  assert.is(await codeOf(store.increment('a', -12)), 'ERR_SYNOD_CONFIG');
+  assert.throws(() => store.atomic().increment('a', -12), /codec json for counters/);
   assert.equal(
     (await store.list('').toArray()).map(({ value }) => value),
     [12, -3, 5],
