@@ -1,0 +1,37 @@
+/** The kv machine gives the replies, digests and images that the C++ machine of release 0.12 gave. */
+import { readFileSync } from 'node:fs';
+import { deserialize } from 'node:v8';
+import { brotliDecompressSync } from 'node:zlib';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { createMachine } from '../../../src/machine/kv/builtin.ts';
+import { nativeOpener } from '../../../src/machine/native-machine.ts';
+import { loadNative } from '../../../src/platform/addon/binding.ts';
+import { Applier } from '../../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../../src/replica/apply/session-table.ts';
+import { type Notes, play, type Recording, STREAMS, type Step } from '../../support/kv-histories.ts';
+
+const FIXTURE = new URL('../../../../test/fixtures/kv-histories-4250dadc.br', import.meta.url);
+const { scripts, streams }: Recording = deserialize(brotliDecompressSync(readFileSync(FIXTURE)));
+const { binding } = loadNative('auto');
+const options = { groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) };
+const engine = { createMachine: () => createMachine(options), Applier, SessionTable };
+
+function replay(steps: Iterable<Step>, expected: Notes, name: string): void {
+  const { lines, bytes } = play(engine, steps);
+  for (const [n, line] of expected.lines.entries()) assert.is(lines[n], line, `step ${n} of ${name}`);
+  assert.equal(bytes, expected.bytes, `storeBytes of ${name}`);
+}
+
+const test = suite('compatibility/kv-histories');
+
+for (const native of binding === undefined ? [] : (['auto'] as const)) {
+  test(`scripts of every command, well-formed and damaged (native: ${native})`, () => {
+    loadNative(native);
+    for (const [n, script] of scripts.entries()) replay(script.steps, script, `script ${n}`);
+  });
+  for (const [name, notes] of Object.entries(streams))
+    test(`${name} (native: ${native})`, () => replay(STREAMS[name](), notes, name));
+}
+
+test.run();
