@@ -38,6 +38,8 @@ export const ERROR_CODES = {
   ERR_SYNOD_SESSION_EXPIRED: FINAL,
   /** The shard's session table is full. */
   ERR_SYNOD_SESSIONS_FULL: RETRYABLE,
+  /** A handler or query threw what looks like a bug, and only this call failed. The log has the exception. */
+  ERR_SYNOD_MACHINE_BUG: FINAL,
   /** The state machine threw an exception, which stopped the shard on that replica. */
   ERR_SYNOD_MACHINE_FAILED: FINAL,
   /**
@@ -93,7 +95,7 @@ export const ERROR_CODES = {
   ERR_SYNOD_LOST: FINAL,
   /** A value could not be encoded or decoded, or `increment` found a value that is not a number. */
   ERR_SYNOD_VALUE: FINAL,
-  /** A state machine that keeps its state in the key-value store threw in `apply`. The command was rolled back. */
+  /** A state machine that keeps its state in the key-value store refused the command, which was rolled back. */
   ERR_SYNOD_REJECTED: FINAL,
   /** An earlier, different command has used the call's `id`, and may have succeeded. This call changed nothing. */
   ERR_SYNOD_ID_USED: FINAL,

@@ -12,6 +12,7 @@ import {
   type StageStatus,
   type WorkerStatus,
 } from '../api/status/status.ts';
+import { withoutQuote } from '../base/machine-quotes.ts';
 import type { NodeConfig } from '../config/index.ts';
 import {
   SNAPSHOT_AT_MS,
@@ -171,7 +172,7 @@ function describeSnapshot(status: StatusReader): SnapshotStatus {
     taken: status.snapshot(SNAPSHOT_PUBLISHED_COUNT),
     installed: status.snapshot(SNAPSHOT_INSTALLED_COUNT),
     failures: status.snapshot(SNAPSHOT_FAILURES),
-    error: status.snapshotFailure || undefined,
+    error: withoutQuote(status.snapshotFailure) || undefined,
     sentBytes: status.snapshot(SNAPSHOT_SENT_BYTES),
     keptBytes: status.snapshot(SNAPSHOT_KEPT_BYTES),
     diskBytes: status.snapshot(SNAPSHOT_DISK_BYTES),

@@ -54,6 +54,7 @@ export async function openTestCluster<M = unknown>(
   const { coordinator } = inBytes as Cluster;
   const machine = coordinator.parts.machine?.machine;
   const definition = machine?.definition as { onTimer?: unknown; state?: unknown } | undefined;
+  coordinator.calls.router.quotesMachine = true;
   if (machine?.given !== undefined) {
     coordinator.calls.router.divergenceRemedy = ON_TEST_THREAD;
     coordinator.reporter.divergenceNote = ` ${ON_TEST_THREAD}`;

@@ -8,6 +8,7 @@
  *                    18 | text (the shard's backlog of messages is full, so the command may be repeated)
  *                    23 | text (the query must wait for an index)      24 | text (its index has been dropped)
  *                    26 | text (the command calls another key before that is allowed, and may be repeated)
+ *                    27 | text (the handler has met a bug; api/wire/bug-replies)
  *
  * The rejection of an extended command may end with the error's `code` and `data` (api/wire/refusals).
  */
@@ -33,6 +34,7 @@ import { textFormOf } from '../codecs/text-form.ts';
 import { kindsOf, messageHandlerOf, requireKind } from '../kinds.ts';
 import { checkedKey, checkedWholeKey, isPartitioned, localKeyOf } from '../partitions.ts';
 import { StagingBuffer } from '../staging-buffer.ts';
+import { machineError } from './bug-replies.ts';
 import { decodeData, readRefusal } from './refusals.ts';
 
 export const TYPED_OK = 0;
@@ -43,6 +45,7 @@ export const TYPED_BACKLOG = 18;
 export const TYPED_INDEX_PENDING = 23;
 export const TYPED_INDEX_DROPPED = 24;
 export const TYPED_EARLY_CALL = 26;
+export const TYPED_BUG = 27;
 export const NO_ROUTING_KEY = 'The call has no routing key. Send it through a typed handle or client.';
 const CODE_OF_STATUS: Partial<Record<number, ErrorCode>> = {
   [TYPED_BACKLOG]: 'ERR_SYNOD_FULL',
@@ -237,8 +240,8 @@ export function typedProtocol(
       const status = bytes[offset];
       if (status === TYPED_OK) return decodeAt(codec, bytes, offset + 1, offset + length);
       if (status === TYPED_UNDEFINED) return undefined;
-      if (status === TYPED_REJECTED)
-        throw decodeData(readRefusal(bytes, offset + 1, offset + length, rejection), codec);
+      if (status === TYPED_REJECTED || status === TYPED_BUG)
+        throw decodeData(readRefusal(bytes, offset + 1, offset + length, ERROR_OF[status]), codec);
       if (status === KV_MALFORMED && length === KV_REPLY_BYTES) throw notInstalled();
       throw new SynodError(CODE_OF_STATUS[status] ?? 'ERR_SYNOD_VALUE', readUtf8(bytes, offset + 1, offset + length));
     },
@@ -255,10 +258,15 @@ export const extend = typedProtocol({ codec: UNCHANGED }).encodeQuery;
 function rejection(message: string): SynodError {
   // The stack would show only the loop that delivers replies.
   const stackLimit = setStackLimit(0);
-  const error = new SynodError('ERR_SYNOD_REJECTED', message);
+  const error = machineError('ERR_SYNOD_REJECTED', message);
   setStackLimit(stackLimit);
   return error;
 }
+
+const ERROR_OF = {
+  [TYPED_REJECTED]: rejection,
+  [TYPED_BUG]: (message: string): SynodError => machineError('ERR_SYNOD_MACHINE_BUG', message),
+};
 
 function notInstalled(): SynodError {
   const text = 'The shard runs only kv. Set machine on every node, and then reopen remote clients. Nothing was done.';

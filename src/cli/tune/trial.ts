@@ -153,7 +153,7 @@ async function runCallers(call: Call, inFlight: number, { warmMs, measureMs, sig
       try {
         await call(n);
       } catch (error) {
-        if (error instanceof SynodError && error.code === 'ERR_SYNOD_REJECTED') rejected += 1;
+        if (error instanceof SynodError && /^ERR_SYNOD_(REJECTED|MACHINE_BUG)$/.test(error.code)) rejected += 1;
         else failure ??= error;
       }
       completed += 1;

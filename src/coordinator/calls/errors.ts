@@ -1,5 +1,6 @@
 /** The errors with which a handle rejects calls. */
 import { refusedForOverload } from '../../api/overload.ts';
+import { machineError } from '../../api/wire/bug-replies.ts';
 import { readRefusal } from '../../api/wire/refusals.ts';
 import { asOverloaded, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
 import {
@@ -110,7 +111,7 @@ export function expired(): SynodError {
 
 /** The error for a query that threw. The reply has its message, and its `code` and `data` if it had them. */
 export function queryFailure(bytes: Uint8Array, offset = 0, length = bytes.length): SynodError {
-  const create = (message: string) => new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${message}`);
+  const create = (message: string) => machineError('ERR_SYNOD_MACHINE_FAILED', message, 'The query threw: ');
   return readRefusal(bytes, offset, offset + length, create);
 }
 

@@ -6,13 +6,15 @@
  *   one node of several     lanes stay with the local replica, which forwards to the leader; each restart of its
  *                           worker creates a new route
  */
+
 import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/status/replica-faults.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { asRetryable, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
+import { withCause } from '../../base/machine-quotes.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
-import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
+import { OVERFLOW_CAUSE, SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   CLIENT_CLOSING_WORD,
@@ -111,6 +113,8 @@ export class Router {
   isInOtherThread = false;
   /** Ends the errors about replicas that have diverged. */
   divergenceRemedy = DIVERGENCE_RUNBOOK;
+  /** True in a test cluster, whose errors quote the exception that has stopped a shard. */
+  quotesMachine = false;
   readonly #groups: GroupView[];
   readonly #host: RouterHost;
   readonly #hosted: readonly MemberIndex[];
@@ -374,6 +378,7 @@ export class Router {
       view.stopped |= 1 << replica;
       const member = this.#hosted[replica];
       const error = this.#offerOthers(describeError(group, member, status, this.divergenceRemedy));
+      if (this.quotesMachine) error.message = withCause(error);
       if (this.#isFatal(view, member, status)) view.failure = error;
       this.#host.onGroupError(group, member, error);
     }
@@ -434,6 +439,11 @@ function describeDoubt(group: GroupId, remedy: string): SynodError {
   );
 }
 
+/** The exception and the command may hold users' data, so only the logger and callers in this process get them. */
+function machineDetails({ failureDetails }: StatusReader): Error {
+  return Object.assign(new Error(failureDetails), { stack: failureDetails });
+}
+
 /** Converts the error code in a replica's shared-memory status to a `SynodError`. */
 export function describeError(
   group: GroupId,
@@ -447,7 +457,8 @@ export function describeError(
       return new SynodError(
         'ERR_SYNOD_MACHINE_FAILED',
         `The state machine threw (${where}). Fix the machine and reopen. Until then, the log that this shard ` +
-          `shares with others cannot be truncated.\n${status.failureDetails}`,
+          `shares with others cannot be truncated. The node's log has the exception and the command.`,
+        { cause: machineDetails(status) },
       );
     case GROUP_ERROR_NONDETERMINISTIC: {
       const culprit = `shard ${group}, replica ${status.errorMember}, at or below slot ${status.errorSlot}`;
@@ -455,7 +466,7 @@ export function describeError(
         'ERR_SYNOD_NONDETERMINISTIC',
         `${DIVERGED_WORDS}: its results are not those of a majority (${culprit}), so it answers no reads ` +
           'and casts no votes. Its code, packages, locale or release of Node.js differ, or apply is not ' +
-          `deterministic. ${SEE_SAFE_CODE} ${remedy}`,
+          `deterministic. ${OVERFLOW_CAUSE} ${SEE_SAFE_CODE} ${remedy}`,
       );
     }
     case GROUP_ERROR_FORKED:

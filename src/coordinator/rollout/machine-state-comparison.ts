@@ -11,7 +11,7 @@
  * A difference shows nondeterminism only between members that applied the same commands, so each hash names its log.
  * A replica without a hash confirms no other: it may merely be empty, or hold a value that only its code creates.
  */
-import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
+import { OVERFLOW_CAUSE, SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
 import type { StateReport } from '../../replica/worker/protocol.ts';
 
 export interface StateHashMessage {
@@ -190,7 +190,7 @@ export class StateComparison {
     this.#reported.add(shard);
     this.#ports.reportDivergence(
       shard,
-      `The replicas of shard ${shard} have different states at slot ${watermark}. Either their code differed without a new version, or the machine is not deterministic. Look for clocks or randomness in init and migrate; for I/O, performance.now(), node:crypto or module variables in apply; and for a query that changes the state. ${SEE_SAFE_CODE} ${RUNBOOK}`,
+      `The replicas of shard ${shard} have different states at slot ${watermark}. Either their code differed without a new version, or the machine is not deterministic. Look for clocks or randomness in init and migrate; for I/O, performance.now(), node:crypto or module variables in apply; and for a query that changes the state. ${OVERFLOW_CAUSE} ${SEE_SAFE_CODE} ${RUNBOOK}`,
     );
   }
 }

@@ -1,6 +1,8 @@
 /** Asks the local replicas of a shard for a snapshot, repeats the request, and notices if the snapshot fails. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
+import { withoutQuote } from '../../base/machine-quotes.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
 import type { StatusReader } from '../../rings/status-block.ts';
@@ -66,6 +68,10 @@ export class SnapshotRequest {
       this.statuses[replica].snapshot(SNAPSHOT_FAILURES) > this.#failuresBefore[replica];
     if (this.#asked.length === 0 || !this.#asked.every(hasFailed)) return undefined;
     const reason = this.statuses[this.#asked[0]].snapshotFailure;
+    if (withoutQuote(reason) !== reason) {
+      const text = `The snapshot of shard ${this.#shard} failed, because ${withoutQuote(reason)}.`;
+      return new SynodError('ERR_SYNOD_MACHINE_FAILED', text, { cause: new Error(reason) });
+    }
     const isFull = /ENOSPC|EDQUOT|no space/i.test(reason);
     return new SynodError(
       isFull ? 'ERR_SYNOD_DISK_FULL' : 'ERR_SYNOD_DIRECTORY',

@@ -6,6 +6,7 @@ import { refuseJsonLoss } from '../../api/codecs/json-loss.ts';
 import { jsonRules } from '../../api/codecs/json-rules.ts';
 import type { Reply } from '../../api/state-machine.ts';
 import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/wire/refusals.ts';
+import { TYPED_BUG } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
 import { isError } from '../../platform/realm.ts';
@@ -67,6 +68,25 @@ export function encodeRejection(error: unknown, hasCode: boolean, codec?: Codec<
   bytes.set(message);
   bytes.set(details, message.length);
   return bytes;
+}
+
+/** Encodes the text that stands for a bug. Of the exception, it has only the `code`, such as `ERR_SYNOD_KEY`. */
+export const encodeBug = (text: string, error: Error, hasCode: boolean): Uint8Array =>
+  encodeRejection(Object.assign(new Error(text), { code: codeOf(error) }), hasCode);
+
+/** Takes a query's result of `encodeBug` to the code that writes the reply. */
+export class QueryBug {
+  readonly bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+}
+
+/** Answers a query that has met a bug. Any other error is thrown on to the replica. */
+export function answerQueryBug(reply: Reply, error: unknown): void {
+  if (!(error instanceof QueryBug)) throw error;
+  writeReply(reply, TYPED_BUG, error.bytes);
 }
 
 /** Returns what to throw to the replica for a query's error. The machine's own error may be frozen or shared. */

@@ -1,6 +1,6 @@
 /**
- * Recognizes and describes mistakes in a user's machine. They cause warnings and never change a reply, because a log
- * must replay to the replies that it gave.
+ * Recognizes and describes mistakes in a user's machine. What counts as a bug decides replies, so it can change only with
+ * a level of the rules.
  */
 import { types } from 'node:util';
 import { printable } from '../../base/printable.ts';
@@ -8,6 +8,9 @@ import { setStackLimit } from '../../base/stack-limit.ts';
 
 /** Ends the messages about code that is not deterministic. */
 export const SEE_SAFE_CODE = 'See "What is safe in apply" in src/docs/machines.md of the synod package.';
+
+/** Names a cause of differing results that needs no change of the code. */
+export const OVERFLOW_CAUSE = 'A deep recursion can also overflow the stack in one run and not in another.';
 
 /** Ends the messages about replicas that differ, if they all run one machine on the thread of a test. */
 export const ON_TEST_THREAD =
@@ -45,6 +48,20 @@ export function isBug(thrown: unknown): thrown is Error {
   const { name, code } = thrown as NodeJS.ErrnoException;
   if (typeof code !== 'string') return code === undefined && BUG_NAMES.includes(name);
   return code.startsWith('ERR_SYNOD_') || (code.startsWith('ERR_') && BUG_NAMES.includes(name));
+}
+
+/** True for a bug, and for a failed assertion whose message Node.js has made from the compared values. */
+export const isHiddenFromCallers = (thrown: unknown): thrown is Error =>
+  isBug(thrown) ||
+  (types.isNativeError(thrown) && (thrown as { generatedMessage?: unknown }).generatedMessage === true);
+
+export const isStackOverflow = (thrown: unknown): boolean =>
+  types.isNativeError(thrown) && thrown.name === 'RangeError' && thrown.message === 'Maximum call stack size exceeded';
+
+/** Returns what follows the message of a stack overflow in a warning, and '' for any other exception. */
+export function overflowNote(thrown: unknown): string {
+  if (!isStackOverflow(thrown)) return '';
+  return '. The room on the stack differs between replicas and replays, so they may diverge. Replace the recursion with a loop, or limit its depth.';
 }
 
 const KIND_LENGTH_MAX = 2000;

@@ -3,7 +3,9 @@
  *
  *   idle ── begin ──▶ image frozen ── blocks, as the disk keeps up ──▶ written ── fsync, verify, rename ──▶ published
  */
+
 import { assert } from '../../base/assert.ts';
+import { quoteMachine } from '../../base/machine-quotes.ts';
 import { printable } from '../../base/printable.ts';
 import type { Slot } from '../../base/types.ts';
 import { type ChainTail, type Crc, SnapshotEncoder } from '../../storage/snapshot/format.ts';
@@ -13,6 +15,7 @@ import {
   type SnapshotStore,
   type SnapshotTarget,
 } from '../../storage/snapshot/store.ts';
+import { messageOf } from '../apply/query-error.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
@@ -119,7 +122,7 @@ export class SnapshotWriter {
       const name = { clusterId: this.#clusterId, group: this.#driver.groupId, watermark };
       const encoder = new SnapshotEncoder(name, this.#crc, append, this.#driver.border.applied);
       const tail = this.#driver.chain.tailAt(watermark);
-      const image = this.#driver.applier.image();
+      const image = ofMachine(() => this.#driver.applier.image());
       this.#taking = { target, encoder, tail, image, chunk: undefined, from: 0, blocks: 0 };
     } catch (error) {
       giveUp(target);
@@ -195,7 +198,7 @@ export class SnapshotWriter {
    */
   #slice(taking: Taking): void {
     if (taking.chunk === undefined) {
-      const { value, done } = taking.image.next();
+      const { value, done } = ofMachine(() => taking.image.next());
       if (done === true) {
         taking.encoder.end(taking.tail);
         taking.target.publish();
@@ -269,6 +272,15 @@ export class SnapshotWriter {
     this.failedInRow += 1;
     // The error of a machine or its codec may quote users' text.
     this.failure = printable(error instanceof Error ? error.message : String(error));
+  }
+}
+
+/** Runs a step of the machine's `snapshot`, and marks its exception, which may quote the state. */
+function ofMachine<Result>(step: () => Result): Result {
+  try {
+    return step();
+  } catch (cause) {
+    throw new Error(quoteMachine(messageOf(cause)), { cause });
   }
 }
 

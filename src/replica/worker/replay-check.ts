@@ -9,7 +9,7 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
-import { SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
+import { OVERFLOW_CAUSE, SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
 import { M_BALLOT, M_COMMIT, M_EPOCH, M_KIND, M_SLOT, M_VALUE_CRC } from '../../paxos/message.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts';
@@ -127,7 +127,7 @@ export class ReplayCheck {
   }
 }
 
-const REMEDY = `Start the previous code once, with its machineOptions, time zone, locale and releases of Synod and Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, the machine is not deterministic, or a tracer that draws from Math.random() ran at only one of the starts. ${SEE_SAFE_CODE}`;
+const REMEDY = `Start the previous code once, with its machineOptions, time zone, locale and releases of Synod and Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, the machine is not deterministic, or a tracer that draws from Math.random() ran at only one of the starts. ${OVERFLOW_CAUSE} ${SEE_SAFE_CODE}`;
 
 /** Replays the log at startup, up to its last checkpoint. Throws ERR_SYNOD_REPLAY_DIFFERS at the first mismatch. */
 export function* verifyReplay(driver: GroupDriver, onStep: () => void): Generator<void> {

@@ -304,8 +304,9 @@ test('mistakes are explained: an async apply, a command against the schema, a th
   await using cluster = await open(machine);
   assert.match((await failure(cluster.propose('k', null))).message, /schema: required/);
   assert.is(await cluster.read('k', 0), undefined);
-  const { message } = await failure(cluster.propose('k', { from: 'ann' }));
-  assert.match(message, /slot \d+.*no such account\nCommand: \{ from: 'ann' \}\n {4}at .*machine-\d+\.mjs/s);
+  const { message, cause } = await failure(cluster.propose('k', { from: 'ann' }));
+  assert.match(message, /slot \d+/);
+  assert.match(String(cause), /no such account\nCommand: \{ from: 'ann' \}\n {4}at .*machine-\d+\.mjs/s);
 });
 
 for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
@@ -314,7 +315,7 @@ for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
       apply(s, c) { s.put('n/b', 2); s.put('n/a', 1); s.delete('n/b'); s.put('n/' + c.name, s.get('n/a') + 1); return s.list('n/', { limit: 2 }).map(({ key }) => key); }`);
     {
       await using cluster = await open(machine, { native });
-      assert.is((await failure(cluster.propose('t', null))).code, 'ERR_SYNOD_REJECTED');
+      assert.is((await failure(cluster.propose('t', null))).code, 'ERR_SYNOD_MACHINE_BUG');
       assert.equal(await cluster.read('t', ''), []);
       assert.equal(await cluster.propose('t', { name: 'é' }), ['n/a', 'n/é']);
     }
@@ -387,8 +388,8 @@ test('a store-backed machine rejects a value that JSON would change', async () =
   const machine = define(`state: 'store', query: (s) => s.list(),
     apply(s, c) { s.put('a', 1); s.put('b', { nested: [c === 'set' ? new Set([1]) : NaN] }); }`);
   await using cluster = await open(machine, { durability: 'memory' });
-  assert.match((await failure(cluster.propose('t', 'set'))).message, /contains a Set.*structured/);
-  assert.match((await failure(cluster.propose('t', 'nan'))).message, /contains NaN/);
+  assert.match(String((await failure(cluster.propose('t', 'set'))).cause), /contains a Set.*structured/);
+  assert.match(String((await failure(cluster.propose('t', 'nan'))).cause), /contains NaN/);
   assert.equal(await cluster.read('t', 0), []);
 });
 

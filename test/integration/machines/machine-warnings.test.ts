@@ -16,7 +16,7 @@ test('a bug in apply is shown once with its stack, and goes to a listener instea
   const heard: string[] = [];
   const shown = await processWarningsOf(async (shown) => {
     await using cluster = await modules.open(modules.define(FAULTY), { durability: 'memory', shards: 2 });
-    for (const key of 'abcdef') assert.is(await codeOf(cluster.propose(key, 'first')), 'ERR_SYNOD_REJECTED');
+    for (const key of 'abcdef') assert.is(await codeOf(cluster.propose(key, 'first')), 'ERR_SYNOD_MACHINE_BUG');
     await until(() => about(/first/, shown).length > 0);
     cluster.on('warning', (text) => heard.push(text));
     await codeOf(cluster.propose('a', 'second'));

@@ -7,6 +7,7 @@
 
 import { inspect } from 'node:util';
 import { SynodError } from '../../../base/errors.ts';
+import { quoteMachine } from '../../../base/machine-quotes.ts';
 import { differenceOf } from '../../../machine/plain-state/state-difference.ts';
 import { cannotReshard, keyInTwoShards, showKey } from '../refusals.ts';
 import type { Entry, KeyedInstance, KeyedMachine } from './keyed-machine.ts';
@@ -176,5 +177,5 @@ const bytesOf = (instance: KeyedInstance): Buffer =>
 function failed(method: string, shard: string, cause: unknown): SynodError {
   if (cause instanceof SynodError && cause.code === 'ERR_SYNOD_RESHARD') return cause;
   const message = (cause instanceof Error ? String(cause.message) : inspect(cause)).replace(/\.$/, '');
-  return cannotReshard(`the machine's ${method} failed for the ${shard}: ${message}.`, cause);
+  return cannotReshard(`the machine's ${method} failed for the ${shard}, where ${quoteMachine(message)}.`, cause);
 }

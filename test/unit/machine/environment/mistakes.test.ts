@@ -36,7 +36,7 @@ test('a bug in a store-backed apply is reported once with its stack, and its wri
       return (state.get('missing') as { total: number }).total;
     }
     const machine = storeMachine(faultyHandler, (state: Map<string, 1>) => state.get('written'));
-    for (let i = 0; i < 3; i++) assert.throws(() => machine.propose('k', i), /Cannot read properties of undefined/);
+    for (let i = 0; i < 3; i++) assert.throws(() => machine.propose('k', i), /looks like a bug/);
     assert.is(machine.read('k'), undefined);
   });
   assert.is(warnings.length, 1);

@@ -159,8 +159,14 @@ test('a machine that throws, yields invalid entries, drops keys or has stray key
     throw new Error('broken');
   };
   const yielding = (entry: unknown) => ({ exportByKey: () => [entry].values() as never });
-  refuses(() => moveTimes({ exportByKey: fail }), /exportByKey failed for the old shard 0: broken/);
-  refuses(() => moveTimes({ importByKey: fail }), /importByKey failed for the new shard \d: broken/);
+  refuses(
+    () => moveTimes({ exportByKey: fail }),
+    /exportByKey failed for the old shard 0, where the machine threw: broken/,
+  );
+  refuses(
+    () => moveTimes({ importByKey: fail }),
+    /importByKey failed for the new shard \d, where the machine threw: broken/,
+  );
   refuses(() => moveTimes(yielding([7, bytes('')])), /Expected a routing key, but it yielded 7/);
   refuses(() => moveTimes(yielding([IN_0, 'text'])), /is not a Uint8Array/);
   refuses(() => moveTimes({ *exportByKey() {} }), /exportByKey yielded no entries/);

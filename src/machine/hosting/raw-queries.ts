@@ -1,0 +1,30 @@
+/** Keeps the bugs in the queries of a raw machine from its callers, as `defineMachine` does for its own. */
+import type { StateMachine } from '../../api/state-machine.ts';
+import { describeBug, nextQuery } from '../../api/wire/bug-replies.ts';
+import { printable } from '../../base/printable.ts';
+import { WarningLimit } from '../../base/warning-limit.ts';
+import { deterministicSources } from '../environment/determinism.ts';
+import { BUGS_MAX, framesOf, isHiddenFromCallers, isStackOverflow, kindOfBug } from '../environment/mistakes.ts';
+
+const MESSAGE_LENGTH_MAX = 4096;
+
+export function hidingBugs(own: StateMachine, shard: number): Pick<StateMachine, 'apply' | 'query'> {
+  const sources = deterministicSources();
+  const limit = new WarningLimit(BUGS_MAX);
+  return {
+    apply: (command, reply) => own.apply(command, reply),
+    query(query, reply) {
+      try {
+        own.query(query, reply);
+      } catch (error) {
+        if (!isHiddenFromCallers(error)) throw error;
+        const details = printable(String(error).slice(0, MESSAGE_LENGTH_MAX));
+        if (limit.admits(kindOfBug(details), error.name))
+          sources.warn?.(`In shard ${shard}, query threw what looks like a bug. ${details}${framesOf(error)}`);
+        const text = describeBug({ shard, ...nextQuery() }, isStackOverflow(error));
+        sources.noteBug?.(text, error);
+        throw new Error(text);
+      }
+    },
+  };
+}
