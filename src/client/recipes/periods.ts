@@ -1,5 +1,6 @@
 /** Divides time into the periods of a scheduled job, by a fixed length or by a cron expression. */
 
+import { show } from '../../api/invalid.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkInteger, invalid } from '../store/check-options.ts';
 import { checkDuration } from '../store/operations.ts';
@@ -73,8 +74,9 @@ async function cronPeriods(cron: string, timeZone = 'UTC'): Promise<PeriodOf> {
     });
     const { start, end } = periodOf(Date.now());
     if (typeof cron === 'string' && start !== undefined && Number.isFinite(end)) return periodOf;
-  } catch {
-    // The error below says what is expected.
+  } catch (error) {
+    const reason = (error as Error).message.replace(/^Cron\w+: |\.$/g, '');
+    throw new SynodError('ERR_SYNOD_CONFIG', `Invalid cron ${show(cron)}: ${reason}.`, { cause: error });
   }
   throw invalid('cron', "a cron expression that recurs, such as '0 3 * * *'", cron);
 }

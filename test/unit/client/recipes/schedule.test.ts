@@ -80,6 +80,13 @@ for (const isRecordWrong of [true, false])
     assert.equal([runs, ((await store.get('last'))?.value ?? 0) <= Date.now()], [Number(isRecordWrong), isRecordWrong]);
   });
 
+test("the error for a cron expression has the parser's reason", async () => {
+  const errorOf = (cron: string) => schedule(new KvCluster().process(), 'report', () => {}, { cron }).catch(String);
+  assert.match(`${await errorOf('0/5 * * * *')}`, /Invalid cron '0\/5 \* \* \* \*': .*\*\/step.*[^.]\.$/);
+  assert.match(`${await errorOf('0 22-2 * * *')}`, /larger than .*'22-2'/);
+  assert.match(`${await errorOf('0 0 30 2 *')}`, /expected a cron expression that recurs/);
+});
+
 test('closing the handle ends a schedule that is waiting for its next period', async () => {
   const closing = new AbortController();
   const host = Object.assign(new KvCluster().process(), { closeSignal: closing.signal });
