@@ -13,6 +13,7 @@ import { HttpServer } from '../../../src/server/http/server.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { effort } from '../../support/effort.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
+import { sendMalformedRequests } from '../../support/malformed-requests.ts';
 import { Manual } from './manual.ts';
 
 const NODES = 'http://10.0.0.1:7201,http://10.0.0.2:7201';
@@ -51,8 +52,10 @@ test('the rate limiter example rejects excess requests', async () => {
   if (!server.listening) await once(server, 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const statuses = [await fetch(url), await fetch(url), await fetch(url)].map(({ status }) => status);
+  await sendMalformedRequests((server.address() as AddressInfo).port, ['GET /']);
+  statuses.push((await fetch(url)).status);
   server.close();
-  assert.equal(statuses, [200, 200, 429]);
+  assert.equal(statuses, [200, 200, 429, 429]);
 });
 
 test('the nightly job example runs one job at a time', async () => {

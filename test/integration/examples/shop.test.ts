@@ -65,7 +65,8 @@ test('the shop forgets a closed stream whose last write never finishes', async (
   const isWriting = new Promise<void>((resolve) => (stream.write = resolve));
   const streams = runInNewContext(`${transformSync(source, { loader: 'ts' }).code}; streams`, {
     app: {
-      get: (_path: string, route: (...given: object[]) => void) => route({}, { hijack: () => ({ raw: stream }) }),
+      get: (_path: string, _options: object, route: (...given: object[]) => void) =>
+        route({}, { raw: { socket: {} }, hijack: () => ({ raw: stream }) }),
     },
     shop: {
       async *subscribe() {

@@ -1,5 +1,5 @@
-/** Sends SIGTERM to the tutorial's service while callers keep their connections open. */
-import { spawn } from 'node:child_process';
+/** Nothing but a signal ends the tutorial's service, and a signal does although callers keep their connections open. */
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { Agent, type IncomingMessage, request } from 'node:http';
@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { transformSync } from 'esbuild';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { sendMalformedRequests } from '../../support/malformed-requests.ts';
 import { tutorialText } from '../../support/tutorial-wallets.ts';
 import { until } from '../../support/until.ts';
 
@@ -28,15 +29,34 @@ function saveService(home: string): void {
   symlinkSync(ROOT, join(home, 'node_modules/synod'));
 }
 
-const test = suite('examples/tutorial-shutdown');
-
-test("the tutorial's service stops under keep-alive load, and despite a connection that sends nothing", async () => {
+async function withService(use: (service: ChildProcess, port: number) => Promise<void>): Promise<void> {
   const home = mkdtempSync(join(tmpdir(), 'synod-tutorial-'));
   saveService(home);
   const env = { ...process.env, PORT: '0' };
   const service = spawn(process.execPath, ['server.js'], { cwd: home, env, stdio: ['ignore', 'pipe', 'inherit'] });
   try {
-    const port = Number((await once(service.stdout, 'data'))[0]);
+    await use(service, Number((await once(service.stdout, 'data'))[0]));
+  } finally {
+    service.kill('SIGKILL');
+    rmSync(home, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
+const test = suite('examples/tutorial-shutdown');
+
+test("the tutorial's service survives malformed requests, and refuses a long body before its end", () =>
+  withService(async (_service, port) => {
+    await sendMalformedRequests(port, ['GET /ann', 'POST /ann']);
+    const endless = request({ host: '127.0.0.1', port, path: '/ann', method: 'POST' }).on('error', () => {});
+    endless.write(' '.repeat(20_000));
+    const [response] = await once(endless, 'response', { signal: AbortSignal.timeout(60_000) });
+    assert.is(response.statusCode, 400);
+    endless.destroy();
+    assert.is(await (await fetch(`http://127.0.0.1:${port}/ann`)).text(), '0\n');
+  }));
+
+test("the tutorial's service stops under keep-alive load, and despite a connection that sends nothing", () =>
+  withService(async (service, port) => {
     connect(port, '127.0.0.1').on('error', () => {});
     const agent = new Agent({ keepAlive: true });
     let answers = 0;
@@ -66,10 +86,6 @@ test("the tutorial's service stops under keep-alive load, and despite a connecti
     await stopped;
     await until(() => service.exitCode !== null, 60_000);
     assert.is(service.exitCode, 0);
-  } finally {
-    service.kill('SIGKILL');
-    rmSync(home, { recursive: true, force: true, maxRetries: 5 });
-  }
-});
+  }));
 
 test.run();

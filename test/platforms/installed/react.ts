@@ -11,6 +11,7 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
+import { sendMalformedHandshakes, sendMalformedRequests } from '../../support/malformed-requests.ts';
 import { launchChromium } from './browser.ts';
 import { pack, ROOT, run } from './kit.ts';
 
@@ -168,6 +169,17 @@ async function checkGuards(bob: Page): Promise<void> {
   await stranger.close();
 }
 
+/** The server still runs after malformed requests and handshakes, with and without a session. */
+async function checkMalformed(page: Page): Promise<void> {
+  await startServer();
+  const [origin, cookie] = [`origin: ${ORIGIN}`, `cookie: session=${(await page.context().cookies())[0].value}`];
+  await sendMalformedRequests(PORT, ['GET /', 'GET /login/ann']);
+  for (const headers of [[origin], [origin, cookie]]) await sendMalformedHandshakes(PORT, '/trpc', headers);
+  await page.reload();
+  await expectRoom(page, 1, `ann: ${MARKUP}`);
+  await stopServer('SIGTERM');
+}
+
 /** The booking takes effect, but the connection ends in place of its reply. Without the id, the repetition is refused. */
 async function checkLostReply(): Promise<void> {
   const ids: number[] = [];
@@ -273,6 +285,7 @@ try {
   await checkOutage(ann, bob, 5, send('SIGSTOP'), send('SIGCONT'));
   await stopServer('SIGINT');
   assert.equal(serverErrors, '');
+  await checkMalformed(ann);
   await checkFailingQueries(ann);
   await checkEndedSession(ann);
   await stopServer('SIGTERM');

@@ -6,11 +6,13 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Locator, Page } from 'playwright-core';
 import type { NodeStatus } from '../../../src/index.ts';
+import { sendMalformedRequests } from '../../support/malformed-requests.ts';
 import { launchChromium } from './browser.ts';
 import { install, pack, run } from './kit.ts';
 
@@ -50,7 +52,7 @@ interface Shops {
 
 /** Runs a script of the project until `use` ends, and then stops it while its pages are open. */
 async function withShops(script: string, count: number, use: (shops: Shops) => Promise<void>): Promise<void> {
-  const env = { ...process.env, PORT: `${PORT}` };
+  const env = { ...process.env, PORT: `${PORT}`, NODE_OPTIONS: '--max-old-space-size=200' };
   const child = spawn('npm', ['run', script], { cwd: project, env, stdio: ['pipe', 'pipe', 'inherit'] });
   const exited = once(child, 'exit');
   const context = await browser.newContext({ viewport: DESKTOP });
@@ -135,6 +137,19 @@ async function checkRequests(page: Page): Promise<void> {
   );
   await expectRow(page, 'lamp 18 2 0');
   await payAll(page);
+}
+
+/** The subscriptions of these pipelined requests would need several times the heap that `withShops` allows. */
+async function checkMalformed(page: Page): Promise<void> {
+  await sendMalformedRequests(PORT, ['GET /events', 'PUT /orders/z', 'PUT /orders/z/payment']);
+  for (let i = 0; i < 40; i++) {
+    const socket = connect(PORT, '127.0.0.1');
+    socket.write('GET /events HTTP/1.1\r\nhost: a\r\n\r\n'.repeat(1000));
+    await once(socket, 'data');
+    socket.destroy();
+  }
+  await page.reload();
+  await expectRow(page, 'lamp 18 0 2');
 }
 
 async function checkChangingRows(page: Page): Promise<void> {
@@ -290,7 +305,8 @@ try {
 
   await withShops('start', 1, async ({ pages: [page] }) => {
     await expectText(page, 'Node 1 serves this page. Node 1 leads.');
-    for (const check of [checkRequests, checkChangingRows, checkRepetitions, checkTabs]) await check(page);
+    for (const check of [checkRequests, checkMalformed, checkChangingRows, checkRepetitions, checkTabs])
+      await check(page);
   });
   await withShops('nodes', 3, checkFailover);
   await withShops('nodes', 3, async ({ pages }) => {

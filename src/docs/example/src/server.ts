@@ -50,7 +50,9 @@ const streams = new Map<ServerResponse, { return(): unknown }>();
 const send = (stream: ServerResponse, update: object) =>
   new Promise((resolve) => stream.write(`data: ${JSON.stringify(update)}\n\n`, resolve));
 
-app.get('/events', async (_request, reply) => {
+app.get('/events', { exposeHeadRoute: false }, async (_request, reply) => {
+  // A pipelined request has no socket yet. It would get no 'close' event, and so keep its subscription forever.
+  if (!reply.raw.socket) return reply.code(400).send();
   const headers = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no', connection: 'close' };
   const stream = reply.hijack().raw.writeHead(200, headers);
   const pages = shop.subscribe('page', null);
