@@ -2,7 +2,7 @@
  * Machines whose commands each rely on a behavior that the rules of 0.13 have changed. They take the package as an argument,
  * so that the fixtures, the rolling upgrade and the node simulator can run them on either release.
  */
-import { randomUUID } from 'node:crypto';
+import crypto from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type * as Synod from '../../src/index.ts';
@@ -31,7 +31,7 @@ const note = (state: Any, name: string, value: unknown): void =>
 function refusedHabits({ json, refusal }: Package, form: Form): Record<string, Any> {
   const other = form === 'partitioned' ? '{zeta}plan' : 'orders/{bob}';
   return {
-    uuid: (state: Any) => note(state, 'uuid', randomUUID().length),
+    uuid: (state: Any) => note(state, 'uuid', crypto.randomUUID().length),
     date: (state: Any) => note(state, 'date', new Date(0)),
     instance: (state: Any) => note(state, 'instance', new Money()),
     deep: (state: Any) => state.put('deep', nested(1200)),
@@ -85,7 +85,7 @@ const PLAIN_HABITS = {
 /** Under the rules of 0.13, these stop the shard of a plain state. */
 const FATAL_PLAIN_HABITS = {
   timer: (_state: Any, _command: Any, { setTimer }: Any) => setTimer('failing', 1),
-  uuid: (state: Any, _command: Any, { key }: Any) => void (state[`${key} uuid`] = randomUUID().length),
+  uuid: (state: Any, _command: Any, { key }: Any) => void (state[`${key} uuid`] = crypto.randomUUID().length),
   delay: (_state: Any, _command: Any, { setTimer }: Any) => setTimer('far', Date.now() + 500),
 };
 
