@@ -20,3 +20,9 @@ export async function loadRelease(checkout: string): Promise<ReleaseApi | undefi
   );
   return Object.assign({}, ...modules);
 }
+
+/** Returns the highest rules that the release which is built in `checkout` can apply. */
+export async function latestRulesOf(checkout: string): Promise<number> {
+  const rules = join(checkout, 'dist/src/base/rules.js');
+  return existsSync(rules) ? (await import(pathToFileURL(rules).href)).LATEST_RULES : 0;
+}

@@ -14,8 +14,10 @@ export function startHabits(form: Form, releases: readonly ReleaseApi[], urls: r
   const accepted = new Set<string>();
   const problems = new Set<string>();
   let isOver = false;
+  let sent = 0;
+  // A command with an id also stores its reply, which for a bug has another text in each release.
   const isAccepted = (client: (typeof clients)[number], type: string): Promise<boolean> =>
-    client.propose(keys[0], { type }).then(
+    client.propose(keys[0], { type }, Math.random() < 0.5 ? { id: `${++sent}` } : {}).then(
       () => true,
       (error) => {
         if (error.code === 'ERR_SYNOD_NONDETERMINISTIC') problems.add(`${type}: ${error}`);

@@ -9,11 +9,11 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { type Client, kv, openClient } from '../../../src/client/index.ts';
 import { HttpClient } from '../../../src/client/remote/http-client.ts';
@@ -22,7 +22,7 @@ import { FaultProxy } from '../../support/fault-proxy.ts';
 import type { Form } from '../../support/habits.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
-import { type ReleaseApi, THIS_RELEASE } from './release-api.ts';
+import { latestRulesOf, type ReleaseApi, THIS_RELEASE } from './release-api.ts';
 import { machineFor, startMachineLoad } from './rolling-upgrade-machine.ts';
 import { MixedRecipes } from './rolling-upgrade-recipes.ts';
 import type { Kind } from './stored-orders.ts';
@@ -118,7 +118,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
     if (recipes !== undefined) onStep(`  ${await recipes.nextPhase()}`);
   };
   await settle();
-  const canReturn = await hasLatestRules(earlier);
+  const canReturn = (await latestRulesOf(join(earlier, '../../../..'))) >= LATEST_LEVEL;
   for (const { id, isReturn, signal } of canReturn ? [...UPGRADE, ...RETURN] : UPGRADE) {
     await terminate(nodes[id - 1], signal);
     start(id, isReturn ? earlier : HERE);
@@ -153,11 +153,6 @@ async function terminate(child: ChildProcess, signal: NodeJS.Signals = 'SIGTERM'
   const gone = once(child, 'exit');
   child.kill(signal);
   await gone;
-}
-
-async function hasLatestRules(program: string): Promise<boolean> {
-  const rules = join(program, '../../base/rules.js');
-  return existsSync(rules) && (await import(pathToFileURL(rules).href)).LATEST_RULES >= LATEST_LEVEL;
 }
 
 /**

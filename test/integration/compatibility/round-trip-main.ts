@@ -2,15 +2,18 @@
  * `npm run verify -- round-trip --from PATH` takes data directories from the release that is built in PATH to this build,
  * back, and forward again. Each process checks all earlier writes, adds its own, and takes snapshots. It then closes, or
  * truncates its logs and is killed under load. `--trip kills` or `--trip resharding` runs only one of the two trips.
+ * An earlier build that lacks this one's rules must be refused at each return, and this build then takes its turn.
  */
-import { deepEqual, equal } from 'node:assert';
+import { deepEqual, equal, match } from 'node:assert';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, extname, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { freePorts } from '../../support/node-process.ts';
+import { latestRulesOf } from './release-api.ts';
 import type { Visit } from './round-trip-child.ts';
 
 const { values } = parseArgs({
@@ -45,11 +48,20 @@ const TRIPS = Object.entries({ kills: KILLS, resharding: RESHARDING }).filter(
 );
 if (TRIPS.length === 0) throw new Error(`Invalid --trip: expected kills or resharding, got '${values.trip}'.`);
 
+const canReturn = (await latestRulesOf(resolve(values.from))) >= LATEST_LEVEL;
+
+const spawnVisit = (visit: Visit) => spawnSync(process.execPath, [CHILD, JSON.stringify(visit)], { encoding: 'utf8' });
+
+function expectRefusal(visit: Visit): void {
+  const { status, stdout, stderr } = spawnVisit(visit);
+  deepEqual([status, stdout], [1, ''], stderr);
+  match(stderr, /\.json has format/);
+  console.log('  the earlier build is refused');
+}
+
 function runVisit(visit: Visit): void {
   const { entry, folder, ending } = visit;
-  const { status, signal, stdout, stderr } = spawnSync(process.execPath, [CHILD, JSON.stringify(visit)], {
-    encoding: 'utf8',
-  });
+  const { status, signal, stdout, stderr } = spawnVisit(visit);
   const where = `${JSON.stringify(visit)}\n${stdout}${stderr}`;
   deepEqual([status, signal], ending === 'kill' ? [null, 'SIGKILL'] : [0, null], where);
   equal(stdout, 'written\n', where);
@@ -69,8 +81,15 @@ for (const [name, visits] of TRIPS) {
       const folder = mkdtempSync(join(tmpdir(), 'synod-round-trip-'));
       const ports = await freePorts(replicas);
       console.log(`${name}: ${kind}, replicas: ${replicas}`);
-      for (const [number, [entry, shards, ending]] of visits.entries())
-        runVisit({ entry, folder, kind, ports, shards, number, ending });
+      for (const [number, [entry, shards, ending]] of visits.entries()) {
+        const visit: Visit = { entry, folder, kind, ports, shards, number, ending };
+        const isReturn = entry === EARLIER && visits.slice(0, number).some(([before]) => before === PRESENT);
+        if (isReturn && !canReturn) {
+          expectRefusal(visit);
+          visit.entry = PRESENT;
+        }
+        runVisit(visit);
+      }
       rmSync(folder, { recursive: true });
       console.log(`  ${visits.length} starts had every acknowledged write, and none reported damage`);
     }
