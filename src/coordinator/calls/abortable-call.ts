@@ -63,6 +63,10 @@ export class AbortableCall implements Receiver<unknown> {
     if (this.#unsubscribe()) this.#receiver.fail(this.#context, error);
   }
 
+  callsOf(): number {
+    return this.#receiver.callsOf?.(this.#context) ?? 1;
+  }
+
   isGone(): boolean {
     return this.#signal.aborted || this.#receiver.isGone?.(this.#context) === true;
   }

@@ -9,6 +9,7 @@ import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { forged, resharded, sessionsFull } from './errors.ts';
 import type { ForgeryTest } from './forgery.ts';
 import type { LaneClient, OnCompleted } from './lane-client.ts';
+import type { Traffic } from './traffic.ts';
 import { invalidOption } from './validate.ts';
 
 export interface LaneHost {
@@ -16,6 +17,7 @@ export interface LaneHost {
   readonly isRetired: boolean;
   readonly isEvicted: boolean;
   readonly isForged: ForgeryTest;
+  readonly traffic: Traffic;
   nextWake(): Promise<void>;
   closeLane(lane: LaneClient): void;
   failureOf(shard: number, kind: number): SynodError | undefined;
@@ -33,6 +35,8 @@ export class Lane {
   readonly #client: LaneClient;
   readonly #host: LaneHost;
   #isClosed = false;
+  /** This lane's share of the calls in flight in the host's `traffic`. */
+  #counted = 0;
 
   /** @internal */
   constructor(client: LaneClient, host: LaneHost) {
@@ -106,6 +110,13 @@ export class Lane {
       throw forged();
     }
     this.#client.publish();
+    this.#countInFlight();
+  }
+
+  #countInFlight(): void {
+    const calls = this.#isClosed ? 0 : this.#client.inFlight;
+    this.#host.traffic.addInFlight(calls - this.#counted);
+    this.#counted = calls;
   }
 
   /** Discards the payloads reserved with `claim` since the last `publish`. */
@@ -123,6 +134,8 @@ export class Lane {
    */
   poll(onCompleted: OnCompleted, limit: number): number {
     const delivered = this.#client.poll(onCompleted, limit);
+    this.#host.traffic.addAnswered(this.#client.isReads, delivered);
+    this.#countInFlight();
     if (delivered === 0) this.#checkAlive();
     return delivered;
   }
@@ -136,6 +149,7 @@ export class Lane {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#countInFlight();
     this.#client.abandon();
     this.#host.closeLane(this.#client);
   }

@@ -26,6 +26,8 @@ export function failAll(calls: readonly PendingCall[], error: unknown): void {
 }
 
 export class PendingCalls {
+  /** The number of callers' calls that the pending requests carry (traffic.ts). */
+  calls = 0;
   #mask = INITIAL_CAPACITY - 1;
   /**
    * Two array entries per pending call: the receiver of its reply at `2 * index`, and the receiver's context at `2 *
@@ -33,17 +35,20 @@ export class PendingCalls {
    */
   #slots = new Array<unknown>(2 * INITIAL_CAPACITY).fill(undefined);
   #deadlines = new Float64Array(INITIAL_CAPACITY).fill(NEVER);
+  #callCounts = new Int32Array(INITIAL_CAPACITY);
 
   /**
    * Registers a call under its request number. `oldest` is the lowest request number whose reply has not arrived. The
    * arrays grow to span all numbers from `oldest` on, even if the oldest call has already timed out.
    */
-  add<C>(number: number, oldest: number, receiver: Receiver<C>, context: C, deadline: number): void {
+  add<C>(number: number, oldest: number, receiver: Receiver<C>, context: C, deadline: number, calls = 1): void {
     while (number - oldest > this.#mask) this.#grow(oldest);
     const index = number & this.#mask;
     this.#slots[2 * index] = receiver;
     this.#slots[2 * index + 1] = context;
     this.#deadlines[index] = deadline;
+    this.#callCounts[index] = calls;
+    this.calls += calls;
   }
 
   #grow(oldest: number): void {
@@ -51,16 +56,19 @@ export class PendingCalls {
     const mask = 2 * capacity - 1;
     const slots = new Array<unknown>(4 * capacity).fill(undefined);
     const deadlines = new Float64Array(2 * capacity).fill(NEVER);
+    const callCounts = new Int32Array(2 * capacity);
     for (let number = oldest; number < oldest + capacity; number++) {
       const from = number & this.#mask;
       const to = number & mask;
       slots[2 * to] = this.#slots[2 * from];
       slots[2 * to + 1] = this.#slots[2 * from + 1];
       deadlines[to] = this.#deadlines[from];
+      callCounts[to] = this.#callCounts[from];
     }
     this.#mask = mask;
     this.#slots = slots;
     this.#deadlines = deadlines;
+    this.#callCounts = callCounts;
   }
 
   /**
@@ -76,14 +84,16 @@ export class PendingCalls {
 
   /**
    * Passes a reply to the receiver of the call with request number `number`. The reply is dropped if that call has
-   * already failed, for example by timing out.
+   * already failed, for example by timing out. Returns the number of callers' calls that were answered.
    */
-  reply(number: number, bytes: Uint8Array, offset: number, length: number): void {
+  reply(number: number, bytes: Uint8Array, offset: number, length: number): number {
     const index = number & this.#mask;
+    const calls = this.#callCounts[index];
     const receiver = this.#slots[2 * index] as Receiver<unknown> | undefined;
     const context = this.#slots[2 * index + 1];
     this.#clear(index);
     receiver?.reply(context, bytes, offset, length);
+    return calls;
   }
 
   /**
@@ -145,5 +155,7 @@ export class PendingCalls {
     this.#slots[2 * index] = undefined;
     this.#slots[2 * index + 1] = undefined;
     this.#deadlines[index] = NEVER;
+    this.calls -= this.#callCounts[index];
+    this.#callCounts[index] = 0;
   }
 }

@@ -33,6 +33,10 @@ class ObservedCall<C> implements Receiver<C> {
     this.#receiver.fail(context, error);
   }
 
+  callsOf(context: C): number {
+    return this.#receiver.callsOf?.(context) ?? 1;
+  }
+
   isGone(context: C): boolean {
     return this.#receiver.isGone?.(context) === true;
   }

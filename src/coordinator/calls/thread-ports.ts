@@ -22,6 +22,7 @@ import {
   LANE_WRITES,
 } from '../../rings/layout.ts';
 import type { DispatcherParts } from './dispatcher.ts';
+import { type CallCounts, Traffic } from './traffic.ts';
 
 /**
  * The first message on a port. It contains everything that another application thread needs to create its own handle.
@@ -75,12 +76,15 @@ interface Thread {
   lanes: ThreadLanes;
   /** The `resume` messages that the thread has not confirmed. Until it has, it speaks of the lanes of earlier shards. */
   resumes: number;
+  traffic: Traffic;
 }
 
 export class ThreadPorts {
   readonly #host: ThreadHost;
   readonly #threads = new Map<MessagePort, Thread>();
   readonly #shared: Int32Array;
+  /** The calls of the threads that have exited. */
+  readonly #exited = new Traffic();
   #isClosing = false;
   #isEvicted = false;
 
@@ -96,12 +100,13 @@ export class ThreadPorts {
    */
   open(init: ThreadInit | Promise<ThreadInit>): MessagePort {
     const { port1, port2 } = new MessageChannel();
-    const thread: Thread = { owner: this, lanes: new Map(), resumes: 0 };
+    const thread: Thread = { owner: this, lanes: new Map(), resumes: 0, traffic: new Traffic() };
     this.#threads.set(port1, thread);
     port1.on('message', (message: FromThread) => thread.owner.#onMessage(thread, message));
-    port1.on('close', () => thread.owner.#onClose(port1, thread.lanes));
+    port1.on('close', () => thread.owner.#onClose(port1, thread));
     port1.unref();
-    const send = (data: ThreadInit): void => port1.postMessage({ kind: 'birth', ...data } satisfies ToThread);
+    const send = (data: ThreadInit): void =>
+      port1.postMessage({ kind: 'birth', ...data, trafficMemory: thread.traffic.memory } satisfies ToThread);
     if (isPromise(init)) void init.then(send);
     else send(init);
     return port2;
@@ -155,9 +160,16 @@ export class ThreadPorts {
       thread.owner = this;
       thread.resumes += 1;
       this.#threads.set(port, thread);
-      port.postMessage({ kind: 'resume', ...init } satisfies ToThread);
+      port.postMessage({ kind: 'resume', ...init, trafficMemory: thread.traffic.memory } satisfies ToThread);
     }
     earlier.#threads.clear();
+    this.#exited.absorb(earlier.#exited);
+  }
+
+  /** Adds the calls of all threads, present or past, to `sum`. */
+  countCalls(sum: CallCounts): void {
+    this.#exited.addTo(sum);
+    for (const { traffic } of this.#threads.values()) traffic.addTo(sum);
   }
 
   /** Resolves when the threads' lanes are closed or have been idle for a while, or after `timeoutMs`. */
@@ -197,8 +209,9 @@ export class ThreadPorts {
     if (lane !== undefined) this.#host.withdraw(laneId, lane.groupId);
   }
 
-  #onClose(port: MessagePort, lanes: ThreadLanes): void {
+  #onClose(port: MessagePort, { lanes, traffic }: Thread): void {
     this.#threads.delete(port);
+    this.#exited.absorb(traffic);
     if (this.#isClosing) return;
     for (const [
       laneId,

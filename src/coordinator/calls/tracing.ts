@@ -201,6 +201,7 @@ function observe<C>(receiver: Receiver<C>, onSettled: (error: SynodError | undef
       onSettled(error as SynodError);
       receiver.fail(context, error);
     },
+    callsOf: (context) => receiver.callsOf?.(context) ?? 1,
     isGone: (context) => receiver.isGone?.(context) === true,
   };
 }

@@ -37,6 +37,8 @@ export interface WaitQueuePorts {
   /** Returns a sentence that names an outage, if one is known. */
   timeoutCause(): string | undefined;
   onRefused(count: number, bottleneck: number): void;
+  /** Returns the number of callers' calls that a request carries (traffic.ts). */
+  callsIn(call: QueuedCall): number;
 }
 
 /** A forecast visits every waiting call, so it is repeated only after this time. */
@@ -47,6 +49,8 @@ const NEVER = Number.POSITIVE_INFINITY;
 
 export class WaitQueue {
   readonly load: LaneLoad;
+  /** The number of callers' calls that the waiting requests carry. */
+  carried = 0;
   readonly #lane: LaneClient;
   readonly #sizeMax: number;
   readonly #ports: WaitQueuePorts;
@@ -103,11 +107,20 @@ export class WaitQueue {
 
   #append(call: QueuedCall): void {
     this.#calls.set(call.receiver instanceof AbortableCall ? call.receiver : call, call);
+    this.carried += this.#ports.callsIn(call);
+  }
+
+  /** Returns false if no such call waits. */
+  #delete(key: object): boolean {
+    const call = this.#calls.get(key);
+    if (call !== undefined) this.carried -= this.#ports.callsIn(call);
+    return this.#calls.delete(key);
   }
 
   takeAll(): QueuedCall[] {
     const calls = [...this.#calls.values()];
     this.#calls = new Map();
+    this.carried = 0;
     return calls;
   }
 
@@ -129,7 +142,7 @@ export class WaitQueue {
   /** Fails a call whose signal was aborted, whether it waits here or has been sent. */
   abort(call: AbortableCall): void {
     const { shard, isReads } = this.#lane;
-    const wasSent = !this.#calls.delete(call);
+    const wasSent = !this.#delete(call);
     const isOverloaded = call.use.hasTimedOut && this.#noteMissed();
     if (isOverloaded) this.load.guess.learn(call.use, wasSent);
     if (isOverloaded && !wasSent) {
@@ -145,7 +158,7 @@ export class WaitQueue {
   dropGone(): void {
     const gone: QueuedCall[] = [];
     for (const [key, call] of this.#calls)
-      if (call.receiver.isGone?.(call.context) === true && this.#calls.delete(key)) gone.push(call);
+      if (call.receiver.isGone?.(call.context) === true && this.#delete(key)) gone.push(call);
     if (gone.length > 0) failAll(gone, aborted());
   }
 
@@ -166,7 +179,7 @@ export class WaitQueue {
       const hasTurn = !(this.#isMetered && this.#lane.writer.isWindowFull);
       // Until its turn, a call may still outlive a wrong guess.
       if (call.deadline < spared || (hasTurn && this.#guessedDeadline(call) < soonest)) {
-        this.#calls.delete(key);
+        this.#delete(key);
         late.push(call);
         continue;
       }
@@ -175,7 +188,7 @@ export class WaitQueue {
       const refusal = isGone ? aborted() : this.#ports.refusal(call.bytes);
       if (refusal !== undefined) refused.push([call, refusal]);
       else if (!this.#ports.enter(call)) break;
-      this.#calls.delete(key);
+      this.#delete(key);
       handled += 1;
     }
     for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
@@ -218,7 +231,7 @@ export class WaitQueue {
     let nextDeadline = Number.POSITIVE_INFINITY;
     for (const [key, call] of this.#calls) {
       if (call.deadline > now) nextDeadline = Math.min(nextDeadline, call.deadline);
-      else if (this.#calls.delete(key)) late.push(call);
+      else if (this.#delete(key)) late.push(call);
     }
     return { late, nextDeadline };
   }

@@ -44,7 +44,10 @@ const ENGINE = {
   memory: object({ ...MEMORY, budgetBytes: INTEGER }),
   workers: arrayOf(ref('WorkerStatus')),
 };
-const ENGINE_OPTIONAL = { machine: ref('MachineStatus'), calls: object({ duration: ref('Histogram') }) };
+const ENGINE_OPTIONAL = {
+  machine: ref('MachineStatus'),
+  calls: object({ duration: ref('Histogram') }, each('writes reads inFlight', INTEGER)),
+};
 
 const STATUS_SCHEMAS = {
   Histogram: object({ boundsMs: arrayOf(NUMBER), within: INTEGERS, count: INTEGER, sumMs: NUMBER }),

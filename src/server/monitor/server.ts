@@ -118,7 +118,7 @@ const MS_PER_S = 1000;
 
 /** Converts an overview into Prometheus samples, so that alerts agree with the dashboard. */
 export function overviewSamples(overview: Overview): Sample[] {
-  const { level, voting, needed, inFlight, p50, p99, nodes, self, kind } = overview;
+  const { level, voting, needed, p50, p99, nodes, self, kind } = overview;
   const inSeconds = (ms: number | null | undefined): number | null => (typeof ms === 'number' ? ms / MS_PER_S : null);
   // The replicas of an in-process cluster share one disk, and the one that lags most stands for all.
   const own = kind === 'node' ? nodes[self] : nodes.toSorted((a, b) => (b.behind ?? 0) - (a.behind ?? 0))[0];
@@ -126,7 +126,6 @@ export function overviewSamples(overview: Overview): Sample[] {
     ['cluster', 'level', LEVELS.indexOf(level)],
     ['cluster', 'voting', voting],
     ['cluster', 'needed', needed],
-    ['calls', 'inFlight', inFlight],
     ['calls', 'p50Seconds', inSeconds(p50)],
     ['calls', 'p99Seconds', inSeconds(p99)],
     ['node', 'behindSlots', own?.behind],

@@ -39,7 +39,13 @@ function holder(applied = FLOOR) {
     },
     clockMs: () => void clock.shared.fill(clock.nowMs),
   };
-  const lane = { shard: 0, hasAnswered: true, lane: { kind: LANE_READS_LEASE, words, seen }, send: () => {} };
+  const lane = {
+    shard: 0,
+    hasAnswered: true,
+    lane: { kind: LANE_READS_LEASE, words, seen },
+    send() {},
+    countLocalRead() {},
+  };
   const callee = new LocalReads(addon as NativeBinding, [[status]], false).calleeFor(lane as unknown as Proposals);
   const isLocal = (query: Uint8Array): boolean => {
     const replies: undefined[] = [];
