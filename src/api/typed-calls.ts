@@ -4,7 +4,7 @@ import type { CallOptions, CommandOptions, ReadOptions } from './options.ts';
 /**
  * Stands for the replies of a machine that has one handler per `type`. It exists only for the compiler.
  *
- * @category Advanced
+ * @category Unpromised
  */
 // biome-ignore lint/suspicious/noExplicitAny: reason: an annotation that leaves it out fits any table of handlers
 export interface RepliesByType<Replies, Messages = any> {
@@ -52,7 +52,7 @@ type UniformCall<Message, Reply, Options, Otherwise> = {
 /**
  * The calls of a handle whose machine was made by `defineMachine`. They take and return values, not bytes.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export interface MachineCalls<Command, Query, Reply, Answer = Reply> {
   /** Replicates a command and resolves with its reply. With `options.id`, a repeated call is applied only once. */
@@ -102,7 +102,7 @@ type UniformSubscribe<Query, Answer> = {
 /**
  * The call that only a store-backed machine supports.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export interface SubscribeCall<Query, Answer> {
   /**

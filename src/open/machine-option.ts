@@ -16,7 +16,7 @@ import { exportsOf, type GivenMachine, overridingMachine } from '../machine/host
 /**
  * `Options` whose `machine` may also be the imported machine `M`.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export type WithMachine<Options, M> = Omit<Options, 'machine'> & {
   /**

@@ -19,8 +19,9 @@ export interface DeclarationFile {
   exports: Map<string, Link>;
 }
 
-const TIER = /@(?:deprecated|experimental|category \w+)\b/g;
-const TIER_TAGS = { '@category Advanced': 'advanced', '@deprecated': 'deprecated', '@experimental': 'experimental' };
+/** `@category Advanced` only groups stable names in the API reference. */
+const TIER = /@(?:experimental|category (?!Advanced\b)\w+)\b/g;
+const TIER_TAGS = { '@experimental': 'experimental', '@category Unpromised': 'unpromised' };
 const DECLARATION =
   /^(export )?(?:declare )?(?:abstract )?(?:class|const|function|interface|let|namespace|type) ([\w$]+)/;
 const LIST = /^(import|export) (type )?\{(.*)\}(?: from ['"](.*)['"])?;$/s;
@@ -29,9 +30,7 @@ const LEADING_TIER = /^\/\*\*.*\*\/\n/;
 /** Returns the tier that the comment at the start of a declaration or member gives it. Without one, it is stable. */
 export function tierOf(text: string): string {
   const [, tags] = /^\/\*\* (.*?) \*\//.exec(text) ?? [];
-  if (tags === undefined) return 'stable';
-  if (Object.hasOwn(TIER_TAGS, tags)) return TIER_TAGS[tags as keyof typeof TIER_TAGS];
-  throw new Error(`"${tags}" is not a tier. Use at most one of ${Object.keys(TIER_TAGS).join(', ')}.`);
+  return TIER_TAGS[tags as keyof typeof TIER_TAGS] ?? 'stable';
 }
 
 export function parseDeclarationFile(source: string): DeclarationFile {
@@ -63,8 +62,10 @@ function addLinks([, , isTypeList, items, from]: RegExpExecArray, links: Map<str
 function withoutComments(source: string): string {
   let code = '';
   for (const { type, value } of jsTokens(source)) {
-    const tiers = type === 'MultiLineComment' ? value.match(TIER) : null;
-    if (tiers !== null) code += `/** ${tiers.join(' ')} */`;
+    const tags = type === 'MultiLineComment' ? value.match(TIER)?.join(' ') : undefined;
+    if (tags !== undefined && !Object.hasOwn(TIER_TAGS, tags))
+      throw new Error(`"${tags}" is not a tier. Use at most one of ${Object.keys(TIER_TAGS).join(', ')}.`);
+    if (tags !== undefined) code += `/** ${tags} */`;
     else if (!type.endsWith('Comment')) code += value;
   }
   return code

@@ -26,12 +26,12 @@ function listedUnder(heading: string): string[] {
 test('the report gives every export a tier', () => {
   assert.is(exported.length, reports.exports.match(/^synod/gm)?.length);
   assert.equal(
-    exported.filter(({ tier = '' }) => !['stable', 'advanced', 'deprecated', 'experimental'].includes(tier)),
+    exported.filter(({ tier = '' }) => !['stable', 'experimental', 'unpromised'].includes(tier)),
     [],
   );
 });
 
-for (const heading of ['Advanced', 'Deprecated', 'Experimental']) {
+for (const heading of ['Experimental', 'Unpromised']) {
   test(`the page lists the names of the tier ${heading}`, () => {
     const tagged = [...exported, ...members].filter(({ tier }) => tier === heading.toLowerCase());
     assert.equal(listedUnder(heading), sorted(tagged.map(({ name }) => name)));

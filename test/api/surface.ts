@@ -53,6 +53,6 @@ function listMetrics(): string[] {
   return Object.entries(DESCRIPTIONS).flatMap(([path, { type }]) => {
     const at = path.lastIndexOf('.');
     const [kind, field] = [path.slice(0, at), path.slice(at + 1)];
-    return [field, field.replace(/(?:Ms|Us)$/, 'Seconds')].map((name) => `metric ${nameOf(kind, name)} (${type})`);
+    return [`metric ${nameOf(kind, field)} (${type})`];
   });
 }

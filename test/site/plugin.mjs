@@ -93,12 +93,8 @@ function sectionsOf(url, html, kind) {
   }));
 }
 
-/** A member is listed where it is declared, but a member of a deprecated base class is listed at the subclasses. */
-function isListed({ flags, inheritedFrom, parent }) {
-  const isDeprecatedBase = (owner) => owner.isDeprecated() && owner.extendedBy !== undefined;
-  const source = flags.isInherited ? inheritedFrom?.reflection : undefined;
-  return source === undefined ? !isDeprecatedBase(parent) : isDeprecatedBase(source.parent);
-}
+/** A member is listed where it is declared, but a member of an unexported base class is listed at the subclasses. */
+const isListed = ({ flags, inheritedFrom }) => !flags.isInherited || inheritedFrom?.reflection === undefined;
 
 function declarationEntry(reflection, url) {
   const summary = (reflection.comment ?? reflection.signatures?.[0]?.comment)?.summary ?? [];

@@ -471,7 +471,7 @@ export interface Lock extends Held {
 /**
  * Narrows a store's map of key and value types to the keys that can match the prefix `Where`.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export type Under<Types, Where> = Where extends string
   ? {
@@ -487,7 +487,7 @@ export type Under<Types, Where> = Where extends string
  * Derives a store's key and value types from its codecs by prefix. For example, with `{ 'cart/': Codec<Cart> }`, every
  * key that starts with 'cart/' has a value of type `Cart`.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export type TypesOf<Codecs> = {
   [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<infer Value, never>
@@ -499,7 +499,7 @@ export type TypesOf<Codecs> = {
  * Derives a store's key types and the value types that writes accept from its codecs by prefix. `TypesOf` does the same
  * for the values that reads return.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export type InputsOf<Codecs> = {
   [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<unknown, infer Input>
@@ -514,7 +514,7 @@ declare const byteKeys: unique symbol;
 /**
  * Marks a store that was opened with `keys: 'bytes'`, whose keys are `Uint8Array` values.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export interface ByteKeys<Value> {
   /** Carries the type of the values. It exists only for the compiler. */
@@ -523,13 +523,13 @@ export interface ByteKeys<Value> {
 /**
  * The type of a store's keys.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export type KeyOf<Types> = Types extends ByteKeys<unknown> ? Uint8Array : keyof Types & string;
 /**
  * The type of the value that a store holds under `Key`.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export type ValueOf<Types, Key> =
   Types extends ByteKeys<infer Value>
@@ -542,7 +542,7 @@ export type ValueOf<Types, Key> =
 /**
  * The type of a store's entries. With a codec for each prefix, it is a union.
  *
- * @category Advanced
+ * @category Unpromised
  */
 export type EntryOf<Types> =
   Types extends ByteKeys<infer Value>
