@@ -1,6 +1,8 @@
 /** Defines the options that all adapters share, and converts them to options of Synod's key-value store. */
+
 import type { Consistency } from '../api/options.ts';
 import { SynodError } from '../base/errors.ts';
+import { checkOptionNames } from '../base/option-names.ts';
 import { isUndefinedIn, undefinedOption } from '../base/undefined-option.ts';
 import type { StoreOptions } from '../client/store/open.ts';
 import { TTL_MS_MAX } from '../client/store/operations.ts';
@@ -18,13 +20,13 @@ export interface AdapterOptions {
 }
 
 /** Returns the options for `kv()`. Throws ERR_SYNOD_CONFIG for an unknown option, or an empty or undefined prefix. */
-export function checkAdapterOptions(options: AdapterOptions, defaultPrefix: string): StoreOptions {
-  if (typeof options !== 'object' || options === null)
-    throw new SynodError('ERR_SYNOD_CONFIG', `Invalid options: expected an object, got ${String(options)}.`);
-  const { prefix = defaultPrefix, consistency, ...others } = options;
-  const [unknown] = Object.keys(others);
-  if (unknown !== undefined)
-    throw new SynodError('ERR_SYNOD_CONFIG', `Unknown option ${unknown}. Remove it or correct its name.`);
+export function checkAdapterOptions(
+  options: AdapterOptions,
+  defaultPrefix: string,
+  own: readonly string[] = [],
+): StoreOptions {
+  checkOptionNames('the adapter', options, ['prefix', 'consistency', ...own]);
+  const { prefix = defaultPrefix, consistency } = options ?? {};
   if (isUndefinedIn(options, 'prefix'))
     throw undefinedOption('prefix', `Omit it to share the default, '${defaultPrefix}'.`);
   if (prefix === '')

@@ -66,8 +66,8 @@ export interface SynodDriver {
  * await storage.setItem('cart:7', { apples: 3 }, { ttl: 3600 });
  */
 export function synodDriver(host: Host, options: DriverOptions = {}): SynodDriver {
-  const { ttl: defaultTtl, ...shared } = options;
-  const storeOptions = checkAdapterOptions(shared, 'unstorage/');
+  const defaultTtl = options?.ttl;
+  const storeOptions = checkAdapterOptions(options, 'unstorage/', ['ttl']);
   const texts = kv(host, storeOptions);
   const raws = kv<Uint8Array>(host, { ...storeOptions, codec: bytes });
   const expiry = (item: ItemOptions | undefined) => expiryAfter(1000 * (item?.ttl ?? defaultTtl ?? 0));

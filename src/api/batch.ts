@@ -2,10 +2,14 @@
  * Runs many independent calls and returns one promise for all of them. `proposeMany`, `putMany`, `getMany` and
  * `deleteMany` share this code.
  */
+
 import { inspect, types } from 'node:util';
+
 import { type ErrorCode, SynodError } from '../base/errors.ts';
+import { refuseOptions } from '../base/option-names.ts';
 import { copyBytes, type Receiver, type Sender } from './calls.ts';
 import type { CallOptions } from './options.ts';
+import { OPTION_NAMES } from './options.ts';
 
 /**
  * The maximum number of entries of one batch that are in flight at once. A larger batch is sent in parts, so that it
@@ -218,15 +222,8 @@ export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
   encode = (_key: string, command: Command) => command as Uint8Array,
   decode = copyBytes as (bytes: Uint8Array, offset: number, length: number) => Reply,
 ): Promise<Reply[]> {
-  if (options !== undefined && typeof options !== 'object') {
-    const message = `Invalid options: expected an object such as { timeout: 5000 }, got ${show(options)}.`;
-    return Promise.reject(new SynodError('ERR_SYNOD_CONFIG', message));
-  }
-  const unknown = Object.keys(options ?? {}).find((name) => name !== 'timeout' && name !== 'signal');
-  if (unknown !== undefined)
-    return Promise.reject(
-      new SynodError('ERR_SYNOD_CONFIG', `proposeMany has no option ${show(unknown)}. It takes timeout and signal.`),
-    );
+  const refusal = refuseOptions('proposeMany', options, OPTION_NAMES.call);
+  if (refusal !== undefined) return Promise.reject(refusal);
   const send: BatchSteps<readonly [string, Command], Reply, CallOptions>['send'] = (entry, to, index, given) => {
     checkPair(entry);
     sender.sendCommand(entry[0], encode(entry[0], entry[1]), to, index, given);

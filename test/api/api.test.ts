@@ -40,13 +40,13 @@ test('exports are followed through lists and aliases, and a class exported as a 
 
 test('each export has exactly one known tier, and none comes from a wildcard', () => {
   const tagged = (tags: string) => report({ index: `/**\n * Text.\n * ${tags}\n */\nexport type A = 1;\n` }).exports;
-  assert.equal(['@example', '@category Advanced', '@deprecated Use B.', '@experimental'].flatMap(tagged), [
+  assert.equal(['@example', '@category Advanced', '@category Unpromised', '@experimental'].flatMap(tagged), [
     'main: type A (stable)',
-    'main: type A (advanced)',
-    'main: type A (deprecated)',
+    'main: type A (stable)',
+    'main: type A (unpromised)',
     'main: type A (experimental)',
   ]);
-  for (const tags of ['@category Expert', '@deprecated\n * @experimental'])
+  for (const tags of ['@category Expert', '@category Unpromised\n * @experimental'])
     assert.throws(() => tagged(tags), /is not a tier/);
   for (const form of ['export *', 'export type *'])
     assert.throws(() => report({ index: `${form} from './a.ts';\n` }), /List the exports by name/);
@@ -56,13 +56,13 @@ test('the report has overloads, tiers and unexported types in use, but no commen
   const { text } = report({
     index: [
       "import type { A as Renamed } from './a.ts';",
-      '/**\n * Text.\n * @deprecated Use another.\n */',
+      '/**\n * Text.\n * @experimental\n */',
       'export declare function f(unused: Renamed): void;',
       "/** Text. */\nexport declare function f(): import('./a.ts').B;",
     ].join('\n'),
     a: 'type C = 1;\nexport interface A {\n    /** Text. */\n    c: C;\n}\nexport type B = 2;\nexport type Unused = 3;\n',
   });
-  const functions = '/** @deprecated */\nfunction f(unused: A): void;\nfunction f(): B;\n';
+  const functions = '/** @experimental */\nfunction f(unused: A): void;\nfunction f(): B;\n';
   assert.is(text, `interface A {\n    c: C;\n}\ntype B = 2;\ntype C = 1;\n${functions}`);
 });
 

@@ -159,12 +159,12 @@ test('an error code, flag, default, route or metric that is gone, and a new requ
 
 test('additions, tiers, and renaming or splitting an unexported type are no breaks', () => {
   for (const [report, from, to] of [
-    ['exports', /\n/g, ' (advanced)\n'],
+    ['exports', /\n/g, ' (experimental)\n'],
     ['exports', 'type Status', 'value Status'],
     ['declarations', /Link/g, 'Connection'],
     ['declarations', 'interface Link {', 'interface Link extends Timed {\n}\ninterface Timed {'],
     ['declarations', 'ca: string;', 'ca: string | Uint8Array;'],
-    ['declarations', 'timeout?: number;', '/** @deprecated */\n    $& limit?: { ms: number; };'],
+    ['declarations', 'timeout?: number;', '/** @experimental */\n    $& limit?: { ms: number; };'],
     ['declarations', 'get id(): number;', '$& close(): void;'],
     ['declarations', "'off'", "$& | 'on'"],
     ['surface', ' (required)', ''],

@@ -16,7 +16,8 @@ export function findBreaks(released: Reports, current: Reports): string[] {
   const comparison = new Comparison(parseDeclarations(released.declarations), parseDeclarations(current.declarations));
   const exported = parseExports(current.exports);
   const breaks: string[] = [];
-  for (const [entry, { isValue, declared }] of parseExports(released.exports)) {
+  for (const [entry, { isValue, declared, tier }] of parseExports(released.exports)) {
+    if (tier === 'unpromised') continue;
     const now = exported.get(entry);
     if (now === undefined) breaks.push(`${entry} is gone`);
     else if (isValue && !now.isValue) breaks.push(`${entry} is only a type`);
@@ -25,7 +26,6 @@ export function findBreaks(released: Reports, current: Reports): string[] {
   return [...breaks, ...comparison.breaks, ...surfaceBreaks(released.surface, current.surface)];
 }
 
-/** The reports of release 0.10 have no tiers. */
 export function parseExports(report: string): Map<string, { isValue: boolean; declared: string; tier?: string }> {
   const lines = report.matchAll(/^(\S+): (value|type) (\S+)(?: = (\S+))?(?: \((\w+)\))?$/gm);
   return new Map(
@@ -82,6 +82,7 @@ class Comparison {
     if (!this.#isNewPair(was, is)) return;
     const [before, after] = [membersOf(was, this.#before), membersOf(is, this.#after)];
     for (const [name, members] of before) {
+      if (members.every(({ tier }) => tier === 'unpromised')) continue;
       const kept = after.get(name);
       this.#compareArity(`${members[0].owner}: ${name}`, members, kept ?? []);
       if (kept === undefined) this.breaks.add(`${members[0].owner}: ${name} is gone`);

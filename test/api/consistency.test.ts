@@ -11,23 +11,16 @@ const test = suite('api/consistency');
 
 const clientWith = (options: object) => remote.openClient({ url: 'http://127.0.0.1:1', ...options });
 
-test('openClient takes timeoutMs as openCluster does, and timeout applies if both are given', () => {
+test('openClient takes timeoutMs as openCluster does', () => {
   assert.is(clientWith({ timeoutMs: 5 }).timeoutMs, 5);
-  assert.is(clientWith({ timeoutMs: 0 }).timeoutMs, clientWith({ timeout: Number.POSITIVE_INFINITY }).timeoutMs);
-  for (const timeoutMs of [5, 'unrelated']) assert.is(clientWith({ timeout: 7, timeoutMs }).timeoutMs, 7);
-  assert.is(clientWith({ timeoutMinutes: 1 }).timeoutMs, 10_000);
+  assert.is(clientWith({ timeoutMs: 0 }).timeoutMs, clientWith({ timeoutMs: Number.POSITIVE_INFINITY }).timeoutMs);
+  assert.is(clientWith({ other: undefined }).timeoutMs, 10_000);
+  assert.throws(
+    () => clientWith({ timeout: 7 }),
+    /timeout: unknown option; openClient takes .* Did you mean timeoutMs\?/,
+  );
   for (const timeoutMs of [-1, '5s', Number.NaN, null])
     assert.throws(() => clientWith({ timeoutMs }), /Invalid timeoutMs: expected a number of milliseconds/);
-});
-
-test('openClient does not take a field for a misspelling of an option that a getter provides', () => {
-  class Settings {
-    urls = ['http://127.0.0.1:1'];
-    get url() {
-      return this.urls;
-    }
-  }
-  assert.not.throws(() => remote.openClient(new Settings()));
 });
 
 test('a client accepts a timeout of Infinity, and synod/client exports what its calls throw', async () => {
@@ -56,9 +49,7 @@ test('a machine on a worker refuses with the exported helper, and a handle accep
   );
   const options = { machine, durability: 'memory', replicas: 1, shards: 1 } as const;
   await using cluster = await synod.openCluster<synod.Machine<number, null, void>>(options);
-  // Each name of the call options is accepted in place of the other.
-  const earlier: synod.ProposeOptions = { timeout: Infinity } satisfies synod.CallOptions;
-  const error = await cluster.propose('a', 1, earlier satisfies synod.CallOptions).catch((thrown) => thrown);
+  const error = await cluster.propose('a', 1, { timeout: Infinity }).catch((thrown) => thrown);
   assert.equal(
     [error.code, error.message, error.machineCode, error.machineData],
     ['ERR_SYNOD_REJECTED', 'Too low.', 'LOW', [1]],

@@ -16,7 +16,7 @@ import {
   item,
   mayGrow,
 } from '../../src/machine/kv/protocol/encode.ts';
-import { ONCE_KEPT_MS_MIN, PARKED_TAKEN, RESERVED_TIMER } from '../../src/machine/kv/protocol/layout.ts';
+import { PARKED_TAKEN, RESERVED_TIMER } from '../../src/machine/kv/protocol/layout.ts';
 import { writesProtectedKey } from '../../src/machine/kv/protocol/protected-keys.ts';
 import { leaseKey, parkedKey, reservedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
 import { encodeRun } from '../../src/machine/kv/protocol/run.ts';
@@ -61,8 +61,7 @@ const operation = withPair<Item>(
   item.inspect,
   item.copy,
   item.move,
-  (k) => item.touch(k, ONCE_KEPT_MS_MIN),
-  (k) => item.touch(k, ONCE_KEPT_MS_MIN - 1),
+  (k) => item.touch(k, 120_000),
   (k) => item.increment(k, 1),
   (k) => item.claim(k, 1, 1000),
   (k, v) => item.splice(k, 0, v),
@@ -160,10 +159,8 @@ const ANSWERS: Record<string, [Uint8Array, Uint8Array[] | undefined, string | un
   'a put of a lock': [only(item.put(LOCK, V)), [LOCK], 'put', 'hasShortReply'],
   'a put of a lease': [only(item.put(leaseKey(5), V)), ANY, 'put', 'canReroute hasShortReply'],
   'a delete of a parked record': [only(item.delete(parkedKey(PARKED_TAKEN, RECORD))), ANY, 'delete', 'isProtected canReroute hasShortReply'],
-  'an acknowledgment': [only(item.touch(RECORD, ONCE_KEPT_MS_MIN)), ANY, 'touch', 'canReroute hasShortReply'],
-  'too short a life for a record': [only(item.touch(RECORD, ONCE_KEPT_MS_MIN - 1)), ANY, 'touch', 'isProtected canReroute hasShortReply'],
-  'a delete of its own record': [encodeOnce(ID, 1000, only(item.delete(RECORD))), ANY, 'delete', 'canReroute'],
-  'a delete of another record': [encodeOnce(ID.with(0, 8), 1000, only(item.delete(RECORD))), ANY, 'delete', 'isProtected canReroute'],
+  'a touch of a record': [only(item.touch(RECORD, 120_000)), ANY, 'touch', 'isProtected canReroute hasShortReply'],
+  'a delete of its own record': [encodeOnce(ID, 1000, only(item.delete(RECORD))), ANY, 'delete', 'isProtected canReroute'],
   'an idempotent put': [encodeIdempotent(ID, new Uint8Array(8), 1000, kv.put(A, V)), [A], 'put', 'mayGrow canReroute hasShortReply'],
   'a padded run': [runOf([kv.delete(A), kv.delete(FAR), kv.delete(TAGGED)]), [A, FAR, TAGGED], undefined, 'canReroute'],
   'a run that ends with a put': [runOf([kv.delete(A), kv.put(TAGGED, V)]), [A, TAGGED], undefined, 'mayGrow canReroute'],

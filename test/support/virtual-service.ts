@@ -139,7 +139,7 @@ export class VirtualService implements AsyncDisposable {
         };
         this.#working.push({ dueMs: this.#freeAtMs + this.delayMs, finish });
       };
-    const machine = { kind: 'raw', takesKeys: true };
+    const machine = { kind: 'raw' };
     const sender = { sendCommand: send('apply'), sendQuery: send('query') };
     const target = {
       ...{ ...sender, routing: this.cluster.routing, propose() {} },

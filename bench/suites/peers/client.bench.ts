@@ -151,7 +151,7 @@ async function compare({ settings, scratch }: Context, callers: number, name: ke
 async function measureManyClients({ settings, scratch }: Context): Promise<Figures> {
   await using cluster = await startNodes(scratch());
   const url = cluster.urls[Math.max(0, await cluster.nodes.leaderOf(0, 0))];
-  const clients = Array.from({ length: settings.smoke ? 20 : 1000 }, () => openClient({ url, timeout: 60_000 }));
+  const clients = Array.from({ length: settings.smoke ? 20 : 1000 }, () => openClient({ url, timeoutMs: 60_000 }));
   const value = 'v'.repeat(settings.payload);
   const idle = clients.map((client) => kv(client));
   const put: Call = async (key) => {

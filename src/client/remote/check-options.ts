@@ -1,53 +1,30 @@
 /** Validates the options of `openClient` and the arguments of a client's calls. */
+
 import { inspect, types } from 'node:util';
 import { refuseTooLarge } from '../../api/command-size.ts';
 import { timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
-import { suggestName } from '../../base/suggest.ts';
+import { checkOptionNames } from '../../base/option-names.ts';
 import { isUndefinedIn, undefinedOption } from '../../base/undefined-option.ts';
 import { TIMEOUT_MS_MAX } from './node-pool.ts';
 
-const CLIENT_OPTIONS = ['url', 'tls', 'token', 'timeout', 'machine'];
+const CLIENT_OPTIONS = ['url', 'tls', 'token', 'timeoutMs', 'machine'];
 const TLS_OPTIONS = ['ca', 'cert', 'key'];
-const CALL_OPTIONS = ['timeout', 'signal', 'consistency'];
 
 const invalid = (message: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', message);
 
-/**
- * Throws for an option name that looks like a misspelling of a known one. Other unknown names are allowed, because
- * programs pass configuration objects that have unrelated fields. The name `neverSuggested` is known too.
- */
-function checkNames(options: object, known: readonly string[], neverSuggested?: string): void {
-  for (const [name, value] of Object.entries(options)) {
-    if (known.includes(name) || name === neverSuggested || value === undefined) continue;
-    const near = suggestName(name, known);
-    if (near !== undefined && !(near in options)) throw invalid(`Unknown option ${name}. Did you mean ${near}?`);
-  }
-}
-
-export function checkClientOptions(options: { tls?: object; timeout?: number; timeoutMs?: number }): void {
+export function checkClientOptions(options: { tls?: object; timeoutMs?: number }): void {
   if (typeof options !== 'object' || options === null)
     throw invalid("Invalid options: expected an object such as { url: 'http://127.0.0.1:7200' }.");
-  // To suggest `timeoutMs` would refuse unrelated names such as `timeoutMinutes`.
-  checkNames(options, CLIENT_OPTIONS, 'timeoutMs');
-  checkNames(options.tls ?? {}, TLS_OPTIONS);
+  checkOptionNames('openClient', options, CLIENT_OPTIONS);
+  checkOptionNames('tls', options.tls, TLS_OPTIONS);
   const unset = isUndefinedIn(options, 'tls') ? 'tls' : isUndefinedIn(options.tls, 'ca') ? 'tls.ca' : undefined;
   if (unset !== undefined && parseUrls(Reflect.get(options, 'url')).some(({ protocol }) => protocol === 'https:'))
     throw undefinedOption(unset, 'Omit it to trust every authority that Node.js trusts.');
-  const name = options.timeout === undefined ? 'timeoutMs' : 'timeout';
-  const limit = options[name];
+  const limit = options.timeoutMs;
   if (limit !== undefined && !(typeof limit === 'number' && limit >= 0))
-    throw invalid(`Invalid ${name}: expected a number of milliseconds, 0 or more, got ${inspect(limit)}.`);
-}
-
-export function checkCallOptions(options: object | undefined): void {
-  if (options === undefined || options === null) return;
-  if (typeof options !== 'object')
-    throw invalid(`Invalid options: expected an object such as { timeout: 5000 }, got ${String(options)}.`);
-  checkNames(options, CALL_OPTIONS);
-  if ((options as { id?: unknown }).id !== undefined)
-    throw invalid('A read takes no id, because it is always safe to repeat.');
+    throw invalid(`Invalid timeoutMs: expected a number of milliseconds, 0 or more, got ${inspect(limit)}.`);
 }
 
 export function checkPayload(bytes: Uint8Array): void {

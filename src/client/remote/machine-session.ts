@@ -4,7 +4,9 @@
  */
 
 import type { CallOptions, SessionOptions } from '../../api/options.ts';
+import { OPTION_NAMES } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
+import { checkOptionNames } from '../../base/option-names.ts';
 
 /** Sends a request and retries it until a node answers or the deadline passes. */
 export type Post = (
@@ -42,6 +44,7 @@ export interface MachineSession<Command = Uint8Array, Reply = Uint8Array> {
 const NOTHING = new Uint8Array(0);
 
 export async function openMachineSession(post: Post, options: SessionOptions = {}): Promise<MachineSession> {
+  checkOptionNames('machineSession', options, OPTION_NAMES.session);
   const { key = SESSION_KEY, timeout } = options;
   const place = options.token === undefined ? { key } : { token: options.token };
   const answer = await post('/session', place, NOTHING, timeout === undefined ? {} : { timeout });
@@ -49,8 +52,12 @@ export async function openMachineSession(post: Post, options: SessionOptions = {
   return {
     token,
     lastApplied,
-    propose: (number, command, callOptions) => post('/session/propose', { token, number }, command, callOptions),
+    async propose(number, command, callOptions) {
+      checkOptionNames('session.propose', callOptions, OPTION_NAMES.call);
+      return post('/session/propose', { token, number }, command, callOptions);
+    },
     async close(callOptions) {
+      checkOptionNames('session.close', callOptions, OPTION_NAMES.call);
       await post('/session/close', { token }, NOTHING, callOptions);
     },
   };

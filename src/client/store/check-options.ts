@@ -6,6 +6,7 @@
 import { checkInteger, invalid, show } from '../../api/invalid.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { checkOptionNames, isOptionsObject, unknownOptionText } from '../../base/option-names.ts';
 import { undefinedOption } from '../../base/undefined-option.ts';
 import { INDEX_OPTIONS } from '../../machine/kv/protocol/index-request.ts';
 
@@ -64,6 +65,9 @@ export const CALL_OPTIONS = {
 
 export type CallName = keyof typeof CALL_OPTIONS;
 
+const KNOWN: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
+  Object.entries(CALL_OPTIONS).map(([call, own]) => [call, [...own, ...COMMON_OPTIONS]]),
+);
 const CONSISTENCIES: readonly unknown[] = ['linearizable', 'lease', 'session', 'stale'];
 const FLAGS: readonly string[] = ['reverse', 'keysOnly', 'initial', 'ifAvailable', 'machineValues'];
 /** The options that guard or confine a call, each with the advice for a value of undefined. */
@@ -93,12 +97,12 @@ const ALTERNATIVES: Readonly<Record<string, string>> = {
 /** Throws ERR_SYNOD_CONFIG unless `call` takes all of `options`. Undefined counts as absent, except in `GUARDS`. */
 export function checkOptions(call: CallName, options: object | null | undefined): void {
   if (options === undefined || options === null) return;
-  if (!isOptionsObject(options)) throw invalid(`options of ${call}`, 'an object such as { timeout: 5000 }', options);
-  const own: readonly string[] = CALL_OPTIONS[call];
+  const known = KNOWN[call];
+  if (!isOptionsObject(options)) checkOptionNames(call, options, known);
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name];
     if (value === undefined && !GUARDS.has(name)) continue;
-    if (own.includes(name) || (COMMON_OPTIONS as readonly string[]).includes(name)) checkValue(name, value);
+    if (known.includes(name)) checkValue(name, value);
     else throw unknownOption(call, name);
   }
 }
@@ -111,13 +115,6 @@ export function withDefaults<Options extends CallOptions>(
   if (defaults === undefined) return options ?? undefined;
   const { timeout, signal } = defaults;
   return { ...options, timeout: options?.timeout ?? timeout, signal: options?.signal ?? signal } as Options;
-}
-
-function isOptionsObject(options: object): boolean {
-  if (typeof options !== 'object') return false;
-  // Accept only ordinary objects as options. The `toString` check excludes arrays, promises, maps and abort signals,
-  // even if they were created in another JavaScript realm, such as a `vm` context.
-  return options.constructor === Object || Object.prototype.toString.call(options) === '[object Object]';
 }
 
 /**
@@ -136,9 +133,8 @@ function checkValue(name: string, value: unknown): void {
 }
 
 function unknownOption(call: CallName, name: string): SynodError {
-  const known = [...CALL_OPTIONS[call], ...COMMON_OPTIONS].join(', ');
   const alternative = ALTERNATIVES[`${call} ${name}`];
-  const message = `${name}: unknown option; ${call} takes ${known}.`;
+  const message = unknownOptionText(call, name, KNOWN[call]);
   return new SynodError('ERR_SYNOD_CONFIG', alternative === undefined ? message : `${message} ${alternative}`);
 }
 

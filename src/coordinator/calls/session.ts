@@ -8,11 +8,12 @@
  */
 
 import type { CallOptions } from '../../api/options.ts';
+import { OPTION_NAMES } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { refuseOptions } from '../../base/option-names.ts';
 import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { resharded, sessionsFull } from './errors.ts';
 import type { Proposals } from './proposals.ts';
-import { invalidOption } from './validate.ts';
 
 const TOKEN = /^synod-session\.(\d{1,5})\.([0-9a-f]{1,14})$/;
 
@@ -78,9 +79,8 @@ export class Session {
   propose(command: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(closedSession());
     if (this.#host.isRetired) return Promise.reject(resharded('session'));
-    const { id } = (options ?? {}) as { id?: unknown };
-    if (id !== undefined)
-      return Promise.reject(invalidOption('id', id, 'none, because a session numbers its commands'));
+    const invalid = refuseOptions('session.propose', options, OPTION_NAMES.call);
+    if (invalid !== undefined) return Promise.reject(invalid);
     const refusal = this.#host.growthRefusalOf(this.shard, command) ?? this.#host.versionRefusalOf(command);
     if (refusal !== undefined) return Promise.reject(refusal);
     return this.#proposals.propose(command, options);

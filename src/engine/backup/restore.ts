@@ -7,6 +7,7 @@
 
 import { checkShardCount } from '../../api/transactions-option.ts';
 import { SynodError } from '../../base/errors.ts';
+import { checkOptionNames } from '../../base/option-names.ts';
 import { type Config, pinDirectory, validateOptions } from '../../config/index.ts';
 import { invalidOption } from '../../coordinator/calls/validate.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';
@@ -107,10 +108,8 @@ function checkOptions(options: RestoreOptions): Config {
       'ERR_SYNOD_CONFIG',
       `options: ${options} is invalid; expected an object such as { shards: 8 }`,
     );
+  checkOptionNames('restore', options, OPTIONS);
   const { shards, machine, machineOptions, minRevision = 0 } = options;
-  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
-  if (unknown !== undefined)
-    throw new SynodError('ERR_SYNOD_CONFIG', `${unknown}: unknown option; the options are ${OPTIONS.join(', ')}`);
   if (!Number.isSafeInteger(minRevision) || minRevision < 0 || minRevision > MIN_REVISION_MAX)
     throw new SynodError(
       'ERR_SYNOD_CONFIG',

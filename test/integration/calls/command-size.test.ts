@@ -43,7 +43,7 @@ test("a machine's command may have payloadBytesMax bytes at every entrance", asy
   using modules = new MachineModules();
   await using node = await open(modules);
   await using thread = await openPort<UntypedMachine>(node.port());
-  await using client = openClient<UntypedMachine>({ url: node.clientUrl as string, timeout: 120_000 });
+  await using client = openClient<UntypedMachine>({ url: node.clientUrl as string, timeoutMs: 120_000 });
   const [session, lane] = [await node.session({ key: KEY }), node.lane(KEY)];
   const remoteSession = await client.machineSession({ key: KEY });
   const headers = { 'content-type': 'application/octet-stream' };
@@ -84,7 +84,7 @@ test("a machine's command may have payloadBytesMax bytes at every entrance", asy
 test('every entrance that wraps a value stores its largest one, and refuses one more byte', async () => {
   using modules = new MachineModules();
   await using node = await open(modules);
-  await using client = openClient({ url: node.clientUrl as string, timeout: 120_000 });
+  await using client = openClient({ url: node.clientUrl as string, timeoutMs: 120_000 });
   const store = kv(node);
   const redisPort = Number(new URL(node.respUrl as string).port);
   const entrances: Record<string, (value: string) => unknown> = {

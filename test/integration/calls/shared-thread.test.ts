@@ -75,7 +75,7 @@ test("synod node replaces its node's thread, which locks the directory again and
     error: (_, text) => errors.push(text),
   });
   try {
-    await using client = openClient({ url: (await thread.open()).client as string, timeout });
+    await using client = openClient({ url: (await thread.open()).client as string, timeoutMs: timeout });
     await kv(client).put('key', 'kept');
     await thread.task.terminate();
     assert.is((await kv(client).get('key'))?.value, 'kept');

@@ -18,7 +18,7 @@ test('invalid arguments are rejected at once', async () => {
   await using cluster = await openTestCluster();
   assert.throws(() => new KeyvSynod(cluster, { prefix: '' }), /would delete every key/);
   assert.throws(() => new KeyvSynod(undefined as never), /cluster/);
-  assert.throws(() => synodDriver(cluster, { base: 'a' } as never), /Unknown option base/);
+  assert.throws(() => synodDriver(cluster, { base: 'a' } as never), /base: unknown option/);
   assert.throws(() => fastifySessionStore(cluster, { ttlMs: 0 }), /Invalid ttlMs/);
   assert.throws(() => expressSessionStore(cluster as never, cluster), /express-session module/);
 });

@@ -14,7 +14,7 @@ const test = suite('integration: contention');
 test('every handle makes progress, and each append is applied and watched once across a failover', async () => {
   await using cluster = await openLocalNodes({ shards: 1, timeoutMs: timeout, client: { listen: '127.0.0.1:0' } });
   const { nodes } = cluster;
-  await using client = openClient({ url: nodes.map((node) => node.clientUrl as string), timeout });
+  await using client = openClient({ url: nodes.map((node) => node.clientUrl as string), timeoutMs: timeout });
   const stores = [...nodes, client].map((host) => kv(host));
   const after = await stores[0].put('k', '');
   const history = new AppendHistory();

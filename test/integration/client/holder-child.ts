@@ -7,7 +7,7 @@ import { kv, openClient } from '../../../src/client/index.ts';
 import { barrier, election, lock, queue } from '../../../src/client/recipes/index.ts';
 import { codeOf } from '../../support/code-of.ts';
 
-const client = openClient({ url: process.argv[2], timeout: 60_000 });
+const client = openClient({ url: process.argv[2], timeoutMs: 60_000 });
 const ttlMs = Number(process.argv[3]);
 const store = kv(client);
 process.on('disconnect', () => process.exit());

@@ -9,7 +9,7 @@ const test = suite('integration/client/remote-client');
 
 test('no increment fails or counts twice, and a watch sees each, while nodes are paused and killed', async () => {
   const { nodes, urls } = await startServedNodes();
-  const client = openClient({ url: urls, timeout: 60_000 });
+  const client = openClient({ url: urls, timeoutMs: 60_000 });
   try {
     const store = kv(client);
     const seen: number[] = [];
@@ -53,7 +53,7 @@ test('no increment fails or counts twice, and a watch sees each, while nodes are
 
 test('one node serves 1,000 clients', async () => {
   const { nodes, urls } = await startServedNodes();
-  const clients = Array.from({ length: 1000 }, () => openClient({ url: urls[0], timeout: 60_000 }));
+  const clients = Array.from({ length: 1000 }, () => openClient({ url: urls[0], timeoutMs: 60_000 }));
   try {
     assert.is(Math.max(...(await Promise.all(clients.map((client) => kv(client).increment('n'))))), 1000);
   } finally {

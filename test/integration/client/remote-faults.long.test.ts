@@ -45,7 +45,7 @@ const from = (urls: string[], index: number): string[] => [...urls.slice(index),
 
 test('no call fails and no watch ends while the nodes are stopped and restarted one by one', async () => {
   await using cluster = await startNodes();
-  await using client = openClient({ url: cluster.urls, timeout: TIMEOUT_MS });
+  await using client = openClient({ url: cluster.urls, timeoutMs: TIMEOUT_MS });
   const store = kv(client);
   await using changes = store.watch('n');
   const seen: number[] = [];
@@ -79,9 +79,9 @@ test('no call fails and no watch ends while the nodes are stopped and restarted 
 test('a watch leaves a node that is cut off, and a write that this node held is not applied twice', async () => {
   await using cluster = await startNodes();
   const leader = Math.max(0, await cluster.nodes.leaderOf(0, 0));
-  await using client = openClient({ url: from(cluster.urls, leader), timeout: TIMEOUT_MS });
-  await using other = openClient({ url: cluster.urls[(leader + 1) % 3], timeout: TIMEOUT_MS });
-  await using writer = openClient({ url: from(cluster.urls, leader), timeout: TIMEOUT_MS });
+  await using client = openClient({ url: from(cluster.urls, leader), timeoutMs: TIMEOUT_MS });
+  await using other = openClient({ url: cluster.urls[(leader + 1) % 3], timeoutMs: TIMEOUT_MS });
+  await using writer = openClient({ url: from(cluster.urls, leader), timeoutMs: TIMEOUT_MS });
   const changes = kv(client).watch('k')[Symbol.asyncIterator]();
   await Promise.all([kv(client).put('k', 'before'), kv(writer).increment('n')]);
   assert.is((await changes.next()).value.value, 'before');
@@ -100,11 +100,11 @@ test('a waiting lock is granted although its node was removed and keeps running'
   await using cluster = await startNodes();
   const removed = (Math.max(0, await cluster.nodes.leaderOf(0, 0)) + 1) % 3;
   const kept = (removed + 1) % 3;
-  await using holder = openClient({ url: cluster.urls[kept], timeout: TIMEOUT_MS });
+  await using holder = openClient({ url: cluster.urls[kept], timeoutMs: TIMEOUT_MS });
   const held = await lock(holder, 'job', { ttlMs: TIMEOUT_MS });
   // A client that cannot see the leader stays at the first node, which is the one to be removed.
   const urls = [cluster.urls[removed], cluster.urls[kept]];
-  await using client = openClient({ url: urls, timeout: TIMEOUT_MS });
+  await using client = openClient({ url: urls, timeoutMs: TIMEOUT_MS });
   await kv(client).put('connected', '');
   const waiting = lock(client, 'job', { ttlMs: TIMEOUT_MS });
   const { members } = await cluster.nodes.node(kept).status();
@@ -117,7 +117,7 @@ test('a waiting lock is granted although its node was removed and keeps running'
 test('a lock outlives its time to live while the node of its client is paused', async () => {
   await using cluster = await startNodes();
   const leader = Math.max(0, await cluster.nodes.leaderOf(0, 0));
-  await using client = openClient({ url: from(cluster.urls, leader), timeout: TIMEOUT_MS });
+  await using client = openClient({ url: from(cluster.urls, leader), timeoutMs: TIMEOUT_MS });
   const ttlMs = 10_000;
   await using held = await lock(client, 'job', { ttlMs });
   const store = kv(client);

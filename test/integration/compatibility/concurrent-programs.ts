@@ -178,7 +178,7 @@ export const PROGRAMS: Readonly<Record<string, (stage: Stage) => Promise<void>>>
   },
 
   async 'an update after another client has closed'({ api, url, stores: [store], seen }) {
-    const client = api.openClient({ url, timeout: TIMEOUT_MS });
+    const client = api.openClient({ url, timeoutMs: TIMEOUT_MS });
     const increments: Promise<unknown>[] = [];
     await api.kv(client).update('left', (old) => {
       if (increments.length < 2) increments.push(api.kv(client).increment('left'));
@@ -194,7 +194,7 @@ export const PROGRAMS: Readonly<Record<string, (stage: Stage) => Promise<void>>>
     const { api, url, seen } = stage;
     const proxy = await FaultProxy.open(Number(new URL(url).port));
     try {
-      await using client = api.openClient({ url: `http://127.0.0.1:${proxy.port}`, timeout: 1000 });
+      await using client = api.openClient({ url: `http://127.0.0.1:${proxy.port}`, timeoutMs: 1000 });
       const [store, history] = [api.kv(client), new AppendHistory()];
       await store.put('outage', '', { timeout: TIMEOUT_MS });
       const cut = (old = ''): string => {

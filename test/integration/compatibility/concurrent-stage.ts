@@ -70,7 +70,7 @@ async function observeOneNode(api: Stage['api'], root: string, seed: number): Pr
   });
   await node.ready(TIMEOUT_MS);
   const url = node.clientUrl as string;
-  await using client = api.openClient({ url, timeout: TIMEOUT_MS });
+  await using client = api.openClient({ url, timeoutMs: TIMEOUT_MS });
   const hosts = [node, client];
   return await observe(PROGRAMS, { api, url, hosts, stores: hosts.map((host) => api.kv(host)) }, seed);
 }

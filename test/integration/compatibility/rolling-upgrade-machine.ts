@@ -29,7 +29,7 @@ export const startMachineLoad = (kind: Kind | Form, releases: readonly ReleaseAp
 function startOrders(releases: readonly ReleaseApi[], urls: readonly URL[]) {
   let isOver = false;
   const run = async ({ openClient }: ReleaseApi, index: number): Promise<number> => {
-    await using client = openClient<UntypedMachine>({ url: urls.map(({ origin }) => origin), timeout: TIMEOUT_MS });
+    await using client = openClient<UntypedMachine>({ url: urls.map(({ origin }) => origin), timeoutMs: TIMEOUT_MS });
     let count = 0;
     while (!isOver) {
       const command = { euros: 1, timer: `${++count}`, afterMs: 100 };
@@ -37,7 +37,7 @@ function startOrders(releases: readonly ReleaseApi[], urls: readonly URL[]) {
       if (sum !== count) throw new Error(`command ${count} gave ${sum}`);
     }
     for (const url of urls) {
-      await using reader = openClient<UntypedMachine>({ url: url.origin, timeout: TIMEOUT_MS });
+      await using reader = openClient<UntypedMachine>({ url: url.origin, timeoutMs: TIMEOUT_MS });
       await until(async () => (await reader.read(`customer-${index}`, null)).fired.length >= count);
       const { sum, fired } = await reader.read(`customer-${index}`, null);
       if (sum !== count || fired.length !== count)

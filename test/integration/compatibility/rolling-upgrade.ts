@@ -109,7 +109,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const mark = machine === undefined ? new Uint8Array() : sidecarPrefix();
   const orders = machine && earlierApi && startMachineLoad(machine, [earlierApi, THIS_RELEASE], urls);
   const load = new Load(urls, mark);
-  await using client = openClient({ url: urls, timeout: 6 * TIMEOUT_MS });
+  await using client = openClient({ url: urls, timeoutMs: 6 * TIMEOUT_MS });
   const counter = await startCounter(client, urls[0]);
   const recipes = earlierApi && new MixedRecipes(earlierApi, urls);
   await recipes?.start();

@@ -197,7 +197,7 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
     const { kv, openClient } = (await loadRelease(stage.checkout)) as ReleaseApi;
     using uplink = new SharedUplink(50_000);
     const url = await Promise.all((await stage.nodes({ count: 3 })).map((node) => uplink.proxy(node.url)));
-    await using client = openClient({ url, timeout: 30_000 });
+    await using client = openClient({ url, timeoutMs: 30_000 });
     await kv(client).put('report', 'small');
     await kv(client).put('report', 'x'.repeat(200_000));
   },

@@ -176,7 +176,7 @@ async function recordAll(recorder: Recorder, api: Stage['api'], root: string): P
     ...{ directory: join(root, 'node'), machine: join(root, 'tickets.mjs') },
   });
   await node.ready(TIMEOUT_MS);
-  await using client = api.openClient({ url: node.clientUrl as string, timeout: TIMEOUT_MS });
+  await using client = api.openClient({ url: node.clientUrl as string, timeoutMs: TIMEOUT_MS });
   await recorder.record('cluster', cluster, callsWith(BYTES));
   await recorder.record('node', node, callsWith({}));
   await recorder.record('client', client, callsWith({}));

@@ -33,9 +33,9 @@ async function openAll() {
   const callers = {
     cluster,
     port: await openPort<typeof auction>(cluster.port()),
-    byValue: openClient({ url, machine: auction, timeout }),
-    byType: openClient<typeof auction>({ url, timeout }),
-    http: openClient<typeof auction>({ url: plain.url, timeout }),
+    byValue: openClient({ url, machine: auction, timeoutMs: timeout }),
+    byType: openClient<typeof auction>({ url, timeoutMs: timeout }),
+    http: openClient<typeof auction>({ url: plain.url, timeoutMs: timeout }),
   };
   return { cluster, callers, servers: [upgrading, plain], url };
 }
@@ -150,7 +150,7 @@ test('among more subscriptions than a query has ranges, each gets its own change
 
 test('a signal, return and close each end a subscription that waits', async () => {
   const stop = new AbortController();
-  await using client = openClient<typeof auction>({ url: all.url, timeout });
+  await using client = openClient<typeof auction>({ url: all.url, timeoutMs: timeout });
   await using port = await openPort<typeof auction>(all.cluster.port());
   const each = [
     all.cluster.subscribe('idle', null, { signal: stop.signal }),

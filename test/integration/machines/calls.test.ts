@@ -23,7 +23,7 @@ async function open(kind: (typeof CALLERS)[number]) {
   const options = { target: cluster.inBytes, payloadBytesMax: 1 << 16, timeoutMs: timeout };
   const upgrade = kind === 'resp' && { upgrade: upgradeTo(new RespServer(options)) };
   const server = await HttpServer.open({ ...options, listen: { host: '127.0.0.1', port: 0 }, ...upgrade });
-  const remote = () => openClient<typeof board>({ url: server.url, timeout });
+  const remote = () => openClient<typeof board>({ url: server.url, timeoutMs: timeout });
   const opened = kind === 'cluster' ? cluster : kind === 'port' ? await openPort(cluster.port()) : remote();
   await cluster.propose('user:1', { type: 'name', name: 'Ann' });
   await cluster.propose('user:2', { type: 'name', name: 'Bob' });

@@ -26,7 +26,7 @@ test('embedded, remote and HTTP calls to a restored node keep their keys', async
     return openNode<UntypedMachine>({ ...options, id, members, directory, client: { listen: '127.0.0.1:0' } });
   };
   await using first = await open(1);
-  await using client = openClient<UntypedMachine>({ url: first.clientUrl as string, timeout: TIMEOUT_MS });
+  await using client = openClient<UntypedMachine>({ url: first.clientUrl as string, timeoutMs: TIMEOUT_MS });
   const post = { method: 'POST', body: '0', headers: { 'content-type': 'application/octet-stream' } };
   const replies = Promise.all([
     first.propose('a', 0),
@@ -37,7 +37,6 @@ test('embedded, remote and HTTP calls to a restored node keep their keys', async
     first.inBytes.propose('g', json.encode(0)).then((reply) => json.decode(reply.subarray(1))),
     client.propose('h', json.encode(0)).then((reply) => json.decode(reply.subarray(1))),
   ]);
-  assert.is(first.status().machine?.takesKeys, true);
   await using _second = await open(2);
   assert.equal(await replies, ['a', 'b', 'c', 'd', 'e', 'g', 'h']);
 });

@@ -147,8 +147,8 @@ test('the endpoint applies the command schema once, for typed clients, sessions 
   await nodes[0].ready();
   const url = nodes[0].clientUrl as string;
   type Cents = Machine<number, null, number>;
-  await using typeOnly = openClient<Cents>({ url, timeout: 0 });
-  await using loaded = openClient({ url, timeout: 0, machine: (await import(machine)).default as Cents });
+  await using typeOnly = openClient<Cents>({ url, timeoutMs: 0 });
+  await using loaded = openClient({ url, timeoutMs: 0, machine: (await import(machine)).default as Cents });
   const session = await typeOnly.machineSession({ key: 't' });
   const post = (key: string, body: string | Uint8Array<ArrayBuffer>) =>
     fetch(`${url}/propose?key=${key}`, {

@@ -31,8 +31,8 @@ for (const [kind, fields] of Object.entries(MACHINES)) {
     const { default: machine } = (await import(file)) as { default: UntypedMachine };
     await using local = await openLocalNodes({ ...NODES, machine: file, timeoutMs: 120_000 });
     const [first, second, third] = local.nodes as Node[];
-    await using byType = openClient<UntypedMachine>({ url: first.clientUrl as string, timeout: 120_000 });
-    await using byValue = openClient({ url: second.clientUrl as string, machine, timeout: 120_000 });
+    await using byType = openClient<UntypedMachine>({ url: first.clientUrl as string, timeoutMs: 120_000 });
+    await using byValue = openClient({ url: second.clientUrl as string, machine, timeoutMs: 120_000 });
     const callers = [byType, byValue, third as unknown as typeof byValue];
     for (const caller of callers) assert.equal(await caller.propose('ann', 10, { id: 'p' }), ['ann', 10]);
     for (const [n, caller] of callers.entries()) {
@@ -81,7 +81,7 @@ for (const payloadBytesMax of effort([1 << 16], [1 << 16, 1 << 20])) {
     await using client = openClient({
       url: local.nodes[0]?.clientUrl as string,
       machine: definition,
-      timeout: 120_000,
+      timeoutMs: 120_000,
     });
     const key = 'k'.repeat(payloadBytesMax === 1 << 20 ? 40 : 1024);
     const text = 'x'.repeat(payloadBytesMax - 2);
@@ -114,7 +114,7 @@ test('a raw machine takes an id from a client, and tryPropose refuses one', asyn
   const members = (await freePorts(1)).map((port) => ({ id: 1, host: '127.0.0.1', port }));
   const options = { ...NODES, id: 1, members, machine, bootstrap: true, directory: modules.data, timeoutMs: 120_000 };
   await using node = await openNode(options);
-  await using client = openClient({ url: node.clientUrl as string, timeout: 120_000 });
+  await using client = openClient({ url: node.clientUrl as string, timeoutMs: 120_000 });
   const command = new Uint8Array(4);
   for (const caller of [client, client, node]) assert.is((await caller.propose('k', command, { id: 'p' }))[0], 1);
   const tried = Reflect.apply(node.tryPropose, node, ['k', command, { id: 'p' }]);

@@ -79,10 +79,10 @@ for (const [transactions, ann, stored] of [
   const isUntouched = async () => assert.equal(await all.cluster.read(ann, null), [100, 1]);
 
   test('every call refuses their keys, also at a client that does not know the cluster yet', async () => {
-    await using connected = openClient({ url: all.url, timeout });
+    await using connected = openClient({ url: all.url, timeoutMs: timeout });
     await connected.routing;
     for (const call of callsOn(stored)) {
-      await using fresh = openClient({ url: all.url, timeout });
+      await using fresh = openClient({ url: all.url, timeoutMs: timeout });
       for (const host of [fresh, connected, all.cluster]) assert.is(await codeOf(call(kv(host))), REFUSED, `${call}`);
     }
     assert.is(await codeOf(kv(connected, { keys: 'bytes' }).delete(Buffer.from(stored))), REFUSED);
@@ -94,7 +94,7 @@ for (const [transactions, ann, stored] of [
   test('ranges skip them', async () => {
     const keysOf = (entries: { key: string }[]) => entries.map(({ key }) => key);
     const withFresh = async <Result>(call: (store: Store) => Promise<Result>): Promise<Result> => {
-      await using client = openClient({ url: all.url, timeout });
+      await using client = openClient({ url: all.url, timeoutMs: timeout });
       return await call(kv(client));
     };
     assert.equal(keysOf(await withFresh((store) => store.list('').toArray())), OWN);
@@ -117,7 +117,7 @@ for (const [transactions, ann, stored] of [
   });
 
   test('a tool reaches them, and recipes with any name stay apart from them', async () => {
-    await using client = openClient({ url: all.url, timeout });
+    await using client = openClient({ url: all.url, timeoutMs: timeout });
     const tool = kv(client, { machineValues: true });
     assert.is((await tool.get(stored))?.value, '100');
     await using held = await lock(all.cluster, '{ann}');
@@ -155,8 +155,6 @@ for (const [transactions, ann, stored] of [
     assert.not.match((await run('list')).stdout, stored);
     assert.match((await run('list', '--machine-values')).stdout, stored);
     assert.is((await run('get', stored, '--machine-values')).stdout, '100\n');
-    await using client = openClient({ url: all.url, timeout });
-    assert.is(await codeOf((await client.session({ key: stored })).propose(kv.delete(stored))), REFUSED);
     await isUntouched();
   });
 

@@ -57,7 +57,7 @@ for (const kind of ['embedded', 'resp', 'http'])
     const upgrade = kind === 'resp' && { upgrade: upgradeTo(new RespServer(options)) };
     const server = await HttpServer.open({ ...options, listen: { host: '127.0.0.1', port: 0 }, ...upgrade });
     await using _server = { [Symbol.asyncDispose]: () => server.close() };
-    await using client: Any = openClient({ url: server.url, machine, timeout });
+    await using client: Any = openClient({ url: server.url, machine, timeoutMs: timeout });
     const caller = kind === 'embedded' ? db : client;
     for (const [at, name] of NAMES.entries()) {
       const [one, two] = [`{${name}}one`, `{${name}}two`];

@@ -35,7 +35,7 @@ async function open(shards: number, kind: (typeof CALLERS)[number] = 'cluster', 
   const server = await HttpServer.open({ ...options, listen: { host: '127.0.0.1', port: 0 }, ...upgrade });
   const { url } = server;
   const caller: Any =
-    kind === 'cluster' ? db : kind === 'port' ? await openPort(db.port()) : openClient({ url, timeout });
+    kind === 'cluster' ? db : kind === 'port' ? await openPort(db.port()) : openClient({ url, timeoutMs: timeout });
   const post = (key: string, body: string | Uint8Array, id = '') =>
     fetch(`${url}/propose?key=${encodeURIComponent(key)}`, {
       ...{ method: 'POST', body: body as string },
@@ -277,7 +277,7 @@ test('a client with the other choice is told so', async () => {
     [true, 'partitioned', '{a}k', /has no partitions/],
   ] as const) {
     await using all = await open(1, 'resp', tenantMachine(served));
-    await using client: Any = openClient({ url: all.url, machine: tenantMachine(given), timeout });
+    await using client: Any = openClient({ url: all.url, machine: tenantMachine(given), timeoutMs: timeout });
     await rejects(client.propose(key, { put: 1 }), { ...KEY, message });
     await rejects(client.proposeAtomic([[key, { put: 1 }]]), { ...KEY, message });
     assert.is(await kv(all.db, { machineValues: true }).count(''), 0);

@@ -36,7 +36,7 @@ for (const kind of ['port', 'resp', 'http'])
     const server = await HttpServer.open({ ...options, listen: { host: '127.0.0.1', port: 0 }, ...upgrade });
     await using _server = { [Symbol.asyncDispose]: () => server.close() };
     const { url } = server;
-    await using caller: Any = kind === 'port' ? await openPort(db.port()) : openClient({ url, timeout });
+    await using caller: Any = kind === 'port' ? await openPort(db.port()) : openClient({ url, timeoutMs: timeout });
     const post = (key: string, body: string | Uint8Array, id = '') =>
       fetch(`${url}/propose?key=${encodeURIComponent(key)}`, {
         ...{ method: 'POST', body: body as string },

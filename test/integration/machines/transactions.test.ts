@@ -55,8 +55,8 @@ for (const [name, codec] of Object.entries({ json, structured, reversed }))
       const { url } = endpoint;
       await using client =
         codec === reversed
-          ? openClient({ url, machine, timeout: SLOW.timeoutMs })
-          : openClient<UntypedMachine>({ url, timeout: SLOW.timeoutMs });
+          ? openClient({ url, machine, timeoutMs: SLOW.timeoutMs })
+          : openClient<UntypedMachine>({ url, timeoutMs: SLOW.timeoutMs });
       try {
         assert.equal(await client.proposeAtomic(entries, { id: 'first' }), [5, 2]);
         assert.equal(await client.proposeAtomic([add('ann', -1), add('ann', 1)]), [4, 5]);

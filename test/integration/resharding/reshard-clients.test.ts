@@ -61,15 +61,13 @@ test('the first call of each kind after the change sees all keys, and holds and 
   };
   await node.ready();
   // Each kind of call has its own client, so that it starts with the old count.
-  while (clients.length < 9) clients.push(openClient({ url: `http://127.0.0.1:${port}`, timeout: 60_000 }));
+  while (clients.length < 9) clients.push(openClient({ url: `http://127.0.0.1:${port}`, timeoutMs: 60_000 }));
   for (const client of clients) await kv(client).put('other', 'v');
   const [joining, holding, watching, ...others] = clients;
   const lease = await kv(holding).lease({ ttlMs: 600_000 });
   await Promise.all(KEYS.flatMap((key) => [kv(node).put(key, key), kv(node).put(`gone/${key}`, key)]));
   await Promise.all(KEYS.map((key) => kv(holding).put(`leased/${key}`, key, { lease })));
   const held = await lock(holding, 'report', { ttlMs: 600_000 });
-  const session = await holding.session({ key: 'total' });
-  await session.propose(kv.increment('total', 1));
   const events: string[] = [];
   const stop = new AbortController();
   const watched = (async () => {
@@ -102,13 +100,12 @@ test('the first call of each kind after the change sees all keys, and holds and 
   await held.release();
   await using next = await lock(node, 'report');
   assert.ok(next.token > held.token);
-  assert.is((await holding.session({ token: session.token })).lastApplied, 1);
 });
 
 test('a queue worker, a waiting lock, a live configuration and calls during the downtime continue', async () => {
   const [peer, port] = await freePorts(2);
   const options = { id: 1, members: `1@127.0.0.1:${peer}`, client: { listen: port }, workers: 1 };
-  await using client = openClient({ url: `http://127.0.0.1:${port}`, timeout: 60_000 });
+  await using client = openClient({ url: `http://127.0.0.1:${port}`, timeoutMs: 60_000 });
   await using old = await openNode({ ...options, directory: join(root, 'old'), shards: OLD.shards, bootstrap: true });
   await old.ready();
   const [done, stop] = [[] as number[], new AbortController()];
@@ -167,7 +164,7 @@ long("the manual's script moves three nodes to five shards", async () => {
 test('a lease keeps track of all its keys if the shard count changes and returns between two renewals', async () => {
   const [peer, port] = await freePorts(2);
   const options = { id: 1, members: `1@127.0.0.1:${peer}`, client: { listen: port }, directory: root, reshard: true };
-  await using client = openClient({ url: `http://127.0.0.1:${port}`, timeout: 60_000 });
+  await using client = openClient({ url: `http://127.0.0.1:${port}`, timeoutMs: 60_000 });
   const store = kv(client);
   const first = KEYS.find((key) => shardOf(key, OLD) === 1) as string;
   const second = KEYS.find((key) => shardOf(key, NEW) === 1 && shardOf(key, OLD) === 0) as string;

@@ -17,7 +17,7 @@ test('killed nodes, of which one was behind, keep every write, and an open clien
     await Promise.all(ports.map((listen, index) => cluster.start(index, { ...options, client: { listen } })));
     await cluster.ready();
   };
-  const client = openClient({ url: ports.map((port) => `http://127.0.0.1:${port}`).join(), timeout: 60_000 });
+  const client = openClient({ url: ports.map((port) => `http://127.0.0.1:${port}`).join(), timeoutMs: 60_000 });
   try {
     await startAll({ bootstrap: true });
     const store = kv(client);

@@ -71,7 +71,7 @@ function repeat(step: (number: number) => Promise<unknown>): () => Promise<numbe
 async function startCallers(nodes: Node[]): Promise<() => Promise<void>> {
   const [node] = nodes;
   const store = kv(node);
-  const client = openClient({ url: node.clientUrl as string, timeout: 60_000 });
+  const client = openClient({ url: node.clientUrl as string, timeoutMs: 60_000 });
   const redis = new Redis(node.respUrl as string).on('error', () => {});
   const port = node.port();
   const thread = new Worker(new URL('./rolling-caller.js', import.meta.url), {
@@ -98,7 +98,7 @@ async function startCallers(nodes: Node[]): Promise<() => Promise<void>> {
 
   // Each writer has a connection of its own, which is idle between two writes.
   const writers = [0, 1, 0, 1].map((at, index) => {
-    const own = openClient({ url: nodes[at].clientUrl as string, timeout: 60_000 });
+    const own = openClient({ url: nodes[at].clientUrl as string, timeoutMs: 60_000 });
     return { own, stop: repeat(async (n) => assert.is(await kv(own).increment(`writer/${index}`), n + 1)) };
   });
 

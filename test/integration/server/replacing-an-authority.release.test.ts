@@ -12,7 +12,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { kv, openClient } from '${new URL('../../../src/client/index.js', import.meta.url)}';
 const tls = { ca: 'app/ca.pem', cert: 'app/client-app.pem', key: 'app/client-app-key.pem' };
-const client = openClient({ url: [1, 2, 3].map((id) => 'https://127.0.0.1:724' + id), tls, timeout: 30000 });
+const client = openClient({ url: [1, 2, 3].map((id) => 'https://127.0.0.1:724' + id), tls, timeoutMs: 30000 });
 const changes = kv(client).watch('count', { initial: true })[Symbol.asyncIterator]();
 for (let count = 1, isLast = false; !isLast; count++) {
   isLast = existsSync('stop');

@@ -103,7 +103,7 @@ const CLIENT_CONNECTIONS: Record<string, (client: Client) => IsServed | Promise<
     return async () => stream?.statusCode === 200 && !stream.closed;
   },
   'synod/client'({ stage, endpoint, tls, token }) {
-    const client = openClient({ url: endpoint.url, tls, timeout: 60_000, ...(token && { token }) });
+    const client = openClient({ url: endpoint.url, tls, timeoutMs: 60_000, ...(token && { token }) });
     stage.defer(() => client.close());
     return () =>
       kv(client)

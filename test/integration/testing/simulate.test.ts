@@ -194,7 +194,7 @@ test('arguments that would test nothing are refused, and commands without a hand
   const machine = defineMachine({ init: () => ({}), apply: { add: () => 0 }, query: () => 0 });
   const options = { command: () => ({ type: 'other' as 'add' }), seeds: 1 };
   const misspelled = { ...options, invariants: () => false };
-  assert.match(await messageOf(simulate(machine, misspelled)), /invariants is not an option.*Use invariant/);
+  assert.match(await messageOf(simulate(machine, misspelled)), /invariants: unknown option.*Did you mean invariant/);
   assert.match(await messageOf(simulate(machine, { ...options, seeds: Number.NaN })), /Invalid seeds.*NaN/);
   assert.match(await messageOf(simulate(machine, { ...options, seed: '3' as never })), /Invalid seed.*'3'/);
   assert.match(await messageOf(simulate('./add.mjs' as unknown as typeof machine, options)), /Invalid machine/);

@@ -58,7 +58,10 @@ test('a name that hangs has one lookup in the process, is blamed in the log, and
   names.slow.add('node-2.test').add('node-3.test');
   await Promise.all([third.close(), second.close()]);
   await using _restarted = await open(2);
-  await using client = openClient({ url: [`http://node-3.test:${ports[2]}`, `http://127.0.0.1:${ports[3]}`], timeout });
+  await using client = openClient({
+    url: [`http://node-3.test:${ports[2]}`, `http://127.0.0.1:${ports[3]}`],
+    timeoutMs: timeout,
+  });
   assert.is(await kv(client).increment('n'), 1);
 
   const isBlamed = (problem: string) => () =>

@@ -58,7 +58,7 @@ export async function callRemote() {
   await new Promise((resolve) => server.close(resolve));
   const directory = mkdtempSync(join(tmpdir(), 'synod-hosts-'));
   const node = await openNode({ id: 1, members, directory, bootstrap: true, client: { listen: '127.0.0.1:0' } });
-  const client = openClient({ url: node.clientUrl, timeout });
+  const client = openClient({ url: node.clientUrl, timeoutMs: timeout });
   try {
     await node.ready();
     await call(client);

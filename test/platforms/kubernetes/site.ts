@@ -59,7 +59,7 @@ export class Site {
       ports[PODS.indexOf(pod) * POD_PORTS.length + POD_PORTS.indexOf(port)];
     this.kubelet = new Kubelet(plane, { namespace, home: this.#home, imageFolder, hostPort });
     const url = PODS.map((pod) => `http://127.0.0.1:${hostPort(pod, CLIENT_PORT)}`);
-    this.#client = openClient({ url, timeout: WRITE_TIMEOUT_MS });
+    this.#client = openClient({ url, timeoutMs: WRITE_TIMEOUT_MS });
   }
 
   /** Runs a command of the operator, whose `synod` is that of `image`. */

@@ -73,7 +73,7 @@ const FAULTS = [partition, powerCut, snapshotWhileSubscribed, versionSwitch];
 async function play(operator: Operator): Promise<void> {
   operator.around.hasEndpoints = true;
   const hosts = await startBank(operator);
-  await using client = openClient({ url: hosts.map(({ url }) => url), timeout: 3000 });
+  await using client = openClient({ url: hosts.map(({ url }) => url), timeoutMs: 3000 });
   const tellers = new Tellers(operator, callProcedures(operator));
   const followers = new Followers(operator, tellers, client);
   let isOver = false;

@@ -92,7 +92,7 @@ export class Clients {
   get remote(): Client {
     const url = this.operator.members.map((host) => host.url).join();
     if (this.#remote?.url !== url) this.closeRemote();
-    this.#remote ??= { url, client: openClient({ url, timeout: CALL_MS }) };
+    this.#remote ??= { url, client: openClient({ url, timeoutMs: CALL_MS }) };
     return this.#remote.client;
   }
 

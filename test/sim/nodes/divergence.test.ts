@@ -113,7 +113,7 @@ scripted('a client leaves a diverged leader, and each of its commands is applied
     await codeOf(leaderFirst(hosts)[0], async (node) => node.transferLeadership(0, bad.id));
     return shardAt(bad).role === 'leader';
   });
-  const client = openClient({ url: hosts.map(({ url }) => url).join(), timeout: 5000 });
+  const client = openClient({ url: hosts.map(({ url }) => url).join(), timeoutMs: 5000 });
   const store = kv(client);
   await store.put('first', 'at the changed node');
   await propose(good[0], 5);

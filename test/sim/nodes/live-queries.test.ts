@@ -33,8 +33,8 @@ function scripted(
     const hosts = await startVoters(operator, 3);
     for (const host of hosts) host.isFaulty = false;
     using balancer = new Balancer(operator);
-    await using linked = openClient({ url: hosts.map(({ url }) => url), timeout: 3000 });
-    await using balanced = openClient({ url: balancer.url, timeout: 5000 });
+    await using linked = openClient({ url: hosts.map(({ url }) => url), timeoutMs: 3000 });
+    await using balanced = openClient({ url: balancer.url, timeoutMs: 5000 });
     await using pages = new Pages(operator);
     await script(new LiveScene(pages, { linked, balanced } as never, balancer), leaderFirst(hosts));
   };

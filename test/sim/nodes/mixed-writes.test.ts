@@ -49,7 +49,7 @@ async function play(operator: Operator): Promise<void> {
   around.hasEndpoints = true;
   operator.network.latencyMs = 10;
   const hosts = await startVoters(operator, 3);
-  await using client = openClient({ url: hosts.map(({ url }) => url), machine: tally, timeout: 30_000 });
+  await using client = openClient({ url: hosts.map(({ url }) => url), machine: tally, timeoutMs: 30_000 });
   const store = kv(client, { machineValues: true });
   const keyOf = (n: number): string => `{room}${n}`;
   const write = async (n: number, kind: Write['kind']): Promise<Write> => {

@@ -22,7 +22,7 @@ const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 /** Follows each key's counter through `host` and through a client, and raises the counters throughout `disturb`. */
 async function follow(operator: Operator, host: Host, disturb: () => Promise<void>): Promise<void> {
   const node = host.node as unknown as Counters;
-  await using client = openClient({ url: [...operator.members].reverse().map(({ url }) => url), timeout: 3000 });
+  await using client = openClient({ url: [...operator.members].reverse().map(({ url }) => url), timeoutMs: 3000 });
   const stop = new AbortController();
   const seen: { key: string; counts: number[] }[] = [];
   const collect = async (caller: Counters, key: string): Promise<void> => {
@@ -195,7 +195,7 @@ for (const protocol of ['a link', 'plain HTTP'] as const)
       const [own, ...others] = await startVoters(operator, 3);
       const { upgrade } = HttpClient.prototype;
       if (protocol === 'plain HTTP') HttpClient.prototype.upgrade = () => Promise.reject(new Error('a proxy'));
-      await using client = openClient({ url: own.url, timeout: 3000 });
+      await using client = openClient({ url: own.url, timeoutMs: 3000 });
       const stop = new AbortController();
       const last = new Map<object, unknown>();
       const collect = async (caller: object): Promise<void> => {

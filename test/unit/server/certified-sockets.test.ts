@@ -45,7 +45,7 @@ test.before.each(async () => {
 test.after.each(() => served.endpoint.close(10));
 
 async function failure(options: Partial<ClientOptions>): Promise<string> {
-  await using client = openClient({ url: served.url, timeout: 0, ...options });
+  await using client = openClient({ url: served.url, timeoutMs: 0, ...options });
   return await kv(client)
     .get('a')
     .then(
@@ -187,7 +187,7 @@ test('a client reads its renewed files, and keeps the previous ones while they d
   const files = certificates.files({ certificate: cert, key });
   await using client = openClient({
     url: served.url,
-    timeout: 0,
+    timeoutMs: 0,
     tls: { ca: files.ca, cert: files.certificate, key: files.key },
   });
   const put = () =>
@@ -215,7 +215,7 @@ test('a watch outlasts a refused certificate at a node with access rules, and co
   const guarded = await serve(undefined, { tls: own, access, warn: () => refusals++ });
   const [first, second] = [await signClient(), await signClient()];
   const { ca, certificate: cert, key } = certificates.files({ certificate: first.cert, key: first.key });
-  await using client = openClient({ url: guarded.url, timeout: 0, tls: { ca, cert, key } });
+  await using client = openClient({ url: guarded.url, timeoutMs: 0, tls: { ca, cert, key } });
   const events = kv(client).watch('', { initial: true })[Symbol.asyncIterator]();
   while ((await events.next()).value.type !== 'ready');
   const next = events.next().then(({ value }) => value.type, String);

@@ -35,7 +35,7 @@ async function openSite() {
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   const urls = [port, (proxy.address() as AddressInfo).port].map((at) => `http://127.0.0.1:${at}`);
-  const clients = urls.map((url) => openClient({ url, timeout }));
+  const clients = urls.map((url) => openClient({ url, timeoutMs: timeout }));
   const members = `1@127.0.0.1:${peerPort}`;
   let node: Node | undefined;
   return {
@@ -177,7 +177,7 @@ test('a restore draws clients only once it has had a majority, and then also aft
   for (const name of ['one', 'two']) await restore(path('nightly'), path(name));
   const members = `${site.members},2@127.0.0.1:${(await freePorts(1))[0]}`;
   await site.open('one', { members });
-  clients.push(...urls.map((url) => openClient({ url, timeout })));
+  clients.push(...urls.map((url) => openClient({ url, timeoutMs: timeout })));
   const readStale = (client: Client, ms = timeout) => kv(client).get('n', { consistency: 'stale', timeout: ms });
   for (const code of await Promise.all(clients.map((client) => codeOf(readStale(client, 500)))))
     assert.match(code, /NO_LEADER|TIMEOUT|UNREACHABLE/);
@@ -197,7 +197,7 @@ test('a restore draws clients only once it has had a majority, and then also aft
   });
   assert.is(warnings.filter((text) => /has replaced/.test(text)).length, 4);
   await site.open('one', { members });
-  await using late = openClient({ url: urls[0], timeout });
+  await using late = openClient({ url: urls[0], timeoutMs: timeout });
   assert.ok(await readStale(late));
 });
 

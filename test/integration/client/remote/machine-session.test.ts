@@ -13,7 +13,7 @@ const machine = new URL('../../examples/ledger.js', import.meta.url).href;
 const PAY = structured.encode({ from: 'cash', to: 'ann', amount: 30 });
 const paid = (reply: Uint8Array): number => -(structured.decode(reply.subarray(1)) as { balance: number }).balance;
 const clientOf = (...ports: number[]) =>
-  openClient({ url: ports.map((port) => `http://127.0.0.1:${port}`), timeout: 60_000 });
+  openClient({ url: ports.map((port) => `http://127.0.0.1:${port}`), timeoutMs: 60_000 });
 
 /** Forwards requests, and breaks the connection instead of returning the reply to a command. */
 const losingReplies = (port: number) =>
@@ -52,7 +52,7 @@ test('a command is applied once if its reply is lost or its node is killed', asy
     await cluster.kill(0);
     assert.is(await codeOf(resumed.propose(3, PAY)), 'ERR_SYNOD_REPLY_EVICTED');
     assert.is(paid(await resumed.propose(4, PAY)), 120);
-    await using typed = openClient({ url: `http://127.0.0.1:${ports[1]}`, timeout: 60_000, machine: ledger });
+    await using typed = openClient({ url: `http://127.0.0.1:${ports[1]}`, timeoutMs: 60_000, machine: ledger });
     const inValues = await typed.machineSession({ key: 'bank', token: session.token });
     const reply = await inValues.propose(inValues.lastApplied + 1, { from: 'cash', to: 'ann', amount: 30 });
     assert.equal(reply, { ok: true, balance: -150 });

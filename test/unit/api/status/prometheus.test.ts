@@ -83,7 +83,7 @@ test('labels are escaped, and NaN and infinities use the Prometheus spelling', (
 
 test('durations are also exported in seconds, unless they are absent', () => {
   const text = renderMetrics(samplesOf({ links: [{ node: 2, rttUs: 1500 }], workers: [{ worker: 1, flushMs: 20 }] }));
-  assert.match(text, /^synod_link_rtt_us\{node="2"\} 1500$/m);
+  assert.not.match(text, /^synod_\w+_[mu]s\b/m);
   assert.match(
     text,
     /^# HELP synod_link_rtt_seconds .*, in seconds\n# TYPE .*\nsynod_link_rtt_seconds\{node="2"\} 0\.0015$/m,

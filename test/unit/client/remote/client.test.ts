@@ -43,7 +43,7 @@ test('a command whose answer was lost is sent again, and counted once', async ()
 test('a run whose reply was evicted is sent again, whether it had been applied or had expired', async () => {
   const { cluster, target, endpoint, url } = await serve(new KvCluster(1));
   try {
-    await using client = openClient({ url, timeout: 60_000 });
+    await using client = openClient({ url, timeoutMs: 60_000 });
     const store = kv(client);
     await store.increment('n');
     const propose = target.propose.bind(target);
@@ -72,7 +72,7 @@ test('reads whose answers exceed the reply budget are not all repeated in each r
   const upgrade = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 60_000, limits });
   const { endpoint, url } = await serve(cluster, { upgrade });
   try {
-    await using client = openClient({ url, timeout: 60_000 });
+    await using client = openClient({ url, timeoutMs: 60_000 });
     const store = kv(client);
     await store.put('large', 'x'.repeat(30_000));
     const read = target.read.bind(target);
@@ -92,7 +92,7 @@ test('reads whose answers exceed the reply budget are not all repeated in each r
 test('the bytes for a machine gain their key', async () => {
   const run = async (protocol: 'resp' | 'http'): Promise<void> => {
     const cluster = new KvCluster(1, true, true);
-    const machine = { kind: 'plain', codec: 'json', takesKeys: true };
+    const machine = { kind: 'plain', codec: 'json' };
     const echo = {
       status: () => ({ shards: [], machine }) as never,
       read: async (_: string, bytes: Uint8Array) => bytes,
@@ -100,7 +100,7 @@ test('the bytes for a machine gain their key', async () => {
     const node = await serve(cluster, protocol === 'resp' ? {} : { upgrade: false });
     Object.assign(node.target, echo);
     try {
-      await using client = openClient({ url: node.url, timeout: 60_000 });
+      await using client = openClient({ url: node.url, timeoutMs: 60_000 });
       const query = Buffer.from('"query"');
       assert.ok(Buffer.from(extend('k', query)).equals(await client.read('k', query)));
       assert.is(client.protocol, protocol);
@@ -119,7 +119,7 @@ test('the store and calls with bytes work over HTTP if /status is refused', asyn
     throw new SynodError('ERR_SYNOD_CONFIG', 'The proxy hides this path.');
   };
   try {
-    await using client = openClient({ url, timeout: 60_000 });
+    await using client = openClient({ url, timeoutMs: 60_000 });
     const store = kv(client);
     await store.put('a', 'x');
     assert.is(asked, 0);
@@ -139,7 +139,7 @@ test('a node that accepts connections but never answers does not block calls to 
   try {
     await using client = openClient({
       url: `http://127.0.0.1:${(silent.address() as AddressInfo).port},${url}`,
-      timeout: 4000,
+      timeoutMs: 4000,
     });
     await kv(client).put('a', 'x');
     assert.is((await kv(client).get('a'))?.value, 'x');
@@ -210,7 +210,7 @@ function refusing(propose: ByteHost['propose'], code: ErrorCode): ByteHost['prop
 test('an abort ends a call immediately, even if the node never answers', async () => {
   const { target, endpoint, url } = await serve();
   try {
-    await using client = openClient({ url, timeout: 60_000 });
+    await using client = openClient({ url, timeoutMs: 60_000 });
     await kv(client).put('a', 'x');
     const arrived = new Set<string>();
     for (const method of ['propose', 'read'] as const) target[method] = () => new Promise(() => arrived.add(method));
@@ -247,7 +247,7 @@ test("a session read sees the client's own write after a failover to a lagging n
 test('very long and infinite timeouts are accepted', async () => {
   const { endpoint, url } = await serve();
   try {
-    await using client = openClient({ url, timeout: Number.POSITIVE_INFINITY });
+    await using client = openClient({ url, timeoutMs: Number.POSITIVE_INFINITY });
     await kv(client).put('a', 'x', { timeout: 2 ** 40 });
     assert.is((await kv(client).get('a', { timeout: Number.POSITIVE_INFINITY }))?.value, 'x');
   } finally {

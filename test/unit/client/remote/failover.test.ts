@@ -32,7 +32,7 @@ test.after.each(async () => {
 async function twoNodes() {
   const first = await serve();
   const second = await serve(first.cluster);
-  const client = openClient({ url: [first.url, second.url], timeout: 60_000 });
+  const client = openClient({ url: [first.url, second.url], timeoutMs: 60_000 });
   cleanups.push(() => Promise.all([client.close(), first.endpoint.close(10), second.endpoint.close(10)]));
   const store = kv(client);
   await store.put('key', 'before');
@@ -62,7 +62,7 @@ test('a client whose own thread was blocked opens no further connection', async 
     () => unsubscribe('net.client.socket', count),
     () => node.endpoint.close(10),
   );
-  await using client = openClient({ url: node.url, timeout: 60_000 });
+  await using client = openClient({ url: node.url, timeoutMs: 60_000 });
   const answer = kv(client).get('key');
   while (sockets === 0) await setImmediate();
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
@@ -85,7 +85,7 @@ test('calls leave a node whose machine has stopped, and end after one round if i
     const first = await serve(undefined, options);
     const nodes = [first, await serve(first.cluster, options), await serve(first.cluster, options)];
     cleanups.push(() => Promise.all(nodes.map(({ endpoint }) => endpoint.close(10))));
-    await using client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
+    await using client = openClient({ url: nodes.map(({ url }) => url), timeoutMs: 60_000 });
     let refusals = 0;
     const stopped = async (): Promise<never> => {
       refusals += 1;
@@ -103,7 +103,7 @@ test('the error from a node without routing names resharding as a cause', async 
   const node = await serve();
   Object.assign(node.target, { routing: new Promise(() => {}) });
   cleanups.push(() => node.endpoint.close(10));
-  await using client = openClient({ url: node.url, timeout: 100 });
+  await using client = openClient({ url: node.url, timeoutMs: 100 });
   const put = () => kv(client).put('key', 'value');
   // On a busy host, a call can time out before the node has answered.
   let error: SynodError;
@@ -139,7 +139,7 @@ test('an address that refuses the handshake does not stay the preferred one', as
   const denial = JSON.stringify({ error: { code: 'ERR_SYNOD_ACCESS', message: 'Unknown token.', retryable: false } });
   for (const [status, body] of [[404, ''] as const, [401, denial] as const]) {
     const stranger = await proxy((_request, response) => response.writeHead(status).end(body));
-    await using client = openClient({ url: [stranger, node.url], timeout: 60_000 });
+    await using client = openClient({ url: [stranger, node.url], timeoutMs: 60_000 });
     await codeOf(kv(client).get('key'));
     assert.is(await codeOf(kv(client).get('key')), 'none');
   }
@@ -163,14 +163,14 @@ test('a proxy that rejects the Upgrade or never answers it is used over plain HT
       if (request.headers.upgrade === undefined) response.end(request.url === '/routing' ? '{"shards":1}' : 'reply');
       else if (!isSilent) response.writeHead(400).end();
     });
-    await using client = openClient({ url, timeout: 60_000 });
+    await using client = openClient({ url, timeoutMs: 60_000 });
     assert.is(Buffer.from(await client.read('k', new Uint8Array(1))).toString(), 'reply');
   }
 });
 
 test("a store's first call waits for the routing under its own timeout and signal", async () => {
   const url = await proxy(() => {});
-  await using client = openClient({ url, timeout: 0 });
+  await using client = openClient({ url, timeoutMs: 0 });
   const store = kv(client);
   assert.is(await codeOf(store.get('a', { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
   assert.is(await codeOf(store.put('a', 'x', { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
@@ -193,7 +193,7 @@ test('a write to a shard that cannot be upgraded is not sent', async () => {
     if (command[0] === KV_UPGRADE) throw new SynodError('ERR_SYNOD_UPGRADING', 'A node is too old.');
     return cluster.apply(key, command);
   };
-  await using client = openClient({ url, timeout: 60_000 });
+  await using client = openClient({ url, timeoutMs: 60_000 });
   assert.is(await codeOf(client.propose('n', kv.increment('n'))), 'ERR_SYNOD_UPGRADING');
   assert.is(await kv(client).get('n'), undefined);
 });
@@ -212,7 +212,7 @@ for (const options of [{}, { upgrade: false } as const])
     await once(balancer, 'listening');
     cleanups.push(() => Promise.all([balancer.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
     const url = `http://127.0.0.1:${(balancer.address() as AddressInfo).port}`;
-    await using client = openClient({ url, timeout: 60_000 });
+    await using client = openClient({ url, timeoutMs: 60_000 });
     await kv(client).put('n', '0');
     nodes[0].target.propose = nodes[0].target.read = () => new Promise(() => {});
     let opened = 0;
@@ -226,7 +226,7 @@ test('a slow node behind one address gets each write once', async () => {
   const resp = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
   const { endpoint, url } = await serve(cluster, { upgrade: resp });
   cleanups.push(() => Promise.all([endpoint.close(10), unused.close(10)]));
-  await using client = openClient({ url, timeout: 60_000 });
+  await using client = openClient({ url, timeoutMs: 60_000 });
   await kv(client).put('n', '0');
   let [copies, upgrades] = [0, 0];
   const hasCapacity = resp.hasCapacity.bind(resp);
@@ -264,7 +264,7 @@ async function nodesThatAddMachine() {
 
 test('while a machine is being added, writes work after a move to a node that lacks it', async () => {
   const { before, after } = await nodesThatAddMachine();
-  await using client = openClient({ url: [after.url, before.url], timeout: 60_000 });
+  await using client = openClient({ url: [after.url, before.url], timeoutMs: 60_000 });
   await kv(client).put('a', '1');
   await after.endpoint.close(10);
   for (const value of ['2', '3']) {
@@ -275,7 +275,7 @@ test('while a machine is being added, writes work after a move to a node that la
 
 test('after a move to a node that has gained a machine, writes are still repeated, and stay in order', async () => {
   const { before, after } = await nodesThatAddMachine();
-  await using client = openClient({ url: [before.url, after.url], timeout: 60_000 });
+  await using client = openClient({ url: [before.url, after.url], timeoutMs: 60_000 });
   await kv(client).put('n', '0');
   await before.endpoint.close(10);
   const propose = after.target.propose.bind(after.target);
@@ -295,7 +295,7 @@ test('after a move to a node that has gained a machine, writes are still repeate
 
 test('misspelled options and values of the wrong type are rejected with a typed error', async () => {
   const url = new URL(await proxy(() => {}));
-  assert.throws(() => openClient({ url, timeoutMS: 5 } as never), /Did you mean timeout\?/);
+  assert.throws(() => openClient({ url, timeoutMS: 5 } as never), /Did you mean timeoutMs\?/);
   assert.throws(() => openClient(undefined as never), /Invalid options/);
   await using client = openClient({ url, poolName: 'unrelated' } as { url: URL });
   const bytes = new Uint8Array(1);
@@ -339,7 +339,7 @@ test('a repeatable command is routed again if all its attempts were refused for 
       else if (request.url?.includes('shards=3')) response.end('done');
       else held.push(response);
     });
-    await using client = openClient({ url, timeout: 60_000 });
+    await using client = openClient({ url, timeoutMs: 60_000 });
     const code = codeOf(client.propose('key', Uint8Array.of(KV_UPGRADE)));
     await until(() => held.length === 3);
     routing.shards = 3;
@@ -367,7 +367,7 @@ test('a command that waits for the new shard count is not sent if its key has le
     if (posted.length > 0) code ??= codeOf(KvCalls.of(client).propose(route, kv.put(key, 'v')));
     response.end(JSON.stringify(posted.length > 0 ? next : { ...next, shards: 1 }));
   });
-  await using client = openClient({ url, timeout: 60_000 });
+  await using client = openClient({ url, timeoutMs: 60_000 });
   await codeOf(kv(client).get('a'));
   assert.equal([await code, posted], ['ERR_SYNOD_CROSS_SHARD', ['/read', '/read']]);
 });
@@ -387,7 +387,7 @@ test('a write that was refused under another shard count is sent again after the
     } else if (pathname === '/propose' && searchParams.get('key') === slowKey) held.push(() => response.end());
     else response.end('done');
   });
-  await using client = openClient({ url, timeout: 60_000 });
+  await using client = openClient({ url, timeoutMs: 60_000 });
   const write = (key: string) => client.propose(key, Uint8Array.of(KV_UPGRADE));
   const slow = codeOf(write(slowKey));
   await until(() => held.length > 0);

@@ -49,7 +49,7 @@ test('a read and a write succeed after all connections were silently forgotten',
   await using third = await openGateway();
   const gateways = [first, second, third];
   for (const { target } of gateways) Object.assign(target, { propose: first.target.propose.bind(first.target) });
-  await using client = openClient({ url: gateways.map(({ url }) => url), timeout: 25_000 });
+  await using client = openClient({ url: gateways.map(({ url }) => url), timeoutMs: 25_000 });
   const store = kv(client);
   await store.increment('n');
   // A read that the first two nodes leave unanswered opens a connection to each node.
@@ -64,7 +64,7 @@ test('a read and a write succeed after all connections were silently forgotten',
 
 test('the first write after a suspension succeeds, although its connection was reset', async () => {
   await using gateway = await openGateway();
-  await using client = openClient({ url: gateway.url, timeout: 60_000 });
+  await using client = openClient({ url: gateway.url, timeoutMs: 60_000 });
   await kv(client).increment('n');
   using _suspension = suspend(100_000);
   gateway.cluster.advance(100_000);
@@ -76,13 +76,13 @@ test('after a suspension, a command without an id is not sent into a dead connec
   for (const loss of ['drop', 'reset'] as const) {
     await using gateway = await openGateway();
     let commands = 0;
-    const machine = { name: 'counter', version: 1, takesKeys: true };
+    const machine = { name: 'counter', version: 1 };
     Object.assign(gateway.target, {
       status: () => ({ shards: [], machine }),
       propose: async () => Uint8Array.of(++commands),
     });
     Object.assign(gateway.target.routing, { isKvBeside: true });
-    await using client = openClient({ url: gateway.url, timeout: 60_000 });
+    await using client = openClient({ url: gateway.url, timeoutMs: 60_000 });
     await client.propose('ann', Uint8Array.of(1));
     using _suspension = suspend(100_000);
     gateway.forget(loss);

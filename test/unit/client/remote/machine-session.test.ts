@@ -17,7 +17,7 @@ test('a command and its repetition keep their bytes if the caller reuses the buf
   }).listen(0, '127.0.0.1');
   try {
     await once(node, 'listening');
-    await using client = openClient({ url: `http://127.0.0.1:${(node.address() as AddressInfo).port}`, timeout: 0 });
+    await using client = openClient({ url: `http://127.0.0.1:${(node.address() as AddressInfo).port}`, timeoutMs: 0 });
     const session = await client.machineSession();
     const buffer = Buffer.from('pay ann');
     const reply = session.propose(1, buffer);

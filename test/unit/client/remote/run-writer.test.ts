@@ -38,7 +38,7 @@ for (const [protocol, options] of [
       await serve(cluster, { ...options, payloadBytesMax }),
       await serve(cluster, { ...options, payloadBytesMax }),
     ];
-    const client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
+    const client = openClient({ url: nodes.map(({ url }) => url), timeoutMs: 60_000 });
     cleanups.push(() => Promise.all([client.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
     const store = kv(client);
     await store.increment('warm');

@@ -15,7 +15,7 @@ function open(hasMachine: boolean) {
     sent.push([...bytes]);
     receiver.reply(context, reply, 0, reply.length);
   };
-  const machineStatus = async () => ({ takesKeys: true, kind: 'plain', codec: 'json' });
+  const machineStatus = async () => ({ kind: 'plain', codec: 'json' });
   const client = { sendCommand: send, sendQuery: send, machineStatus };
   return { calls: new ValueCalls(client as never, hasMachine ? {} : undefined), sent };
 }

@@ -34,8 +34,8 @@ for (const [protocol, options] of [
   async function open(cluster: KvCluster) {
     const nodes = [await serve(cluster, options), await serve(cluster, options), await serve(cluster, options)];
     if (cluster.routing.isKvBeside)
-      for (const { target } of nodes) target.status = () => ({ shards: [], machine: { kind: 'raw', takesKeys: true } });
-    const client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
+      for (const { target } of nodes) target.status = () => ({ shards: [], machine: { kind: 'raw' } });
+    const client = openClient({ url: nodes.map(({ url }) => url), timeoutMs: 60_000 });
     cleanups.push(() => Promise.all([client.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
     await kv(client).put('warm', '');
     const intercept = (propose: (key: string, command: Uint8Array, options?: object) => Promise<Uint8Array>): void => {

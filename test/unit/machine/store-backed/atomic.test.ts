@@ -189,7 +189,7 @@ test('the caller refuses too many entries, a wrong entry and a wrong option', ()
   throws(check([add('ann', 1), ['bob']]), { code: 'ERR_SYNOD_CONFIG', entry: 1 });
   for (const key of ['', '€'.repeat(342)])
     throws(check([add('ann', 1), add(key, 1)]), { code: 'ERR_SYNOD_KEY', entry: 1 });
-  throws(() => checkedEntries('readAtomic', [], { consistancy: 'stale' }), /readAtomic has no option/);
+  throws(() => checkedEntries('readAtomic', [], { consistancy: 'stale' }), /unknown option; readAtomic takes/);
 });
 
 test('the gate and the replica refuse a payload that is cut short or has too many entries', () => {
