@@ -76,7 +76,7 @@ export interface Settings {
   stages: boolean;
   shards: number;
   replicas: number;
-  workers: number | 'per-group' | 'auto';
+  workers: number | 'auto';
   payload: number;
   keys: number;
   inFlight: number;
@@ -139,12 +139,7 @@ export const FLAGS: readonly Flag[] = [
   flag('only', '', 'run only the cases whose name contains this text', { allowed: 'text', parse: (text) => text }),
   flag('shards', 4, 'shards', integerIn(1, SHARDS_MAX)),
   flag('replicas', 3, 'replicas', oddIn(1, 15)),
-  flag(
-    'workers',
-    1,
-    'workers per replica; headline uses auto if it runs alone',
-    orWord('auto', orWord('per-group', integerIn(1, 64))),
-  ),
+  flag('workers', 1, 'workers per replica; headline uses auto if it runs alone', orWord('auto', integerIn(1, 64))),
   flag('payload', 64, 'bytes per command', multipleOf(8, integerIn(PAYLOAD_MIN, 64 * KIB))),
   flag('keys', 100_000, 'keys', integerIn(16, KEYS_MAX)),
   flag(

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { LoadMix } from '../../src/cli/load/load-client.ts';
+import { COUNTER_MACHINE } from '../../test/support/counter-path.ts';
 
 const SOURCE = ['../../native/include/example/tally.c', '../../../native/include/example/tally.c']
   .map((path) => fileURLToPath(new URL(path, import.meta.url)))
@@ -14,14 +15,14 @@ const SOURCE = ['../../native/include/example/tally.c', '../../../native/include
 
 /**
  * Compiles the example C state machine into `directory` and returns the library's path, for use as the `machine`
- * option. Returns the built-in 'counter' if compiling fails.
+ * option. Returns the same machine in TypeScript if compiling fails.
  */
 export function countingMachine(directory: string): string {
-  if (SOURCE === undefined) return 'counter';
+  if (SOURCE === undefined) return COUNTER_MACHINE;
   const library = join(directory, 'tally.so');
   const headers = dirname(dirname(SOURCE));
   const { status } = spawnSync('cc', ['-O2', '-fPIC', '-shared', '-I', headers, '-o', library, SOURCE]);
-  return status === 0 ? library : 'counter';
+  return status === 0 ? library : COUNTER_MACHINE;
 }
 
 export class CountingMix implements LoadMix {

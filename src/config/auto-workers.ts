@@ -12,7 +12,7 @@ const CORES_PER_KV_WORKER = 4;
 /** With any other machine, a node leaves half of the cores to the application, the transport and the garbage collector. */
 const CORES_PER_WORKER = 2;
 /** The built-in machines, all of which are about as cheap as kv. */
-const BUILT_IN: readonly string[] = ['kv', 'counter', 'audit'];
+const BUILT_IN: readonly string[] = ['kv', 'audit'];
 
 export interface WorkerDemand {
   machine: string;

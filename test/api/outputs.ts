@@ -145,7 +145,7 @@ async function observeTools(observer: Observer): Promise<void> {
     ['log dump', 'node-1'],
     ['snapshot inspect', 'node-1'],
     ['snapshot verify', 'node-1'],
-    ['accept', 'node-2'],
+    ['accept', 'node-2 --without none'],
     ['recover', 'node-1 --force-new-cluster --machine machine.mjs'],
     ['restore', 'backup.synod restored'],
     ['config check', '--for cluster --durability memory'],

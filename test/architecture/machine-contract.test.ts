@@ -15,7 +15,7 @@ const ADVICE =
 /** The members of each interface, including those of its nested object types. */
 const MEMBERS: Readonly<Record<string, string>> = {
   HostedMachine: 'apply beginRun? endRun? user store setCalendar',
-  HostedCommand: 'calendarMs? allowsRequests? rules? hasCurrentRules? takesSteps? steps?',
+  HostedCommand: 'calendarMs? allowsRequests? rules? takesSteps? steps?',
   HostedReply: 'digestedLength? writesDigest? isRetryable?',
   HostedOptions: 'shards?',
   HostedBatch: 'rules?',
@@ -23,15 +23,15 @@ const MEMBERS: Readonly<Record<string, string>> = {
     'storeBytes storeHeldBytes storeHistoryBytes storeKeys takeEarliestDate extraPuts writtenBytes? trackChanges changes',
   WorkTimer: 'stride charge',
   HostedIndexes:
-    'all isBuilding progress isBusy historyBytes? restores reset noteWrites noteKvCommand? takeCause? follow collect step setSuspended',
-  HostedIndex: 'name state entries count bytes failures isIncomplete? isCounted lacksRoom',
+    'all isBuilding progress isBusy historyBytes restores reset noteWrites noteKvCommand takeCause follow collect step setSuspended',
+  HostedIndex: 'name state entries count bytes failures isIncomplete isCounted lacksRoom',
   UserMachine:
     'declared plainState messages indexes? usesCalendar latestLevel hasTimers failedCommand timerFailure readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
   MessageSource:
-    'outbox sent pending oldestMs targets oldestMsTo firstPending collect failed lost orphaned restores delaysTimers nextAdmission resume resumeInSteps?',
+    'outbox sent pending oldestMs targets oldestMsTo firstPending collect failed lost orphaned restores delaysTimers nextAdmission resumeInSteps',
   Migration: 'fromVersion version isUnused slot logTimeMs calendarMs rules?',
-  Migrated: 'digest ignoredVersion',
-  PlainState: 'mustBeExact keepsOnlyData? loss prepareImage fingerprint',
+  Migrated: 'digest',
+  PlainState: 'mustBeExact keepsOnlyData loss prepareImage fingerprint',
   Fingerprint: 'hash cost',
   OwnMachine: 'restoreInSteps? attachStore? attachTimers? fire? isDistinctFromKv? checkQueries?',
   StoredTimer: 'route name value',

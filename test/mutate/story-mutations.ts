@@ -49,9 +49,9 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/apply/machine-version',
-    'ignoredVersion ? this.code.version',
-    'false ? this.code.version',
-    'story: a migration step runs twice after a failed migration',
+    'stored?.convertedTo ?? this.active',
+    'this.active',
+    'story: a migration step runs twice on a state that is ahead of its shard',
     ['unit/replica/apply/machine-version'],
   ),
   m(

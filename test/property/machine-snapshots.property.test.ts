@@ -6,10 +6,10 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../src/api/state-machine.ts';
-import { createMachine as createCounter } from '../../src/machine/counter.ts';
 import { createMachine as createAudit } from '../../src/machine/kv/audit.ts';
 import { createMachine as createKv } from '../../src/machine/kv/machine.ts';
 import { kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { createMachine as createCounter } from '../support/counter.ts';
 import { MachineCalls } from '../support/machine-calls.ts';
 import { runSteps } from '../support/run-steps.ts';
 

@@ -6,6 +6,7 @@ import type { GroupData, HostedLog, WorkerData } from '../../src/replica/worker/
 import { DOORBELL_WORDS, SNAPSHOT_TURN_BYTES, WORKER_WORDS } from '../../src/rings/layout.ts';
 import { createStatusBlock } from '../../src/rings/status-block.ts';
 import { TIMING } from './core.ts';
+import { COUNTER_MACHINE } from './counter-path.ts';
 
 /** Describes an in-memory log and the groups that share it. */
 export function makeHostedLog(logNumber: number, groups: GroupData[]): HostedLog {
@@ -50,7 +51,7 @@ export function makeWorkerData(control: MessagePort, overrides: Partial<WorkerDa
     ],
     peers: [],
     votePayload: 0,
-    machine: 'counter',
+    machine: COUNTER_MACHINE,
     seed: 1,
     native: 'off',
     tuning: {

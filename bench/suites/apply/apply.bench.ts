@@ -5,7 +5,6 @@
  */
 
 import { align, highWord } from '../../../src/base/bits.ts';
-import { CounterMachine } from '../../../src/machine/counter.ts';
 import type { HostedMachine } from '../../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
@@ -25,6 +24,7 @@ import {
   RECORD_TYPE_WORD,
   TYPE_COMMAND,
 } from '../../../src/rings/layout.ts';
+import { CounterMachine } from '../../../test/support/counter.ts';
 import type { Settings } from '../../harness/flags.ts';
 import { type BenchCase, type Subject, windowed } from '../../harness/harness.ts';
 

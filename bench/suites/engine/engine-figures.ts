@@ -119,10 +119,10 @@ export class EngineFigures {
    * mean write size. Returns no figures for an in-memory log.
    */
   async ratioToLog({ logBytesPerSecond, flushBytes }: Figures): Promise<Figures> {
-    const { settings, shards, durability } = this.#engine.plan;
+    const { settings, durability } = this.#engine.plan;
     if (durability === 'memory' || typeof logBytesPerSecond !== 'number' || typeof flushBytes !== 'number') return {};
     const writeBytes = Math.ceil(flushBytes / LOG_BLOCK_BYTES) * LOG_BLOCK_BYTES;
-    const rawLogBytesPerSecond = await measureRawLog(settings, shards, writeBytes, this.#rawDirectory, this.#limitMs());
+    const rawLogBytesPerSecond = await measureRawLog(settings, writeBytes, this.#rawDirectory, this.#limitMs());
     return { rawLogBytesPerSecond, ratioToRawLog: logBytesPerSecond / rawLogBytesPerSecond };
   }
 

@@ -119,15 +119,15 @@ export function measureRawRing(settings: Settings, ms: number): number {
   return run();
 }
 
-function openRawLog(settings: Settings, shards: number, writeBytes: number, directory: string): Promise<RawDisk> {
-  const workers = settings.workers === 'per-group' ? shards : settings.workers === 'auto' ? 1 : settings.workers;
+function openRawLog(settings: Settings, writeBytes: number, directory: string): Promise<RawDisk> {
+  const workers = settings.workers === 'auto' ? 1 : settings.workers;
   const files = settings.replicas * workers;
   return RawDisk.open({ directory, files, threadsPerFile: FLUSHERS_PER_LOG, writeBytes });
 }
 
 async function rawLog({ settings, scratch }: Context): Promise<Subject> {
   const writeBytes = settings.flushBytes;
-  const disk = await openRawLog(settings, settings.shards, writeBytes, scratch());
+  const disk = await openRawLog(settings, writeBytes, scratch());
   return {
     operation: 'writes',
     window: () => disk.write(WRITE_WINDOW_MS),
@@ -149,12 +149,11 @@ async function rawLog({ settings, scratch }: Context): Promise<Subject> {
  */
 export async function measureRawLog(
   settings: Settings,
-  shards: number,
   writeBytes: number,
   directory: string,
   ms: number,
 ): Promise<number> {
-  const disk = await openRawLog(settings, shards, writeBytes, directory);
+  const disk = await openRawLog(settings, writeBytes, directory);
   const start = performance.now();
   const writes = disk.write(ms);
   const seconds = (performance.now() - start) / 1e3;

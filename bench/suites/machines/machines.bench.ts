@@ -37,7 +37,7 @@ const KEYS_PER_OWNER = 100;
 const accounts = (version: number) =>
   define(`name: 'accounts', version: ${version}, state: 'store', query: (s) => s.get('0'),
     apply(s, count) { for (let i = 0; i < count; i++) s.put(String(i), 5); },
-    migrate(s) { for (const { key, value } of s.list()) s.put(key, value * 100); }`);
+    migrations: { 2(s) { for (const { key, value } of s.list()) s.put(key, value * 100); } }`);
 
 const MACHINES = {
   accounts1: accounts(1),

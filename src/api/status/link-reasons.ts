@@ -3,7 +3,7 @@
  * messages and stored in the link's shared-memory status, so a code must never change its meaning. The texts appear in
  * log messages. `isHostile` marks a reason that points to a misconfigured or foreign peer rather than a normal event.
  */
-import { OLDEST_PEER_RULES, releaseOf } from '../../base/rules.ts';
+import { PREVIOUS_RELEASE } from '../../base/rules.ts';
 
 export const REASONS = {
   /** The peer or the network closed the connection without a goodbye message. */
@@ -45,7 +45,7 @@ export const REASONS = {
   certificate: { code: 21, text: 'the certificate is missing, is invalid, or names another node', isHostile: true },
   keys: {
     code: 22,
-    text: 'only one of the two nodes routes keys by their {hash tag}; run the same version on both',
+    text: 'only one of the two nodes routes keys by their {hash tag}; they hold the data of different clusters',
     isHostile: false,
   },
   /**
@@ -62,7 +62,7 @@ export const REASONS = {
   machine: { code: 26, text: 'the state machines differ', isHostile: false },
   oldRelease: {
     code: 29,
-    text: `it runs Synod ${releaseOf(OLDEST_PEER_RULES - 1)} or older; finish the upgrade to ${releaseOf(OLDEST_PEER_RULES)} first, on every member`,
+    text: `it runs a release of Synod before ${PREVIOUS_RELEASE}; upgrade every member to ${PREVIOUS_RELEASE} first`,
     isHostile: false,
   },
   malformed: { code: 30, text: 'received a malformed burst or frame', isHostile: true },

@@ -18,7 +18,7 @@ export const HELP_FLAG: FlagSetting = { name: 'help', default: false, allowed: '
 export const MACHINE_FLAG: FlagSetting = {
   name: 'machine',
   default: undefined,
-  ...anyText("'kv', 'counter', 'audit', or a path or URL; default: the one recorded in the directory"),
+  ...anyText("'kv', or a path or URL; default: the one recorded in the directory"),
   doc: 'the state machine that the node ran',
 };
 

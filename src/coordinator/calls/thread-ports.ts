@@ -9,7 +9,6 @@
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { fromWords } from '../../base/bits.ts';
-import { isPromise } from '../../base/promises.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
 import type { LaneData, MachineSetup } from '../../replica/worker/protocol.ts';
@@ -94,21 +93,15 @@ export class ThreadPorts {
     this.#host = host;
   }
 
-  /**
-   * Creates a message channel and returns the port for the other thread. The result of `init` is sent as the first
-   * message; that promise stays pending until this node knows how keys map to shards.
-   */
-  open(init: ThreadInit | Promise<ThreadInit>): MessagePort {
+  /** Creates a message channel whose first message is `init`, and returns the port for the other thread. */
+  open(init: ThreadInit): MessagePort {
     const { port1, port2 } = new MessageChannel();
     const thread: Thread = { owner: this, lanes: new Map(), resumes: 0, traffic: new Traffic() };
     this.#threads.set(port1, thread);
     port1.on('message', (message: FromThread) => thread.owner.#onMessage(thread, message));
     port1.on('close', () => thread.owner.#onClose(port1, thread));
     port1.unref();
-    const send = (data: ThreadInit): void =>
-      port1.postMessage({ kind: 'birth', ...data, trafficMemory: thread.traffic.memory } satisfies ToThread);
-    if (isPromise(init)) void init.then(send);
-    else send(init);
+    port1.postMessage({ kind: 'birth', ...init, trafficMemory: thread.traffic.memory } satisfies ToThread);
     return port2;
   }
 

@@ -28,7 +28,7 @@ export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'lineage' |
    * True if a key's hash tag selects its shard. A new node that has not yet agreed on this with its peers supplies a
    * promise, which resolves before any shard answers a call.
    */
-  routesByTag: boolean | Promise<boolean>;
+  routesByTag: boolean;
   /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;
   /** Asks every local replica of the shard to take a snapshot. */
@@ -67,7 +67,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     messages === undefined ? requestImages(source, slots, signal) : pinnedImages(source, messages, options);
   const id = mintId();
   const madeAt = new Date().toISOString();
-  const routesByTag = await source.routesByTag;
+  const { routesByTag } = source;
   let bytes = 0;
   const pass = (part: Uint8Array, done: number): Uint8Array => {
     bytes += part.length;

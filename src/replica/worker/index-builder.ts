@@ -135,7 +135,7 @@ export class IndexBuilder {
 
   #measure(shard: Shard): void {
     const { groupId, group, indexes, meter } = shard;
-    const cause = indexes.takeCause?.();
+    const cause = indexes.takeCause();
     if (cause !== undefined) this.#post({ kind: 'info', message: `Shard ${groupId} builds ${cause}.` });
     this.#mayReport = true;
     if (meter.takeAdvance()) this.#advancedAtMs = this.#clock.ms[0];

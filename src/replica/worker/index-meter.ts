@@ -67,7 +67,7 @@ export class IndexMeter {
     let movedBytes = 0;
     let hasChanged = false;
     for (let i = 0; i < all.length; i++) {
-      const isIncomplete = all[i].isIncomplete === true;
+      const isIncomplete = all[i].isIncomplete;
       movedBytes += Math.abs(this.#reserved[i] - this.#reported[i]);
       hasChanged ||= isIncomplete !== this.#wasIncomplete[i];
       this.#wasIncomplete[i] = isIncomplete;

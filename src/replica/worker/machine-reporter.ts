@@ -72,7 +72,7 @@ export class MachineReporter {
       this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${DRIFTED}` });
     this.#hadDrifted = scanner.hasDrifted;
     // What cannot be hashed cannot be stored by a built-in codec either, and the next snapshot may be hours away.
-    if (this.#wasHashable && !scanner.isHashable && (plainState.keepsOnlyData ?? plainState.mustBeExact))
+    if (this.#wasHashable && !scanner.isHashable && plainState.keepsOnlyData)
       this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${UNSTORABLE}` });
     this.#wasHashable = scanner.isHashable;
     this.#reportResult(scanner);

@@ -27,7 +27,7 @@ const REMEDIES: Readonly<Record<Reason, string | null>> = {
   tooMany: 'Find the program that opens many connections to the peer port.',
   plainText: 'Set tls on all nodes, or set insecure on a trusted network.',
   certificate: 'Check that both nodes have tls, with a valid certificate, tls.ca and tls.revoked, and a correct clock.',
-  keys: UPGRADE,
+  keys: 'Start the newer of the two with an empty directory and --lost-replicas rejoin.',
   wentBack: 'It reconnects as a member that has lost its state. If it has stopped, its log says how to start it.',
   runsElsewhere: 'Keep the process that has the latest data directory.',
   givenUp: 'Start it with an empty directory and --lost-replicas rejoin.',

@@ -57,7 +57,7 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
       ...node,
       directory,
       lineage: lineageOf(stored),
-      routesByTag: routesByTag === true,
+      routesByTag,
       machine,
       voterIds: voterIdsOf(stored),
       addresses:

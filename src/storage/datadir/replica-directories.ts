@@ -51,7 +51,7 @@ export function replicaOfNode(directory: OpenedNodeDirectory): ReplicaDirectorie
   return {
     clusterId: directory.clusterId,
     startId: `${directory.incarnation} ${directory.boots} ${directory.starts.at(-1)?.mark}`,
-    routesByTag: directory.routesByTag === true,
+    routesByTag: directory.routesByTag,
     beginsWithSnapshots: directory.dataDir !== undefined && nodeBeginsWithSnapshots(directory.dataDir),
     logDirectory: (_replica, log) => directory.logDirectory(log),
     snapshotDirectory: () => directory.snapshotDirectory,

@@ -8,6 +8,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LANES_PER_GROUP_MAX } from '../../../src/base/limits.ts';
 import { type Cluster, type ClusterOptions, kv, type Lane, openCluster, SynodError } from '../../../src/index.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { effort } from '../../support/effort.ts';
 import { until } from '../../support/until.ts';
 
@@ -83,7 +84,7 @@ test('acknowledged writes survive closing and reopening', async () => {
 for (const durability of effort(['auto'] as const, ['auto', 'fs', 'memory'] as const)) {
   test(`a leader's worker dies under load (${durability}): everything is applied exactly once`, () => {
     const place = durability === 'memory' ? MEMORY : { directory: join(root, 'data'), durability };
-    return withCluster({ ...place, machine: 'counter', shards: 2 }, async (cluster) => {
+    return withCluster({ ...place, machine: COUNTER_MACHINE, shards: 2 }, async (cluster) => {
       const restarted = new Promise((resolve) => cluster.once('restart', resolve));
       const proposals: Promise<Uint8Array>[] = [];
       for (let i = 0; i < 2000; i += 1) {
@@ -102,7 +103,7 @@ for (const durability of effort(['auto'] as const, ['auto', 'fs', 'memory'] as c
 }
 
 test('a lane carries commands without promises, in order', () =>
-  withCluster({ ...SMALL, machine: 'counter' }, async (cluster) => {
+  withCluster({ ...SMALL, machine: COUNTER_MACHINE }, async (cluster) => {
     const lane = cluster.lane('account-7');
     const replies: number[] = [];
     const onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number): void => {
@@ -127,7 +128,7 @@ test('a lane carries commands without promises, in order', () =>
   }));
 
 test('other application threads get their own handles, and one that exits abruptly leaks nothing', () =>
-  withCluster({ ...MEMORY, machine: 'counter' }, async (cluster) => {
+  withCluster({ ...MEMORY, machine: COUNTER_MACHINE }, async (cluster) => {
     const start = (leaves: boolean): Worker => {
       const port = cluster.port();
       const workerData = { port, key: 'a', count: 500, leaves };
@@ -159,8 +160,8 @@ test('other application threads get their own handles, and one that exits abrupt
   }));
 
 test('the shards run on any number of workers', async () => {
-  for (const workers of effort([2] as const, [2, 'per-group'] as const)) {
-    await withCluster({ ...SMALL, workers, shards: 3, machine: 'counter' }, async (cluster) => {
+  for (const workers of effort([2], [2, 3])) {
+    await withCluster({ ...SMALL, workers, shards: 3, machine: COUNTER_MACHINE }, async (cluster) => {
       await Promise.all(Array.from({ length: 50 }, (_, i) => cluster.propose(key(i), one)));
       assert.is(cluster.status().workers.length, effort(1, 3) * (workers === 2 ? 2 : 3));
     });
@@ -170,7 +171,7 @@ test('the shards run on any number of workers', async () => {
 test('leadership follows transferLeadership and canLead, and votes carry their payload', () => {
   let banned = 0;
   const canLead = (_shard: number, node: number): boolean => node !== banned;
-  return withCluster({ ...MEMORY, shards: 1, machine: 'counter', canLead }, async (cluster) => {
+  return withCluster({ ...MEMORY, shards: 1, machine: COUNTER_MACHINE, canLead }, async (cluster) => {
     await cluster.propose('a', one);
     const led = new Promise<number>((resolve) =>
       cluster.on('leader', ({ replica }) => replica === 2 && resolve(replica)),
@@ -197,7 +198,7 @@ test('leadership follows transferLeadership and canLead, and votes carry their p
 });
 
 test('a replica answers inspections of its own machine', () =>
-  withCluster({ ...SMALL, shards: 1, machine: 'counter' }, async (cluster) => {
+  withCluster({ ...SMALL, shards: 1, machine: COUNTER_MACHINE }, async (cluster) => {
     await cluster.propose('a', one);
     const { applied, reply } = await cluster.inspect(0, cluster.status().shards[0].leader, one);
     assert.ok(applied > 0);

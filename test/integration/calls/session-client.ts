@@ -6,12 +6,13 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { openCluster } from '../../../src/index.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 
 const [directory, tokenFile, task] = process.argv.slice(2) as [string, string, string];
 const one = new Uint8Array(Int32Array.of(1, 0).buffer);
 const say = (line: object): boolean => process.stdout.write(`${JSON.stringify(line)}\n`);
 
-const cluster = await openCluster({ directory, shards: 1, machine: 'counter' });
+const cluster = await openCluster({ directory, shards: 1, machine: COUNTER_MACHINE });
 const token = existsSync(tokenFile) ? readFileSync(tokenFile, 'utf8') : undefined;
 const session = await cluster.session(token === undefined ? { key: 'a' } : { token });
 writeFileSync(tokenFile, session.token);

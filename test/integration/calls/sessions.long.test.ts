@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openCluster } from '../../../src/index.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 
 const CLIENT = fileURLToPath(new URL('./session-client.js', import.meta.url));
 const KILLS = 3;
@@ -61,7 +62,12 @@ test('a client that is killed repeatedly resumes its session without losing or r
 });
 
 test('closed lanes free their sessions, and a detached session can still be resumed', async () => {
-  const cluster = await openCluster({ durability: 'memory', memoryLogBytes: 1 << 26, shards: 1, machine: 'counter' });
+  const cluster = await openCluster({
+    durability: 'memory',
+    memoryLogBytes: 1 << 26,
+    shards: 1,
+    machine: COUNTER_MACHINE,
+  });
   const token = await cluster.session({ key: 'a' }).then((session) => {
     session.detach();
     return session.token;

@@ -10,6 +10,7 @@ import { validateNodeOptions } from '../../../src/config/index.ts';
 import { servesOnWorker } from '../../../src/coordinator/workers/thread-sharing.ts';
 import { kv, type NodeOptions, type openNode } from '../../../src/index.ts';
 import { linuxPart, loadNative } from '../../../src/platform/addon/binding.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { openLocalNodes } from '../../support/local-nodes.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { freePorts } from '../../support/node-process.ts';
@@ -58,7 +59,7 @@ test("synod node replaces its node's thread, which locks the directory again and
   const options: NodeOptions = { id: 1, members: `1@127.0.0.1:${peers}`, directory, bootstrap: true, workers: 1 };
   const config = validateNodeOptions({ ...options, client: { listen: clients } });
   const others = [
-    { machine: 'counter' },
+    { machine: COUNTER_MACHINE },
     { workers: 2 },
     { shards: 1000 },
     { durability: 'fs' },

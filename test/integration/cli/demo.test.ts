@@ -56,7 +56,7 @@ more('a directory that was named stays, and a second run goes on in it', ({ fold
 });
 
 more('without a disk it verifies before the end and says that nothing is durable', ({ folder }) => {
-  const { status, stdout } = demo(folder, '--seconds', '1', '--durability', 'memory', '--workers', 'per-group');
+  const { status, stdout } = demo(folder, '--seconds', '1', '--durability', 'memory', '--workers', '4');
   assert.is(status, 0, stdout);
   assert.match(stdout, /NOT durable/);
   assert.match(stdout, /verifying before closing/);

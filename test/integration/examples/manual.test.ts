@@ -57,7 +57,7 @@ more('the raw machine of the manual keeps its counts across runs', () => {
   assert.is(run(program), '2\n');
 });
 
-more('a raw machine gets batches only if it declares the contract', () => {
+more('a raw machine gets batches if it has applyBatch', () => {
   const [machine, program] = machineExample('tally.mjs');
   const applyBatch = `applyBatch(batch, replies) {
     for (let i = 0; i < batch.count; i++) { replies.words[replies.offset >> 2] = 77; replies.end(4); }
@@ -67,7 +67,7 @@ more('a raw machine gets batches only if it declares the contract', () => {
     writeFileSync(join(home, 'tally.mjs'), machine.replace('return {', `return { ${members}`));
     return run(program);
   };
-  assert.equal([runWith(`contract: 2, ${applyBatch}`), runWith(applyBatch)], ['77\n', '1\n']);
+  assert.equal([runWith(applyBatch), runWith('')], ['77\n', '1\n']);
 });
 
 test.run();

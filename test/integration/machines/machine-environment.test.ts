@@ -178,10 +178,9 @@ test('a getter in the initial state is refused for new data, and opens existing 
   }
   const said: unknown[] = [];
   const logger = { debug() {}, info() {}, error() {}, warn: (...parts: unknown[]) => void said.push(...parts) };
-  await using cluster = await open(define(`${getter}, migrate: (s) => s, migrations: {}`), { logger });
+  await using cluster = await open(define(getter), { logger });
   assert.is(await cluster.propose('k', 7), 2);
   assert.match(said.join(), "getter or setter 'total'");
-  assert.match(said.join(), 'does not run its migrations');
 });
 
 test('a class instance in the state fails a backup, with or without a version', async () => {

@@ -15,6 +15,7 @@ import {
 } from '../../../src/index.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_SLOT_WORD, KIND_FLOOR } from '../../../src/storage/wal/format.ts';
 import { segmentFileName } from '../../../src/storage/wal/segment-reader.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { effort } from '../../support/effort.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
 import { until } from '../../support/until.ts';
@@ -180,16 +181,19 @@ test('Date and Math.random are equal on all replicas, and the time is calendar t
 test('a store-backed machine migrates each routing key once, and a new shard not at all', async () => {
   const rest =
     "name: 'm', state: 'store', apply: (s, c) => s.put('n', c), query: (s, _, { version }) => [s.get('n'), version]";
-  const migrate = "migrate(s, from, { key }) { s.put('n', [key, from, s.get('n')].join()); }";
-  await using(define(`version: 1, ${rest}, migrate() { throw new Error('nothing to migrate'); }`), async (c) => {
-    for (const key of ['a', 'a~', 'b']) await c.propose(key, 5);
-    await kv(c, { machineValues: true }).put('{unclosed', 'x');
-  });
+  const migrate = "migrations: { 3(s, { key, version }) { s.put('n', [key, version, s.get('n')].join()); } }";
+  await using(
+    define(`version: 1, ${rest}, migrations: { 1() { throw new Error('nothing to migrate'); } }`),
+    async (c) => {
+      for (const key of ['a', 'a~', 'b']) await c.propose(key, 5);
+      await kv(c, { machineValues: true }).put('{unclosed', 'x');
+    },
+  );
   for (let start = 0; start < 2; start++) {
     await using cluster = await open(define(`version: 3, ${rest}, ${migrate}`));
     const { name, version, activeVersion } = cluster.status().machine ?? {};
     assert.equal([name, version, activeVersion], ['m', 3, 3]);
-    for (const key of ['a', 'a~', 'b']) assert.equal(await cluster.read(key, 0), [`${key},1,5`, 3]);
+    for (const key of ['a', 'a~', 'b']) assert.equal(await cluster.read(key, 0), [`${key},3,5`, 3]);
   }
 });
 
@@ -354,7 +358,7 @@ test('a raw machine is added to kv data, and its commands may look like kv comma
   await using(undefined, (c) => kv(c).put('a', 'b'));
   const one = new Uint8Array(Int32Array.of(1, 0).buffer);
   for (const total of [1, 2]) {
-    await using cluster = await open('counter');
+    await using cluster = await open(COUNTER_MACHINE);
     assert.is(((await cluster.propose('k', one)) as Uint8Array)[0], total);
     assert.is((await kv(cluster).get('a'))?.value, 'b');
   }

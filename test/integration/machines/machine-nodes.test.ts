@@ -9,6 +9,7 @@ import { kv, type Machine, type NodeOptions, openNode } from '../../../src/index
 import { readInfo } from '../../../src/machine/kv/protocol/decode.ts';
 import { encodeInfo } from '../../../src/machine/kv/protocol/encode.ts';
 import { codeOf } from '../../support/code-of.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
@@ -90,7 +91,7 @@ for (const kind of ['store-backed', 'raw']) {
   more(`a ${kind} machine is added to kv nodes one at a time, and a replaced node catches up`, async () => {
     const isRaw = kind === 'raw';
     const machine = isRaw
-      ? 'counter'
+      ? COUNTER_MACHINE
       : define(
           "version: 1, state: 'store', query() {}, apply(s, c) { s.put('n', (s.get('n') ?? 0) + c); return [s.get('n')]; }",
         );

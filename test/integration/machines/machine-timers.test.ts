@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert';
 import { kv, openPort, restore } from '../../../src/index.ts';
 import { openTestCluster, simulate } from '../../../src/testing/index.ts';
 import { codeOf } from '../../support/code-of.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { until } from '../../support/until.ts';
 
@@ -110,7 +111,7 @@ test('an idle shard logs the time for a machine that reads it', async () => {
 test("a raw machine and the kv machine honor ids, and another thread's handle passes the key", async () => {
   using modules = new MachineModules();
   for (const [machine, command] of [
-    ['counter', Uint8Array.of(5, 0, 0, 0, 0, 0, 0, 0)],
+    [COUNTER_MACHINE, Uint8Array.of(5, 0, 0, 0, 0, 0, 0, 0)],
     ['kv', kv.increment('k')],
   ] as const) {
     await using cluster = await openTestCluster({ machine });

@@ -66,7 +66,7 @@ test('workers beyond the number of logs are not started, with a warning', async 
   assert.is(first.status().workers.length, 2);
   await first.close();
   assert.equal(warnings, []);
-  const second = await openCluster({ ...options, workers: 'per-group' });
+  const second = await openCluster({ ...options, workers: 4 });
   assert.is(second.status().workers.length, 2);
   await second.close();
   assert.match(warnings[0], /To add logs, .* with these settings and reshard: 'rolling', one node at a time/);

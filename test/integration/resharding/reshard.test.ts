@@ -16,6 +16,7 @@ import {
   type SynodError,
 } from '../../../src/index.ts';
 import { codeOf } from '../../support/code-of.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { effort } from '../../support/effort.ts';
 import { runCli } from '../../support/run-cli.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
@@ -199,7 +200,8 @@ long('a machine without the methods is refused untouched, moves with them, and i
   await (await open({ machine: keyed, shards: 3, reshard: true })).close();
   const { code, stderr } = await runCli(['restore', file, restored, '--shards', '5', '--machine', keyed]);
   assert.is(code, 0, stderr);
-  const doubling = 'migrate: (s) => Object.fromEntries(Object.entries(s).map(([key, sum]) => [key, 2 * sum]))';
+  const doubling =
+    'migrations: { 2: (s) => Object.fromEntries(Object.entries(s).map(([key, sum]) => [key, 2 * sum])) }';
   for (const directory of [data(), restored]) {
     await using cluster = await openTyped({
       directory,
@@ -211,13 +213,17 @@ long('a machine without the methods is refused untouched, moves with them, and i
 });
 
 test('more workers take effect without another count, for any machine, and sessions continue', async () => {
-  const before = await open({ machine: 'counter', shards: 2 });
+  const before = await open({ machine: COUNTER_MACHINE, shards: 2 });
   const session = await before.session();
   await session.propose(new Uint8Array(8));
   session.detach();
   await before.close();
-  await rejects(open({ machine: 'counter', shards: 3, reshard: true }), 'ERR_SYNOD_RESHARD', /'counter' has no/);
-  await using cluster = await open({ machine: 'counter', workers: 2, reshard: true });
+  await rejects(
+    open({ machine: COUNTER_MACHINE, shards: 3, reshard: true }),
+    'ERR_SYNOD_RESHARD',
+    /counter\.js.* has no/,
+  );
+  await using cluster = await open({ machine: COUNTER_MACHINE, workers: 2, reshard: true });
   assert.equal([cluster.status().shards.length, cluster.status().workers.length], [2, 2]);
   assert.is((await cluster.session({ token: session.token })).lastApplied, 1);
 });

@@ -13,6 +13,7 @@ import { openClient } from '../../../src/client/index.ts';
 import { lock, queue } from '../../../src/client/recipes/index.ts';
 import { kv, type Node, type NodeOptions, openNode, type ReshardStatus } from '../../../src/index.ts';
 import { codeOf } from '../../support/code-of.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
@@ -206,7 +207,7 @@ more('a single node adds workers, drops them again, and can be closed during the
 });
 
 more('a machine that cannot be split is refused without a pause', async () => {
-  await using cluster = await start(1, { machine: 'counter' });
+  await using cluster = await start(1, { machine: COUNTER_MACHINE });
   const node = await cluster.deploy(0, ROLLING);
   await until(() => /exportByKey/.test(node.status().reshard?.detail ?? ''));
   await node.ready();

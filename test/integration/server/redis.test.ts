@@ -8,6 +8,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, type NodeOptions, openNode } from '../../../src/index.ts';
 import { digestOf } from '../../../src/server/auth.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { commandLine, exchange, HAS_REDIS, pipeline, startRedis } from '../../support/redis-endpoint.ts';
@@ -89,7 +90,7 @@ more("the commands work beside a user's machine, and a token that leaves the acc
   const entry = (token: string): string => `app: { role: write, token: 'sha256:${digestOf(token)}' }`;
   const { clients, directory, close } = await openNodes(1, (place) => {
     writeFileSync(join(place, 'access.yaml'), entry('secret'));
-    return { machine: 'counter', client: { access: join(place, 'access.yaml') } };
+    return { machine: COUNTER_MACHINE, client: { access: join(place, 'access.yaml') } };
   });
   const [client] = clients;
   try {

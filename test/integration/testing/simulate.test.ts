@@ -87,7 +87,7 @@ test('an upgrade passes if it keeps the old rules until the switch, and fails if
     defineMachine<number, null, number, { sum: number }>({
       version,
       init: () => ({ sum: 0 }),
-      migrate: ({ sum }) => ({ sum: 2 * sum }),
+      migrations: { [version]: ({ sum }: { sum: number }) => ({ sum: 2 * sum }) },
       apply: (state, amount, context) => (state.sum += amount - fee(context.version)),
       query: ({ sum }) => sum,
     });

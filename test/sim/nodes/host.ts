@@ -6,7 +6,6 @@ import type { Node } from '../../../src/engine/node.ts';
 import { openNode } from '../../../src/open/open-node.ts';
 import { type Call, type Outcome, perform } from './calls.ts';
 import type { History } from './history.ts';
-import { codeOfReplayedSwitch } from './replayed-switch.ts';
 import { Disk, type Entry, ROOT } from './system/disk.ts';
 import { THREAD_FAILURE } from './system/threads.ts';
 import { Process, type World } from './system/world.ts';
@@ -76,8 +75,6 @@ export class Host {
   /** The process in which a test has crashed a worker. */
   #crashed: Process | undefined;
   #isBackingUp = false;
-  /** While this is set, a start runs this earlier code in place of `machine`, only to close it cleanly. */
-  #previousCode: string | undefined;
 
   constructor(id: number, commandLine: CommandLine, around: Surroundings) {
     this.id = id;
@@ -106,7 +103,7 @@ export class Host {
       this.onLog?.(text);
     };
     const ids = [...new Set([...commandLine.members, this.id])].sort((a, b) => a - b);
-    const machine = this.#previousCode ?? this.machine;
+    const machine = this.machine;
     const options: NodeOptions = {
       ...{ ...settings, ...commandLine, id: this.id, directory: this.paths.directory, machine },
       ...(hasEndpoints === true && { client: { listen: this.addressOf(this.id, 'clients') } }),
@@ -143,11 +140,6 @@ export class Host {
   async #onOpen(process: Process, node: Node): Promise<void> {
     const { world } = this.around;
     if (process !== this.process) return;
-    if (this.#previousCode !== undefined) {
-      await node.close();
-      this.#previousCode = undefined;
-      return this.#exit(process, 'close()');
-    }
     this.node = node;
     if (node.status().id !== this.id) world.fail(`node ${this.id} runs as node ${node.status().id}`);
     while (this.node === node && this.hasClient) {
@@ -161,14 +153,8 @@ export class Host {
     if (process !== this.process) return;
     if (!(error instanceof SynodError) || error.code === 'ERR_SYNOD_INVARIANT') throw error;
     trace(`  node ${this.id} does not start: ${error.message}`);
-    const previousCode = codeOfReplayedSwitch(error, this.paths.directory, this.machine);
     await this.#exit(process, 'a failed start');
     this.failure = error;
-    if (previousCode !== undefined && this.#previousCode === undefined) {
-      trace(`node ${this.id} gets the previous code for one start`);
-      this.#previousCode = previousCode;
-      return;
-    }
     if (!START_ERRORS.test(error.code) && !this.isFaulty) world.fail(`node ${this.id}: ${error.message}`);
   }
 
@@ -343,7 +329,6 @@ export class Host {
 
   wipe(): void {
     this.around.trace(`node ${this.id} loses its disk`);
-    this.#previousCode = undefined;
     this.disk.put(DIRECTORY, undefined);
   }
 }

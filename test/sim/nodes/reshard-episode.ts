@@ -203,7 +203,7 @@ class Resharding {
 
   #hasSwitched({ node }: Host): boolean {
     const { shards, workers: asked = this.#operator.around.settings.workers } = this.#request;
-    const workers = asked === 'per-group' ? shards : Math.min(Number(asked), Number(shards));
+    const workers = Math.min(Number(asked), Number(shards));
     const status = node?.status();
     return status?.shards.length === shards && status?.workers.length === workers && status?.reshard?.isPaused !== true;
   }

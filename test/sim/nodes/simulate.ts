@@ -45,7 +45,7 @@ function drawSettings(prng: Prng): NodeOptions {
   return {
     ...{ shards: prng.pick([1, 1, 2]), workers: 1, native: 'off', transport: 'tcp', timeStages: false },
     ...{ tickMs: 50, heartbeatTicks: 2, electionTimeoutTicks: 9, electionJitterTicks: 6 },
-    ...{ compileEarly: false, payloadBytesMax: 1 << 12, laneBytes: 1 << 14, startTimeoutMs: 10_000 },
+    ...{ payloadBytesMax: 1 << 12, laneBytes: 1 << 14, startTimeoutMs: 10_000 },
     snapshotLogBytes: prng.pick([0, 0, 1 << 16]),
   };
 }

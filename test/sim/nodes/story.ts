@@ -59,7 +59,7 @@ const NOTICES_SHARE = 0.5;
 const COSTS_SHARE = 0.4;
 
 /** The settings for `workers`. A node has at most one worker per shard. */
-const WORKERS = [1, 2, 'per-group'] as const;
+const WORKERS = [1, 2, 64] as const;
 
 /** The numbers of voters and standbys at the start. */
 const SHAPES = [

@@ -27,7 +27,7 @@ test('a value follows its flag or an equals sign', () => {
   assert.is(parseFlags(['--seconds', '0.5']).seconds, 0.5);
   assert.is(parseFlags(['--seconds=0.5']).seconds, 0.5);
   assert.equal(parseFlags(['--sweep', '1,2,16']).sweep, [1, 2, 16]);
-  assert.is(parseFlags(['--workers', 'per-group']).workers, 'per-group');
+  assert.is(parseFlags(['--workers', 'auto']).workers, 'auto');
   assert.is(parseFlags(['--workers=2']).workers, 2);
   assert.is(parseFlags(['--in-flight', '1']).inFlight, 1);
   assert.is(parseFlags(['--flush-bytes', '8192']).flushBytes, 8192);
@@ -55,7 +55,7 @@ test('an invalid flag is reported with its name, value and range', () => {
     [['--sweep', '1,,2'], /--sweep: expected .*got '1,,2'/],
     [['--durability', 'tape'], /--durability: expected .*direct.*got 'tape'/],
     [['--flush-bytes', '5000'], /--flush-bytes: expected .*got '5000'/],
-    [['--workers', '0'], /--workers: expected .*per-group.*got '0'/],
+    [['--workers', '0'], /--workers: expected .*auto.*got '0'/],
     [['engine', '--config', 'a'], /--config: applies only to the default run; leave out 'engine'/],
     [['--json', '--compare', 'a'], /--compare: .*--save/],
     [['--json=yes'], /--json: takes no value, got 'yes'/],

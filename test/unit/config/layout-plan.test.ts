@@ -81,7 +81,7 @@ test('the result is a valid value of the setting on any host', () => {
 
 test('a written count asks for more or fewer logs, and auto for neither', () => {
   const stored = { shards: 16, logs: 4 };
-  const changes = ([2, 4, 8, 'per-group', 'auto'] as const).map(
+  const changes = ([2, 4, 8, 16, 'auto'] as const).map(
     (workers) => planLayout({ ...NODE, workers }, stored, withBudget(256)).change,
   );
   assert.equal(changes, ['fewer logs', undefined, 'more logs', 'more logs', undefined]);

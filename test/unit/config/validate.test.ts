@@ -82,9 +82,9 @@ test('automatic workers follow the cores for a new directory or count, and other
 });
 
 test('given values win over defaults; undefined counts as not given', () => {
-  const config = validateOptions({ directory: '/d', replicas: 5, workers: 'per-group', shards: undefined, seed: 7 });
+  const config = validateOptions({ directory: '/d', replicas: 5, workers: 3, shards: undefined, seed: 7 });
   assert.is(config.replicas, 5);
-  assert.is(config.workers, 'per-group');
+  assert.is(config.workers, 3);
   assert.is(config.shards, 4);
   assert.is(config.seed, 7);
 });
@@ -118,7 +118,7 @@ test('the error for an invalid value names the setting, the value and the range'
     [{ shards: 1.5 }, /^shards: 1.5 /],
     [{ shards: '4' }, /^shards: "4" /],
     [{ shards: Number.NaN }, /^shards: /],
-    [{ workers: 'all' }, /^workers: "all" .* or 'per-group', 'auto'$/],
+    [{ workers: 'all' }, /^workers: "all" .* or 'auto'$/],
     [{ machine: '' }, /^machine: "" /],
     [{ durability: 'disk' }, /^durability: "disk" .* auto, dax, direct, buffered, fs, memory$/],
     [{ payloadBytesMax: 2 ** 20 + 1 }, /^payloadBytesMax: 1048577 .* 64 to 1048576, in bytes/],

@@ -45,11 +45,11 @@ test('a list may be one value, an array or comma-separated text', () => {
 
 test('a keyword is accepted from a fixed set, or in addition to another type', () => {
   takes(ranges.oneOf('auto', 'fs'), ['auto', 'fs'], ['', 'AUTO', 1, undefined]);
-  const range = ranges.wordOr(['per-group'], ranges.integer(1, 4));
-  takes(range, ['per-group', 4], ['all', 5, '4']);
+  const range = ranges.wordOr(['auto'], ranges.integer(1, 4));
+  takes(range, ['auto', 4], ['all', 5, '4']);
   assert.is(fromText(range, '4'), 4);
-  assert.is(fromText(range, 'per-group'), 'per-group');
-  assert.is(range.allowed, "a whole number, 1 to 4, or 'per-group'");
+  assert.is(fromText(range, 'auto'), 'auto');
+  assert.is(range.allowed, "a whole number, 1 to 4, or 'auto'");
 });
 
 test('text must be non-empty and free of zero bytes, and a URL becomes its href', () => {

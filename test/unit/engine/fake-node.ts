@@ -4,7 +4,6 @@ import { type NodeOptions, validateNodeOptions } from '../../../src/config/index
 import { Coordinator } from '../../../src/coordinator/coordinator.ts';
 import type { StampExchange } from '../../../src/coordinator/identity/stamp-exchange.ts';
 import type { MembershipChanges } from '../../../src/coordinator/membership/changes.ts';
-import { FeatureNegotiation } from '../../../src/coordinator/membership/feature-negotiation.ts';
 import { MachineDeployment } from '../../../src/coordinator/rollout/machine-deployment.ts';
 import { SharedMemory } from '../../../src/coordinator/workers/shared-memory.ts';
 import type { Supervisor, TransportSupervisor, WorkerSlot } from '../../../src/coordinator/workers/supervisor.ts';
@@ -36,16 +35,8 @@ export class FakeNode {
   /** Delivers a message as the transport worker would. */
   fromTransport: (message: TransportMessage) => void = () => {};
   isUnverified = false;
-  /** The key routing stored in the directory; undefined if the directory is new. */
-  readonly keys: { routesByTag: boolean | undefined; decideRouting(byTag: boolean): void };
 
-  constructor(options: NodeOptions = {}, isNew = false) {
-    this.keys = {
-      routesByTag: isNew ? undefined : false,
-      decideRouting(byTag) {
-        this.routesByTag = byTag;
-      },
-    };
+  constructor(options: NodeOptions = {}) {
     const members = '10@:7001,20@:7002,30@:7003';
     const config = validateNodeOptions({
       id: 20,
@@ -85,7 +76,6 @@ export class FakeNode {
       peers: {
         config,
         linkStatus: this.memory.linkStatus,
-        negotiation: new FeatureNegotiation({ shards: config.shards, byTag: false }, [10, 30], this.keys),
         isUnverified: () => this.isUnverified,
         makeStamps: () => this.#stamps(),
         makeTransport: (_stamps, onMessage) => {

@@ -19,8 +19,8 @@ import {
 import { LinkStatusWriter } from '../../../src/transport/link-status.ts';
 import { FakeNode } from './fake-node.ts';
 
-async function run(check: (fake: FakeNode) => Promise<void>, isNew = false): Promise<void> {
-  const fake = new FakeNode({}, isNew);
+async function run(check: (fake: FakeNode) => Promise<void>): Promise<void> {
+  const fake = new FakeNode();
   const alive = setInterval(() => {}, 1000);
   try {
     await check(fake);
@@ -46,23 +46,6 @@ const codeOf = (promise: Promise<unknown>): Promise<string> =>
   );
 
 const test = suite('node');
-
-test('a new node is ready once it has learned how the others route keys, and announces that routing', () =>
-  run(async ({ node, statuses, transported, fromTransport }) => {
-    for (const status of statuses) status.setLeaderHint(2);
-    for (const status of statuses) status.setRole(ROLE_FOLLOWER);
-    assert.is(await codeOf(node.ready(1)), 'ERR_SYNOD_NO_LEADER');
-    assert.is(await codeOf(node.propose('{a}b', new Uint8Array(4), { timeout: 1 })), 'ERR_SYNOD_TIMEOUT');
-    assert.is(
-      codeThrown(() => node.lane('{a}b')),
-      'ERR_SYNOD_NO_LEADER',
-    );
-    fromTransport({ kind: 'hello', memberIndex: 0, isVerified: true, keys: 'tag' });
-    await node.ready();
-    assert.equal(transported, [{ kind: 'keys', keys: 'tag' }]);
-    assert.equal(await node.routing, { shards: 2, byTag: true });
-    assert.is(node.shardOf('{a}b'), node.shardOf('a'));
-  }, true));
 
 test('an invalid or empty command gets a typed error', () =>
   run(async ({ node }) => {

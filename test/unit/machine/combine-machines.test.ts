@@ -120,7 +120,6 @@ test('a combination that does not fit is refused with its cause', () => {
     [{ a, b: kind('b', { codec: structured }) }, {}, /different codecs/],
     [{ a: defineMachine({ init: () => 0, apply() {}, query() {} }) }, {}, /state: 'store'/],
     [{ a: combine({ a }) }, {}, /must come from defineMachine/],
-    [{ a: kind('a', { migrate() {} }) }, {}, /Use migrations/],
     [{ a: kind('a', { onMessage: { async ask() {} } }) }, {}, /async onMessage.ask/],
     [{ a: kind('a', { apply() {}, onMessage: {} }) }, {}, /must be a table/],
     [{ a, ab: a }, {}, /'ab' begins with 'a'/],

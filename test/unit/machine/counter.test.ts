@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { fromWords, highWord } from '../../../src/base/bits.ts';
-import { CounterMachine, createMachine } from '../../../src/machine/counter.ts';
+import { CounterMachine, createMachine } from '../../support/counter.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
 
 const add = (n: number): Uint8Array => new Uint8Array(Int32Array.of(n | 0, highWord(n)).buffer);

@@ -74,8 +74,6 @@ test('a store-backed machine', () => {
   shard.relayTo(shard);
   shard.relayTo(shard);
   shard.machine.indexes?.step();
-  const migrate = (state: unknown, _from: number, context: unknown) => note('migrate', state, context);
-  run(defineMachine({ ...definition, migrate } as never) as never);
   assert.equal(seen, {
     apply: ['', STORE_COMMAND, 'key value'],
     onMessage: ['', STORE_COMMAND],
@@ -84,7 +82,6 @@ test('a store-backed machine', () => {
     query: ['', QUERY],
     by: ['key name'],
     migrations: ['', 'version options key'],
-    migrate: ['', 'version options key'],
   });
 });
 
@@ -121,7 +118,6 @@ test('a machine with a plain state', () => {
     importByKey: keeping('importByKey'),
   };
   run(defineMachine({ ...definition, migrations: { 1: keeping('migrations') } } as never) as never);
-  run(defineMachine({ ...definition, migrate: keeping('migrate') } as never) as never);
   checkExport(definition as never, {}, undefined);
   assert.equal(seen, {
     init: ['version options'],
@@ -129,7 +125,6 @@ test('a machine with a plain state', () => {
     onTimer: ['name value', COMMAND],
     query: [QUERY],
     migrations: ['version options'],
-    migrate: ['version options'],
     exportByKey: ['version options'],
     importByKey: ['version options shiftMs'],
   });

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CounterMachine } from '../../../src/machine/counter.ts';
 import { SimulatedCluster, SimulatedMemory } from '../../../src/testing/simulated-cluster.ts';
+import { CounterMachine } from '../../support/counter.ts';
 import { hosted } from '../../support/hosted.ts';
 
 const COMMAND = new Uint8Array(Int32Array.of(3, 0).buffer);

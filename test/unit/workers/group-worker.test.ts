@@ -13,12 +13,13 @@ import {
   WORKER_WORDS,
 } from '../../../src/rings/layout.ts';
 import { run } from '../../../workers/group-worker.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
 import { makeWorkerData } from '../../support/worker-data.ts';
 
 const EPOCH = 4;
 
 /** A worker that is told to stop before its first turn. */
-function makeStoppedWorker(machine = 'counter') {
+function makeStoppedWorker(machine = COUNTER_MACHINE) {
   const { port1, port2 } = new MessageChannel();
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);
   const words = new Int32Array(block);

@@ -118,7 +118,7 @@ export class EarlyBuild {
 
   async #build(clocks: Clocks | undefined): Promise<void> {
     const [coordinator, config] = [this.#coordinator, this.#config];
-    const { shards: from, byTag: routesByTag } = await coordinator.routing();
+    const { shards: from, byTag: routesByTag } = coordinator.routing();
     const code = coordinator.parts.machine?.setup.code;
     const owner =
       from === config.shards ? undefined : await loadImageOwner(config.machine, config.machineOptions, code);

@@ -76,7 +76,7 @@ export class SourceNode {
   async passBarrier(deadline = Number.POSITIVE_INFINITY): Promise<boolean> {
     // Changes that were requested before this barrier may lack commands.
     this.#changes = undefined;
-    const keys = keysOfShards(await this.#coordinator.routing());
+    const keys = keysOfShards(this.#coordinator.routing());
     const port = barrierOf(this.#coordinator);
     for (let first = 0; first < keys.length; first += SHARDS_AT_ONCE) {
       const limitMs = Math.ceil(Math.min(BARRIER_MS, deadline - performance.now()));

@@ -6,6 +6,7 @@ import { Prng } from '../../../../src/base/prng.ts';
 import { type Cluster, openCluster } from '../../../../src/index.ts';
 import { HttpSessions, type OpenSession } from '../../../../src/server/http/sessions.ts';
 import { codeOf } from '../../../support/code-of.ts';
+import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
 import { effort } from '../../../support/effort.ts';
 import { until } from '../../../support/until.ts';
 
@@ -20,7 +21,7 @@ const add = (node: HttpSessions, token: string, number: number, by = 1) =>
 
 const test = suite('server/http/sessions');
 test.before(async () => {
-  cluster = await openCluster({ machine: 'counter', durability: 'memory', replicas: 1, shards: 1 });
+  cluster = await openCluster({ machine: COUNTER_MACHINE, durability: 'memory', replicas: 1, shards: 1 });
 });
 test.before.each(async () => {
   before += await sum();

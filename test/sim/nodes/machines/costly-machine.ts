@@ -3,6 +3,8 @@
  * names (costs.ts). The query of this module's URL selects its kind and version.
  */
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
+import { everyStep } from '../../../support/every-step.ts';
 import { work } from '../work.ts';
 
 export interface Job {
@@ -40,7 +42,9 @@ const storeBacked = () =>
     },
     onTimer: (state, timer) => state.put('ids', run(state.get('ids'), timer.value as Job)),
     query: (state, job) => run(state.get('ids'), job),
-    migrate: (state) => state.put('ids', [...(state.get<number[]>('ids') ?? []), MIGRATED]),
+    migrations: everyStep(identity, (state: StoreState) =>
+      state.put('ids', [...(state.get<number[]>('ids') ?? []), MIGRATED]),
+    ),
   });
 
 const plain = () =>
@@ -48,7 +52,10 @@ const plain = () =>
     ...{ ...identity, init: () => new Map() },
     apply: (lists, job, { key }) => void lists.set(key, run(lists.get(key), job)),
     query: (lists, job, { key }) => run(lists.get(key), job),
-    migrate: (lists) => new Map([...lists].map(([key, ids]) => [key, [...ids, MIGRATED]])),
+    migrations: everyStep(
+      identity,
+      (lists: Map<string, number[]>) => new Map([...lists].map(([key, ids]) => [key, [...ids, MIGRATED]])),
+    ),
     exportByKey: (lists) => lists.entries(),
     importByKey: (lists, key, ids) => void lists.set(key, ids as number[]),
   });

@@ -60,13 +60,7 @@ function migrated(account: Account, from: number, to: number): Account {
   return { ...account, versions: [...account.versions, ...steps] };
 }
 
-/**
- * Even versions have one function per step. Odd ones have a single `migrate`, which like most programs runs up to its
- * own version and not to `context.version`. A kind of a combined machine cannot have that.
- */
 function migrationOptions<State, Result>(convert: (state: State, from: number, to: number) => Result) {
-  if (version % 2 === 1 && release.kind !== 'partitioned')
-    return { migrate: (state: State, from: number) => convert(state, from, version) };
   const steps = VERSIONS.slice(1, version).map((to) => [to, (state: State) => convert(state, to - 1, to)] as const);
   return { migrations: Object.fromEntries(steps) };
 }

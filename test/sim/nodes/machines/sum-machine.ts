@@ -1,5 +1,6 @@
 /** A machine that adds up numbers. The query of this module's URL selects its kind, its version, and a factor that changes its rules. */
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { everyStep } from '../../../support/every-step.ts';
 
 const query = new URL(import.meta.url).searchParams;
 const factor = Number(query.get('factor'));
@@ -17,11 +18,10 @@ const plain = () =>
       return undefined;
     },
     query: (state) => state.sum,
-    // Like most programs, it converts to its own version and not to `context.version`.
-    migrate(state, from) {
+    migrations: everyStep(identity, (state: { sum: number }) => {
       if (query.has('throws')) throw new Error('a failing migration');
-      return { sum: state.sum + 1000 * (Number(identity.version) - from) };
-    },
+      return { sum: state.sum + 1000 };
+    }),
   });
 
 const storeBacked = () =>

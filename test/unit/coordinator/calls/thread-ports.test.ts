@@ -17,7 +17,7 @@ function make() {
     },
     new SharedArrayBuffer(128),
   );
-  const open = () => ports.open(Promise.resolve({} as ThreadInit));
+  const open = () => ports.open({} as ThreadInit);
   return { told, ports, open };
 }
 

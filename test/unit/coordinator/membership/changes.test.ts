@@ -35,7 +35,6 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
       ...{ id: 1, shards: 1, timeoutMs: 60_000, present: FIRST, workers: 1 },
       directory: directory as unknown as OpenedNodeDirectory,
       memberTable: new MemberTable(FIRST, 1, 0, { logs: 1, workers: 1 }),
-      features: { follow: () => {} },
       memory: { linkTo: () => ({ peer: link, transport: link }) },
       probe: async ({ nodeId }) => {
         const hello = there[nodeId];

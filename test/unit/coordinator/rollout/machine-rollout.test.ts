@@ -50,9 +50,12 @@ async function rolloutOf(settings = {}, shards = 1) {
   return { rollout, others, deployment, setup: deployment.setup, announced: deployment.announced };
 }
 
-const RELEASE_05 = { rules: undefined, activeRules: undefined };
-const RELEASE_06 = { rules: RULES_06, activeRules: undefined };
-const RELEASE_07 = { rules: RULES_07, activeRules: RULES_07 };
+const OUTDATED = [
+  {},
+  { rules: RULES_06 },
+  { rules: RULES_07, activeRules: RULES_07 },
+  { rules: RULES_08, activeRules: RULES_08 },
+];
 
 /** Returns why a node that announces `own` refuses a peer that differs in `fields`, or '' if it accepts it. */
 function refusal(own: AnnouncedMachine, fields: object): string {
@@ -64,27 +67,24 @@ function refusal(own: AnnouncedMachine, fields: object): string {
   return conflict === undefined ? '' : `${REASONS[conflict.reason].text} ${conflict.detail}`;
 }
 
-test('releases before 0.8 are refused with the remedy, and agree to nothing', async () => {
-  for (const release of [RELEASE_05, RELEASE_06, RELEASE_07]) {
-    const { rollout, deployment, setup, announced } = await rolloutOf();
-    assert.match(refusal(announced, release), /finish the upgrade to 0.8 first/);
-    rollout.onHandshake(1, announced);
-    rollout.onHandshake(3, { ...announced, ...release });
-    assert.equal([setup.agreement.isAgreed, deployment.rulesStore.rules], [false, RULES_06]);
-    rollout.onRules(0, RULES_08);
-    assert.match(refusal(deployment.announced, release), /finish the upgrade to 0.8 first/);
-  }
+test('a peer that announces older rules than the previous release is refused with the step', async () => {
+  const { announced } = await rolloutOf();
+  for (const rules of OUTDATED)
+    assert.match(
+      refusal(announced, { rules: undefined, activeRules: undefined, ...rules }),
+      /every member to 0.12 first/,
+    );
 });
 
-test('release 0.8 is accepted before its cluster has switched to its rules', async () => {
+test('the previous release is accepted before its cluster has switched to its rules', async () => {
   const { announced } = await rolloutOf();
-  assert.is(refusal(announced, { rules: RULES_08, activeRules: RULES_06 }), '');
+  assert.is(refusal(announced, { rules: TRANSACTION_RULES, activeRules: RULES_06 }), '');
 });
 
 test('the rules of 0.8 apply from the start, even if a member is down or outdated', async () => {
   const first = await prepareMachine(validateOptions({ durability: 'memory' }), true);
   const { rollout, setup, announced } = await rolloutOf();
-  rollout.onHandshake(3, { ...announced, ...RELEASE_07 });
+  rollout.onHandshake(3, { ...announced, rules: RULES_07, activeRules: RULES_07 });
   rollout.onLink(1, false);
   assert.equal([first.setup.agreement.rules, setup.agreement.rules], [RULES_08, RULES_08]);
 });
@@ -94,7 +94,10 @@ test('a later release is accepted until it has switched to its own rules', async
   const later = { rules: 9, activeRules: 9 };
   assert.is(refusal(announced, { rules: 9 }), '');
   assert.match(refusal(announced, later), /upgrade this node/);
-  assert.match(refusal({ ...announced, ...later }, { rules: RULES_08, activeRules: RULES_08 }), /upgrade that node/);
+  assert.match(
+    refusal({ ...announced, ...later }, { rules: TRANSACTION_RULES, activeRules: RULES_08 }),
+    /upgrade that node/,
+  );
   rollout.onHandshake(1, { ...announced, ...later });
   assert.equal([setup.agreement.rules, deployment.rulesStore.rules], [RULES_08, RULES_06]);
 });
@@ -153,7 +156,7 @@ test('a command for an inactive version waits until the switch, its deadline, it
 test('members agree if they have the same code and options, and a removed member does not count', async () => {
   const { rollout, others, setup, announced } = await rolloutOf();
   rollout.onHandshake(1, announced);
-  rollout.onHandshake(3, { ...announced, optionsHash: 'other', sortedOptionsHash: 'other' });
+  rollout.onHandshake(3, { ...announced, sortedOptionsHash: 'other' });
   assert.not(setup.agreement.isAgreed);
   others.pop();
   rollout.update();

@@ -62,7 +62,7 @@ const config = (options: ClusterOptions) => validateOptions({ directory: '/d', s
 
 test('a volatile replica has a log per worker', () => {
   assert.equal(hostingOf(config({ workers: 4 }), 0), { logs: 4, workers: 4 });
-  assert.equal(hostingOf(config({ workers: 'per-group' }), 0), { logs: 6, workers: 6 });
+  assert.equal(hostingOf(config({ workers: 6 }), 0), { logs: 6, workers: 6 });
   assert.is(workersAsked(config({ workers: 9 })), 6);
 });
 
@@ -87,7 +87,6 @@ test('every machine that handles no kv commands gets a kv sidecar', () => {
   for (const [machine, isKvBeside] of [
     ['kv', false],
     ['audit', false],
-    ['counter', true],
     ['/own.js', true],
   ] as const)
     assert.equal(routingOf({ shards: 3, machine }, true), { shards: 3, byTag: true, isKvBeside });

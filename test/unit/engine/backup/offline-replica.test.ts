@@ -11,6 +11,7 @@ import { OfflineReplica } from '../../../../src/engine/backup/offline-replica.ts
 import type { Applier } from '../../../../src/replica/apply/applier.ts';
 import { lockOfflineDirectory, type OfflineDirectory } from '../../../../src/storage/datadir/offline-directory.ts';
 import { KvShard } from '../../../support/backup-kit.ts';
+import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
 import { unpackFixture } from '../../../support/stored-directory.ts';
 
 /** The fixture: a node alone with two shards and 40 keys. */
@@ -72,7 +73,7 @@ test('replaying to the end gives every key, and replaying to an earlier slot giv
 
 test('a machine that is not yet added to kv data receives none of the kv commands', async ({ home }) => {
   writeMachineFile(home.directory, { kind: 'kv', version: 0 });
-  const member = await OfflineReplica.open(home, 'counter');
+  const member = await OfflineReplica.open(home, COUNTER_MACHINE);
   assert.is(countIn(member.reach().map(({ shard, held }) => replay(member, shard, held))), KEYS);
 });
 

@@ -13,6 +13,7 @@ import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '.
 import { typeScriptRemedy } from '../../../../src/machine/hosting/load-remedies.ts';
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
 
 const OPTIONS = { groupId: 3, replicaIndex: 1 };
 const WHOLE = `
@@ -86,7 +87,7 @@ test('the default export of a module that was compiled to CommonJS is found', as
 test('every machine that does not accept kv commands gets a kv sidecar', async () => {
   const path = moduleOf('whole.mjs', WHOLE);
   assert.instance((await loadHostedMachine(path))(OPTIONS), KvSidecar);
-  assert.instance((await loadHostedMachine('counter'))(OPTIONS), KvSidecar);
+  assert.instance((await loadHostedMachine(COUNTER_MACHINE))(OPTIONS), KvSidecar);
   assert.instance((await loadHostedMachine('kv'))(OPTIONS), KvMachine);
 });
 

@@ -6,11 +6,11 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { ReplyRun } from '../../../../src/machine/command-batch.ts';
-import { CounterMachine } from '../../../../src/machine/counter.ts';
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { CounterMachine } from '../../../support/counter.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
@@ -67,24 +67,6 @@ test("the user's machine prefetches only its own commands", () => {
   assert.equal(heard, [1, 1]);
 });
 
-test('the sidecar does not call methods of a first-release machine that only share a name with new hooks', () => {
-  const own = (methods: object): StateMachine => Object.assign(new CounterMachine(), { contract: undefined }, methods);
-  const fail = (): never => {
-    throw new Error('not meant for the engine');
-  };
-  for (const methods of [
-    { applyBatch: fail, elapse: fail, dueMs: fail },
-    { elapse: fail, dueMs: () => 'monday' },
-    { elapse: (_ms: number, _unit: string) => fail(), dueMs: () => 7 },
-    { elapse: fail },
-  ]) {
-    const machine = new KvSidecar(own(methods));
-    assert.is(machine.applyBatch, undefined);
-    assert.is(machine.dueMs(), Number.POSITIVE_INFINITY);
-    machine.elapse(50);
-  }
-});
-
 test('restore may return any value, but must not be async', () => {
   const run = (restore: () => unknown) => () =>
     runSteps(new KvSidecar(Object.assign(new CounterMachine(), { restore })).restore([]));
@@ -92,20 +74,14 @@ test('restore may return any value, but must not be async', () => {
   for (const restore of [async () => {}, async function* () {}]) assert.throws(run(restore), /restore is async/);
 });
 
-test('a machine with dueMs and elapse receives log time, with or without a declared contract', () => {
-  for (const contract of [2, undefined]) {
-    const times: number[] = [];
-    const machine = new KvSidecar(
-      Object.assign(new CounterMachine(), {
-        contract,
-        dueMs: () => 7,
-        elapse: (ms: number) => void times.push(ms),
-      }) as StateMachine,
-    );
-    assert.is(machine.dueMs(), 7);
-    machine.elapse(50);
-    assert.equal(times, [50]);
-  }
+test('a machine with dueMs and elapse receives log time', () => {
+  const times: number[] = [];
+  const machine = new KvSidecar(
+    Object.assign(new CounterMachine(), { dueMs: () => 7, elapse: (ms: number) => void times.push(ms) }),
+  );
+  assert.is(machine.dueMs(), 7);
+  machine.elapse(50);
+  assert.equal(times, [50]);
 });
 
 test('a machine with applyBatch still gets batches, and replies are equal if a batch contains a kv command', () => {

@@ -5,7 +5,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
-import { CounterMachine } from '../../../../src/machine/counter.ts';
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { AUDIT_HEADER_BYTES, AuditMachine } from '../../../../src/machine/kv/audit.ts';
 import { bumpRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
@@ -14,6 +13,8 @@ import { readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeHistory, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { CounterMachine } from '../../../support/counter.ts';
+import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 
@@ -78,7 +79,7 @@ test('a machine without kv state keeps its own state, and its first revision is 
   const machine = new KvSidecar(new CounterMachine());
   const count = new MachineCalls(machine).apply(Uint8Array.of(7, 0, 0, 0, 0, 0, 0, 0));
   const restored = new KvSidecar(new CounterMachine());
-  runSteps(restored.restore(bumpRevisions('counter', imageOf(machine), CLOCK)));
+  runSteps(restored.restore(bumpRevisions(COUNTER_MACHINE, imageOf(machine), CLOCK)));
   const calls = new MachineCalls(restored);
   assert.equal(calls.apply(new Uint8Array(8)), count);
   assert.is(kv.decodeReply(calls.apply(Uint8Array.of(...sidecarPrefix(), ...kv.put('a', 'x')))).revision, CLOCK + 1);

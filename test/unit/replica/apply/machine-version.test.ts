@@ -7,12 +7,13 @@ import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import type { MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { longCall } from '../../../../src/replica/apply/long-call.ts';
+import { encodeHead, IMAGE_HEAD_BYTES } from '../../../../src/replica/apply/machine-version.ts';
 import { AppliedMachine, START_MS } from '../../../support/applied-machine.ts';
 
 const test = suite('replica/apply/machine-version');
 
 type Command = { price: number; ttlMs?: number; count?: number };
-type Migrations = Pick<StoreMachineDefinition<Command, unknown, unknown>, 'migrate' | 'migrations'>;
+type Migrations = Pick<StoreMachineDefinition<Command, unknown, unknown>, 'migrations'>;
 const shop = (version: number, rest: Migrations = {}) =>
   defineMachine<Command, unknown, unknown>({
     state: 'store',
@@ -35,94 +36,44 @@ function upgraded(next: ReturnType<typeof shop>, ttlMs = 1000): AppliedMachine {
   return replica;
 }
 
-const convert = (price: number, from: number, to: number): number =>
-  (from < 2 && to >= 2 ? price * 100 : price) + (from < 3 && to >= 3 ? 19 : 0);
+const THIRD = shop(3, {
+  migrations: {
+    3: (state) => state.put('price', state.get('price') + 19),
+    2: (state) => state.put('price', state.get('price') * 100),
+  },
+});
 
-const STYLES = {
-  steps: shop(3, {
-    migrations: {
-      3: (state) => state.put('price', state.get('price') + 19),
-      2: (state) => state.put('price', state.get('price') * 100),
-    },
-  }),
-  'a migrate that reads the version': shop(3, {
-    migrate: (state, from, { version }) => state.put('price', convert(Number(state.get('price')), from, version)),
-  }),
-  'a migrate that ignores the version': shop(3, {
-    migrate: (state, from) => state.put('price', convert(Number(state.get('price')), from, 3)),
-  }),
-};
-
-for (const [style, third] of Object.entries(STYLES)) {
-  test(`with ${style}, each step runs once whichever switches were logged, and the expiry is kept`, () => {
-    for (const versions of [[3], [2, 3], [2, 2, 3, 3]]) {
-      const replica = upgraded(third);
-      for (const version of versions) {
-        replica.switchTo(version);
-        replica.restart(third);
-      }
-      assert.equal(replica.read('a'), [519, 1000]);
+test('each step runs once whichever switches were logged, and the expiry is kept', () => {
+  for (const versions of [[3], [2, 3], [2, 2, 3, 3]]) {
+    const replica = upgraded(THIRD);
+    for (const version of versions) {
+      replica.switchTo(version);
+      replica.restart(THIRD);
     }
-  });
-}
+    assert.equal(replica.read('a'), [519, 1000]);
+  }
+});
 
-test('a state that is ahead of its shard is served by the matching rules, and refused by older code', () => {
-  const replica = upgraded(STYLES['a migrate that ignores the version']);
-  replica.switchTo(2);
+test('a stored state that is ahead of its shard is served by the matching rules, and refused by older code', () => {
+  const replica = upgraded(THIRD);
+  replica.switchTo(3);
+  const head = encodeHead(new Uint8Array(IMAGE_HEAD_BYTES), { kind: 'store', version: 2, convertedTo: 3, rules: 3 }, 1);
+  replica.applier.version.restore(head);
   assert.equal([replica.applier.version.active, replica.propose('b', { price: 1 })], [2, 3]);
   assert.throws(() => replica.restart(shop(2)), /version 3/);
+  replica.restart(THIRD);
+  replica.switchTo(3);
+  assert.equal(replica.read('a'), [519, 1000]);
 });
 
-test('a migrate that has nothing to convert leaves a shard as the code of the logged version does', () => {
-  const convertAll = (prices: number[], from: number) => prices.map((price) => convert(price, from, 3));
-  const plain = (version: number) =>
-    defineMachine<Command, unknown, unknown, number[]>({
-      version,
-      init: () => [],
-      migrate: (prices, from) => (version < 3 ? prices : convertAll(prices, from)),
-      apply(prices, { price }, context) {
-        if (price > 5) prices.push(price);
-        return context.version;
-      },
-      query: (prices) => prices[0],
-    });
-  const stored = (version: number) =>
-    defineMachine<Command, unknown, unknown>({
-      version,
-      state: 'store',
-      migrate(state, from) {
-        for (const price of convertAll(state.get('prices') ?? [], from)) state.put('prices', [price]);
-      },
-      apply(state, { price }, context) {
-        state.put(price > 5 ? 'prices' : 'other', [price]);
-        return context.version;
-      },
-      query: (state) => state.get<number[]>('prices')?.[0],
-    });
-  for (const machine of [plain, stored])
-    for (const atSwitch of [2, 3]) {
-      const replica = new AppliedMachine(machine(1));
-      replica.switchTo(1);
-      replica.propose('a', { price: 5 });
-      replica.restart(machine(atSwitch));
-      replica.switchTo(2);
-      assert.is(replica.propose('a', { price: 500 }), 2);
-      replica.restart(machine(3));
-      replica.switchTo(3);
-      assert.is(replica.read('a'), 519);
-    }
-});
-
-test('switches of an earlier release keep its results, and a later switch does not repeat their steps', () => {
-  for (const [isEarlierRelease, price] of [
-    [true, 538],
-    [false, 519],
-  ] as const) {
-    const replica = upgraded(STYLES['a migrate that ignores the version']);
+test('a switch record without a date keeps its results, and a later switch does not repeat its steps', () => {
+  for (const isEarlierRelease of [true, false]) {
+    const replica = upgraded(THIRD);
     const { digest } = replica.applier;
     replica.switchTo(2, { isEarlierRelease: true });
+    assert.equal([replica.read('a'), replica.applier.digest], [[500, 'permanent'], digest]);
     replica.switchTo(3, { isEarlierRelease });
-    assert.equal([replica.read('a'), replica.applier.digest], [[price, 'permanent'], digest]);
+    assert.equal(replica.read('a'), [519, 'permanent']);
   }
 });
 
@@ -148,7 +99,9 @@ test('plain state is converted by the steps that it has not had', () => {
 
 test('a migration has a fixed clock and seeded random numbers, and other differences change the digest', () => {
   const run = (extra: number) => {
-    const replica = upgraded(shop(2, { migrate: (state) => state.put('price', [Date.now(), Math.random(), extra]) }));
+    const replica = upgraded(
+      shop(2, { migrations: { 2: (state) => state.put('price', [Date.now(), Math.random(), extra]) } }),
+    );
     replica.switchTo(2);
     return { price: (replica.read('a') as number[][])[0], digest: replica.applier.digest };
   };
@@ -216,7 +169,6 @@ test('a migration that has not finished when it returns is refused, and cannot w
   const late = (state: StoreState): Promise<void> => writes[writes.push(write(state)) - 1];
   async function* paged() {}
   for (const [name, rest] of [
-    ['migrate', { migrate: late }],
     ['migrations[2]', { migrations: { 2: late } }],
     ['migrations[2]', { migrations: { 2: () => Promise.reject(new Error('invalid price')) } }],
     ['migrations[2]', { migrations: { 2: () => paged() } }],

@@ -34,7 +34,7 @@ test('an image keeps the form of release 0.6 until the level rises, and then nam
   assert.is(encodeHead(COUNTERS, undefined, RULES_06), COUNTERS);
   const replica = new AppliedMachine(machine, {}, { kind: 'store' });
   const stored = identityIn(replica.applier.image().next().value);
-  assert.equal(stored, { kind: 'store', version: 0, hasCurrentRules: true });
+  assert.equal(stored, { kind: 'store', version: 0 });
   for (const identity of [stored, undefined]) {
     const head = encodeHead(COUNTERS, identity, RULES_07);
     assert.equal([machineOfImage(head), rulesOfImage(head)], [identity, RULES_07]);

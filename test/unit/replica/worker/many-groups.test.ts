@@ -12,6 +12,7 @@ import { buildWorker } from '../../../../src/replica/worker/build.ts';
 import { ControlHandler } from '../../../../src/replica/worker/control-handler.ts';
 import { ROLE_LEADER } from '../../../../src/rings/layout.ts';
 import { StatusReader } from '../../../../src/rings/status-block.ts';
+import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
 
 const SHARDS = 150;
 const MEMBERS = [0, 1, 2];
@@ -21,7 +22,7 @@ const TICKS_PER_TURN = 2;
 
 async function build(shards: number, timing: object) {
   const memory = { durability: 'memory', memoryLogBytes: 1 << 25, native: 'off' } as const;
-  const config = validateOptions({ replicas: 3, shards, workers: 1, machine: 'counter', ...memory, ...timing });
+  const config = validateOptions({ replicas: 3, shards, workers: 1, machine: COUNTER_MACHINE, ...memory, ...timing });
   const topology = { logs: 1, workers: 1, nodeIds: MEMBERS.map((member) => member + 1), hosted: MEMBERS };
   const births = new WorkerDataFactory(config, topology, volatileDirectory());
   const { port1: control } = new MessageChannel();

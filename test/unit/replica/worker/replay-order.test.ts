@@ -10,6 +10,7 @@ import type { MachineSetup, WorkerData } from '../../../../src/replica/worker/pr
 import { inLogOrder } from '../../../../src/replica/worker/replay-order.ts';
 import { CACHE_BLOCK_BYTES } from '../../../../src/storage/wal/block-cache.ts';
 import { FsDevice } from '../../../../src/storage/wal/fs-device.ts';
+import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
 import { ShardedWorkers, send, takeReplies } from '../../../support/sharded-workers.ts';
 import { makeHostedLog } from '../../../support/worker-data.ts';
 
@@ -68,7 +69,7 @@ for (const [title, machineSetup] of SETUPS)
     writeFileSync(file, MACHINE);
     const onDisk = (data: WorkerData): void => {
       data.logs[0].log = { ...makeHostedLog(0, []).log, directory, durability: 'fs' };
-      data.machine = 'counter';
+      data.machine = COUNTER_MACHINE;
       if (machineSetup !== undefined) Object.assign(data, { machineSetup, machine: pathToFileURL(file).href });
     };
     const stateOf = ({ workers }: ShardedWorkers): number[][] =>

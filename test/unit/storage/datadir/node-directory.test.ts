@@ -66,19 +66,16 @@ test('only a bootstrap turns an empty directory into a voting member', () => {
   directory.release();
 });
 
-test('the key routing rule is agreed by the members and stored', () => {
+test('a new node routes by hash tag, and a directory keeps its rule', () => {
   const first = open({ bootstrap: true });
-  assert.equal([first.routesByTag, first.keys], [undefined, 'open']);
+  assert.equal([first.routesByTag, first.keys], [true, 'tag']);
   first.release();
-  const second = open();
-  assert.is(second.keys, 'open');
-  second.decideRouting(true);
-  second.release();
-  const third = open();
-  assert.equal([third.routesByTag, third.keys], [true, 'tag']);
-  third.release();
   const path = join(root, 'data', 'node.json');
   const { routesByTag: _, ...older } = JSON.parse(readFileSync(path, 'utf8'));
+  writeFileSync(path, JSON.stringify({ ...older, routesByTag: null }));
+  const undecided = open();
+  assert.equal([undecided.routesByTag, undecided.keys], [true, 'tag']);
+  undecided.release();
   writeFileSync(path, JSON.stringify(older));
   const made = open();
   assert.equal([made.routesByTag, made.keys], [false, 'plain'], 'directories made before that keep their rule');

@@ -1,7 +1,7 @@
 /** Three hellos: both ends agree, or both know why not. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
+import { RULES_08, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { Handshake, type HandshakeFailure } from '../../../../src/transport/connection/handshake.ts';
 import { type Expected, encodeHello, HELLO_BYTES, type Self } from '../../../../src/transport/connection/hello.ts';
 import { ownMachine } from '../../../../src/transport/connection/machine-block.ts';
@@ -204,17 +204,17 @@ test('a cancelled handshake ends its connection and reports once', async () => {
   await until(() => near.destroyed);
 });
 
-test('a peer of release 0.7 is refused in either role, and learns that the versions differ', async () => {
+test('a peer with older rules is refused in either role, and learns that the versions differ', async () => {
   const kv = {
     kind: 'kv',
     version: 0,
     activeVersion: 0,
     isInstalled: true,
-    optionsHash: '',
+    activeRules: RULES_08,
     sortedOptionsHash: '',
   } as const;
-  const current = { machine: ownMachine({ ...kv, rules: RULES_08 }, () => {}) };
-  const old = { machine: ownMachine({ ...kv, rules: RULES_07 }, () => {}) };
+  const current = { machine: ownMachine({ ...kv, rules: TRANSACTION_RULES }, () => {}) };
+  const old = { machine: ownMachine({ ...kv, rules: RULES_08 }, () => {}) };
   const dialled = shake({ dialler: identity(1, current), acceptor: identity(2, old) });
   await settled(dialled);
   assert.equal([dialled.dialling.failure?.reason, dialled.accepting.failure?.reason], ['oldRelease', 'wireVersion']);
