@@ -3,17 +3,8 @@
  *
  *   npm run bench -- [suite …] [--flag value …]
  */
-import {
-  anyText,
-  describeFlags,
-  FlagError,
-  type FlagSetting,
-  integerIn,
-  numberIn,
-  oddIn,
-  oneOf,
-  parseCall,
-} from '../../src/cli/args/flags.ts';
+import { anyText, FlagError, type FlagSetting, integerIn, numberIn, oddIn, oneOf } from '../../src/cli/args/flags.ts';
+import { describeSyntax, parseCall } from '../../src/cli/args/parser.ts';
 import type { ClusterOptions, NodeOptions } from '../../src/index.ts';
 
 /** The suite of the default run. */
@@ -196,13 +187,10 @@ const ONLY_DEFAULT = ['config', 'machine', 'command'];
 
 /** Parses the command line. Throws FlagError. */
 export function parseFlags(args: readonly string[]): Settings {
-  const unset = FLAGS.map((one) => ({ ...one, default: undefined }));
-  const { values, words } = parseCall(
-    unset,
+  const { values, words, given } = parseCall(
+    { words: '[suite...]', flags: FLAGS.map((one) => ({ ...one, default: undefined })) },
     args,
-    [ALL, ...SUITES].map(() => 'suite?'),
   );
-  const given = Object.keys(values).filter((name) => values[name] !== undefined);
   const suites = suitesOf(words, given);
   if (suites.every((suite) => AUTO_WORKERS.includes(suite))) values['workers'] ??= 'auto';
   if (suites.join() === HEADLINE && !given.includes('smoke')) values['seconds'] ??= HEADLINE_SECONDS;
@@ -235,7 +223,9 @@ export function helpText(): string {
     'npm run bench                         the calls that users choose between, in about two minutes',
     'npm run bench -- SUITE … [flags]      other cases; --list shows them, and all runs every suite',
     `\nSuites: ${SUITES.join(' ')}\n`,
-    describeFlags(FLAGS.map((one) => (one.default === '' ? { ...one, default: undefined } : one))),
+    describeSyntax('npm run bench --', {
+      flags: FLAGS.map((one) => (one.default === '' ? { ...one, default: undefined } : one)),
+    }),
   ].join('\n');
 }
 

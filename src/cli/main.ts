@@ -25,8 +25,7 @@ try {
     const { version } = createRequire(import.meta.url)('synod/package.json') as { version: string };
     console.log(version);
   } else {
-    if (args.length === 0 || args[0] === '--help') console.log('synod: embeddable replicated state machine\n');
-    process.exitCode = await dispatch('synod', COMMANDS, args);
+    process.exitCode = await dispatch(COMMANDS, args);
   }
 } catch (error) {
   console.error(describeError(error, args.includes('--json')));

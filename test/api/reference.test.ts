@@ -18,7 +18,8 @@ import { MESSAGE_BYTES_MAX } from '../../src/machine/messages/drafts.ts';
 import { CALL_DEPTH_MAX } from '../../src/machine/store-backed/nested-calls.ts';
 import { TIMER_NAME_BYTES_MAX, TIMER_VALUE_BYTES_MAX } from '../../src/machine/timers.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
-import { listHelp } from './help.ts';
+import { listCommands } from './commands.ts';
+import { kebabCase } from '../../src/cli/args/flags.ts';
 import { fill, generateReference, readPage, withRetryable } from './reference.ts';
 
 const test = suite('api/reference');
@@ -49,8 +50,8 @@ test('every route and command is listed, and no flag that does not exist', async
   for (const [path, { method }] of ROUTES) assert.ok(readPage('routes').includes(`| \`${method} ${path}\``), path);
   const page = readPage('command-line');
   for (const name of Object.keys(COMMANDS)) assert.ok(page.includes(`[\`${name}`), name);
-  const help = (await listHelp()).map(({ text }) => text).join('');
-  const flags = new Set(['--version', ...(help.match(/--[a-z][a-z-]*/g) ?? [])]);
+  const all = (await listCommands()).flatMap(({ command }) => command?.flags ?? []);
+  const flags = new Set(['--version', '--help', ...all.map(({ name }) => `--${kebabCase(name)}`)]);
   for (const flag of page.match(/--[a-z][a-z-]*/g) ?? ['no flag']) assert.ok(flags.has(flag), flag);
 });
 

@@ -6,14 +6,16 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { DESCRIPTIONS, nameOf } from '../../src/api/status/prometheus.ts';
 import { ERROR_CODES, type ErrorCode } from '../../src/base/errors.ts';
-import { CLIENT_FLAGS, HELP_FLAG, JSON_FLAG } from '../../src/cli/args/client-flags.ts';
+import { CLIENT_FLAGS, JSON_FLAG } from '../../src/cli/args/client-flags.ts';
 import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
-import { describeFlags, kebabCase } from '../../src/cli/args/flags.ts';
+import { type FlagSetting, kebabCase } from '../../src/cli/args/flags.ts';
+import { describeFlag } from '../../src/cli/args/parser.ts';
+import type { Command } from '../../src/cli/args/dispatch.ts';
 import { flagOf, SETTINGS, type Setting } from '../../src/config/settings.ts';
 import { WITH_UNIT } from '../../src/config/sizes.ts';
 import { OPENAPI } from '../../src/server/http/openapi.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
-import { type Help, listHelp } from './help.ts';
+import { listCommands } from './commands.ts';
 
 /** Returns the new text of a part, given its old text. */
 type Part = (old: string) => string;
@@ -24,13 +26,13 @@ export const readPage = (name: string): string => readFileSync(pagePath(name), '
 
 /** Returns the text of each page by its path. */
 export async function generateReference(): Promise<Map<string, string>> {
-  const commands = (await listHelp()).filter(({ isGroup }) => !isGroup);
+  const commands = (await listCommands()).flatMap(({ name, command }) => (command ? [commandSection(name, command)] : []));
   const pages: Record<string, Record<string, Part>> = {
     settings: { common: () => settingsTable(true), other: () => settingsTable(false) },
     'command-line': {
       connection: () => flagTable(CONNECTION_FLAGS),
       'exit codes': () => table(['Exit code', 'Meaning'], Object.entries(EXIT_CODES).map(exitRow)),
-      commands: () => commands.map(commandSection).join('\n\n'),
+      commands: () => commands.join('\n\n'),
     },
     routes: { routes: routesTable },
     status: { metrics: metricsTable },
@@ -96,43 +98,24 @@ function withUnit(bytes: string): string {
   return power === undefined ? bytes : `${Number(bytes) / 1024 ** power}${' KMGT'[power]}iB`;
 }
 
-const CONNECTION_FLAGS = describeFlags(CLIENT_FLAGS.filter(({ name }) => name !== 'json' && name !== 'help')).split(
-  '\n',
-);
-const USUAL_FLAGS = describeFlags([JSON_FLAG, HELP_FLAG]).split('\n');
-const SETTING_FLAGS = new Set(SETTINGS.map(({ name }) => `--${kebabCase(flagOf(name).slice(2))}`));
+const CONNECTION_FLAGS = CLIENT_FLAGS.filter((flag) => flag !== JSON_FLAG);
+const SETTING_FLAGS = new Set(SETTINGS.map(({ name }) => flagOf(name).slice(2)));
 
-/** Formats lines of help such as `  --wait  seconds to wait`. */
-function flagTable(lines: readonly string[]): string {
-  const rows = lines.map((line) => /^ {2}(\S+) *(?:<\w+> +)?(.*)/.exec(line) as RegExpExecArray);
-  return table(
-    ['Flag', 'Meaning'],
-    rows.map(([, flag, meaning]) => [code(flag), prose(meaning)]),
-  );
+function flagTable(flags: readonly FlagSetting[]): string {
+  const rows = flags.map((flag) => [code(`--${kebabCase(flag.name)}`), prose(describeFlag(flag))]);
+  return table(['Flag', 'Meaning'], rows);
 }
 
-function commandSection({ command, text }: Help): string {
-  // Some commands describe a flag on indented lines below its name.
-  const [first, ...lines] = text.replace(/\n {6}/g, ' ').split('\n');
-  const [usage, summary = ''] = first.split(/: (.*)/);
-  const description = [
-    summary,
-    ...lines.filter((line) => /^\S/.test(line) && !/^(?:Examples?|Exit codes):/.test(line)),
-  ];
-  const examples = lines.filter((line) => line.startsWith('  synod ')).map((line) => line.trim());
-  const flags = lines.filter((line) => line.startsWith('  --') && !USUAL_FLAGS.includes(line));
-  const connects = CONNECTION_FLAGS.every((line) => flags.includes(line));
-  const takesSettings = usage.includes('[settings]');
+function commandSection(name: string, { words, summary, details = [], examples, flags }: Command): string {
+  const connects = CONNECTION_FLAGS.every((flag) => flags.includes(flag));
+  const takesSettings = flags.some((flag) => flag.name === 'window-slots');
   const own = flags
-    .filter((line) => !(connects && CONNECTION_FLAGS.includes(line)))
-    .filter((line) => !(takesSettings && SETTING_FLAGS.has(line.split(' ')[2])));
+    .filter((flag) => flag !== JSON_FLAG && !(connects && CONNECTION_FLAGS.includes(flag)))
+    .filter((flag) => !(takesSettings && SETTING_FLAGS.has(flag.name)));
   return [
-    `### ${command}`,
-    code(usage),
-    description
-      .filter((line) => line !== '')
-      .map((line, at, all) => prose(at === 0 ? sentence(line, all.length === 1 || !line.endsWith(',')) : line))
-      .join('\n'),
+    `### ${name}`,
+    code([name, words ?? [], flags.length === 0 ? [] : '[flags]'].flat().join(' ')),
+    [sentence(summary), ...details.filter((line) => line !== '')].map(prose).join('\n'),
     ['```sh', ...examples, '```'].join('\n'),
     own.length > 0 && flagTable(own),
     connects && 'The command also takes the [connection flags](#connecting-to-a-node).',
@@ -142,8 +125,7 @@ function commandSection({ command, text }: Help): string {
     .join('\n\n');
 }
 
-const sentence = (text: string, ends: boolean): string =>
-  `${text[0].toUpperCase()}${text.slice(1)}${ends && !text.endsWith('.') ? '.' : ''}`;
+const sentence = (text: string): string => `${text[0].toUpperCase()}${text.slice(1)}${/[.,]$/.test(text) ? '' : '.'}`;
 
 interface Operation {
   summary: string;

@@ -6,7 +6,9 @@ import { SETTINGS } from '../../src/config/settings.ts';
 import { OPENAPI } from '../../src/server/http/openapi.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
 import { COMMANDS as REDIS_COMMANDS } from '../../src/server/resp/command-table.ts';
-import { type Help, listHelp } from './help.ts';
+import { type Listed, listCommands } from './commands.ts';
+import { kebabCase } from '../../src/cli/args/flags.ts';
+import { describeFlag } from '../../src/cli/args/parser.ts';
 
 interface Operation {
   parameters?: { name: string; in: string; required?: boolean; schema?: { default?: unknown } }[];
@@ -14,7 +16,7 @@ interface Operation {
 }
 
 export async function listSurface(): Promise<string[]> {
-  const commands = (await listHelp()).flatMap(listCommand);
+  const commands = (await listCommands()).flatMap(listCommand);
   return [
     SETTINGS.map(({ name, scope, default: preset }) => `setting ${name} (${scope})${withDefault(preset)}`),
     Object.entries(ERROR_CODES).map(([code, { retryable }]) => `error ${code} (${retryable ? 'retryable' : 'final'})`),
@@ -28,11 +30,11 @@ export async function listSurface(): Promise<string[]> {
 
 const withDefault = (value: unknown): string => (value === undefined ? '' : ` = ${value}`);
 
-function listCommand({ command, text }: Help): string[] {
-  const lines = [`command ${command}`];
-  for (const [, flag, rest] of text.matchAll(/^ {2}(--[a-z][a-z\d-]*)(.*)/gm))
-    lines.push(`command ${command} ${flag}${withDefault(/[(,;] ?default:? (.*)\)$/.exec(rest)?.[1])}`);
-  return lines;
+function listCommand({ name, command }: Listed): string[] {
+  // The default of a flag that stands for a setting is listed with that setting.
+  const presetOf = (text: string) => (/; SYNOD_\w+\)$/.test(text) ? undefined : /[(,;] ?default:? (.*)\)$/.exec(text)?.[1]);
+  const flags = command?.flags.map((flag) => ` --${kebabCase(flag.name)}${withDefault(presetOf(describeFlag(flag)))}`);
+  return ['', ...(flags === undefined ? [] : [' --help', ...flags])].map((flag) => `command ${name}${flag}`);
 }
 
 function listRoutes(): string[] {

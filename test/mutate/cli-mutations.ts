@@ -82,7 +82,7 @@ export const CLI_MUTATIONS: readonly Mutation[] = [
     'cli: the last digit of an odd hexadecimal value is dropped',
     ['unit/cli/args/bytes-input.test'],
   ),
-  m('cli/args/flags', 'words.length < wordNames.length', 'true', 'cli: a surplus argument is ignored', [
+  m('cli/args/parser', 'isList === true && previous !== undefined', 'false', 'cli: a repeated list is cut short', [
     'unit/cli/args/flags.test',
   ]),
   m('cli/load/free-space', 'free >= needed', 'true', 'cli: a benchmark starts although it would fill the disk', [

@@ -6,10 +6,10 @@ export const DEFINITION_MUTATIONS: readonly Mutation[] = [
     'unit/machine/combine-machines',
   ]),
   m(
-    'coordinator/rollout/machine-deployment',
-    'definitionWarnings(machine.definition)',
-    '[]',
-    'definition: an ignored option gets no warning',
-    ['unit/coordinator/rollout/kind-changes'],
+    'machine/definition/check-definition',
+    'yield* unknownOptions(definition);',
+    '',
+    'definition: an unknown option is ignored',
+    ['unit/machine/check-definition'],
   ),
 ];

@@ -1,12 +1,6 @@
 /** Command-line parsing for the simulator's tools, with the same flag tables and parser as the `synod` command. */
-import {
-  describeFlags,
-  FlagError,
-  type FlagSetting,
-  type FlagValues,
-  integerIn,
-  parseFlags,
-} from '../../src/cli/args/flags.ts';
+import { FlagError, type FlagSetting, type FlagValues, integerIn } from '../../src/cli/args/flags.ts';
+import { describeSyntax, parseCall } from '../../src/cli/args/parser.ts';
 
 /** Defines a flag that takes an integer from `min` to `max`. */
 export function whole(name: string, preset: number | undefined, min: number, max: number, doc: string): FlagSetting {
@@ -23,8 +17,9 @@ export async function runCommand(
   command: (values: FlagValues) => Promise<void> | void,
 ): Promise<void> {
   try {
-    const values = parseFlags([...table, HELP], process.argv.slice(2));
-    if (values['help'] === true) console.log(`${usage} [flags]\n${describeFlags([...table, HELP])}`);
+    const syntax = { flags: [...table, HELP] };
+    const { values } = parseCall(syntax, process.argv.slice(2));
+    if (values['help'] === true) console.log(describeSyntax(usage, syntax));
     else await command(values);
   } catch (error) {
     if (!(error instanceof FlagError)) throw error;

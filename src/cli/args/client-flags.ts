@@ -1,18 +1,16 @@
-/** The flags of the commands that talk to a running node, and the layout of a command's help. */
+/** The flags of the commands that talk to a running node. */
 import { readFileSync } from 'node:fs';
 import { HttpClient, type HttpClientOptions } from '../../client/remote/http-client.ts';
 import { readPipes } from '../../client/remote/tls-options.ts';
 import { decodeText } from '../../config/decode-text.ts';
 import { withProgress } from '../output/progress.ts';
-import { EXIT_CODES, EXIT_OK } from './exit-codes.ts';
-import { anyText, describeFlags, FlagError, type FlagSetting, type FlagValues, integerIn } from './flags.ts';
+import { anyText, FlagError, type FlagSetting, type FlagValues, integerIn } from './flags.ts';
 
 const URL_DEFAULT = 'http://127.0.0.1:7200';
 const TIMEOUT_MS_DEFAULT = 10_000;
 const TIMEOUT_MS_MAX = 2 ** 31 - 2000;
 
 export const JSON_FLAG: FlagSetting = { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' };
-export const HELP_FLAG: FlagSetting = { name: 'help', default: false, allowed: '', doc: 'show this help' };
 
 /** The `--machine` flag of the commands that replay the log of a stopped node. */
 export const MACHINE_FLAG: FlagSetting = {
@@ -45,7 +43,6 @@ export const CLIENT_FLAGS: readonly FlagSetting[] = [
     doc: 'file with an access token, for nodes that set client.access',
   },
   JSON_FLAG,
-  HELP_FLAG,
 ];
 
 /** Creates the client that the flags describe. Throws FlagError for an invalid URL or token file. */
@@ -104,32 +101,4 @@ function parseUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url;
   throw new FlagError('--url', `expected http://host:port or https://host:port, got '${text.slice(0, 100)}'`);
-}
-
-export interface CommandHelp {
-  /** The synopsis. */
-  usage: string;
-  summary: string;
-  /** Lines printed after the summary. */
-  details?: readonly string[];
-  /** Complete example command lines. */
-  examples: readonly string[];
-  flags: readonly FlagSetting[];
-  exits: readonly number[];
-}
-
-export function commandHelp({ usage, summary, details = [], examples, flags, exits }: CommandHelp): string {
-  const codes = exits.map((code) => `  ${code}  ${EXIT_CODES[code]}`);
-  const more = details.length === 0 ? [] : ['', ...details];
-  const lines = [usage, '', summary, ...more, '', ...exampleLines(examples), '', describeFlags(flags)];
-  return [...lines, '', 'Exit codes:', ...codes].join('\n');
-}
-
-export function exampleLines(examples: readonly string[]): string[] {
-  return [examples.length === 1 ? 'Example:' : 'Examples:', ...examples.map((example) => `  ${example}`)];
-}
-
-export function printHelp(of: CommandHelp): number {
-  console.log(commandHelp(of));
-  return EXIT_OK;
 }

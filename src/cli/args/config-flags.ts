@@ -1,5 +1,5 @@
 /** Exposes settings as command-line flags, and collects their values for the configuration loader. */
-import { flagOf, type Setting } from '../../config/settings.ts';
+import { flagOf, type Setting, variableOf } from '../../config/settings.ts';
 import { FlagError, type FlagSetting, type FlagValues } from './flags.ts';
 
 export const CONFIG_FLAG: FlagSetting = {
@@ -18,9 +18,11 @@ export function settingFlags(settings: readonly Setting[]): FlagSetting[] {
   return settings.filter(({ parse }) => parse !== undefined).map(settingFlag);
 }
 
-function settingFlag({ name, allowed, doc, isSwitch }: Setting): FlagSetting {
-  const flag = { name: flagOf(name).slice(2), default: undefined, allowed, doc, parse: (text: string) => text };
-  return isSwitch === true ? { ...flag, bare: 'true' } : flag;
+function settingFlag({ name, default: preset, allowed, doc, isSwitch, parse, read }: Setting): FlagSetting {
+  const range = `${allowed}${preset === undefined ? '' : `; default ${preset}`}; ${variableOf(name)}`;
+  const flag = { name: flagOf(name).slice(2), default: undefined, allowed: range, doc };
+  if (isSwitch !== true) return { ...flag, parse: (text) => text };
+  return { ...flag, bare: 'true', parse: (text) => (read(parse?.(text)) === undefined ? undefined : text) };
 }
 
 /** Returns the unparsed values of the settings that were given on the command line, keyed by setting name. */

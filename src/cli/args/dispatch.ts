@@ -1,47 +1,64 @@
-/**
- * Selects a command by its name. Each command is a function that is loaded on demand. A group such as `config` has its
- * own table of subcommands.
- */
-import { suggestName } from '../../base/suggest.ts';
-import { EXIT_OK, EXIT_USAGE } from './exit-codes.ts';
-import { FlagError } from './flags.ts';
+/** Runs the command that a command line names. Only that command's module is loaded. */
+import { CommanderError, type Command as Parser } from 'commander';
+import { EXIT_CODES, EXIT_OK, EXIT_USAGE } from './exit-codes.ts';
+import type { Call, Syntax } from './flags.ts';
+import { bindBareFlags, createParser, declareSyntax, toFlagError } from './parser.ts';
 
-/** Takes the arguments after the command's name and resolves with the exit code. */
-export type Run = (args: readonly string[]) => Promise<number>;
-
-export interface Entry {
+export interface Command extends Syntax {
   summary: string;
-  load(): Promise<Run>;
+  /** Lines printed after the summary. */
+  details?: readonly string[];
+  /** Complete example command lines. */
+  examples: readonly string[];
+  /** The exit codes, each with its usual meaning unless another one is given. */
+  exits: readonly (number | readonly [code: number, meaning: string])[];
+  /** Resolves with the exit code. `args` is the whole command line. */
+  run(call: Call, args: readonly string[]): Promise<number>;
 }
 
-export type CommandTable = Readonly<Record<string, Entry>>;
+/** A group such as `config` loads a table of its own. */
+export type CommandTable = Readonly<Record<string, { summary: string; load(): Promise<Command | CommandTable> }>>;
 
-/**
- * Runs the command that the first argument names. `path` is the part of the command line that was already consumed,
- * such as "synod config", and is shown in the help text.
- */
-export async function dispatch(path: string, table: CommandTable, args: readonly string[]): Promise<number> {
-  const [name, ...rest] = args;
-  if (name === undefined || name === '--help' || name === '-h' || name === 'help') {
-    const [inner] = rest;
-    if (name === 'help' && inner !== undefined) return await dispatch(path, table, [inner, '--help']);
-    console.log(commandsHelp(path, table));
-    return name === undefined ? EXIT_USAGE : EXIT_OK;
+export const isCommand = (loaded: Command | CommandTable): loaded is Command => 'run' in loaded;
+
+/** Resolves with the exit code. Rejects with FlagError for an invalid command line. */
+export async function dispatch(table: CommandTable, args: readonly string[]): Promise<number> {
+  let exitCode = EXIT_OK;
+  let [parser, loaded]: [Parser, Command | CommandTable] = [createParser('synod'), table];
+  const program = parser
+    .description('Embeddable replicated state machine')
+    .option('-v, --version', 'print the version');
+  const names = args.filter((word) => word !== 'help');
+  while (!isCommand(loaded)) {
+    parser.enablePositionalOptions();
+    for (const [name, { summary }] of Object.entries(loaded)) parser.command(name).summary(summary);
+    const name = names.shift();
+    const named: Parser | undefined = parser.commands.find((one) => one.name() === name);
+    if (named === undefined) break;
+    [parser, loaded] = [named, await loaded[named.name()].load()];
   }
-  if (!Object.hasOwn(table, name)) throw unknownCommand(table, name);
-  const run = await (table[name] as Entry).load();
-  return await run(rest);
+  const command = isCommand(loaded) ? loaded : undefined;
+  if (command !== undefined) {
+    const read = declareSyntax(describe(parser, command), command);
+    parser.action(async () => {
+      exitCode = await command.run(read(), args);
+    });
+  }
+  try {
+    await program.parseAsync(command === undefined ? args : bindBareFlags(command, args), { from: 'user' });
+    return exitCode;
+  } catch (error) {
+    const isHelp = error instanceof CommanderError && error.code.startsWith('commander.help');
+    if (isHelp) return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE;
+    throw toFlagError(error);
+  }
 }
 
-export function commandsHelp(path: string, table: CommandTable): string {
-  const width = Math.max(...Object.keys(table).map((name) => name.length));
-  const lines = Object.entries(table).map(([name, { summary }]) => `  ${path} ${name.padEnd(width)}  ${summary}`);
-  return [...lines, '', `Run "${path} <command> --help" for details.`].join('\n');
-}
-
-function unknownCommand(table: CommandTable, name: string): FlagError {
-  const names = Object.keys(table);
-  const near = suggestName(name, names);
-  const hint = near === undefined ? `the commands are ${names.join(', ')}` : `did you mean ${near}?`;
-  return new FlagError(name.slice(0, 100), `unknown command; ${hint}`);
+function describe(parser: Parser, { summary, details = [], examples, exits }: Command): Parser {
+  const codes = exits.map((exit) => (typeof exit === 'number' ? [exit, EXIT_CODES[exit]] : exit).join('  '));
+  const section = (title: string, lines: readonly string[]): string =>
+    ['', title, ...lines.map((line) => `  ${line}`)].join('\n');
+  return parser
+    .description([summary, ...details].join('\n'))
+    .addHelpText('after', [section('Examples:', examples), section('Exit codes:', codes)].join('\n'));
 }

@@ -1,9 +1,7 @@
 /**
- * Parses command-line flags from a table. `--kebab-case` on the command line is `camelCase` in code. An error names the
+ * Describes command-line flags as a table. `--kebab-case` on the command line is `camelCase` in code. An error names the
  * flag, the value and the allowed range, and leads to exit code 2.
  */
-import { parseArgs } from 'node:util';
-import { suggestName } from '../../base/suggest.ts';
 import { parseSize } from '../../config/sizes.ts';
 
 export type FlagValue = string | number | boolean;
@@ -40,116 +38,14 @@ export interface Call {
   values: FlagValues;
   /** The positional arguments. */
   words: string[];
+  /** The names of the flags that were given. */
+  given: string[];
 }
 
-/** Returns the flag values by camelCase name, including defaults. Throws FlagError. */
-export function parseFlags(table: readonly FlagSetting[], args: readonly string[]): FlagValues {
-  return parseCall(table, args).values;
-}
-
-/**
- * Parses flags and one positional argument per entry of `wordNames`. A name that ends in '?' is optional. Throws
- * FlagError.
- */
-export function parseCall(
-  table: readonly FlagSetting[],
-  args: readonly string[],
-  wordNames: readonly string[] = [],
-): Call {
-  const values: FlagValues = {};
-  const words: string[] = [];
-  const given = new Set<FlagSetting>();
-  for (const setting of table) values[setting.name] = setting.default;
-  const options = Object.fromEntries(
-    table.map(({ name, parse, bare }) => {
-      const isBoolean = parse === undefined || bare !== undefined;
-      return [kebabCase(name), { type: isBoolean ? 'boolean' : 'string' } as const];
-    }),
-  );
-  const { tokens } = parseArgs({ args: args.map(hideNumber), options, strict: false, tokens: true });
-  for (const [at, token] of tokens.entries()) {
-    if (token.kind === 'positional') {
-      const word = showNumber(token.value);
-      if (words.length < wordNames.length) {
-        words.push(word);
-        continue;
-      }
-      // A word that the command cannot take may be the optional value of the flag before it, as in `--reshard rolling`.
-      const before = tokens[at - 1];
-      const isBare = before?.kind === 'option' && before.value === undefined;
-      const setting = isBare ? table.find(({ name }) => kebabCase(name) === before.name) : undefined;
-      if (setting?.bare === undefined) throw unexpected(word, table, wordNames);
-      values[setting.name] = parseValue(setting, word);
-    } else if (token.kind === 'option') {
-      const setting = table.find(({ name }) => kebabCase(name) === token.name);
-      if (setting === undefined) throw unknownFlag(token.rawName, table);
-      if (setting.isList === true && given.has(setting))
-        throw new FlagError(token.rawName, 'given more than once; separate its values with commas');
-      given.add(setting);
-      values[setting.name] = parseValue(setting, token.value === undefined ? undefined : showNumber(token.value));
-    }
-  }
-  const missing = wordNames[words.length];
-  if (missing !== undefined && !missing.endsWith('?') && values['help'] !== true) {
-    throw new FlagError(`<${missing}>`, 'missing argument; run the command with --help for its usage');
-  }
-  return { values, words };
-}
-
-/**
- * A prefix that is temporarily added to negative numbers, so that `parseArgs` does not mistake them for flags. It is
- * NUL because no real command-line argument can contain that character.
- */
-const HIDDEN = '\0';
-
-/** Keeps `parseArgs` from reading a negative number as a flag. */
-function hideNumber(arg: string): string {
-  return /^-\d/.test(arg) ? `${HIDDEN}${arg}` : arg;
-}
-
-function showNumber(arg: string): string {
-  return arg.startsWith(HIDDEN) ? arg.slice(1) : arg;
-}
-
-function unexpected(word: string, table: readonly FlagSetting[], wordNames: readonly string[]): FlagError {
-  const expected = wordNames.length === 0 ? '' : ` after ${wordNames.map((name) => `<${name}>`).join(' ')}`;
-  return new FlagError(word, `unexpected argument${expected}; the flags are ${flagNames(table)}`);
-}
-
-function unknownFlag(flag: string, table: readonly FlagSetting[]): FlagError {
-  const near = suggestName(
-    flag,
-    table.map(({ name }) => `--${kebabCase(name)}`),
-  );
-  const hint = near === undefined ? `the flags are ${flagNames(table)}` : `did you mean ${near}?`;
-  return new FlagError(flag, `unknown flag; ${hint}`);
-}
-
-function parseValue(setting: FlagSetting, given: string | undefined): FlagValue {
-  const text = given ?? setting.bare;
-  const flag = `--${kebabCase(setting.name)}`;
-  if (setting.parse === undefined) {
-    if (text !== undefined) throw new FlagError(flag, `takes no value, got '${text}'`);
-    return true;
-  }
-  const value = text === undefined ? undefined : setting.parse(text);
-  if (value !== undefined) return value;
-  throw new FlagError(flag, `expected ${setting.allowed}, got ${text === undefined ? 'no value' : `'${text}'`}`);
-}
-
-function flagNames(table: readonly FlagSetting[]): string {
-  return table.map(({ name }) => `--${kebabCase(name)}`).join(' ');
-}
-
-/** Returns the help text of the flags: one line each, with range and default. */
-export function describeFlags(table: readonly FlagSetting[]): string {
-  return table
-    .map((setting) => {
-      const preset = setting.default === undefined || setting.default === false ? '' : `, default ${setting.default}`;
-      const range = setting.parse === undefined ? '' : ` (${setting.allowed}${preset})`;
-      return `  --${kebabCase(setting.name).padEnd(12)} ${setting.doc}${range}`;
-    })
-    .join('\n');
+export interface Syntax {
+  /** The positional arguments, such as '<key> [value]'. */
+  words?: string;
+  flags: readonly FlagSetting[];
 }
 
 export function kebabCase(name: string): string {

@@ -5,9 +5,10 @@
  */
 import { type Accepted, acceptDirectory } from '../../storage/datadir/accept.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
-import { exampleLines } from '../args/client-flags.ts';
-import { EXIT_OK } from '../args/exit-codes.ts';
-import { describeFlags, FlagError, type FlagSetting, parseCall } from '../args/flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
+import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { type Call, FlagError, type FlagSetting } from '../args/flags.ts';
 
 const FLAGS: readonly FlagSetting[] = [
   {
@@ -18,28 +19,25 @@ const FLAGS: readonly FlagSetting[] = [
     doc: 'the members that will never return; required',
     parse: (text) => (/^(none|[1-9]\d{0,8}(,[1-9]\d{0,8})*)$/.test(text) ? text : undefined),
   },
-  { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' },
-  { name: 'help', default: false, allowed: '', doc: 'show this help' },
+  JSON_FLAG,
 ];
 
-const ABOUT = [
-  'synod accept <directory> --without <ids>',
-  '',
-  'Tells a node to stop waiting for members that will never return.',
-  '- A node on a new or copied data directory waits to hear from all other voters, because they may hold newer writes.',
-  '- Stop the waiting node, run this command on its directory, and start the node again.',
-  '- The named members are excluded from the cluster permanently, and writes that only they hold are lost.',
-  '- If every member still exists but too many were rolled back, pass --without none.',
-];
+export const ACCEPT: Command = {
+  words: '<directory>',
+  summary: 'Tells a node to stop waiting for members that will never return.',
+  details: [
+    '- A node on a new or copied data directory waits to hear from all other voters, because they may hold newer writes.',
+    '- Stop the waiting node, run this command on its directory, and start the node again.',
+    '- The named members are excluded from the cluster permanently, and writes that only they hold are lost.',
+    '- If every member still exists but too many were rolled back, pass --without none.',
+  ],
+  examples: ['synod accept node-1 --without 5'],
+  flags: FLAGS,
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+  run: runAccept,
+};
 
-export async function runAccept(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(FLAGS, args, ['directory']);
-  if (values['help'] === true) {
-    console.log(
-      [...ABOUT, '', ...exampleLines(['synod accept node-1 --without 5']), '', describeFlags(FLAGS)].join('\n'),
-    );
-    return EXIT_OK;
-  }
+async function runAccept({ values, words }: Call): Promise<number> {
   const names = values['without'] as string | undefined;
   if (names === undefined)
     throw new FlagError('--without', 'missing; name the members that will never return, such as 4,5, or pass none');

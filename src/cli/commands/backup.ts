@@ -10,15 +10,16 @@ import { backupStopped } from '../../engine/backup/offline-source.ts';
 import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { writeBackup } from '../../engine/backup/writer.ts';
 import { describeMessageLosses, type MessageLoss } from '../../engine/capture/message-channels.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp, MACHINE_FLAG } from '../args/client-flags.ts';
+import { CLIENT_FLAGS, clientOf, MACHINE_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, FlagError, type FlagValues, parseCall } from '../args/flags.ts';
+import { anyText, type Call, FlagError, type FlagValues } from '../args/flags.ts';
 import { jsonOf } from '../output/node-view.ts';
 import { Progress, sizeOf } from '../output/progress.ts';
 import { withOutput } from '../output/reserved-output.ts';
 
-const HELP: CommandHelp = {
-  usage: 'synod backup <file> [flags]',
+export const BACKUP: Command = {
+  words: '<file>',
   summary: 'Writes the state of every shard of a running node to a file, or to the standard output if the file is -.',
   details: [
     '- The backup holds every write acknowledged before it began.',
@@ -39,14 +40,10 @@ const HELP: CommandHelp = {
     ...CLIENT_FLAGS,
   ],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
+  run: runBackup,
 };
 
-export async function runBackup(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(HELP.flags, args, ['file']);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runBackup({ values, words }: Call, args: readonly string[]): Promise<number> {
   const [file = ''] = words;
   if (file === '-' && process.stdout.isTTY)
     throw new FlagError(
@@ -56,7 +53,7 @@ export async function runBackup(args: readonly string[]): Promise<number> {
     );
   const isReplayed = values['directory'] !== undefined;
   const isJson = values['json'] === true;
-  return await withOutput(isReplayed && (isJson || file === '-'), ['backup', ...args], (output) => {
+  return await withOutput(isReplayed && (isJson || file === '-'), args, (output) => {
     if (isReplayed) tolerateCallbacks();
     return backUp(values, file, output);
   });

@@ -1,13 +1,14 @@
 /** `synod cert` creates development certificates for the nodes and clients of a cluster, using cert-authority.ts. */
 import { isIP } from 'node:net';
 import { NODE_ID_MAX } from '../../base/limits.ts';
-import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, FlagError, parseCall } from '../args/flags.ts';
+import { anyText, type Call, FlagError } from '../args/flags.ts';
 import { clusterNameIn, makeCertificates } from './cert-authority.ts';
 
-const HELP: CommandHelp = {
-  usage: 'synod cert <directory> [flags]',
+export const CERT: Command = {
+  words: '<directory>',
   summary: 'Writes a certificate authority (CA), and a certificate and key for each node, into a directory.',
   details: [
     'An existing CA in the directory is reused. Give each node ca.pem, its node-<id>.pem and its ' +
@@ -47,17 +48,12 @@ const HELP: CommandHelp = {
       doc: 'put the three files of each node into a folder node-<id>',
     },
     JSON_FLAG,
-    HELP_FLAG,
   ],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+  run: runCert,
 };
 
-export async function runCert(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(HELP.flags, args, ['directory']);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runCert({ values, words }: Call): Promise<number> {
   const clients = parseNames('--client', values['client']);
   const hosts = parseNames('--hosts', values['hosts']);
   const hasNodes = values['nodes'] !== undefined || clients.length === 0;

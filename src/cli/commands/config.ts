@@ -6,42 +6,52 @@
 import { Console } from 'node:console';
 import { type Address, formatAddress, formatMember, type Member } from '../../config/addresses.ts';
 import { type ConfigSources, checkShared, loadConfig, loadNodeConfig } from '../../config/load.ts';
-import { settingHelp } from '../../config/settings.ts';
+import { flagOf, SETTINGS } from '../../config/settings.ts';
 import { CLUSTER_SETTINGS, NODE_SETTINGS } from '../../config/validate.ts';
-import { exampleLines } from '../args/client-flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
-import { type CommandTable, dispatch } from '../args/dispatch.ts';
-import { EXIT_OK } from '../args/exit-codes.ts';
-import { type FlagSetting, type FlagValues, oneOf, parseCall } from '../args/flags.ts';
+import type { Command, CommandTable } from '../args/dispatch.ts';
+import { EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { type Call, FlagError, type FlagSetting, type FlagValues, oneOf } from '../args/flags.ts';
 import { withOutput } from '../output/reserved-output.ts';
 import { checkNamedFiles } from './config-files.ts';
 
-const OWN_FLAGS: readonly FlagSetting[] = [
+const FLAGS: readonly FlagSetting[] = [
   CONFIG_FLAG,
   { name: 'for', default: 'node', ...oneOf(['node', 'cluster']), doc: 'use the settings of a node or of openCluster' },
-  { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' },
-  { name: 'help', default: false, allowed: '', doc: 'show this help' },
+  JSON_FLAG,
+  ...settingFlags(SETTINGS),
 ];
 
-const COMMANDS: CommandTable = {
-  check: {
-    summary: 'check that the file, environment and flags form a valid configuration, and read the files that it names',
-    load: async () => runCheck,
-  },
-  print: { summary: 'print every setting with its value and its source', load: async () => runPrint },
+const entry = (name: string, summary: string, run: Command['run']): CommandTable[string] => ({
+  summary,
+  load: async () => ({
+    words: '[file]',
+    summary: `${summary}. Flags override environment variables, which override the file.`,
+    examples: [`synod config ${name} synod.yaml`, `synod config ${name} --for cluster --shards 8`],
+    flags: FLAGS,
+    exits: [
+      [EXIT_OK, 'valid'],
+      [EXIT_USAGE, 'invalid; the error names the setting, its source, the value and the allowed range'],
+    ],
+    run,
+  }),
+});
+
+export const CONFIG: CommandTable = {
+  check: entry(
+    'check',
+    'check that the file, environment and flags form a valid configuration, and read the files that it names',
+    runCheck,
+  ),
+  print: entry('print', 'print every setting with its value and its source', runPrint),
 };
 
-export async function runConfig(args: readonly string[]): Promise<number> {
-  return await dispatch('synod config', COMMANDS, args);
-}
-
-async function runCheck(args: readonly string[]): Promise<number> {
-  const { values, words } = parse(args);
-  if (values['help'] === true) return help('check', values);
+async function runCheck({ values, words }: Call, args: readonly string[]): Promise<number> {
   const { kind, sources } = sourcesOf(values, words);
   const isJson = values['json'] === true;
   // The machine's module may log when it is loaded.
-  return await withOutput(isJson, ['config', 'check', ...args], async (output) => {
+  return await withOutput(isJson, args, async (output) => {
     const shared = await checkShared(kind, sources);
     await checkNamedFiles(shared);
     const [{ file }, { missing }] = [sources, shared];
@@ -52,9 +62,7 @@ async function runCheck(args: readonly string[]): Promise<number> {
   });
 }
 
-async function runPrint(args: readonly string[]): Promise<number> {
-  const { values, words } = parse(args);
-  if (values['help'] === true) return help('print', values);
+async function runPrint({ values, words }: Call): Promise<number> {
   const { kind, sources } = sourcesOf(values, words);
   const { resolved } = kind === 'cluster' ? await loadConfig(sources) : await loadNodeConfig(sources);
   const rows = [...resolved].map(([name, { value, source }]) => ({
@@ -78,11 +86,6 @@ async function runPrint(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
-function parse(args: readonly string[]): { values: FlagValues; words: string[] } {
-  const settings = /(^|\n)--for[=\n]cluster(\n|$)/.test(args.join('\n')) ? CLUSTER_SETTINGS : NODE_SETTINGS;
-  return parseCall([...OWN_FLAGS, ...settingFlags(settings)], args, ['file?']);
-}
-
 /**
  * The noun for the message "each … must still set …", which `synod config check` prints if a shared configuration file
  * omits required settings.
@@ -97,7 +100,10 @@ interface ConfigRequest {
 function sourcesOf(values: FlagValues, [word]: string[]): ConfigRequest {
   const file = word ?? configFileOf(values, process.env);
   const kind = values['for'] === 'cluster' ? 'cluster' : 'node';
-  const flags = textsOf(kind === 'cluster' ? CLUSTER_SETTINGS : NODE_SETTINGS, values);
+  const flags = textsOf(SETTINGS, values);
+  const own = kind === 'cluster' ? CLUSTER_SETTINGS : NODE_SETTINGS;
+  const foreign = Object.keys(flags).find((name) => own.every((setting) => setting.name !== name));
+  if (foreign !== undefined) throw new FlagError(flagOf(foreign), `is not a setting of a ${kind}; see --for`);
   return { kind, sources: { flags, environment: process.env, file } };
 }
 
@@ -106,21 +112,4 @@ function plain(value: unknown): unknown {
   if (Array.isArray(value))
     return value.map((one) => (typeof one === 'number' ? one : formatMember(one as Member))).join(',');
   return typeof value === 'object' && value !== null && 'port' in value ? formatAddress(value as Address) : value;
-}
-
-function help(name: 'check' | 'print', values: FlagValues): number {
-  const settings = values['for'] === 'cluster' ? CLUSTER_SETTINGS : NODE_SETTINGS;
-  const lines = [
-    `synod config ${name} [file] [--for node|cluster] [--json] [settings]`,
-    '',
-    `${COMMANDS[name]?.summary}. Flags override environment variables, which override the file.`,
-    '',
-    ...exampleLines([`synod config ${name} synod.yaml`, `synod config ${name} --for cluster --shards 8`]),
-    '',
-    ...settings.filter(({ parse: fromText }) => fromText !== undefined).map(settingHelp),
-    '',
-    'Exit codes: 0 valid, 2 invalid. The error names the setting, its source, the value and the allowed range.',
-  ];
-  console.log(lines.join('\n'));
-  return EXIT_OK;
 }

@@ -7,27 +7,14 @@ import { plural } from '../../base/plural.ts';
 import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
 import { COPY_AGAIN, damageText } from '../../storage/wal/recovery.ts';
-import { exampleLines } from '../args/client-flags.ts';
-import { type CommandTable, dispatch } from '../args/dispatch.ts';
-import { EXIT_NO, EXIT_OK } from '../args/exit-codes.ts';
-import { describeFlags, type FlagSetting, type FlagValues, integerIn, parseCall } from '../args/flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
+import type { Command, CommandTable } from '../args/dispatch.ts';
+import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { type Call, type FlagSetting, type FlagValues, integerIn } from '../args/flags.ts';
 import { Progress } from '../output/progress.ts';
 
-const COMMANDS: CommandTable = {
-  inspect: {
-    summary: "list a log's files, the positions (slots) that it holds for each shard, and any damage",
-    load: async () => runInspect,
-  },
-  verify: { summary: 'read every record and verify its checksums', load: async () => runVerify },
-  dump: { summary: 'print every record on its own line', load: async () => runDump },
-};
-
-const FLAGS: readonly FlagSetting[] = [
-  { name: 'json', default: false, allowed: '', doc: 'print one line of JSON (dump: one per record)' },
-  { name: 'help', default: false, allowed: '', doc: 'show this help' },
-];
 const DUMP_FLAGS: readonly FlagSetting[] = [
-  ...FLAGS,
+  { ...JSON_FLAG, doc: 'print one line of JSON per record' },
   {
     name: 'shard',
     default: undefined,
@@ -42,6 +29,35 @@ const DUMP_FLAGS: readonly FlagSetting[] = [
     doc: 'maximum number of records per log',
   },
 ];
+
+const entry = (
+  summary: string,
+  example: string,
+  flags: Command['flags'],
+  run: Command['run'],
+): CommandTable[string] => ({
+  summary,
+  load: async () => ({
+    words: '<directory>',
+    summary,
+    details: ['Pass the directory of a cluster, node, replica or log. The command changes nothing.'],
+    examples: [`synod log ${example}`],
+    flags,
+    exits: [[EXIT_OK, 'healthy'], [EXIT_FAILED, 'unreadable'], EXIT_USAGE, [EXIT_NO, 'damage found']],
+    run,
+  }),
+});
+
+export const LOG: CommandTable = {
+  inspect: entry(
+    "list a log's files, the positions (slots) that it holds for each shard, and any damage",
+    'inspect node-1',
+    [JSON_FLAG],
+    runInspect,
+  ),
+  verify: entry('read every record and verify its checksums', 'verify node-1', [JSON_FLAG], runVerify),
+  dump: entry('print every record on its own line', 'dump node-1 --shard 0 --limit 20', DUMP_FLAGS, runDump),
+};
 
 /** The advice for a damaged WAL, which this command does not repair. */
 const REPAIR =
@@ -65,18 +81,14 @@ function findFault({ directory, damage, hasLostRecords }: LogInspection): { text
   };
 }
 
-export async function runLog(args: readonly string[]): Promise<number> {
-  return await dispatch('synod log', COMMANDS, args);
-}
-
-async function runInspect(args: readonly string[]): Promise<number> {
-  return inspectAll('inspect', args, (log) => {
+async function runInspect(call: Call): Promise<number> {
+  return inspectAll('inspect', call, (log) => {
     for (const line of overviewOf(log)) console.log(line);
   });
 }
 
-async function runVerify(args: readonly string[]): Promise<number> {
-  return inspectAll('verify', args, (log) => {
+async function runVerify(call: Call): Promise<number> {
+  return inspectAll('verify', call, (log) => {
     const { directory, records, segments } = log;
     const fault = findFault(log);
     if (segments.length === 0 && fault === undefined)
@@ -87,9 +99,7 @@ async function runVerify(args: readonly string[]): Promise<number> {
   });
 }
 
-function inspectAll(command: string, args: readonly string[], show: (log: LogInspection) => void): number {
-  const { values, words } = parseCall(FLAGS, args, ['directory']);
-  if (values['help'] === true) return help(command, FLAGS);
+function inspectAll(command: string, { values, words }: Call, show: (log: LogInspection) => void): number {
   const progress = new Progress();
   const logs = findLogs(words[0] as string).map((directory) =>
     inspectLog(directory, ({ position }) => progress.update(() => `${directory}, up to byte ${position}`)),
@@ -104,9 +114,7 @@ function inspectAll(command: string, args: readonly string[], show: (log: LogIns
   return ok ? EXIT_OK : EXIT_NO;
 }
 
-async function runDump(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(DUMP_FLAGS, args, ['directory']);
-  if (values['help'] === true) return help('dump', DUMP_FLAGS);
+async function runDump({ values, words }: Call): Promise<number> {
   let isHealthy = true;
   for (const directory of findLogs(words[0] as string)) {
     const fault = findFault(inspectLog(directory, filtered(values)));
@@ -157,20 +165,4 @@ function overviewOf(log: LogInspection): string[] {
     ...(fault === undefined ? [] : [`  DAMAGE: ${fault.text}`, `  ${fault.advice}`]),
     '',
   ];
-}
-
-function help(command: string, flags: readonly FlagSetting[]): number {
-  console.log(
-    [
-      `synod log ${command} <directory>: ${COMMANDS[command]?.summary}`,
-      '',
-      'Pass the directory of a cluster, node, replica or log. The command changes nothing.\nExit codes: 0 healthy, ' +
-        '1 unreadable, 2 invalid command line, 5 damage found.',
-      '',
-      ...exampleLines([`synod log ${command} node-1${command === 'dump' ? ' --shard 0 --limit 20' : ''}`]),
-      '',
-      describeFlags(flags),
-    ].join('\n'),
-  );
-  return EXIT_OK;
 }

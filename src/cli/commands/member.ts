@@ -12,10 +12,10 @@ import { plural } from '../../base/plural.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { checkMembers, formatMember, type Member } from '../../config/index.ts';
 import { evenWarning, FIRST_EPOCH } from '../../paxos/member-set.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
-import { type CommandTable, dispatch } from '../args/dispatch.ts';
+import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';
+import type { Command, CommandTable } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_UNKNOWN, EXIT_USAGE } from '../args/exit-codes.ts';
-import { FlagError, type FlagSetting, integerIn, parseCall } from '../args/flags.ts';
+import { type Call, FlagError, type FlagSetting, integerIn } from '../args/flags.ts';
 
 const EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_UNKNOWN];
 const NOTHING = new Uint8Array(0);
@@ -37,8 +37,7 @@ const WAIT: FlagSetting = {
   doc: 'seconds to wait; the change continues even if this time runs out',
 };
 
-interface Change extends CommandHelp {
-  words: readonly string[];
+interface Change extends Omit<Command, 'run'> {
   /** Returns the members after the change. */
   change(present: Present, words: readonly string[], isStandby: boolean): Present;
   /**
@@ -51,7 +50,7 @@ interface Change extends CommandHelp {
 type Present = readonly MemberStatus[];
 
 const ADD: Change = {
-  usage: 'synod member add <id@host:port> [flags]',
+  words: '<id@host:port>',
   summary: 'Adds a node that was started with --join, or turns a standby (a non-voting member) into a voter.',
   details: [
     'The node counts toward majorities once it has caught up. A new node needs an id that this cluster has never used.',
@@ -59,29 +58,26 @@ const ADD: Change = {
   examples: ['synod member add 4@10.0.0.4:7101', 'synod member add 5@10.0.0.5:7101 --standby'],
   flags: [STANDBY, WAIT, ...CLIENT_FLAGS],
   exits: EXITS,
-  words: ['id@host:port'],
   change: (present, [word], isStandby) => {
     const member = memberOf(word);
     return [...present.filter(({ id }) => id !== member.id), { ...member, votes: !isStandby }];
   },
 };
 const REMOVE: Change = {
-  usage: 'synod member remove <id> [flags]',
+  words: '<id>',
   summary: 'Removes a node, whether it is running or not. Its id can never be used again.',
   examples: ['synod member remove 2'],
   flags: [WAIT, ...CLIENT_FLAGS],
   exits: EXITS,
-  words: ['id'],
   change: (present, [word]) => present.filter((member) => member !== presentOf(present, word)),
   isMade: (status, [word]) => wasRemoved(status, word),
 };
 const REPLACE: Change = {
-  usage: 'synod member replace <id> <id@host:port> [flags]',
+  words: '<id> <id@host:port>',
   summary: 'Removes a node and adds a new one in a single change. Start the new node with --join first.',
   examples: ['synod member replace 2 4@10.0.0.4:7101'],
   flags: [WAIT, ...CLIENT_FLAGS],
   exits: EXITS,
-  words: ['id', 'id@host:port'],
   change: (present, [old, word]) => {
     const gone = presentOf(present, old);
     const member = memberOf(word);
@@ -104,41 +100,29 @@ const REPLACE: Change = {
     );
   },
 };
-const LIST: CommandHelp = {
-  usage: 'synod member list [flags]',
+const LIST: Command = {
   summary: 'Prints the members of the cluster, according to a running node.',
   examples: ['synod member list --json'],
   flags: CLIENT_FLAGS,
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
+  run: runList,
 };
 
-const MEMBER_COMMANDS: CommandTable = {
-  list: { summary: 'list the members', load: async () => runList },
-  add: { summary: 'add a node', load: async () => (args) => runChange(ADD, args) },
-  remove: { summary: 'remove a node', load: async () => (args) => runChange(REMOVE, args) },
-  replace: { summary: 'replace a node with a new one', load: async () => (args) => runChange(REPLACE, args) },
+export const MEMBER: CommandTable = {
+  list: { summary: 'list the members', load: async () => LIST },
+  add: { summary: 'add a node', load: async () => commandOf(ADD) },
+  remove: { summary: 'remove a node', load: async () => commandOf(REMOVE) },
+  replace: { summary: 'replace a node with a new one', load: async () => commandOf(REPLACE) },
 };
 
-export async function runMember(args: readonly string[]): Promise<number> {
-  return await dispatch('synod member', MEMBER_COMMANDS, args);
-}
+const commandOf = (change: Change): Command => ({ ...change, run: (call) => runChange(change, call) });
 
-async function runList(args: readonly string[]): Promise<number> {
-  const { values } = parseCall(LIST.flags, args);
-  if (values['help'] === true) {
-    console.log(commandHelp(LIST));
-    return EXIT_OK;
-  }
+async function runList({ values }: Call): Promise<number> {
   printMembers(await statusOf(clientOf(values)), values['json'] === true);
   return EXIT_OK;
 }
 
-async function runChange(command: Change, args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(command.flags, args, command.words);
-  if (values['help'] === true) {
-    console.log(commandHelp(command));
-    return EXIT_OK;
-  }
+async function runChange(command: Change, { values, words }: Call): Promise<number> {
   const client = clientOf(values);
   const before = await statusOf(client);
   const { members, epoch } = before;

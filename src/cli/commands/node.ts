@@ -6,7 +6,6 @@
 
 import { SynodError } from '../../base/errors.ts';
 import { loadNodeConfig } from '../../config/load.ts';
-import { settingHelp } from '../../config/settings.ts';
 import type { Logger, NodeConfig } from '../../config/types.ts';
 import { NODE_SETTINGS } from '../../config/validate.ts';
 import { servesOnWorker } from '../../coordinator/workers/thread-sharing.ts';
@@ -14,22 +13,42 @@ import { describeOpened, type OpenedNode } from '../../engine/node-task.ts';
 import { directoryState } from '../../storage/datadir/directory-state.ts';
 import { isResharding } from '../../storage/datadir/node-generation.ts';
 import { readNodeFile } from '../../storage/datadir/stored-formats.ts';
-import { exampleLines, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
-import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
-import { parseFlags } from '../args/flags.ts';
+import type { Command } from '../args/dispatch.ts';
+import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
+import type { Call } from '../args/flags.ts';
 import { withFlagNames } from '../output/flag-names.ts';
 import { stopListener } from '../stop-signals.ts';
 import { NodeThread } from './node-thread.ts';
 
-const FLAGS = [CONFIG_FLAG, ...settingFlags(NODE_SETTINGS), JSON_FLAG, HELP_FLAG];
+export const NODE: Command = {
+  summary:
+    'Runs one node of a cluster. SIGTERM, SIGINT or SIGHUP shuts it down cleanly; a second signal exits at once.',
+  details: [
+    'Flags override environment variables, which override the configuration file.',
+    'To create a new cluster, pass --bootstrap to every member at its first start.',
+  ],
+  examples: [
+    'synod node --id 1 --members 1@127.0.0.1:7101 --directory data --client-listen 7200 --bootstrap',
+    'synod node --config synod.yaml --id 2 --directory node-2 --client-listen 7202',
+  ],
+  flags: [
+    CONFIG_FLAG,
+    ...settingFlags(NODE_SETTINGS),
+    { ...JSON_FLAG, doc: 'print the startup line and log messages as JSON' },
+  ],
+  exits: [
+    [EXIT_OK, 'stopped by SIGTERM'],
+    EXIT_FAILED,
+    EXIT_USAGE,
+    EXIT_RETRY,
+    [EXIT_INTERRUPTED, 'stopped by another signal'],
+  ],
+  run: runNode,
+};
 
-export async function runNode(args: readonly string[]): Promise<number> {
-  const values = parseFlags(FLAGS, args);
-  if (values['help'] === true) {
-    console.log(help());
-    return EXIT_OK;
-  }
+async function runNode({ values }: Call): Promise<number> {
   const isJson = values['json'] === true;
   const logger = stderrLogger(isJson);
   const stop = stopSignal();
@@ -107,26 +126,4 @@ function stderrLogger(isJson: boolean): Logger {
       console.error(isJson ? JSON.stringify({ level, ...fields, message }) : `${level}: ${message}${known}`);
     };
   return { debug: () => {}, info: write('info'), warn: write('warning'), error: write('error') };
-}
-
-function help(): string {
-  return [
-    'synod node [--config file] [--bootstrap] [settings] [--json]',
-    '',
-    'Runs one node of a cluster. SIGTERM, SIGINT or SIGHUP shuts it down cleanly; a second signal exits at ' + 'once.',
-    'Flags override environment variables, which override the configuration file.',
-    'To create a new cluster, pass --bootstrap to every member at its first start.',
-    '',
-    ...exampleLines([
-      'synod node --id 1 --members 1@127.0.0.1:7101 --directory data --client-listen 7200 --bootstrap',
-      'synod node --config synod.yaml --id 2 --directory node-2 --client-listen 7202',
-    ]),
-    '',
-    '  --config <file>  (SYNOD_CONFIG)\n      YAML or JSON',
-    ...NODE_SETTINGS.filter(({ parse }) => parse !== undefined).map(settingHelp),
-    '  --json\n      print the startup line and log messages as JSON',
-    '',
-    'Exit codes: 0 stopped by SIGTERM, 130 stopped by another signal, 1 failed, 2 invalid configuration, 3 ' +
-      'retry later.',
-  ].join('\n');
 }

@@ -11,14 +11,15 @@ import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cl
 import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
-import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
+import { JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, FlagError, integerIn, parseCall } from '../args/flags.ts';
+import { anyText, type Call, FlagError, integerIn } from '../args/flags.ts';
 import { withOutput } from '../output/reserved-output.ts';
 import { startOf, withShardProgress } from './restore.ts';
 
-const HELP: CommandHelp = {
-  usage: 'synod recover <directory> [--force-new-cluster] [flags]',
+export const RECOVER: Command = {
+  words: '[directory]',
   summary: 'Turns a stopped node into a new cluster. Use it only if a majority of the nodes is permanently lost.',
   details: [
     "- Without --force-new-cluster, the command changes nothing, and reports how current the node's data is.",
@@ -53,17 +54,12 @@ const HELP: CommandHelp = {
     },
     MACHINE_FLAG,
     JSON_FLAG,
-    HELP_FLAG,
   ],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO],
+  run: runRecover,
 };
 
-export async function runRecover(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(HELP.flags, args, ['directory?']);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runRecover({ values, words }: Call, args: readonly string[]): Promise<number> {
   const directory = words[0] ?? (values['directory'] as string | undefined);
   if (directory === undefined)
     throw new FlagError('<directory>', 'missing argument; run the command with --help for its usage');
@@ -73,7 +69,7 @@ export async function runRecover(args: readonly string[]): Promise<number> {
   const others = (values['with'] as string | undefined)?.split(',');
   const minRevision = values['minRevision'] as number | undefined;
   const isJson = values['json'] === true;
-  return await withOutput(isJson, ['recover', ...args], async (output) => {
+  return await withOutput(isJson, args, async (output) => {
     tolerateCallbacks();
     const recovery = await withShardProgress((onProgress) =>
       forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),

@@ -7,9 +7,10 @@ import { loadConfig } from '../../config/load.ts';
 import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
 import type { BackupProgress } from '../../engine/backup/take.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
-import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, type FlagSetting, integerIn, parseCall } from '../args/flags.ts';
+import { anyText, type Call, type FlagSetting, integerIn } from '../args/flags.ts';
 import { sizeOf, withProgress } from '../output/progress.ts';
 import { withOutput } from '../output/reserved-output.ts';
 
@@ -39,11 +40,10 @@ const FLAGS: readonly FlagSetting[] = [
     doc: "a number above every revision of the old cluster; needed only if this host's clock is behind",
   },
   JSON_FLAG,
-  HELP_FLAG,
 ];
 
-const HELP: CommandHelp = {
-  usage: 'synod restore <file> <directory> [flags]',
+export const RESTORE: Command = {
+  words: '<file> <directory>',
   summary: 'Creates the data directory of a new cluster from a backup. If the file is -, reads the standard input.',
   details: [
     '- The directory must be new or empty. Afterwards, a node with any id can start on it.',
@@ -55,23 +55,19 @@ const HELP: CommandHelp = {
   examples: ['synod restore nightly.synod new-1', 'synod restore nightly.synod new-1 --shards 8'],
   flags: FLAGS,
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+  run: runRestore,
 };
 
 const SEVERAL_NODES = 'For a cluster of several nodes, give each its own --id, and list them all in --members.';
 
-export async function runRestore(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(HELP.flags, args, ['file', 'directory']);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runRestore({ values, words }: Call, args: readonly string[]): Promise<number> {
   const [file = '', directory = ''] = words;
   const asked = values as { shards?: number; machine?: string; machineOptions?: string; minRevision?: number };
   const flags = { machineOptions: asked.machineOptions };
   const { machineOptions } = (await loadConfig({ options: { durability: 'memory' }, flags })).config;
   const options = { shards: asked.shards, machine: asked.machine, machineOptions, minRevision: asked.minRevision };
   const isJson = values['json'] === true;
-  return await withOutput(isJson && asked.machine !== undefined, ['restore', ...args], async (output) => {
+  return await withOutput(isJson && asked.machine !== undefined, args, async (output) => {
     const restored = await withShardProgress((onProgress) => restore(file, directory, { ...options, onProgress }));
     const { shards, madeAt, bytes, warning, messageLosses } = restored;
     if (warning !== undefined) console.error(`warning: ${warning}`);

@@ -7,31 +7,22 @@ import { crc32c } from '../../base/crc32c.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { plural } from '../../base/plural.ts';
 import { inspectSnapshots, type SnapshotInspection, verifySnapshots } from '../../storage/snapshot/inspect.ts';
-import {
-  CLIENT_FLAGS,
-  type CommandHelp,
-  clientOf,
-  commandHelp,
-  HELP_FLAG,
-  JSON_FLAG,
-  printHelp,
-} from '../args/client-flags.ts';
-import { type CommandTable, dispatch } from '../args/dispatch.ts';
+import { CLIENT_FLAGS, clientOf, JSON_FLAG } from '../args/client-flags.ts';
+import type { Command, CommandTable } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE, REQUEST_EXITS } from '../args/exit-codes.ts';
-import { parseCall, parseIndex } from '../args/flags.ts';
+import { type Call, parseIndex } from '../args/flags.ts';
 import { Progress, sizeOf } from '../output/progress.ts';
 
-const SNAPSHOT: CommandHelp = {
-  usage: 'synod snapshot take [shard] [flags]',
+const TAKE: Command = {
+  words: '[shard]',
   summary: 'Asks a node to take a snapshot of one shard, or of all. Check synod status --json for the result.',
   examples: ['synod snapshot take', 'synod snapshot take 3'],
   flags: CLIENT_FLAGS,
   exits: REQUEST_EXITS,
+  run: runSnapshotTake,
 };
 
-export async function runSnapshotTake(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(SNAPSHOT.flags, args, ['shard?']);
-  if (values['help'] === true) return printHelp(SNAPSHOT);
+async function runSnapshotTake({ values, words }: Call): Promise<number> {
   const shard = words[0] === undefined ? undefined : parseIndex('<shard>', words[0], GROUPS_MAX - 1);
   const answer = Buffer.from(await clientOf(values).post('/snapshot', { shard }, new Uint8Array(0))).toString();
   const { shards } = JSON.parse(answer) as { shards: number[] };
@@ -42,34 +33,30 @@ export async function runSnapshotTake(args: readonly string[]): Promise<number> 
 }
 
 /** The subcommands of `synod snapshot`. */
-const SNAPSHOT_COMMANDS: CommandTable = {
+export const SNAPSHOT: CommandTable = {
   inspect: {
     summary: 'list the snapshots in a directory',
-    load: () => Promise.resolve(runSnapshotInspect),
+    load: async () => INSPECT,
   },
   verify: {
     summary: 'verify the checksums of the snapshots in a directory',
-    load: () => Promise.resolve(runSnapshotVerify),
+    load: async () => VERIFY,
   },
   take: {
     summary: 'ask a running node to take a snapshot',
-    load: () => Promise.resolve(runSnapshotTake),
+    load: async () => TAKE,
   },
 };
 
-export async function runSnapshot(args: readonly string[]): Promise<number> {
-  return await dispatch('synod snapshot', SNAPSHOT_COMMANDS, args);
-}
-
 const EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO];
-const FLAGS = [JSON_FLAG, HELP_FLAG];
+const FLAGS = [JSON_FLAG];
 const DETAILS = [
   "- Pass the directory of a cluster, a node, a replica, or a replica's snapshots. The command changes nothing.",
   '- A replica with a damaged snapshot starts from the previous one, or fetches a snapshot from another replica.',
 ];
 
-const INSPECT: CommandHelp = {
-  usage: 'synod snapshot inspect <directory> [flags]',
+const INSPECT: Command = {
+  words: '<directory>',
   summary: 'Lists the snapshots in a directory, each with its shard, log position (slot), size and age.',
   details: [
     '- Each snapshot is marked as published (finished), not finished, or damaged.',
@@ -79,25 +66,27 @@ const INSPECT: CommandHelp = {
   examples: ['synod snapshot inspect node-1'],
   flags: FLAGS,
   exits: EXITS,
+  run: runSnapshotInspect,
 };
-const VERIFY: CommandHelp = {
-  usage: 'synod snapshot verify <directory> [flags]',
+const VERIFY: Command = {
+  words: '<directory>',
   summary: 'Checks for damage by reading every finished snapshot in full and verifying its checksums.',
   details: DETAILS,
   examples: ['synod snapshot verify node-1'],
   flags: FLAGS,
   exits: EXITS,
+  run: runSnapshotVerify,
 };
 
 const SECOND_MS = 1000;
 const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
-export async function runSnapshotInspect(args: readonly string[]): Promise<number> {
-  return report(INSPECT, args, (directory) => inspectSnapshots(directory, Date.now()));
+async function runSnapshotInspect(call: Call): Promise<number> {
+  return report(call, (directory) => inspectSnapshots(directory, Date.now()));
 }
 
-export async function runSnapshotVerify(args: readonly string[]): Promise<number> {
+async function runSnapshotVerify(call: Call): Promise<number> {
   const progress = new Progress();
   let read = 0;
   const checksum: typeof crc32c = (bytes, offset, length, seed) => {
@@ -106,18 +95,13 @@ export async function runSnapshotVerify(args: readonly string[]): Promise<number
     return crc32c(bytes, offset, length, seed);
   };
   try {
-    return report(VERIFY, args, (directory) => verifySnapshots(directory, Date.now(), checksum));
+    return report(call, (directory) => verifySnapshots(directory, Date.now(), checksum));
   } finally {
     progress.end();
   }
 }
 
-function report(help: CommandHelp, args: readonly string[], read: (directory: string) => SnapshotInspection[]): number {
-  const { values, words } = parseCall(help.flags, args, ['directory']);
-  if (values['help'] === true) {
-    console.log(commandHelp(help));
-    return EXIT_OK;
-  }
+function report({ values, words }: Call, read: (directory: string) => SnapshotInspection[]): number {
   const directory = words[0] as string;
   const snapshots = read(directory);
   const ok = snapshots.every(({ problem }) => problem === null);

@@ -3,9 +3,10 @@
 import type { ClusterStatus, NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HttpClient } from '../../client/remote/http-client.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, clientOptionsOf, commandHelp } from '../args/client-flags.ts';
+import { CLIENT_FLAGS, clientOf, clientOptionsOf } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
-import { type FlagSetting, type FlagValues, numberIn, parseCall } from '../args/flags.ts';
+import { type Call, type FlagSetting, type FlagValues, numberIn } from '../args/flags.ts';
 import { summaryOf } from '../output/node-view.ts';
 import { Progress } from '../output/progress.ts';
 import { explainReadiness, explainUnverified } from '../output/readiness.ts';
@@ -32,8 +33,7 @@ const OWN_FLAGS: readonly FlagSetting[] = [
   { name: 'metrics', default: false, allowed: '', doc: 'print the metrics in Prometheus format' },
 ];
 
-const HELP: CommandHelp = {
-  usage: 'synod status [flags]',
+export const STATUS: Command = {
   summary: "Prints a running node's view of the cluster: health, shards, leaders, workers and links.",
   examples: [
     'synod status --wait 30',
@@ -42,14 +42,10 @@ const HELP: CommandHelp = {
   ],
   flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_NO],
+  run: runStatus,
 };
 
-export async function runStatus(args: readonly string[]): Promise<number> {
-  const { values } = parseCall(HELP.flags, args);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runStatus({ values }: Call): Promise<number> {
   const client = clientOf(values);
   const isJson = values['json'] === true;
   const wait = values['wait'] as number | undefined;

@@ -7,15 +7,16 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { ROLES } from '../../config/index.ts';
-import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, FlagError, oneOf, parseCall } from '../args/flags.ts';
+import { anyText, type Call, FlagError, oneOf } from '../args/flags.ts';
 
 const TOKEN_BYTES = 32;
 const OWNER_ONLY = 0o600;
 
-const HELP: CommandHelp = {
-  usage: 'synod token <name> [flags]',
+export const TOKEN: Command = {
+  words: '<name>',
   summary: "Creates an access token for a client, and prints a line for the nodes' file of roles (client.access).",
   details: ['The token itself is shown only this once. With --save, it is written to a file instead.'],
   examples: ['synod token billing --role write --save billing.token >> access.yaml'],
@@ -33,9 +34,9 @@ const HELP: CommandHelp = {
       doc: 'save the token to this new file, readable only by its owner',
     },
     JSON_FLAG,
-    HELP_FLAG,
   ],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+  run: runToken,
 };
 
 /**
@@ -50,12 +51,7 @@ function save(path: string, token: string): void {
   }
 }
 
-export async function runToken(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(HELP.flags, args, ['name']);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runToken({ values, words }: Call): Promise<number> {
   const name = words[0] as string;
   if (!/^[A-Za-z][\w.-]{0,99}$/.test(name))
     throw new FlagError(

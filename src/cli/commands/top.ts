@@ -4,9 +4,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Monitor } from '../../server/monitor/monitor.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
+import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
-import { type FlagSetting, parseCall } from '../args/flags.ts';
+import type { Call, FlagSetting } from '../args/flags.ts';
 import { monitorOf, viewOf } from '../output/node-view.ts';
 import { screenOf } from '../output/top-screen.ts';
 
@@ -26,20 +27,15 @@ const OWN_FLAGS: readonly FlagSetting[] = [
   },
 ];
 
-const HELP: CommandHelp = {
-  usage: 'synod top [flags]',
+export const TOP: Command = {
   summary: "Shows a live view of a cluster's health, throughput, latency and leaders. Press q or Ctrl-C to quit.",
   examples: ['synod top --url http://10.0.0.1:7201,http://10.0.0.2:7201'],
   flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
+  run: runTop,
 };
 
-export async function runTop(args: readonly string[]): Promise<number> {
-  const { values } = parseCall(HELP.flags, args);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runTop({ values }: Call): Promise<number> {
   const client = clientOf(values);
   let view = await viewOf(client);
   const monitor = monitorOf(() => view);

@@ -3,9 +3,9 @@
  * rules.
  */
 import { MEMBERS_MAX, NODE_ID_MAX } from '../../base/limits.ts';
-import { type CommandHelp, commandHelp, HELP_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, FlagError, type FlagValues, integerIn, oddIn, parseCall } from '../args/flags.ts';
+import { anyText, type Call, FlagError, type FlagValues, integerIn, oddIn } from '../args/flags.ts';
 import { parseNodeIds } from '../commands/cert.ts';
 import { alertsFile } from './alerts.ts';
 import { composeFile } from './compose.ts';
@@ -27,8 +27,8 @@ const matching = (pattern: RegExp, allowed: string) => ({
   parse: (text: string) => (pattern.test(text) ? text : undefined),
 });
 
-const HELP: CommandHelp = {
-  usage: `synod manifests <${Object.keys(KINDS).join('|')}> [flags]`,
+export const MANIFESTS: Command = {
+  words: `<${Object.keys(KINDS).join('|')}>`,
   summary: 'Prints a deployment file. Save it, review it, and edit it as needed.',
   examples: ['synod manifests k8s --name orders --nodes 3 > orders.yaml'],
   flags: [
@@ -73,24 +73,19 @@ const HELP: CommandHelp = {
       ...integerIn(1, NODE_ID_MAX),
       doc: 'k8s only: id of a node that must rejoin with an empty volume',
     },
-    HELP_FLAG,
   ],
   exits: [EXIT_OK, EXIT_USAGE],
+  run: runManifests,
 };
 
-export async function runManifests(args: readonly string[]): Promise<number> {
-  const { values, words } = parseCall(HELP.flags, args, ['kind']);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runManifests({ values, words }: Call): Promise<number> {
   const kind = words[0] ?? '';
   if (!Object.hasOwn(KINDS, kind)) {
     throw new FlagError('<kind>', `expected one of ${Object.keys(KINDS).join(', ')}, got '${kind.slice(0, 40)}'`);
   }
   const deployment = parseDeployment(kind, values);
   const text = KINDS[kind](deployment);
-  for (const { name, default: value } of HELP.flags)
+  for (const { name, default: value } of MANIFESTS.flags)
     if (value !== undefined && values[name] !== value && KINDS[kind]({ ...deployment, [name]: value }) === text)
       console.error(`synod manifests: --${name} has no effect on the ${kind} file.`);
   process.stdout.write(text);

@@ -8,17 +8,18 @@ import { join } from 'node:path';
 import { GROUPS_MAX, PAYLOAD_BYTES_SMALL, SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
 import { planLayout } from '../../config/index.ts';
 import { usableCores } from '../../platform/cores.ts';
-import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
+import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import {
   anyText,
+  type Call,
   FlagError,
   type FlagSetting,
   integerIn,
   numberIn,
   oddIn,
   oneOf,
-  parseCall,
   sizeIn,
 } from '../args/flags.ts';
 import { bytesNeeded, freeDiskBytes, missingSpace } from '../load/free-space.ts';
@@ -89,11 +90,9 @@ const FLAGS: readonly FlagSetting[] = [
     doc: 'data directory of an existing cluster or node; prints how to apply the advice to it, and changes nothing',
   },
   JSON_FLAG,
-  HELP_FLAG,
 ];
 
-const HELP: CommandHelp = {
-  usage: 'synod tune [flags]',
+export const TUNE: Command = {
   summary: 'Tries different numbers of shards and workers on this host, and prints the settings to use.',
   details: [
     'Run it on an idle host, from a folder on the disk that will hold the logs.',
@@ -106,6 +105,7 @@ const HELP: CommandHelp = {
   ],
   flags: FLAGS,
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_INTERRUPTED],
+  run: runTune,
 };
 
 interface Flags extends SubjectFlags {
@@ -113,12 +113,7 @@ interface Flags extends SubjectFlags {
   json: boolean;
 }
 
-export async function runTune(args: readonly string[]): Promise<number> {
-  const { values } = parseCall(HELP.flags, args);
-  if (values['help'] === true) {
-    console.log(commandHelp(HELP));
-    return EXIT_OK;
-  }
+async function runTune({ values }: Call): Promise<number> {
   const flags = values as unknown as Flags;
   const cores = usableCores();
   const subject = await readSubject(flags, cores);

@@ -16,7 +16,7 @@ const test = suite('synod command');
 test('--help lists the commands and succeeds', () => {
   const { status, stdout } = run('--help');
   assert.is(status, 0);
-  assert.match(stdout, /synod demo +run a local cluster under load/);
+  assert.match(stdout, /^ {2}demo +run a local cluster under load/m);
 });
 
 test('--version prints the version of the package', () => {
@@ -43,7 +43,7 @@ test('the process exits although a background compiler job finds the heap at its
 test('without a command, the help is printed and the exit code is 2', () => {
   const { status, stdout } = run();
   assert.is(status, 2);
-  assert.match(stdout, /synod demo/);
+  assert.match(stdout, /^ {2}demo /m);
 });
 
 test('demo --help lists the flags and succeeds', () => {
@@ -61,10 +61,10 @@ test('a closed stderr pipe does not change the result', async () => {
 
 test('an unknown command, flag or value ends with exit code 2 and one line that names it', () => {
   for (const [args, pattern] of [
-    [['dmeo'], /^synod: dmeo: unknown command; did you mean demo\?$/m],
-    [['brew'], /^synod: brew: unknown command; the commands are /],
-    [['demo', '--replica', '3'], /^synod: --replica: unknown flag; did you mean --replicas\?$/m],
-    [['demo', '--colour'], /^synod: --colour: unknown flag; the flags are --replicas/],
+    [['dmeo'], /^synod: .*unknown command 'dmeo' \(Did you mean demo\?\)$/m],
+    [['brew'], /^synod: .*unknown command 'brew' \(--help shows/],
+    [['demo', '--replica', '3'], /^synod: .*'--replica' \(Did you mean --replicas\?\)$/m],
+    [['demo', '--colour'], /^synod: .*unknown option '--colour' \(--help shows/],
     [['demo', '--replicas', '2'], /^synod: --replicas: expected an odd number from 1 to 15, got '2'/],
   ] as const) {
     const { status, stdout, stderr } = run(...args);
@@ -84,9 +84,11 @@ nodeTest('the help lists every setting with its flag and variable', async () => 
   const { code, stdout } = await runCli(['node', '--help']);
   assert.is(code, 0);
   for (const part of [
-    '--members  (SYNOD_MEMBERS)',
-    '--config <file>',
-    '--bootstrap  (SYNOD_BOOTSTRAP)',
+    '--members <value>',
+    'SYNOD_MEMBERS',
+    '--config <value>',
+    '--bootstrap [value]',
+    'SYNOD_BOOTSTRAP',
     'Exit codes:',
   ]) {
     assert.ok(stdout.includes(part), part);
@@ -95,7 +97,7 @@ nodeTest('the help lists every setting with its flag and variable', async () => 
 
 nodeTest('an invalid configuration is reported before anything starts', async () => {
   for (const [args, pattern] of [
-    [['--membres', '1@:1'], /^synod: --membres: unknown flag; did you mean --members\?$/m],
+    [['--membres', '1@:1'], /^synod: .*'--membres' \(Did you mean --members\?\)$/m],
     [['--config', 'nowhere.yaml'], /ERR_SYNOD_CONFIG: nowhere.yaml: cannot be read \(ENOENT\)/],
     [['--id', '1'], /ERR_SYNOD_CONFIG: /],
     [['--id', 'one', '--directory', 'd'], /id \(flag --id\): "one" is invalid/],

@@ -2,9 +2,7 @@
 import { rejects } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { isFollowQuery } from '../../../src/api/wire/subscription-protocol.ts';
 import { NO_ROUTING_KEY, TYPED_INDEX_PENDING } from '../../../src/api/wire/typed-protocol.ts';
-import { SynodError } from '../../../src/base/errors.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { kv, openPort } from '../../../src/index.ts';
 import { FOLLOWED_KEYS_MAX } from '../../../src/machine/store-backed/read-set.ts';
@@ -96,22 +94,6 @@ test('a subscription and a read wait while the node answers that an index is bei
     pending = 2;
     assert.equal([await answer(), pending], [{ total: 1, rows: ['task:1 Ann'] }, 0]);
   }
-});
-
-test('a subscription sends a plain query to a node of release 0.10, which refuses its own', async () => {
-  await using all = await open('resp');
-  const handle = all.cluster.inBytes;
-  const sendQuery = handle.sendQuery.bind(handle);
-  let refused = 0;
-  handle.sendQuery = (key, query, receiver, context, options) => {
-    if (!isFollowQuery(query)) return sendQuery(key, query, receiver, context, options);
-    refused += 1;
-    receiver.fail(context, new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${NO_ROUTING_KEY}`));
-  };
-  await using ann = all.caller.subscribe('user:1', null);
-  assert.is(await next(ann), 'Ann');
-  await all.cluster.propose('user:1', { type: 'name', name: 'Eve' });
-  assert.equal([await next(ann), refused], ['Eve', 2]);
 });
 
 test.run();

@@ -41,7 +41,7 @@ test('a smoke run is short unless --seconds is given', () => {
 
 test('an invalid flag is reported with its name, value and range', () => {
   const mistakes: [string[], RegExp][] = [
-    [['--nonsense'], /--nonsense.*--seconds/],
+    [['--nonsense'], /--nonsense.*--help/],
     [['--toString'], /--toString/],
     [['nosuite'], /nosuite.*ring, paxos/],
     [['--replicas', '2'], /--replicas: expected an odd number from 1 to 15, got '2'/],
@@ -51,14 +51,14 @@ test('an invalid flag is reported with its name, value and range', () => {
     [['--payload', '64.5'], /--payload: expected .*got '64.5'/],
     [['--seconds', '-1'], /--seconds: expected .*got '-1'/],
     [['--seconds', '1e9'], /--seconds: expected .*got '1e9'/],
-    [['--seconds'], /--seconds: expected .*0\.01 to 3600, got no value/],
+    [['--seconds'], /'--seconds <value>' argument missing/],
     [['--sweep', '1,,2'], /--sweep: expected .*got '1,,2'/],
     [['--durability', 'tape'], /--durability: expected .*direct.*got 'tape'/],
     [['--flush-bytes', '5000'], /--flush-bytes: expected .*got '5000'/],
     [['--workers', '0'], /--workers: expected .*auto.*got '0'/],
     [['engine', '--config', 'a'], /--config: applies only to the default run; leave out 'engine'/],
     [['--json', '--compare', 'a'], /--compare: .*--save/],
-    [['--json=yes'], /--json: takes no value, got 'yes'/],
+    [['--json=yes'], /unknown option '--json=yes'/],
     [['--directory', ''], /--directory: expected .*got ''/],
   ];
   for (const [args, expected] of mistakes) {

@@ -1,7 +1,9 @@
 /** Checks that the settings table is consistent: valid defaults, and unique names, flags and variables. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { flagOf, SETTINGS, type Setting, settingHelp, settingsOf, variableOf } from '../../../src/config/settings.ts';
+import { settingFlags } from '../../../src/cli/args/config-flags.ts';
+import { describeSyntax } from '../../../src/cli/args/parser.ts';
+import { flagOf, SETTINGS, type Setting, settingsOf, variableOf } from '../../../src/config/settings.ts';
 
 const test = suite('config/settings');
 
@@ -42,7 +44,7 @@ test('every setting except canLead and logger can be given as text', () => {
 
 test('the help of a setting shows its flag, variable, description, range and default', () => {
   const setting = SETTINGS.find(({ name }) => name === 'windowSlots') as Setting;
-  const help = settingHelp(setting);
+  const help = describeSyntax('synod', { flags: settingFlags([setting]) }).replace(/\s+/g, ' ');
   for (const part of ['--window-slots', 'SYNOD_WINDOW_SLOTS', setting.doc, setting.allowed, 'default 256']) {
     assert.ok(help.includes(part), part);
   }

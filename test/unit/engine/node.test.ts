@@ -123,7 +123,10 @@ test('a peer whose link goes down is suspected at once, and both link changes ar
     fromTransport({ kind: 'link', memberIndex: 2, isUp: true, transport: 'tcp', reason: '' });
     fromTransport({ kind: 'link', memberIndex: 2, isUp: false, transport: 'tcp', reason: 'closed' });
     await Promise.resolve();
-    assert.equal(posted, [{ kind: 'suspect', memberIndex: 2 }]);
+    assert.equal(
+      posted.filter(({ kind }) => kind !== 'machineAgreed'),
+      [{ kind: 'suspect', memberIndex: 2 }],
+    );
     assert.equal(told, [
       { node: 30, isUp: true, transport: 'tcp', reason: '' },
       { node: 30, isUp: false, transport: 'tcp', reason: 'closed' },

@@ -120,8 +120,6 @@ test('a combination that does not fit is refused with its cause', () => {
     [{ a, b: kind('b', { codec: structured }) }, {}, /different codecs/],
     [{ a: defineMachine({ init: () => 0, apply() {}, query() {} }) }, {}, /state: 'store'/],
     [{ a: combine({ a }) }, {}, /must come from defineMachine/],
-    [{ a: kind('a', { onMessage: { async ask() {} } }) }, {}, /async onMessage.ask/],
-    [{ a: kind('a', { apply() {}, onMessage: {} }) }, {}, /must be a table/],
     [{ a, ab: a }, {}, /'ab' begins with 'a'/],
     [{ '{': a }, {}, /brace/],
     [{ '\ud83d': a }, {}, /surrogate/],
@@ -197,7 +195,6 @@ const onMessage = {
   ask: () => ({ type: 'answer' }),
   answer: (state: StoreState, _: unknown, { sender }: StoreContext) => note(state, `answer of ${sender}`),
   babble: () => ({ type: 'unknown' }),
-  touch: (state: StoreState) => note(state, 'shadowed'),
 };
 
 test('only send reaches onMessage, without the schema, and the reply goes to the sender', () => {
@@ -228,14 +225,6 @@ test('a result that the sender has no handler for is dropped', () => {
   const shard = start(kind('a', { version: 1, onMessage }));
   tell(shard, 'ann', 'bob', 'babble');
   assert.equal([shard.read('ann'), shard.read('bob')], ['a: ', 'a: ']);
-});
-
-test('an older machine keeps its meaning: apply wins, its reply is dropped, and its own properties stay its own', () => {
-  const shard = start(
-    kind('a', { version: 1, kinds: 1, index: 2, onMessages: 3, onMessage: { ...onMessage, text: 'hi' } }),
-  );
-  for (const what of ['touch', 'text']) tell(shard, 'ann', 'bob', what);
-  assert.equal([shard.read('ann'), shard.read('bob')], ['a: a ERR_SYNOD_VALUE', 'a: a']);
 });
 
 test.run();

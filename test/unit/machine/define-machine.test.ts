@@ -79,8 +79,8 @@ test("callers pass the schema's input, and an output that JSON would change is r
   assert.throws(() => typedProtocol({ state: 'store' }).encodeCommand('k', [new Map()]), /contains a Map/);
 });
 
-test('a misspelled option is refused, and other properties are left to the machine', () => {
-  const definition = { ...dice.definition, name: 'dice', helper: 1 };
+test('a misspelled option is refused', () => {
+  const definition = { ...dice.definition, name: 'dice' };
   defineMachine(definition);
   assert.throws(() => defineMachine({ ...definition, ...{ schema: { '~standard': {} } } }), /schema is not.*command/);
   assert.throws(() => defineMachine({ ...definition, ...{ verison: 2 } }), /verison is not.*version/);

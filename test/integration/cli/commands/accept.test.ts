@@ -24,7 +24,7 @@ test('accept reports what it did and what may be lost, and a second run changes 
     assert.match(await accept('3'), /It excludes node 3, .* may be lost/);
     assert.match((await runCli(['accept', directory, '--without', 'three'])).stderr, /--without.*node ids/);
     assert.is(JSON.parse((await runCli(['accept', directory, '--without', '3', '--json'])).stdout).ok, true);
-    assert.match((await runCli(['accept', '--help'])).stdout, /synod accept <directory>/);
+    assert.match((await runCli(['accept', '--help'])).stdout, /^Usage: synod accept \[options\] <directory>/);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

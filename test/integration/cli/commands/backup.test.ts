@@ -71,7 +71,7 @@ test('--directory backs up a stopped node', async ({ root, endpoint }) => {
   assert.match(readFileSync(join(root, 'file'), 'latin1'), /\n\{"shard":0,"slot":2,/);
   assert.is((await run(endpoint, root, 'file', '--until', '0:2')).code, 2);
   assert.is((await run(endpoint, root, 'file', '--directory', 'data', '--until', '0')).code, 2);
-  assert.match((await run(endpoint, root, '--help')).stdout, /^synod backup <file>/);
+  assert.match((await run(endpoint, root, '--help')).stdout, /^Usage: synod backup \[options\] <file>/);
 });
 
 const withFullDevice = existsSync('/dev/full') ? test : test.skip;

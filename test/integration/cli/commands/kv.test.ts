@@ -129,7 +129,7 @@ test('each command has help and requires a key', async () => {
     const { code, stdout } = await run([command, '--help']);
     assert.is(code, 0);
     assert.match(stdout, new RegExp(`^synod ${command} <key>[\\s\\S]*Exit codes:`));
-    assert.match((await run([command])).stderr, /^synod: <key>: missing argument/);
+    assert.match((await run([command])).stderr, /^synod: .*missing required argument 'key'/);
   }
 });
 

@@ -122,7 +122,7 @@ test('a directory without a log, and an unknown subcommand, are rejected', async
   assert.is((await run('inspect')).code, 2);
   assert.is((await run('mend', directory)).code, 2);
   assert.is((await run('dump', directory, '--limit', '0')).code, 2);
-  assert.match((await run('verify', '--help')).stdout, /Exit codes: 0 healthy, .* 5 damage found/);
+  assert.match((await run('verify', '--help')).stdout, /Exit codes:\n {2}0 {2}healthy.* 5 {2}damage found/s);
 });
 
 test.run();

@@ -25,7 +25,7 @@ test('recover reports what is stored and what is lost, and creates a cluster onl
     assert.ok(existsSync(join(directory, 'data/recovered.log')));
     assert.is((await run()).code, 2);
     assert.is((await run('data', '--members', 'nobody')).code, 2);
-    assert.match((await run('--help')).stdout, /^synod recover <directory>/);
+    assert.match((await run('--help')).stdout, /^Usage: synod recover \[options\] \[directory\]/);
   } finally {
     rmSync(directory, { recursive: true });
   }

@@ -27,7 +27,7 @@ test('restore creates a directory and prints its start command, and rejects inva
     assert.match((await run('text', 'third')).stderr, /ERR_SYNOD_BACKUP/);
     assert.not(existsSync(join(directory, 'third')));
     assert.is((await run('file')).code, 2);
-    assert.match((await run('--help')).stdout, /^synod restore <file> <directory>/);
+    assert.match((await run('--help')).stdout, /^Usage: synod restore \[options\] <file> <directory>/);
   } finally {
     rmSync(directory, { recursive: true });
   }

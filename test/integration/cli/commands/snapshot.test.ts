@@ -46,15 +46,15 @@ test('a snapshot is taken of one shard, or of all', async () => {
 });
 
 test('the commands print their help', async () => {
-  assert.match((await run('transfer', '--help')).stdout, /^synod transfer <shard> <node>/);
-  assert.match((await run('snapshot', 'take', '--help')).stdout, /^synod snapshot take/);
+  assert.match((await run('transfer', '--help')).stdout, /^Usage: synod transfer \[options\] <shard> <node>/);
+  assert.match((await run('snapshot', 'take', '--help')).stdout, /^Usage: synod snapshot take \[options\]/);
 });
 
 test('the subcommands are listed, and a misspelled one gets a suggestion', async () => {
-  assert.match((await runCli(['snapshot', '--help'])).stdout, /synod snapshot take/);
+  assert.match((await runCli(['snapshot', '--help'])).stdout, /^ {2}take /m);
   const { code, stderr } = await runCli(['snapshot', 'tak']);
   assert.is(code, 2);
-  assert.is(stderr, 'synod: tak: unknown command; did you mean take?\n');
+  assert.is(stderr, "synod: invalid command line: unknown command 'tak' (Did you mean take?)\n");
 });
 
 test.run();
@@ -110,7 +110,7 @@ snapshotInspectTest(
     assert.equal([code, stdout], [0, `no snapshots in ${empty}\n`]);
     assert.is((await runCli(['snapshot', 'inspect', join(root, 'none')])).code, 1);
     assert.is((await runCli(['snapshot', 'verify'])).code, 2);
-    assert.match((await runCli(['snapshot', 'verify', '--help'])).stdout, /^synod snapshot verify <directory>/);
+    assert.match((await runCli(['snapshot', 'verify', '--help'])).stdout, /^Usage: synod snapshot verify \[options\] <directory>/);
   },
 );
 

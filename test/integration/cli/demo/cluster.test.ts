@@ -2,7 +2,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Histogram } from '../../../../src/base/histogram.ts';
 import { type ClientCluster, DemoCluster, makeClients } from '../../../../src/cli/demo/cluster.ts';
-import { parseDemoOptions } from '../../../../src/cli/demo/options.ts';
+import { parseDemoOptions } from '../../../support/parse-flags.ts';
 
 const COMMANDS_MAX = 10_000;
 const options = parseDemoOptions(['--shards', '3', '--durability', 'memory', '--in-flight', '48']);

@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { membersOf, settingsOf } from '../../../../src/cli/manifests/deployment.ts';
-import { containerFile, runManifests, systemdFile } from '../../../../src/cli/manifests/manifests.ts';
+import { containerFile, systemdFile } from '../../../../src/cli/manifests/manifests.ts';
+import { dispatch } from '../../../../src/cli/args/dispatch.ts';
+import { COMMANDS } from '../../../../src/cli/command-list.ts';
 import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/manifests/manifests');
@@ -21,7 +23,7 @@ test('invalid kinds and flags are rejected with the allowed values', async () =>
     [['compose', '--image', 'a b'], /name of an image/],
   ];
   for (const [args, message] of calls) {
-    const error = await runManifests(args).then(
+    const error = await dispatch(COMMANDS, ['manifests', ...args]).then(
       () => undefined,
       (reason: Error) => reason,
     );

@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CLIENT_FLAGS, clientOf, clientOptionsOf, commandHelp } from '../../../../src/cli/args/client-flags.ts';
-import { FlagError, parseFlags } from '../../../../src/cli/args/flags.ts';
+import { CLIENT_FLAGS, clientOf, clientOptionsOf } from '../../../../src/cli/args/client-flags.ts';
+import { FlagError } from '../../../../src/cli/args/flags.ts';
+import { parseFlags } from '../../../support/parse-flags.ts';
 
 const test = suite('cli/args/client-flags');
 
@@ -24,28 +25,6 @@ test('a URL that is not http or https is rejected, from the flag and from the en
   }
   clientOf(parseFlags(CLIENT_FLAGS, ['--url', 'http://a:1, https://b:2']), {});
   clientOf(parseFlags(CLIENT_FLAGS, []), { SYNOD_URL: '' });
-});
-
-test('help shows the usage, summary, flags and exit codes', () => {
-  const help = commandHelp({
-    usage: 'synod x',
-    summary: 'Does x.',
-    details: ['Twice.'],
-    examples: ['synod x --url http://a'],
-    flags: CLIENT_FLAGS,
-    exits: [0, 4],
-  });
-  for (const part of [
-    'synod x\n',
-    'Does x.',
-    'Twice.',
-    'Example:\n  synod x --url http://a\n',
-    '--url',
-    '  0  success',
-    '  4  sent, but the outcome is unknown',
-  ]) {
-    assert.ok(help.includes(part), part);
-  }
 });
 
 test('a token file may be UTF-16, and may have a byte order mark and a line break', () => {

@@ -3,16 +3,15 @@ import * as assert from 'uvu/assert';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../../../../src/cli/args/config-flags.ts';
 import {
   anyText,
-  describeFlags,
   FlagError,
   integerIn,
   kebabCase,
   numberIn,
   oddIn,
   oneOf,
-  parseCall,
-  parseFlags,
 } from '../../../../src/cli/args/flags.ts';
+import { describeSyntax, parseCall } from '../../../../src/cli/args/parser.ts';
+import { parseFlags } from '../../../support/parse-flags.ts';
 import { NODE_SETTINGS } from '../../../../src/config/validate.ts';
 
 const TABLE = [
@@ -60,11 +59,11 @@ test('kebab-case flags set camelCase names, with a space or an equals sign', () 
 });
 
 test('a negative number is an argument or a value, never a flag', () => {
-  assert.equal(parseCall(TABLE, ['c', '-12', '--json'], ['key', 'delta']).words, ['c', '-12']);
-  assert.equal(parseCall(TABLE, ['-1.5', '--', '-2'], ['one', 'other']).words, ['-1.5', '-2']);
+  assert.equal(parseCall({ flags: TABLE, words: '<key> <delta>' }, ['c', '-12', '--json']).words, ['c', '-12']);
+  assert.equal(parseCall({ flags: TABLE, words: '<one> <other>' }, ['-1.5', '--', '-2']).words, ['-1.5', '-2']);
   assert.is(refusal('--in-flight', '-5').message, "--in-flight: expected a whole number from 1 to 100, got '-5'");
-  assert.match(refusal('-5').message, /^-5: unexpected argument; the flags are /);
-  assert.match(refusal('-x').message, /^-x: unknown flag/);
+  assert.match(refusal('-5').message, /too many arguments/);
+  assert.match(refusal('-x').message, /unknown option '-x'/);
 });
 
 test('the error for an out-of-range value names the flag, the value and the range', () => {
@@ -88,29 +87,29 @@ test('the error for an invalid choice lists the choices', () => {
 });
 
 test('a missing value, a value for a switch and an empty path are refused', () => {
-  assert.match(refusal('--seconds').message, /--seconds: expected a number from 0.5 to 9, got no value/);
+  assert.match(refusal('--seconds').message, /'--seconds <value>' argument missing/);
   assert.match(refusal('--seconds', '--json').message, /got '--json'/);
-  assert.match(refusal('--json=yes').message, /--json: takes no value, got 'yes'/);
+  assert.match(refusal('--json=yes').message, /unknown option '--json=yes'/);
   refusal('--directory=');
 });
 
-test('the error for an unknown flag or extra argument lists the flags', () => {
-  assert.match(refusal('--speed', '5').message, /^--speed: unknown flag; the flags are --in-flight --seconds/);
-  assert.match(refusal('-x').message, /^-x: unknown flag/);
-  assert.match(refusal('fast').message, /^fast: unexpected/);
-  assert.is(refusal('--inFlight', '5').message, '--inFlight: unknown flag; did you mean --in-flight?');
+test('the error for an unknown flag or extra argument says how to find the right one', () => {
+  assert.match(refusal('--speed', '5').message, /unknown option '--speed' \(--help shows/);
+  assert.match(refusal('-x').message, /unknown option '-x'/);
+  assert.match(refusal('fast').message, /too many arguments/);
+  assert.match(refusal('--inFlight', '5').message, "'--inFlight' (Did you mean --in-flight?)");
 });
 
 test('the number of positional arguments is checked, and a missing one is named', () => {
-  const { words, values } = parseCall(TABLE, ['a', '--json', '--', '--b'], ['key', 'value?']);
+  const { words, values } = parseCall({ flags: TABLE, words: '<key> [value]' }, ['a', '--json', '--', '--b']);
   assert.equal(words, ['a', '--b']);
   assert.is(values['json'], true);
-  assert.equal(parseCall(TABLE, ['a'], ['key', 'value?']).words, ['a']);
+  assert.equal(parseCall({ flags: TABLE, words: '<key> [value]' }, ['a']).words, ['a']);
   assert.throws(
-    () => parseCall(TABLE, [], ['key', 'value?']),
-    /^<key>: missing argument; run the command with --help for its usage$/,
+    () => parseCall({ flags: TABLE, words: '<key> [value]' }, []),
+    /missing required argument 'key'/,
   );
-  assert.throws(() => parseCall(TABLE, ['a', 'b'], ['key']), /^b: unexpected argument after <key>; the flags are /);
+  assert.throws(() => parseCall({ flags: TABLE, words: '<key>' }, ['a', 'b']), /too many arguments/);
 });
 
 test('a flag with an optional value takes its default, or the value after an equals sign', () => {
@@ -121,20 +120,20 @@ test('a flag with an optional value takes its default, or the value after an equ
 });
 
 test('help names every flag with range and default', () => {
-  const help = describeFlags(TABLE);
-  assert.match(help, /--in-flight {4}commands in flight \(a whole number from 1 to 100, default 8\)/);
-  assert.match(help, /--directory {4}place \(a path\)/);
-  assert.match(help, /--json {9}one line$/);
+  const help = describeSyntax('synod', { flags: TABLE }).replace(/\s+/g, ' ');
+  assert.match(help, /--in-flight <value> commands in flight \(a whole number from 1 to 100, default 8\)/);
+  assert.match(help, /--directory <value> place \(a path\)/);
+  assert.match(help, /--json one line/);
 });
 
-test('an optional value may follow its flag as a word, unless the command takes that word', () => {
+test('an optional value may follow its flag as a word, and any other word is an argument of the command', () => {
   const table = [{ name: 'reshard', default: undefined, ...oneOf(['true', 'rolling']), bare: 'true', doc: 'move' }];
-  assert.is(parseCall(table, ['--reshard', 'rolling']).values['reshard'], 'rolling');
-  const call = parseCall(table, ['--reshard', 'rolling'], ['file?']);
-  assert.equal(call, { values: { reshard: 'true' }, words: ['rolling'] });
-  assert.throws(() => parseCall(table, ['--reshard', 'roling']), /^--reshard: .*rolling/);
-  assert.throws(() => parseCall(table, ['--reshard=true', 'rolling']), /^rolling: unexpected/);
-  assert.throws(() => parseCall(table, ['--reshard', 'true', 'rolling']), /^rolling: unexpected/);
+  assert.is(parseCall({ flags: table }, ['--reshard', 'rolling']).values['reshard'], 'rolling');
+  const call = parseCall({ flags: table, words: '[file]' }, ['--reshard', 'a.yaml']);
+  assert.equal(call, { values: { reshard: 'true' }, words: ['a.yaml'], given: ['reshard'] });
+  assert.throws(() => parseCall({ flags: table }, ['--reshard', 'roling']), /^--reshard: .*rolling/);
+  assert.throws(() => parseCall({ flags: table }, ['--reshard=true', 'rolling']), /too many arguments/);
+  assert.throws(() => parseCall({ flags: table }, ['--reshard', 'true', 'rolling']), /too many arguments/);
 });
 
 test.run();

@@ -2,7 +2,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SESSION_INFLIGHT_MAX } from '../../../../src/base/limits.ts';
 import { FlagError, kebabCase } from '../../../../src/cli/args/flags.ts';
-import { DEMO_SETTINGS, demoHelp, parseDemoOptions } from '../../../../src/cli/demo/options.ts';
+import { DEMO_SETTINGS } from '../../../../src/cli/demo/options.ts';
+import { parseDemoOptions } from '../../../support/parse-flags.ts';
 
 const test = suite('demo options');
 
@@ -39,14 +40,6 @@ test('a lane cannot have more commands in flight than its session stores replies
   const max = SESSION_INFLIGHT_MAX;
   assert.is(parseDemoOptions(['--shards', '1', '--in-flight', `${max}`]).inFlight, max);
   assert.throws(() => parseDemoOptions(['--shards', '1', '--in-flight', `${max + 1}`]), refused(/--in-flight/));
-});
-
-test('help names flags and exit codes', () => {
-  assert.match(
-    demoHelp(),
-    /--durability {3}how the log is written \(one of auto, dax, direct, buffered, fs, memory, default auto\)/,
-  );
-  assert.match(demoHelp(), /Exit codes: 0 .* 130/);
 });
 
 test.run();

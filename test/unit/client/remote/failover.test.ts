@@ -297,7 +297,8 @@ test('misspelled options and values of the wrong type are rejected with a typed 
   const url = new URL(await proxy(() => {}));
   assert.throws(() => openClient({ url, timeoutMS: 5 } as never), /Did you mean timeoutMs\?/);
   assert.throws(() => openClient(undefined as never), /Invalid options/);
-  await using client = openClient({ url, poolName: 'unrelated' } as { url: URL });
+  assert.throws(() => openClient({ url, timeout: 5 } as never), /timeout: unknown option/);
+  await using client = openClient({ url });
   const bytes = new Uint8Array(1);
   assert.is(await codeOf(client.read('k', bytes, { id: 'a' } as never)), 'ERR_SYNOD_CONFIG');
   assert.is(await codeOf(client.read('k', bytes, { consistncy: 'stale' } as never)), 'ERR_SYNOD_CONFIG');

@@ -57,24 +57,10 @@ test('leases, jobs, recipes and binary keys can be written, and every key can be
   );
 });
 
-test('a command may write the record of its own id, as a remote session does, and no other', () => {
-  const sign = (key: Uint8Array): Uint8Array =>
-    encodeAtomic([], [item.put(key, PLAIN), item.get(key), item.delete(key)]);
+test('a command can neither write the record of its own id nor shorten its life', () => {
   const own = reservedKey(0, ID.length);
-  assert.not(isForged(encodeOnce(ID, 1, sign(own))));
-  assert.ok(isForged(sign(own)));
-  assert.ok(isForged(encodeOnce(ID, 1, encodeAtomic([], [item.append(own, PLAIN)]))));
-  for (const other of [own.slice().fill(1, -1), reservedKey(9, ID.length), reservedKey(0, ID.length + 1)])
-    assert.ok(isForged(encodeOnce(ID, 1, sign(other))));
-});
-
-test('the record of an id may be given a time to live of at least two minutes, and no other record', () => {
-  const touches = (key: Uint8Array, ttl: number): boolean => isForged(encodeAtomic([], [item.touch(key, ttl)]));
-  const record = reservedKey(0, ID.length);
-  for (const ttl of [120_000, 2 ** 31, 2 ** 32]) assert.not(touches(record, ttl), `${ttl}`);
-  for (const ttl of [119_999, 0, -1, -(2 ** 40)]) assert.ok(touches(record, ttl), `${ttl}`);
-  for (const other of [reservedKey(3, ID.length), reservedKey(0, ID.length + 1), parkedKey(1, record)])
-    assert.ok(touches(other, 120_000));
+  for (const write of [item.put(own, PLAIN), item.delete(own), item.touch(own, 120_000)])
+    assert.ok(isForged(encodeOnce(ID, 1, encodeAtomic([], [write]))));
 });
 
 test('a range cannot be cleared if it covers such records', () => {

@@ -88,10 +88,4 @@ test('peers refuse a node without data whose kinds differ', () => {
   assert.is(machineConflict({ ...withA, activeVersion: 2 }, fresh(2, ['', 'a:'])), undefined);
 });
 
-test("a kind's ignored option is among the warnings of the start", () => {
-  const misspelled = defineMachine({ state: 'store', apply: {}, query() {}, ...{ index: {} } });
-  const { warnings } = open(1, [], { kinds: { 'a:': misspelled } });
-  assert.equal(warnings, ["The kind 'a:' has 'index', which is not an option. Use indexes."]);
-});
-
 test.run();

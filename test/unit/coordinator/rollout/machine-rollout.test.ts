@@ -189,7 +189,6 @@ test('the level of transactions needs the option on every member, and a transact
   rollout.onRules(0, TRANSACTION_RULES);
   await waiting;
   assert.is(hold(1), undefined);
-  assert.match(refusal({ ...announced, activeRules: TRANSACTION_RULES }, { rules: RULES_08 }), /rules of Synod 0.10/);
 });
 
 test('a transaction keeps its place in call order at a node that enters a cluster with the level', async () => {

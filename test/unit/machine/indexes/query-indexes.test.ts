@@ -143,7 +143,7 @@ test("the reply to a subscription names the keys that were read, and an index's 
     assert.equal(SINGLE.decodeReply(reply), shard.read('site', query));
     return [keys, prefixes];
   };
-  assert.equal(await dependencies({ type: 'owner', of: 'x{task:1}' }), [['task:1', 'user:1'], []]);
+  assert.equal(await dependencies({ type: 'owner', of: 'task:1' }), [['task:1', 'user:1'], []]);
   assert.equal(await dependencies({ type: 'owner', of: 'task:none' }), [['task:none'], []]);
   assert.equal(await dependencies(PAGE), [['user:1'], ['task:']]);
   assert.equal(await dependencies({ type: 'names', keys: [] }), [[], []]);

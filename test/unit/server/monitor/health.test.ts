@@ -169,7 +169,7 @@ test('every refusal in a handshake has a remedy, and an outdated member is told 
       reason,
     );
   }
-  assert.match(adviceFor('oldRelease'), /0\.7 or older; finish the upgrade to 0\.8 .* Upgrade the older node/);
+  assert.match(adviceFor('oldRelease'), /before 0\.12; upgrade every member to 0\.12 .* Upgrade the older node/);
   assert.match(adviceFor('shards'), 'the same shards setting');
 });
 

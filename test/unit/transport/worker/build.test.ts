@@ -49,7 +49,7 @@ test('the ready message names the port that the system chose', async () => {
   data.control.close();
 });
 
-test('a node announces its key routing rule to the others', async () => {
+test('a node reports a peer's hello', async () => {
   const [one, two] = [0, 1].map((memberIndex) =>
     makeTransportData({ memberIndex, memberCount: 2, overrides: { keys: 'tag' } }),
   ) as [TransportData, TransportData];
@@ -65,7 +65,7 @@ test('a node announces its key routing rule to the others', async () => {
   });
   assert.equal(
     { ...heard(), incarnation: 0 },
-    { kind: 'hello', memberIndex: 1, keys: 'tag', incarnation: 0, isVerified: true },
+    { kind: 'hello', memberIndex: 1, incarnation: 0, isVerified: true },
   );
   for (const { built, data } of [
     { built: first, data: one },
