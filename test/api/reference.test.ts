@@ -7,6 +7,7 @@ import { ENTRIES_MAX } from '../../src/api/wire/atomic-protocol.ts';
 import { REFUSAL_DATA_BYTES_MAX } from '../../src/api/wire/refusals.ts';
 import { ERROR_CODES } from '../../src/base/errors.ts';
 import * as limits from '../../src/base/limits.ts';
+import { kebabCase } from '../../src/cli/args/flags.ts';
 import { COMMANDS } from '../../src/cli/command-list.ts';
 import { WORKERS_MAX } from '../../src/config/auto-workers.ts';
 import { LISTED_ENTRIES_MAX } from '../../src/machine/indexes/query-indexes.ts';
@@ -19,7 +20,6 @@ import { CALL_DEPTH_MAX } from '../../src/machine/store-backed/nested-calls.ts';
 import { TIMER_NAME_BYTES_MAX, TIMER_VALUE_BYTES_MAX } from '../../src/machine/timers.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
 import { listCommands } from './commands.ts';
-import { kebabCase } from '../../src/cli/args/flags.ts';
 import { fill, generateReference, readPage, withRetryable } from './reference.ts';
 
 const test = suite('api/reference');

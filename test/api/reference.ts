@@ -7,10 +7,10 @@ import { fileURLToPath } from 'node:url';
 import { DESCRIPTIONS, nameOf } from '../../src/api/status/prometheus.ts';
 import { ERROR_CODES, type ErrorCode } from '../../src/base/errors.ts';
 import { CLIENT_FLAGS, JSON_FLAG } from '../../src/cli/args/client-flags.ts';
+import type { Command } from '../../src/cli/args/dispatch.ts';
 import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
 import { type FlagSetting, kebabCase } from '../../src/cli/args/flags.ts';
 import { describeFlag } from '../../src/cli/args/parser.ts';
-import type { Command } from '../../src/cli/args/dispatch.ts';
 import { flagOf, SETTINGS, type Setting } from '../../src/config/settings.ts';
 import { WITH_UNIT } from '../../src/config/sizes.ts';
 import { OPENAPI } from '../../src/server/http/openapi.ts';
@@ -26,7 +26,9 @@ export const readPage = (name: string): string => readFileSync(pagePath(name), '
 
 /** Returns the text of each page by its path. */
 export async function generateReference(): Promise<Map<string, string>> {
-  const commands = (await listCommands()).flatMap(({ name, command }) => (command ? [commandSection(name, command)] : []));
+  const commands = (await listCommands()).flatMap(({ name, command }) =>
+    command ? [commandSection(name, command)] : [],
+  );
   const pages: Record<string, Record<string, Part>> = {
     settings: { common: () => settingsTable(true), other: () => settingsTable(false) },
     'command-line': {

@@ -2,13 +2,13 @@
 import { DESCRIPTIONS, nameOf } from '../../src/api/status/prometheus.ts';
 import { ERROR_CODES } from '../../src/base/errors.ts';
 import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
+import { kebabCase } from '../../src/cli/args/flags.ts';
+import { describeFlag } from '../../src/cli/args/parser.ts';
 import { SETTINGS } from '../../src/config/settings.ts';
 import { OPENAPI } from '../../src/server/http/openapi.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
 import { COMMANDS as REDIS_COMMANDS } from '../../src/server/resp/command-table.ts';
 import { type Listed, listCommands } from './commands.ts';
-import { kebabCase } from '../../src/cli/args/flags.ts';
-import { describeFlag } from '../../src/cli/args/parser.ts';
 
 interface Operation {
   parameters?: { name: string; in: string; required?: boolean; schema?: { default?: unknown } }[];
@@ -32,7 +32,8 @@ const withDefault = (value: unknown): string => (value === undefined ? '' : ` = 
 
 function listCommand({ name, command }: Listed): string[] {
   // The default of a flag that stands for a setting is listed with that setting.
-  const presetOf = (text: string) => (/; SYNOD_\w+\)$/.test(text) ? undefined : /[(,;] ?default:? (.*)\)$/.exec(text)?.[1]);
+  const presetOf = (text: string) =>
+    /; SYNOD_\w+\)$/.test(text) ? undefined : /[(,;] ?default:? (.*)\)$/.exec(text)?.[1];
   const flags = command?.flags.map((flag) => ` --${kebabCase(flag.name)}${withDefault(presetOf(describeFlag(flag)))}`);
   return ['', ...(flags === undefined ? [] : [' --help', ...flags])].map((flag) => `command ${name}${flag}`);
 }

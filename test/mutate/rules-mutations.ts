@@ -13,7 +13,13 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
     'rules: commands get no term while a member is down',
     ROLLOUT,
   ),
-  m('transport/connection/machine-block', '!(rules >= TRANSACTION_RULES)', 'false', 'rules: an outdated peer connects', ROLLOUT),
+  m(
+    'transport/connection/machine-block',
+    '!(rules >= TRANSACTION_RULES)',
+    'false',
+    'rules: an outdated peer connects',
+    ROLLOUT,
+  ),
   m(
     'coordinator/rollout/machine-rollout',
     'Math.max(OLDEST_PEER_RULES,',

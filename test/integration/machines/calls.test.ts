@@ -2,7 +2,7 @@
 import { rejects } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { NO_ROUTING_KEY, TYPED_INDEX_PENDING } from '../../../src/api/wire/typed-protocol.ts';
+import { TYPED_INDEX_PENDING } from '../../../src/api/wire/typed-protocol.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { kv, openPort } from '../../../src/index.ts';
 import { FOLLOWED_KEYS_MAX } from '../../../src/machine/store-backed/read-set.ts';

@@ -110,7 +110,10 @@ snapshotInspectTest(
     assert.equal([code, stdout], [0, `no snapshots in ${empty}\n`]);
     assert.is((await runCli(['snapshot', 'inspect', join(root, 'none')])).code, 1);
     assert.is((await runCli(['snapshot', 'verify'])).code, 2);
-    assert.match((await runCli(['snapshot', 'verify', '--help'])).stdout, /^Usage: synod snapshot verify \[options\] <directory>/);
+    assert.match(
+      (await runCli(['snapshot', 'verify', '--help'])).stdout,
+      /^Usage: synod snapshot verify \[options\] <directory>/,
+    );
   },
 );
 

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { membersOf, settingsOf } from '../../../../src/cli/manifests/deployment.ts';
-import { containerFile, systemdFile } from '../../../../src/cli/manifests/manifests.ts';
 import { dispatch } from '../../../../src/cli/args/dispatch.ts';
 import { COMMANDS } from '../../../../src/cli/command-list.ts';
+import { membersOf, settingsOf } from '../../../../src/cli/manifests/deployment.ts';
+import { containerFile, systemdFile } from '../../../../src/cli/manifests/manifests.ts';
 import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/manifests/manifests');

@@ -68,7 +68,13 @@ test('the help names every command with its summary, and is an error without a r
 test("a command's help shows its usage, summary, flags, examples and exit codes", async () => {
   const [code, help] = await printed('status', '--help');
   assert.equal([code, await printed('help', 'status')], [0, [0, help]]);
-  const parts = ['synod status [options] [key]', 'Does x.\nTwice.', '--json', '  synod status --json\n', '  0  success\n  7  seven'];
+  const parts = [
+    'synod status [options] [key]',
+    'Does x.\nTwice.',
+    '--json',
+    '  synod status --json\n',
+    '  0  success\n  7  seven',
+  ];
   for (const part of parts) assert.match(help, part);
 });
 

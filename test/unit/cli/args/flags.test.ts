@@ -1,18 +1,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../../../../src/cli/args/config-flags.ts';
-import {
-  anyText,
-  FlagError,
-  integerIn,
-  kebabCase,
-  numberIn,
-  oddIn,
-  oneOf,
-} from '../../../../src/cli/args/flags.ts';
+import { anyText, FlagError, integerIn, kebabCase, numberIn, oddIn, oneOf } from '../../../../src/cli/args/flags.ts';
 import { describeSyntax, parseCall } from '../../../../src/cli/args/parser.ts';
-import { parseFlags } from '../../../support/parse-flags.ts';
 import { NODE_SETTINGS } from '../../../../src/config/validate.ts';
+import { parseFlags } from '../../../support/parse-flags.ts';
 
 const TABLE = [
   { name: 'inFlight', default: 8, ...integerIn(1, 100), doc: 'commands in flight' },
@@ -105,10 +97,7 @@ test('the number of positional arguments is checked, and a missing one is named'
   assert.equal(words, ['a', '--b']);
   assert.is(values['json'], true);
   assert.equal(parseCall({ flags: TABLE, words: '<key> [value]' }, ['a']).words, ['a']);
-  assert.throws(
-    () => parseCall({ flags: TABLE, words: '<key> [value]' }, []),
-    /missing required argument 'key'/,
-  );
+  assert.throws(() => parseCall({ flags: TABLE, words: '<key> [value]' }, []), /missing required argument 'key'/);
   assert.throws(() => parseCall({ flags: TABLE, words: '<key>' }, ['a', 'b']), /too many arguments/);
 });
 

@@ -57,7 +57,11 @@ test('each step runs once whichever switches were logged, and the expiry is kept
 test('a stored state that is ahead of its shard is served by the matching rules, and refused by older code', () => {
   const replica = upgraded(THIRD);
   replica.switchTo(3);
-  const head = encodeHead(new Uint8Array(IMAGE_HEAD_BYTES), { ...replica.applier.version.code, version: 2, convertedTo: 3, rules: 3 }, 1);
+  const head = encodeHead(
+    new Uint8Array(IMAGE_HEAD_BYTES),
+    { ...replica.applier.version.code, version: 2, convertedTo: 3, rules: 3 },
+    1,
+  );
   replica.applier.version.restore(head);
   assert.equal([replica.applier.version.active, replica.propose('b', { price: 1 })], [2, 3]);
   assert.throws(() => replica.restart(shop(2)), /version 3/);

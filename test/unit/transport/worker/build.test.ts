@@ -49,7 +49,7 @@ test('the ready message names the port that the system chose', async () => {
   data.control.close();
 });
 
-test('a node reports a peer's hello', async () => {
+test("a node reports a peer's hello", async () => {
   const [one, two] = [0, 1].map((memberIndex) =>
     makeTransportData({ memberIndex, memberCount: 2, overrides: { keys: 'tag' } }),
   ) as [TransportData, TransportData];
@@ -63,10 +63,7 @@ test('a node reports a peer's hello', async () => {
     first.links.housekeep(performance.now());
     return heard() !== undefined;
   });
-  assert.equal(
-    { ...heard(), incarnation: 0 },
-    { kind: 'hello', memberIndex: 1, incarnation: 0, isVerified: true },
-  );
+  assert.equal({ ...heard(), incarnation: 0 }, { kind: 'hello', memberIndex: 1, incarnation: 0, isVerified: true });
   for (const { built, data } of [
     { built: first, data: one },
     { built: second, data: two },

@@ -31,7 +31,10 @@ const marked = (command: Uint8Array): Uint8Array => Uint8Array.of(...sidecarPref
 
 /** Applies a machine's command and a write of the store, each with an id. */
 function call(shard: AppliedMachine, key: string, input = 1): Uint8Array[] {
-  const command = shard.protocol.encodeCommand(key, input).slice();
+  // Only a command under earlier rules has braces in its routing key.
+  const standIn = key.replace(/[{}]/g, '_');
+  const command = Buffer.from(shard.protocol.encodeCommand(standIn, input));
+  command.write(key, command.indexOf(standIn));
   const request = encodeRequest(
     hashCommandId('id', key),
     new Uint8Array(8).fill(input),
