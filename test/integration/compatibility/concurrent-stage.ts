@@ -21,9 +21,9 @@ export const machineOf = (checkout: string): string => `
 import { defineMachine } from ${JSON.stringify(pathToFileURL(join(checkout, 'dist/src/index.js')))};
 export default defineMachine({
   name: 'tickets', version: 1, state: 'store',
-  apply(state, { isRefused }) {
+  apply(state, command) {
     state.put('sold', (state.get('sold') ?? 0) + 1);
-    if (isRefused) throw new Error('refused');
+    if (command === null || command.isRefused) throw new Error('refused');
     return state.get('sold');
   },
   query: (state) => state.get('sold'),
