@@ -154,6 +154,25 @@ test('a misspelled parameter is rejected, and an unrelated one is ignored', () =
     assert.is((await fetch(`${url}/kv/a?_=1&nocache=2&t=3`)).status, 404);
   }));
 
+test('a write with any unknown parameter is rejected, and changes nothing', () =>
+  withServer(async (url) => {
+    await fetch(`${url}/kv/a`, { method: 'PUT', body: 'old' });
+    const headers = { 'content-type': 'application/octet-stream' };
+    for (const [method, target, name] of [
+      ['PUT', '/kv/a?if=17', 'if'],
+      ['PUT', '/kv/a?expiresAt=1', 'expiresAt'],
+      ['DELETE', '/kv/a?b', 'b'],
+      ['POST', '/propose?key=a&id=order-1', 'id'],
+      ['POST', '/read?key=a&b', 'b'],
+    ]) {
+      const response = await fetch(url + target, { method, headers, body: 'new' });
+      const { error } = (await response.json()) as { error: { message: string } };
+      assert.is(response.status, 400);
+      assert.match(error.message, `Unknown parameter "${name}". The parameters are `);
+    }
+    assert.is(await (await fetch(`${url}/kv/a`)).text(), 'old');
+  }));
+
 test('a long poll times out even if garbage is collected while it waits', () =>
   withServer(async (url) => {
     setFlagsFromString('--expose-gc');
