@@ -60,12 +60,16 @@ export function noValue(message: string, options?: ErrorOptions): SynodError {
   return new SynodError('ERR_SYNOD_VALUE', message, options);
 }
 
-/** Stores strings as UTF-8. This is the default codec. As everywhere in Node.js, a lone surrogate becomes U+FFFD. */
+/** Stores strings as UTF-8. This is the default codec. It refuses a lone surrogate, which UTF-8 cannot hold. */
 export const text: Codec<string> = {
   encode(value) {
-    if (typeof value === 'string') return encodeUtf8(value);
+    if (typeof value !== 'string')
+      throw noValue(
+        `The codec \`text\` takes strings, got ${typeof value}. Open the store with a codec such as \`json\`.`,
+      );
+    if (value.isWellFormed() || jsonRules.areOld) return encodeUtf8(value);
     throw noValue(
-      `The codec \`text\` takes strings, got ${typeof value}. Open the store with a codec such as \`json\`.`,
+      'The string has a lone surrogate, such as half of an emoji, which the codec `text` cannot keep. Write the result of its toWellFormed(), or use the codec `json`.',
     );
   },
   decode: (value) => exactDecoder.decode(value),

@@ -16,7 +16,7 @@ export interface TextForm {
 }
 
 const TEXT: TextForm = {
-  toText: (value) => (typeof value === 'string' ? value : undefined),
+  toText: (value) => (typeof value === 'string' && value.isWellFormed() ? value : undefined),
   fromText: (stored) => stored,
 };
 

@@ -8,7 +8,6 @@ import type { Codec } from '../../api/codecs/codecs.ts';
 import { textFormOf } from '../../api/codecs/text-form.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
-import { HALF_PAIR } from './keyspace.ts';
 import { decodeWith, encodeCopy } from './operations.ts';
 
 /** Copies the value `bytes[from, to)` out of a reply. */
@@ -19,8 +18,7 @@ export function fieldAt(codec: Codec<unknown>, bytes: Uint8Array, from: number, 
 }
 
 export function encodeField(codec: Codec<unknown>, value: unknown): Field {
-  const text = textFormOf(codec)?.toText(value);
-  return text === undefined || HALF_PAIR.test(text) ? encodeCopy(codec, value) : text;
+  return textFormOf(codec)?.toText(value) ?? encodeCopy(codec, value);
 }
 
 /** Decodes a copy, because the caller may modify the result and the `bytes` codec returns its input. */

@@ -3,9 +3,11 @@ import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes, codecByKey, json, type Schema, text } from '../../../../src/api/codecs/codecs.ts';
+import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-rules.ts';
 import { textFormOf } from '../../../../src/api/codecs/text-form.ts';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { RULES_08 } from '../../../../src/base/rules.ts';
 
 const noValue = (error: unknown): boolean => error instanceof SynodError && error.code === 'ERR_SYNOD_VALUE';
 const written = (value: Uint8Array): string => new TextDecoder().decode(value);
@@ -146,6 +148,16 @@ test('an instance is stored without unknown fields, unless it has private fields
   assert.is(text.decode(parsing((input) => new User(input)).encode({ name: 'ann', password: 'x' })), '{"name":"ann"}');
   const accounts = parsing((input) => new Account(input));
   assert.is((accounts.decode(accounts.encode({ name: 'ann', cents: 5 })) as Account).balance(), 5);
+});
+
+test('text refuses a lone surrogate, except in a command that was logged under earlier rules', () => {
+  assert.throws(() => text.encode('a\ud800'), /toWellFormed/);
+  const before = enterJsonRules(RULES_08);
+  try {
+    assert.is(text.decode(text.encode('a\ud800')), 'a\ufffd');
+  } finally {
+    leaveJsonRules(before);
+  }
 });
 
 test.run();

@@ -149,8 +149,26 @@ test('an unchanged value keeps bytes that are not valid UTF-8, and a successor s
   await raw.put('k', Uint8Array.of(0xff));
   await times(2, () => kv(host).update('k', (text = '') => text));
   assert.equal((await raw.get('k'))?.value, Uint8Array.of(0xff));
-  const [, second] = await times(2, () => kv(host).update('half', (text = '') => `${text}\ud800`));
-  assert.is(second.value, '\ufffd\ufffd');
+});
+
+test('every write refuses a string that the default codec would change, and json keeps it', async () => {
+  const host = new KvCluster().process();
+  const store = kv(host);
+  const half = 'ok 😀'.slice(0, -1);
+  for (const write of [
+    () => store.put('k', half),
+    () => store.put('k', half, { ttlMs: 1000 }),
+    () => store.put('k', 'x', { if: { value: half } }),
+    () => store.putMany([['k', half]]),
+    () => store.update('k', () => half),
+    () => store.transaction(async (tx) => tx.put('k', half)),
+    async () => store.atomic().put('k', half).commit(),
+  ])
+    assert.is(await codeOf(write()), 'ERR_SYNOD_VALUE');
+  assert.is(await store.get('k'), undefined);
+  await store.put('k', 'ok 😀');
+  assert.is((await store.get('k'))?.value, 'ok 😀');
+  assert.is((await kv<string>(host, { codec: json }).update('j', () => half)).value, half);
 });
 
 test('a distant handle is not starved by a near one that never pauses', async () => {
