@@ -3,7 +3,7 @@
  * worker thread, and uses an explicit stack, so that deep nesting cannot overflow the call stack. The state must not
  * change until the traversal has ended.
  */
-import { types } from 'node:util';
+import { isDeepStrictEqual, types } from 'node:util';
 import { prototypeOf } from '../../platform/realm.ts';
 
 export const ARRAY = 0;
@@ -144,4 +144,13 @@ export function* walkState(state: unknown, visitor: StateVisitor): Generator<voi
 export function bytesOfView(value: object): Uint8Array | undefined {
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
   return types.isArrayBuffer(value) ? new Uint8Array(value) : undefined;
+}
+
+/** Returns the name of a property that was assigned to an array, map or set. The walk does not visit such properties. */
+export function extraPropertyOf(value: object, kind: number): string | undefined {
+  if (kind === OBJECT) return undefined;
+  if (kind !== ARRAY) return Object.keys(value)[0];
+  // Listing the keys of an array takes far longer than this comparison. The indices come first.
+  const copy = Array.prototype.slice.call(value);
+  return isDeepStrictEqual(value, copy) ? undefined : Object.keys(value)[Object.keys(copy).length];
 }

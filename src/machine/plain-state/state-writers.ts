@@ -13,7 +13,7 @@
 import { types } from 'node:util';
 import { SHORT_LENGTH } from '../../base/utf8.ts';
 import { prototypeOf } from '../../platform/realm.ts';
-import { bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
+import { bytesOfView, extraPropertyOf, OBJECT, type StateVisitor } from './state-walk.ts';
 
 export const CHUNK_BYTES = 1 << 18;
 export const ACCESSOR = 'the getter or setter';
@@ -256,6 +256,8 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
 
   open(value: object, kind: number, size: number): boolean {
     if (this.#isRepeated(value)) return false;
+    const extra = extraPropertyOf(value, kind);
+    if (extra !== undefined) this.#refuse(`the property ${JSON.stringify(extra)} on an array, map or set`);
     const isBare = kind === OBJECT && Object.getPrototypeOf(value) === null;
     this.#word(isBare ? 'p' : CONTAINER_TAGS[kind], size);
     return true;

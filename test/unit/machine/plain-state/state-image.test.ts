@@ -178,4 +178,14 @@ test('the stepwise JSON reader agrees with JSON.parse, and reads large images', 
   deepStrictEqual(finishSteps(decodeState(chunks, json)), large);
 });
 
+test('a property that was assigned to an array, map or set fails the snapshot', () => {
+  const sparse: number[] = [];
+  sparse[5] = 1;
+  for (const container of [[], [1, 2], sparse, new Map([['a', 1]]), new Set([1])]) {
+    assert.is(stateProblem({ container }, json), undefined);
+    Object.assign(container, { ann: 30 });
+    assert.match(stateProblem({ container }, json) ?? '', 'contains the property "ann" on an array, map or set');
+  }
+});
+
 test.run();
