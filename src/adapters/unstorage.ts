@@ -5,6 +5,7 @@
  */
 
 import { bytes } from '../api/codecs/codecs.ts';
+import type { SynodError } from '../base/errors.ts';
 import type { Host } from '../client/store/kv-calls.ts';
 import { kv } from '../client/store/open.ts';
 import type { Store } from '../client/store/types.ts';
@@ -109,29 +110,51 @@ export function synodDriver(host: Host, options: DriverOptions = {}): SynodDrive
 }
 
 /**
- * Reports every change of an item, made by any process, until the returned function is called. unstorage has no channel
- * for the errors of a watch, so they become process warnings. If changes were missed, the watch continues with later
- * changes.
+ * Reports every change of an item, made by any process, until the returned function is called. If changes were missed,
+ * it reports each item as updated, and each that has vanished as removed. unstorage has no channel for the errors of a
+ * watch, so they become process warnings.
  */
 function follow(store: Store<{ [key: string]: Uint8Array }>, callback: WatchCallback): () => Promise<void> {
   const controller = new AbortController();
-  const run = async (): Promise<void> => {
-    try {
-      for await (const { type, key } of store.watch('', { signal: controller.signal })) {
-        Promise.resolve()
-          .then(() => callback(type === 'put' ? 'update' : 'remove', key))
-          .catch(warn);
+  const { signal } = controller;
+  /** The keys that may exist. */
+  const known = new Set<string>();
+  const report = (event: 'update' | 'remove', key: string): void => {
+    if (event === 'update') known.add(key);
+    else known.delete(key);
+    Promise.resolve()
+      .then(() => callback(event, key))
+      .catch(warn);
+  };
+  const fail = (error: unknown): void => {
+    if (!signal.aborted && (error as SynodError).code !== 'ERR_SYNOD_CLOSED') warn(error);
+  };
+  const list = async (): Promise<void> => {
+    for await (const { key } of store.list('', { keysOnly: true, timeout: Infinity, signal })) known.add(key);
+  };
+  const run = async (changes: AsyncIterable<{ type: string; key?: string }>): Promise<void> => {
+    let vanished = new Set<string>();
+    for await (const { type, key } of changes) {
+      if (type === 'reset') vanished = new Set(known);
+      else if (key === undefined) for (const gone of vanished) report('remove', gone);
+      else {
+        vanished.delete(key);
+        report(type === 'put' ? 'update' : 'remove', key);
       }
-    } catch (error) {
-      const { code } = error as { code?: string };
-      if (code !== 'ERR_SYNOD_CLOSED') warn(error);
-      if (code === 'ERR_SYNOD_REVISION_GONE') await run();
     }
   };
-  const running = run();
-  return () => {
+  const watching = run(store.watch('', { signal }));
+  const listing = list().catch(fail);
+  const running = watching
+    .catch(async (error: SynodError) => {
+      if (error.code !== 'ERR_SYNOD_REVISION_GONE') throw error;
+      await listing;
+      await run(store.watch('', { initial: true, signal }));
+    })
+    .catch(fail);
+  return async () => {
     controller.abort();
-    return running;
+    await Promise.all([running, listing]);
   };
 }
 

@@ -11,6 +11,7 @@ import { expressSessionStore, fastifySessionStore, type StoredSession } from '..
 import { synodDriver } from '../../../src/adapters/unstorage.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
+import { until } from '../../support/until.ts';
 
 const test = suite('adapters');
 
@@ -144,6 +145,31 @@ test('a ttl beyond the longest that the store takes means that the entry does no
   await new KeyvSynod(host).set('k', 'v', Number.MAX_SAFE_INTEGER);
   await synodDriver(host).setItem('k', 'v', { ttl: Number.MAX_SAFE_INTEGER });
   for (const key of ['keyv//k', 'unstorage/k']) assert.is(await kv(host).ttl(key), Number.POSITIVE_INFINITY);
+});
+
+test('a watch of unstorage reports what it has missed after the history is gone', async () => {
+  const cluster = new KvCluster();
+  const [host, other] = [cluster.process(), cluster.process()];
+  const writer = synodDriver(other);
+  for (const key of ['changed', 'removed']) await writer.setItem(key, 'old');
+  const events = new Map<string, string>();
+  const stop = synodDriver(host).watch((event, key) => events.set(key, event));
+  await until(async () => {
+    await writer.setItem('probe', '');
+    return events.has('probe');
+  });
+  assert.equal([...events.keys()], ['probe']);
+  host.isCut = true;
+  await writer.setItem('changed', 'new');
+  await writer.removeItem('removed');
+  await writer.setItem('added', 'new');
+  for (let n = 0; n < 90; n++) await kv(other).put('unrelated', 'x'.repeat(60_000));
+  host.isCut = false;
+  await until(() => events.has('removed'));
+  await writer.removeItem('probe');
+  await until(() => events.get('probe') === 'remove');
+  await stop();
+  assert.equal(Object.fromEntries(events), { probe: 'remove', changed: 'update', added: 'update', removed: 'remove' });
 });
 
 test.run();
