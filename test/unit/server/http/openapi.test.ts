@@ -27,11 +27,12 @@ test('the server answers each described operation with a status and a type that 
     for (const [path, item] of Object.entries(OPENAPI.paths)) {
       for (const [method, operation] of Object.entries(item)) {
         const { parameters, responses } = operation as {
-          parameters: { name: string; required: boolean; example?: string }[];
+          parameters: { name: string; in: string; required: boolean; example?: string }[];
           responses: object;
         };
         const query = new URLSearchParams(
           parameters
+            .filter((parameter) => parameter.in === 'query')
             .filter(({ required, example }) => required || example !== undefined)
             .map(({ name, example = '1' }): [string, string] => [name, example]),
         );
