@@ -16,7 +16,17 @@ export interface ProbeTask {
 export function run({ control, host, port }: ProbeTask): Promise<void> {
   let starting = 'opening the data directory';
   const server = createServer((request, response) => {
-    const isLiveness = request.url?.split('?')[0] === '/healthz';
+    const path = request.url?.split('?')[0];
+    if (path === '/') {
+      response.writeHead(503, {
+        'content-type': 'text/plain; charset=utf-8',
+        'cache-control': 'no-store',
+        refresh: '1',
+      });
+      response.end(`Synod is starting: ${starting}.\nThe dashboard will appear here.\n`);
+      return;
+    }
+    const isLiveness = path === '/healthz';
     const body = isLiveness ? { ok: true } : { ready: false, withoutLeader: [], withoutSpace: [], starting };
     response.writeHead(isLiveness ? 200 : 503, { 'content-type': 'application/json', 'cache-control': 'no-store' });
     response.end(`${JSON.stringify(body)}\n`);

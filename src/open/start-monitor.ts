@@ -2,10 +2,13 @@
 
 import { combineStatuses } from '../api/status/credential-status.ts';
 import type { Sample } from '../api/status/prometheus.ts';
+import type { NodeShardStatus, ShardStatus } from '../api/status/status.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
+import { HERE } from '../coordinator/peers.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import type { Node } from '../engine/node.ts';
+import { CallMeter } from '../server/monitor/call-meter.ts';
 import { Monitor, type MonitorSource } from '../server/monitor/monitor.ts';
 import {
   describeCredentials,
@@ -14,7 +17,7 @@ import {
   observeCluster,
   observeNode,
 } from '../server/monitor/observe.ts';
-import { PeerStatusExchange } from '../server/monitor/peer-status.ts';
+import { PeerStatusExchange, type Slots } from '../server/monitor/peer-status.ts';
 import { MonitorServer, type MonitorServerOptions, overviewSamples, watchFreeSpace } from '../server/monitor/server.ts';
 
 export async function startClusterMonitor(cluster: Cluster, config: Config): Promise<void> {
@@ -33,7 +36,7 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
   const extras = extrasOf(node, config.directory);
   const credentials = (): MemberCredentials =>
     describeCredentials(combineStatuses([node.peers.credentials, node.endpoint?.credentials]));
-  const exchange = startStatusExchange(node, config, credentials);
+  const exchange = startStatusExchange(node, credentials, extras);
   const observe = () => {
     const status = node.status();
     const { entries } = node.peers.members;
@@ -41,8 +44,8 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
     const heard = exchange.reports();
     const reports = entries.map(({ place }) => heard[place]);
     const own = { behind: exchange.behind, ...credentials() };
-    const seen = observeNode(status, ids, reports, own, extras(), (id) => exchange.isSeen(id));
     exchange.requestReports(status);
+    const seen = observeNode(status, ids, reports, own, extras(), exchange);
     return {
       ...seen,
       nodes: seen.nodes.map((row, at) => ({ ...row, address: formatAddress(entries[at] as Address) })),
@@ -71,8 +74,8 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
  */
 function startStatusExchange(
   node: Node,
-  { directory }: NodeConfig,
   credentials: () => MemberCredentials,
+  extras: () => Extras,
 ): PeerStatusExchange {
   const self = node.coordinator.topology.hosted[0];
   const hostOf = (member: number): string =>
@@ -82,7 +85,9 @@ function startStatusExchange(
     self,
     status: () => node.status(),
     credentials,
-    free: watchFreeSpace(directory),
+    slots: () => slotsOf(node),
+    calls: () => extras().calls,
+    free: () => extras().free,
     monitorPort: () => portFor(hostOf(self), node.monitor?.url),
     urlOf: (member, port) => `http://${formatAddress({ host: hostOf(member), port })}/`,
     send: (member, message) => node.peers.sendAt(member, message),
@@ -90,9 +95,20 @@ function startStatusExchange(
   });
   node.onPeerStatus = ({ memberIndex }, message) => exchange.take(memberIndex, message);
   node.on('link', (link) => {
-    for (const { id, place } of node.peers.members.entries) if (id === link.node) exchange.forget(place);
+    for (const { id, place } of node.peers.members.entries) if (id === link.node) exchange.onLink(place, id);
   });
   return exchange;
+}
+
+function slotsOf({ coordinator: { calls, config } }: Node): Slots {
+  const slots = { chosen: 0, applied: 0, behind: 0 };
+  for (let shard = 0; shard < config.shards; shard++) {
+    const { commit, applied, slotsBehind } = calls.router.statusOf(shard, HERE);
+    slots.chosen += commit;
+    slots.applied += applied;
+    slots.behind += slotsBehind;
+  }
+  return slots;
 }
 
 /**
@@ -118,13 +134,19 @@ export async function watch(
 ): Promise<void> {
   // If no monitor server runs, nothing assesses health periodically. This monitor then assesses it on demand, whenever
   // the application's metrics registry is scraped or a client asks for the overview.
-  const onDemand = new Monitor(source);
+  const onDemand = new Monitor(source, Date.now());
+  const shards = (): (ShardStatus | NodeShardStatus)[] => handle.status().shards;
+  // A replayed log alone does not show that this process has served.
+  let hasHadLeader = shards().some(({ leader }) => leader >= (source.kind === 'node' ? 1 : 0));
+  handle.once('leader', () => {
+    hasHadLeader = true;
+  });
   handle.assess = async () => {
     await askPeers?.();
-    const replicas = handle
-      .status()
-      .shards.flatMap((shard): { commitWatermark: number }[] => ('replicas' in shard ? shard.replicas : [shard]));
-    if (replicas.some(({ commitWatermark }) => commitWatermark > 0)) onDemand.markServed();
+    const replicas = shards().flatMap((shard): { commitWatermark: number }[] =>
+      'replicas' in shard ? shard.replicas : [shard],
+    );
+    if (hasHadLeader && replicas.some(({ commitWatermark }) => commitWatermark > 0)) onDemand.markServed();
     return onDemand.look(Date.now());
   };
   handle.healthSamples = () => [
@@ -144,12 +166,12 @@ function refusalSamples(handle: Cluster | Node): Sample[] {
   return samples?.filter(({ name }) => name === 'synod_endpoint_refusals_total') ?? [];
 }
 
-function extrasOf(handle: Cluster | Node, directory: string | undefined): () => Extras {
+export function extrasOf(handle: Cluster | Node, directory: string | undefined): () => Extras {
   const free = watchFreeSpace(directory);
-  return () => ({
-    ...handle.coordinator.calls.tracer.latencies(),
-    inFlight: handle.inFlight,
-    lost: null,
-    free: free(),
+  const meter = new CallMeter({
+    counts: () => handle.coordinator.callStatus(),
+    takeLatencies: () => handle.coordinator.calls.tracer.latencies(),
+    isClosed: () => handle.coordinator.calls.isClosing,
   });
+  return () => ({ ...meter.read(), lost: null, free: free() });
 }

@@ -57,13 +57,9 @@ export const SERVER_MUTATIONS: readonly Mutation[] = [
     'server: unread responses grow without bound',
     ['unit/server/http/transfer-budget.test'],
   ),
-  m(
-    'server/monitor/sse',
-    'sink.writableLength > WAITING_BYTES_MAX',
-    'false',
-    'server: an event stream that is not read grows without bound',
-    ['unit/server/monitor/sse.test'],
-  ),
+  m('server/monitor/health', 'away.length >= majorityOf(nodes)', 'false', 'server: a cut-off node advises restarts', [
+    'unit/server/monitor/health.test',
+  ]),
   m('server/monitor/faults', " && fault !== 'diverged'", '', 'server: the health summary names a diverged node twice', [
     'unit/server/monitor/health.test',
   ]),

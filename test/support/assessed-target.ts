@@ -4,7 +4,7 @@ import { Monitor } from '../../src/server/monitor/monitor.ts';
 import { observeNode } from '../../src/server/monitor/observe.ts';
 import { FakeTarget } from '../unit/engine/fake-target.ts';
 
-const FIGURES = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
+const FIGURES = { p50: null, p99: null, lost: null, free: null };
 
 /** Its overview follows from its status alone, as if no peer had reported. */
 export class AssessedTarget extends FakeTarget {
@@ -12,6 +12,8 @@ export class AssessedTarget extends FakeTarget {
     const status = this.state as unknown as NodeStatus;
     const ids = [status.id, ...status.links.map(({ node }) => node)].sort();
     const observe = () => observeNode(status, ids, [], { address: '' }, FIGURES);
-    return new Monitor({ cluster: '', kind: 'node', self: status.id, canBreak: false, observe }).look(Date.now());
+    return new Monitor({ cluster: '', kind: 'node', self: ids.indexOf(status.id), canBreak: false, observe }).look(
+      Date.now(),
+    );
   };
 }

@@ -1,4 +1,4 @@
-/** Nine cluster states, as a monitor observes them, that the dashboard must show correctly. */
+/** Cluster states, as a monitor observes them, that the dashboard must show correctly. */
 import type { Observation } from '../../src/server/monitor/monitor.ts';
 import { Monitor } from '../../src/server/monitor/monitor.ts';
 
@@ -13,6 +13,8 @@ export interface Scene {
   leaderlessEach?: number;
   /** True if no shard has ever had a leader. */
   isNew?: boolean;
+  /** True if the last member's disk changes its state each second. */
+  flaps?: boolean;
 }
 
 export const SCENES: Readonly<Record<string, Scene>> = {
@@ -21,10 +23,11 @@ export const SCENES: Readonly<Record<string, Scene>> = {
   'node-down': { shards: 64, members: { 2: { state: 'down' } } },
   'disk-full': { members: { 1: { log: 'full', free: 2e6 } } },
   'slow-disk': { members: { 0: { log: 'slow', flushMs: 148 } } },
-  'no-quorum': { members: { 0: { state: 'down' }, 2: { state: 'down' } }, leaderlessEach: 1 },
+  'no-quorum': { members: { 1: { state: 'down' }, 2: { state: 'down' } }, leaderlessEach: 1 },
   'many-shards': { nodes: 5, shards: 4096, members: { 3: { state: 'down' } }, leaderlessEach: 17 },
   'link-cut': { members: { 0: { unlinked: [2] }, 2: { unlinked: [0] } } },
   unheard: { members: { 1: { isHeard: false, behind: null, flushMs: null, free: null, snapshotAgeMs: null } } },
+  standby: { nodes: 4, members: { 3: { isNonVoting: true } } },
   starting: { isNew: true, leaderlessEach: 2 },
   'hostile-name': { members: { 1: { name: '<img src=x onerror=document.title="owned">' } } },
 };
@@ -39,7 +42,7 @@ const STAGES: Observation['stages'] = [
 const HISTORY_SECONDS = 120;
 /** The age of a cluster that is still starting. */
 const START_SECONDS = 20;
-const COMMANDS_PER_SECOND = 46_000;
+const RATE = 15_000;
 
 /** Returns a monitor with two minutes of history, whose last seconds show the scenario's problem. */
 export function watchScene(scene: Scene, now: number): Monitor {
@@ -54,12 +57,18 @@ export function watchScene(scene: Scene, now: number): Monitor {
         : String(leaderOf(scene, shard, nodes, isTrouble)),
     );
     return {
-      nodes: Array.from({ length: nodes }, (_, index) =>
-        memberOf(index, isTrouble ? scene.members?.[index] : undefined),
-      ),
+      nodes: Array.from({ length: nodes }, (_, index) => {
+        const member = memberOf(index, isTrouble ? scene.members?.[index] : undefined);
+        if (scene.flaps && index === nodes - 1 && second % 2 === 1) member.log = 'slow';
+        const calls = { rate: Math.round(RATE * (1 + 0.05 * Math.sin(second / 7))), readRate: 9000, inFlight: 36 };
+        return member.state === 'down' || !member.isHeard ? member : { ...member, calls };
+      }),
+      memory: {
+        ...{ keys: 1000 * shards, usedBytes: 2e6 * shards, limitBytes: 0, isFull: false },
+        shards: Array.from({ length: shards }, () => [1000, 2e6]),
+      },
       leaders: leaders.join(''),
-      commands: second * COMMANDS_PER_SECOND * (1 + 0.01 * Math.sin(second / 7)),
-      inFlight: 109,
+      commands: second * RATE,
       ...{ p50: 1.4, p99: 2.4 + Math.sin(second / 5) / 4, stages: STAGES, device: 'direct', durable: true, lost: null },
     };
   };

@@ -13,6 +13,13 @@ export type LogState = 'sound' | 'full' | 'slow' | 'failed';
 /** Why a shard has stopped on a member: its log differs from the others', its state does, or anything else. */
 export type Fault = 'forked' | 'diverged' | 'stopped';
 
+/** The writes and reads that were answered per second, and the calls that wait for a reply. */
+export interface CallRates {
+  rate: number;
+  readRate: number;
+  inFlight: number;
+}
+
 /** A node, or a replica of an in-process cluster. */
 export interface MemberOverview {
   name: string;
@@ -42,6 +49,14 @@ export interface MemberOverview {
   mismatch?: 'history' | 'state';
   /** True for a non-voting member (a standby or a learner). Such a member is left out of all quorum counts. */
   isNonVoting?: boolean;
+  /** True for a non-voting member that will vote once it has caught up. */
+  isLearning?: boolean;
+  /** True for a member with an empty log that cannot vote before it has heard from every other member. */
+  isNew?: boolean;
+  /** True if the member has just started or returned, and some of its links are not up yet. */
+  isConnecting?: boolean;
+  /** The calls that enter through this node. Absent for a replica, and if the node has not reported them. */
+  calls?: CallRates;
   /**
    * Why the last handshake with this member failed. It is set only for a member that is shown as down, whose process
    * may in fact be running.
@@ -79,6 +94,8 @@ export interface MemoryOverview {
   usedBytes: number;
   limitBytes: number;
   isFull: boolean;
+  /** The keys and the bytes of each shard's kv store. An earlier release does not report them. */
+  shards?: [keys: number, bytes: number][];
 }
 
 /** The messages and jobs of a store-backed machine, in all shards. `oldestMs` is the age of the oldest pending one. */
@@ -136,7 +153,7 @@ export interface Verdict {
   problems: Problem[];
 }
 
-export interface Overview extends Verdict {
+export interface Overview extends Verdict, CallRates {
   at: number;
   /** When `title`, the headline of the health summary, last changed. */
   since: number;
@@ -146,6 +163,8 @@ export interface Overview extends Verdict {
   self: number;
   /** True if the reporting node was removed from the cluster. It then knows nothing about the cluster's health. */
   isRemoved?: boolean;
+  /** True if the voters that the reporting node cannot reach are a majority, which may be serving without it. */
+  isCutOff?: boolean;
   /** True while the reporting node has paused its calls for resharding. The other fields then keep their last values. */
   isPaused?: boolean;
   /** True if the dashboard may inject faults, which only the demo allows. */
@@ -160,10 +179,15 @@ export interface Overview extends Verdict {
   indexes?: IndexesOverview;
   /** The calls that the reporting process has refused because of overload since its start. Absent if there are none. */
   refusedCalls?: number;
-  rate: number;
-  inFlight: number;
+  /**
+   * Whose calls `rate`, `readRate` and `inFlight` count: 'the cluster', the names of the nodes that have reported theirs,
+   * or '' if none has.
+   */
+  scope: string;
+  /** The latencies of the calls that entered through the reporting process in the last second. */
   p50: number | null;
   p99: number | null;
+  /** The commands that the reporting process has applied. One command may carry many calls. */
   acknowledged: number;
   /**
    * The number of acknowledged commands that were later found missing. Only the demo checks for them; otherwise it is
@@ -189,5 +213,12 @@ export interface Overview extends Verdict {
 export interface PastOverview {
   from: number;
   rate: (number | null)[];
+  readRate: (number | null)[];
   p99: (number | null)[];
+}
+
+/** What a dashboard page polls. */
+export interface DashboardView {
+  now: Overview;
+  past: PastOverview;
 }

@@ -1,14 +1,14 @@
 /**
- * `synod top` is a terminal version of the web dashboard. It polls a node once a second and applies the same health
- * checks.
+ * `synod top` is a terminal version of the web dashboard. It polls a node once a second and shows its overview.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Monitor } from '../../server/monitor/monitor.ts';
+import type { Overview, PastOverview } from '../../api/status/overview.ts';
+import { addToHistory, emptyHistory } from '../../server/monitor/history.ts';
 import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
 import type { Call, FlagSetting } from '../args/flags.ts';
-import { monitorOf, viewOf } from '../output/node-view.ts';
+import { jsonOf } from '../output/node-view.ts';
 import { screenOf } from '../output/top-screen.ts';
 
 const POLL_MS = 1000;
@@ -37,46 +37,44 @@ export const TOP: Command = {
 
 async function runTop({ values }: Call): Promise<number> {
   const client = clientOf(values);
-  let view = await viewOf(client);
-  const monitor = monitorOf(() => view);
-  const refresh = async (): Promise<void> => {
-    view = await viewOf(client);
+  const past = emptyHistory();
+  const refresh = async (): Promise<Overview> => {
+    const overview = await jsonOf<Overview>(client, '/overview');
+    addToHistory(past, overview);
+    return overview;
   };
+  let now = await refresh();
   if (values['json'] !== true && values['once'] !== true && process.stdout.isTTY) {
-    monitor.look(Date.now());
-    await live(monitor, refresh);
+    await live(now, past, refresh);
     return EXIT_OK;
   }
-  // A rate needs two samples. They have the node's times, because it may answer with one that it took earlier.
-  monitor.look(view.overview.at);
-  await delay(POLL_MS);
-  await refresh();
-  const overview = monitor.look(view.overview.at);
-  // An overview has no counters of the logs, so their rates are the node's own.
-  const nodes = overview.nodes.map((node, index) => ({ ...node, logRate: view.overview.nodes[index].logRate }));
-  console.log(values['json'] === true ? JSON.stringify({ ...overview, nodes }) : screen(monitor));
+  // A node starts to measure when it is first asked. The third poll is for a node whose timer is late.
+  for (let polls = 1; polls === 1 || (polls === 2 && now.scope !== 'the cluster'); polls++) {
+    await delay(POLL_MS);
+    now = await refresh();
+  }
+  console.log(values['json'] === true ? JSON.stringify(now) : screen(now, past));
   return EXIT_OK;
 }
 
 /** Redraws until the user quits. If the node does not answer, the error is shown and polling continues. */
-async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<void> {
+async function live(first: Overview, past: PastOverview, refresh: () => Promise<Overview>): Promise<void> {
   const end = new AbortController();
   process.once('SIGINT', () => end.abort());
   process.once('SIGTERM', () => end.abort());
   const stopReading = onQuitKey(() => end.abort());
   process.stdout.write(ALTERNATE_ON);
-  let notice = '';
+  let [now, notice] = [first, ''];
   try {
     while (!end.signal.aborted) {
-      process.stdout.write(HOME + screen(monitor) + notice);
+      process.stdout.write(HOME + screen(now, past) + notice);
       await delay(POLL_MS, undefined, { signal: end.signal }).catch(() => undefined);
       if (end.signal.aborted) break;
-      const failure = await refresh().then(
-        () => undefined,
-        (error: unknown) => error,
-      );
-      if (failure === undefined) monitor.look(Date.now());
-      notice = failure === undefined ? '' : `\nupdate failed: ${String((failure as Error).message)}`;
+      try {
+        [now, notice] = [await refresh(), ''];
+      } catch (error) {
+        notice = `\nupdate failed: ${(error as Error).message}`;
+      }
     }
   } finally {
     stopReading();
@@ -84,10 +82,9 @@ async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<voi
   }
 }
 
-function screen(monitor: Monitor): string {
+function screen(now: Overview, past: PastOverview): string {
   const { columns = WIDTH_DEFAULT, rows = HEIGHT_DEFAULT, isTTY } = process.stdout;
-  if (monitor.overview === undefined) return '';
-  return screenOf(monitor.overview, monitor.past, { width: columns, height: rows - 1, hasColour: isTTY === true });
+  return screenOf(now, past, { width: columns, height: rows - 1, hasColour: isTTY === true });
 }
 
 /** Calls `quit` on q or Ctrl-C, which raises no signal in raw mode. Returns a function that restores the terminal. */

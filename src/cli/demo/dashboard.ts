@@ -5,13 +5,11 @@
 
 import type { Order } from '../../api/status/overview.ts';
 import type { Cluster } from '../../index.ts';
-import { watch } from '../../open/start-monitor.ts';
+import { extrasOf, watch } from '../../open/start-monitor.ts';
 import { observeCluster } from '../../server/monitor/observe.ts';
-import { watchFreeSpace } from '../../server/monitor/server.ts';
 
 /** The load generator's figures for the last second. */
 export interface LoadFigures {
-  inFlight: number;
   p50: number | null;
   p99: number | null;
   lost: number;
@@ -21,9 +19,9 @@ const LISTEN = { host: '127.0.0.1', port: 0 };
 
 /** Starts serving the dashboard page and resolves with its URL. The server stops when the cluster closes. */
 export async function openDashboard(cluster: Cluster, figures: () => LoadFigures, directory: string): Promise<string> {
-  const free = watchFreeSpace(directory);
+  const extras = extrasOf(cluster, directory);
   const unlinkedOf = (replica: number) => cluster.unlinkedOf(replica);
-  const observe = () => observeCluster(cluster.status(), { ...figures(), free: free() }, unlinkedOf);
+  const observe = () => observeCluster(cluster.status(), { ...extras(), ...figures() }, unlinkedOf);
   const source = { cluster: 'demo', kind: 'replica', self: 0, canBreak: true, observe } as const;
   await watch(cluster, LISTEN, source, { obey: (order) => obey(cluster, order) });
   return cluster.monitor?.url ?? '';

@@ -22,7 +22,8 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: 'SynodNotServing',
-    expression: 'max(synod_cluster_level) == 3',
+    // A node that is cut off has level 3 while the others serve.
+    expression: 'max(synod_cluster_level) == 3 unless count(synod_cluster_level == 0 or synod_cluster_level == 2)',
     ...{
       for: '15s',
       severity: 'page',

@@ -3,30 +3,7 @@
 import type { Overview } from '../../api/status/overview.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
-import { Monitor, type Observation } from '../../server/monitor/monitor.ts';
-import { observeOverview } from '../../server/monitor/observe.ts';
 import { REFUSED } from '../../server/monitor/refusal-remedies.ts';
-
-export interface NodeView {
-  /** The overview as the node reported it. */
-  overview: Overview;
-  /** False while the node may still be starting, so that missing leaders are not yet a fault. */
-  hasServed: boolean;
-  observation: Observation;
-}
-
-export async function viewOf(client: HttpClient): Promise<NodeView> {
-  const overview = await jsonOf<Overview>(client, '/overview');
-  return { overview, hasServed: overview.level !== 'wait', observation: observeOverview(overview) };
-}
-
-/** Creates a local health monitor that evaluates the node data returned by `view`. */
-export function monitorOf(view: () => NodeView): Monitor {
-  const { overview, hasServed } = view();
-  const { kind, self } = overview;
-  const started = hasServed ? { startedAt: 0 } : {};
-  return new Monitor({ cluster: '', kind, self, canBreak: false, ...started, observe: () => view().observation });
-}
 
 /**
  * Returns the dashboard's one-line health summary, and a paragraph with the remedy for each member that is refused. It is

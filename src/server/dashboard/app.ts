@@ -1,98 +1,101 @@
 /**
- * The dashboard's entry point. It renders each cluster overview that the node sends. Page elements that are always
+ * The dashboard's entry point. It renders each cluster overview that the node returns. Page elements that are always
  * present are created once and then updated in place.
  */
 import type { Overview } from '../../api/status/overview.ts';
-import { byId, element, fill, inside, setSign } from './dom.ts';
+import { byId, element, fill, fillList, inside, setSign } from './dom.ts';
 import { ago, bytes, clock, counted, hour, milliseconds, short, whole, ZONE } from './format.ts';
-import { PAST_SECONDS } from './history.ts';
-import { buildNodes, showNodes } from './nodes.ts';
+import { showNodes } from './nodes.ts';
 import { drawClock, drawLine } from './plots.ts';
 import { scaleFor } from './scale.ts';
-import { open } from './source.ts';
+import { showShards } from './shards.ts';
+import { poll } from './source.ts';
 import { buildStages, showStages } from './stages.ts';
 import { remember, state } from './state.ts';
 
 const TITLE_SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
 /** The plots span two minutes in the demo, and 15 minutes otherwise. */
 const DEMO_SECONDS = 120;
+const PAST_SECONDS = 900;
 
 const scales = { rate: 0, p99: 0 };
+/** The time at the left end of the plots. */
+let plotFrom = 0;
 
-open({
-  history: (past) => {
-    state.past = past;
+buildStages();
+void poll({
+  view(view) {
+    const isNew = state.gone !== undefined || view.now.at !== state.now?.at;
+    remember(view);
+    if (isNew) show();
   },
-  overview(now) {
-    remember(now);
-    show();
-  },
-  gone() {
-    state.goneAt ??= Date.now();
+  gone(reason) {
+    state.gone = { reason };
     show();
   },
 });
 
 function show(): void {
-  const { now } = state;
+  const { now, gone } = state;
   if (now === undefined) {
-    if (state.goneAt !== undefined) fill('text', `Cannot reach ${location.host}. Retrying.`);
+    if (gone !== undefined) fill('text', `${gone.reason ?? `Cannot reach ${location.host}.`} Retrying.`);
     return;
   }
-  if (byId<HTMLTableElement>('nodes').tBodies[0]?.rows.length !== now.nodes.length) build(now);
+  showLabels(now);
   showVerdict(now);
   showProblems(now);
   showTime(now);
   showEvents(now);
-  showNodes(now);
+  showNodes(now, showShards(now), show);
   showStages(now);
 }
 
-/** Creates the page elements that need to be rebuilt only when the cluster's membership changes. */
-function build(now: Overview): void {
-  buildNodes(now, show);
-  buildStages();
+/** A removed node has no row. */
+function selfOf({ kind, nodes, self, isRemoved }: Overview): string {
+  return kind === 'replica' ? 'this process' : isRemoved ? 'this node' : nodes[self].name;
+}
+
+function showLabels(now: Overview): void {
   fill('kind', now.kind === 'replica' ? 'Replicas' : 'Nodes');
-  const shard = byId<HTMLInputElement>('shard');
-  shard.max = String(now.leaders.length - 1);
-  shard.placeholder = `0–${now.leaders.length - 1}`;
+  fill('self', now.kind === 'replica' ? '' : `seen from ${selfOf(now)}`);
+  for (const label of document.querySelectorAll('.own')) label.textContent = `in ${selfOf(now)}`;
+  fill('scope', now.scope === '' ? 'not measured yet' : `through ${now.scope}`);
   byId('break').hidden = !now.canBreak;
-  const links = now.nodes.flatMap(({ name, url }, index) =>
-    index !== now.self && url !== null && /^https?:/.test(url) ? [element('a', { href: url, textContent: name })] : [],
+  const peers = now.nodes.flatMap(({ name, url }, index) =>
+    index !== now.self && url !== null && /^https?:/.test(url) ? [{ href: url, textContent: name }] : [],
   );
-  byId('others').replaceChildren(
-    'Other dashboards: ',
-    ...links.flatMap((link, index) => [index > 0 ? ', ' : '', link]),
+  byId('others').hidden = peers.length === 0;
+  fillList('others', peers, () =>
+    peers.flatMap((peer, at) => [at > 0 ? ', ' : 'Other dashboards: ', element('a', peer)]),
   );
 }
 
 function showVerdict(now: Overview): void {
-  const { goneAt } = state;
-  const level = goneAt === undefined ? now.level : 'warn';
-  const title = goneAt === undefined ? now.title : 'Disconnected';
+  const { gone } = state;
+  const level = gone === undefined ? now.level : 'warn';
+  const title = gone === undefined ? now.title : 'Disconnected';
   document.body.dataset['level'] = level;
-  document.body.classList.toggle('gone', goneAt !== undefined);
+  document.body.classList.toggle('gone', gone !== undefined);
   document.title = `${TITLE_SIGNS[level]} ${title} · ${now.cluster}`;
   setSign(byId('verdict'), level);
   fill('title', title);
-  const isFresh = goneAt !== undefined || level === 'ok' || now.at - now.since < 1000;
+  const isFresh = gone !== undefined || level === 'ok' || now.at - now.since < 1000;
   fill('for', isFresh ? '' : `for ${ago(now.at - now.since)}`);
-  const silence =
-    `This page has had no response from ${location.host} since ${clock.format(goneAt)}. The cluster may still be ` +
-    'serving.';
-  fill('text', goneAt === undefined ? now.text : silence);
+  const reason = gone?.reason === undefined ? '' : ` ${gone.reason}`;
+  const silence = `This page has had no figures from ${selfOf(now)} since ${clock.format(now.at)}.${reason} The cluster may still be serving.`;
+  fill('text', gone === undefined ? now.text : silence);
   const size = `${counted(now.nodes.length, now.kind)} · ${counted(now.leaders.length, 'shard')}`;
   fill('cluster', `${now.cluster} · ${size} · ${now.durable ? 'durable' : 'not durable'} (${now.device})`);
   fill('state', stateOf(now) + messagesOf(now) + refusalsOf(now));
-  fill('live', goneAt === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'reconnecting');
+  fill('live', gone === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'reconnecting');
   for (const [index, text] of proofOf(now).entries()) fill(['proof', 'proof-of', 'proof-from'][index] ?? '', text);
-  byId('others').hidden = goneAt === undefined;
 }
 
-function stateOf({ memory }: Overview): string {
+function stateOf(now: Overview): string {
+  const { memory } = now;
   if (memory === undefined) return '';
   const limit = memory.limitBytes === 0 ? '' : ` of ${bytes(memory.limitBytes)}`;
-  return `${counted(memory.keys, 'key')} · ${bytes(memory.usedBytes)}${limit} of memory in use`;
+  return `In ${selfOf(now)}: ${counted(memory.keys, 'key')} · ${bytes(memory.usedBytes)}${limit} of memory`;
 }
 
 /** Most machines send nothing, so the figures appear only while there are messages. */
@@ -107,10 +110,19 @@ function refusalsOf({ refusedCalls }: Overview): string {
 }
 
 function proofOf(now: Overview): [string, string, string] {
-  if (state.goneAt !== undefined) return [ago(Date.now() - now.at), 'without updates', 'the figures below are stale'];
+  if (state.gone !== undefined)
+    return [ago(performance.now() - state.receivedMs), 'without updates', 'the figures below are stale'];
   if (now.lost === null) {
-    const vote = now.nodes.length === 1 ? `${now.kind} votes` : `${now.kind}s vote`;
-    return [`${now.voting} of ${now.nodes.length}`, vote, `${now.needed} needed to serve`];
+    const voters = now.nodes.filter(({ isNonVoting }) => !isNonVoting);
+    const running = now.nodes.filter((node) => node.state !== 'down');
+    if (running.length < now.nodes.length && running.every(({ isNew }) => isNew))
+      return [`${running.length} of ${now.nodes.length}`, 'nodes are connected', 'all needed for the first start'];
+    const vote = voters.length === 1 ? `${now.kind} votes` : `${now.kind}s vote`;
+    return [
+      `${now.voting} of ${voters.length}`,
+      now.isCutOff ? 'voters in reach' : vote,
+      `${now.needed} needed to serve`,
+    ];
   }
   return [whole.format(now.lost), 'commands lost', `of ${whole.format(now.acknowledged)} acknowledged`];
 }
@@ -118,11 +130,7 @@ function proofOf(now: Overview): [string, string, string] {
 function showProblems({ at, problems }: Overview): void {
   const list = byId('problems');
   list.hidden = problems.length === 0;
-  const key = JSON.stringify(problems);
-  if (list.dataset['key'] !== key) {
-    list.dataset['key'] = key;
-    list.replaceChildren(...problems.map(describeProblem));
-  }
+  fillList('problems', problems, () => problems.map(describeProblem));
   for (const [index, { since }] of problems.entries()) {
     const item = list.children[index];
     if (item) inside(item, '.since').textContent = `for ${ago(at - since)}, since ${hour.format(since)}`;
@@ -157,34 +165,45 @@ function copyButton(code: HTMLElement): HTMLButtonElement {
 
 function showTime(now: Overview): void {
   const seconds = now.canBreak ? DEMO_SECONDS : PAST_SECONDS;
-  const { past, cursor, goneAt } = state;
+  const { past, gone } = state;
   const start = Math.max(0, past.rate.length - seconds);
   const lead = Array<null>(Math.max(0, seconds - past.rate.length)).fill(null);
-  const rate = [...lead, ...past.rate.slice(start)];
-  const p99 = [...lead, ...past.p99.slice(start)];
+  const [rate, reads, p99] = [past.rate, past.readRate, past.p99].map((values) => [...lead, ...values.slice(start)]);
   const from = Math.floor(past.from / 1000 + start - lead.length) * 1000;
+  plotFrom = from;
+  const cursor =
+    state.cursor === undefined ? undefined : Math.min(seconds - 1, Math.max(0, (state.cursor - from) / 1000));
   const marks = now.events
     .filter(({ at, level }) => at > from && level !== 'ok')
     .map(({ at, text, level }) => ({ x: (at - from) / (seconds * 1000), text, level }));
-  scales.rate = scaleFor(rate, scales.rate);
+  scales.rate = scaleFor([...rate, ...reads], scales.rate);
   scales.p99 = scaleFor(p99, scales.p99);
   const shared = { marks, cursor };
-  drawLine(byId('rate-plot'), { ...shared, values: rate, top: scales.rate, label: short(scales.rate), hasWords: true });
+  drawLine(byId('rate-plot'), {
+    ...shared,
+    values: rate,
+    others: reads,
+    top: scales.rate,
+    label: short(scales.rate),
+    hasWords: true,
+  });
   drawLine(byId('p99-plot'), { ...shared, values: p99, top: scales.p99, label: `${scales.p99} ms`, hasWords: false });
   drawClock(byId('clock'), {
     from,
     seconds,
     every: (seconds > DEMO_SECONDS ? 180 : 30) * 1000,
     format: (at) => (seconds > DEMO_SECONDS ? hour : clock).format(at),
-    end: goneAt === undefined ? 'now' : clock.format(now.at),
+    end: gone === undefined ? 'now' : clock.format(now.at),
   });
-  readMoment(now, { seconds, from, rate, p99 });
+  readMoment(now, { seconds, from, cursor, rate, reads, p99 });
 }
 
 interface Shown {
   seconds: number;
   from: number;
+  cursor: number | undefined;
   rate: readonly (number | null)[];
+  reads: readonly (number | null)[];
   p99: readonly (number | null)[];
 }
 
@@ -192,33 +211,38 @@ interface Shown {
  * Shows the throughput and latency at the time that the user points at in the plots, or the current values if the user
  * points at nothing.
  */
-function readMoment(now: Overview, { seconds, from, rate, p99 }: Shown): void {
-  const { cursor } = state;
+function readMoment(now: Overview, { seconds, from, cursor, rate, reads, p99 }: Shown): void {
   const input = byId<HTMLInputElement>('moment');
   input.max = String(seconds - 1);
-  if (cursor === undefined) input.value = input.max;
   const index = cursor ?? seconds - 1;
+  input.value = String(index);
   const when = cursor === undefined ? 'now' : clock.format(from + cursor * 1000);
-  const [perSecond, slow] = [rate[index] ?? null, p99[index] ?? null];
-  input.setAttribute('aria-valuetext', `${when}: ${perSecond ?? 0} commands per second, p99 ${slow ?? '–'} ms`);
-  fill('rate', perSecond === null ? '–' : whole.format(perSecond));
+  const [written, read] = [rate[index], reads[index]].map((value) => (value === null ? '–' : whole.format(value)));
+  const slow = p99[index];
+  input.setAttribute(
+    'aria-valuetext',
+    `${when}: ${written} writes and ${read} reads per second, p99 ${slow ?? '–'} ms`,
+  );
+  fill('rate', written);
+  fill('reads', read);
   fill('p99', slow === null ? '–' : milliseconds(slow));
   fill('flight', cursor === undefined ? `${whole.format(now.inFlight)} in flight` : `at ${when}`);
-  const median = now.p50 === null ? 'not measured' : `median ${milliseconds(now.p50)}`;
+  const median = now.p50 === null ? 'no calls' : `median ${milliseconds(now.p50)}`;
   fill('p50', cursor === undefined ? median : `at ${when}`);
 }
 
 function showEvents({ events }: Overview): void {
-  const items = events.toReversed().map(({ at, text, level }) => {
-    const item = element('li', { className: level });
-    item.append(element('time', { textContent: clock.format(at) }), element('span', { textContent: text }));
-    return item;
-  });
-  byId('events').replaceChildren(...items);
+  const items = () =>
+    events.toReversed().map(({ at, text, level }) => {
+      const item = element('li', { className: level });
+      item.append(element('time', { textContent: clock.format(at) }), element('span', { textContent: text }));
+      return item;
+    });
+  fillList('events', events, items);
 }
 
 function read(index: number | undefined): void {
-  state.cursor = index;
+  state.cursor = index === undefined ? undefined : plotFrom + 1000 * index;
   show();
 }
 
@@ -232,5 +256,4 @@ moment.addEventListener('pointerleave', () => read(undefined));
 moment.addEventListener('blur', () => read(undefined));
 byId('shard').addEventListener('input', show);
 window.addEventListener('resize', show);
-setInterval(() => state.goneAt !== undefined && show(), 1000);
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', show);

@@ -25,9 +25,28 @@ export function element<Name extends keyof HTMLElementTagNameMap>(
 }
 
 /** Sets the text only if it has changed, so that screen readers announce only changes. */
-export function fill(id: string, text: string): void {
-  const target = byId(id);
+export function setText(target: Element, text: string): void {
   if (target.textContent !== text) target.textContent = text;
+}
+
+export function fill(id: string, text: string): void {
+  setText(byId(id), text);
+}
+
+/** Adds or removes rows until the table's body has `count`, and returns them. */
+export function fitRows(id: string, count: number, make: () => HTMLTableRowElement): HTMLTableRowElement[] {
+  const body = byId<HTMLTableElement>(id).tBodies[0];
+  const rows = Array.from(body.rows);
+  for (const row of rows.splice(count)) row.remove();
+  while (rows.length < count) rows.push(body.appendChild(make()));
+  return rows;
+}
+
+/** Replaces a list's items only if its data has changed, which keeps the focus, the selection and the scroll position. */
+export function fillList(id: string, data: unknown, make: () => (Node | string)[]): void {
+  const [list, key] = [byId(id), JSON.stringify(data)];
+  if (list.dataset['key'] !== key) list.replaceChildren(...make());
+  list.dataset['key'] = key;
 }
 
 export function makeSign(): SVGElement {

@@ -3,21 +3,23 @@
  * has buttons that inject faults.
  */
 import type { Level, MemberOverview, Order, Overview } from '../../api/status/overview.ts';
-import { byId, element, fill, inside, makeSign, setSign } from './dom.ts';
+import { byId, element, fill, fitRows, inside, makeSign, setSign } from './dom.ts';
 import { ago, bytes, counted, milliseconds, short, whole } from './format.ts';
 import { drawMap } from './plots.ts';
 import { columnsOf } from './scale.ts';
 import { act } from './source.ts';
 import { state } from './state.ts';
 
-const FIGURES = ['leads', 'slots behind', 'flush', 'disk free'];
+const FIGURES = [
+  ['writes/s', 'reads/s'],
+  ['leads', 'restarts'],
+  ['slots behind', 'snapshot'],
+  ['flush', 'log written'],
+  ['disk free', 'log size'],
+];
 const COLOURS = ['leads', 'follows', 'away', 'none', 'fresh', 'ink', 'paper'];
 /** A member is highlighted if it has more than this many committed log slots left to apply. */
 const BEHIND_SLOTS = 1000;
-
-export function buildNodes(now: Overview, show: () => void): void {
-  byId<HTMLTableElement>('nodes').tBodies[0]?.replaceChildren(...now.nodes.map(() => makeRow(show)));
-}
 
 function makeRow(show: () => void): HTMLTableRowElement {
   const row = element('tr');
@@ -33,26 +35,22 @@ function makeRow(show: () => void): HTMLTableRowElement {
   });
   const map = element('td', { className: 'wide' });
   map.append(canvas);
-  const figures = FIGURES.map((label) => {
+  const figures = FIGURES.map((labels) => {
     const cell = element('td', { className: 'number' });
-    cell.dataset['label'] = label;
-    cell.append(element('span'), element('span', { className: 'small' }));
+    for (const [index, label] of labels.entries())
+      cell.appendChild(element('span', { className: index > 0 ? 'small' : '' })).dataset['label'] = label;
     return cell;
   });
   row.append(name, map, ...figures);
   return row;
 }
 
-export function showNodes(now: Overview): void {
+export function showNodes(now: Overview, selected: number | undefined, show: () => void): void {
   const { leaders } = state;
-  const field = byId<HTMLInputElement>('shard');
-  const selected = field.validity.valid && field.value !== '' ? field.valueAsNumber : undefined;
   const style = getComputedStyle(document.body);
   const colours = Object.fromEntries(COLOURS.map((name) => [name, style.getPropertyValue(`--${name}`)]));
-  const rows = byId<HTMLTableElement>('nodes').tBodies[0]?.rows ?? [];
-  for (const [index, row] of Array.from(rows).entries()) {
+  for (const [index, row] of fitRows('nodes', now.nodes.length, () => makeRow(show)).entries()) {
     const node = now.nodes[index];
-    if (node === undefined) continue;
     const leads = leaders.filter((leader) => leader === index).length;
     showName(row, node, now);
     showFigures(row, node, leads);
@@ -60,28 +58,40 @@ export function showNodes(now: Overview): void {
     canvas.setAttribute('aria-label', `${node.name} leads ${leads} of ${counted(leaders.length, 'shard')}`);
     drawMap(canvas, { leaders, self: index, isUp: node.state === 'up', moved: state.movedAt, selected, colours });
   }
-  explainMap(now, selected);
+  explainMap();
   if (now.canBreak) nameOrders(now, selected);
 }
 
 function showName(row: HTMLTableRowElement, node: MemberOverview, now: Overview): void {
-  const level: Level = { down: 'bad', starting: 'wait', up: node.log === 'sound' ? 'ok' : 'warn' }[node.state] as Level;
+  const isUp = node.state === 'up';
+  const isWaiting = node.state === 'starting' || node.isConnecting === true || !node.votes;
+  const level: Level = node.state === 'down' ? 'bad' : node.log !== 'sound' ? 'warn' : isWaiting ? 'wait' : 'ok';
   row.dataset['level'] = level;
   setSign(row, level);
   inside(row, 'b').textContent = node.name;
-  const isApart = node.unlinked.length > 0 && node.state === 'up';
+  const others = node.unlinked
+    .map((other) => now.nodes[other])
+    .filter((one) => one?.state === 'up' && !one.isConnecting);
+  const isApart = isUp && !node.isConnecting && others.length > 0;
+  const absence = `${now.isCutOff && node.state === 'down' ? 'unreachable' : node.state} ${ago(now.at - node.since)}`;
+  const notes = [
+    now.kind === 'node' && node === now.nodes[now.self] && !now.isRemoved && 'this node',
+    node.isNonVoting && (node.isLearning ? 'joining' : 'standby'),
+    isUp && (node.isConnecting ? 'starting' : !node.isNonVoting && !node.votes && 'no vote yet'),
+    isApart && `no link to ${others.map(({ name }) => name).join(', ')}`,
+    isUp && node.address !== '' ? node.address : absence,
+  ];
   const detail = inside(row, '.small');
   detail.classList.toggle('trouble', isApart);
-  const others = node.unlinked.map((other) => now.nodes[other]?.name).join(', ');
-  const quiet = node.address !== '' && node.state === 'up' ? node.address : `${node.state} ${ago(now.at - node.since)}`;
-  detail.textContent = isApart ? `no link to ${others}` : quiet;
+  detail.textContent = notes.filter(Boolean).join(' · ');
 }
 
 function showFigures(row: HTMLTableRowElement, node: MemberOverview, leads: number): void {
-  const { snapshotAgeMs, flushMs, free, behind } = node;
+  const { snapshotAgeMs, flushMs, free, behind, calls } = node;
   const hasReport = node.state === 'up' && node.isHeard;
   const whenUp = (text: string | null): string => (hasReport && text !== null ? text : '–');
   const figures: [boolean, string, string][] = [
+    [false, calls ? short(calls.rate) : '–', calls ? short(calls.readRate) : '–'],
     [false, whole.format(leads), hasReport ? String(node.restarts) : '–'],
     [
       (behind ?? 0) > BEHIND_SLOTS,
@@ -100,7 +110,7 @@ function showFigures(row: HTMLTableRowElement, node: MemberOverview, leads: numb
   }
 }
 
-function explainMap(now: Overview, selected: number | undefined): void {
+function explainMap(): void {
   const { leaders } = state;
   const without = leaders.filter((leader) => leader < 0).length;
   const { size } = columnsOf(leaders.length, inside(document, 'canvas').clientWidth);
@@ -110,9 +120,6 @@ function explainMap(now: Overview, selected: number | undefined): void {
       : `one column per ${size} shards, filled by the share led here`;
   const missing = `${whole.format(without)} ${without === 1 ? 'shard' : 'shards'} without a leader`;
   fill('legend', without > 0 ? missing : legend);
-  const leader = selected === undefined ? undefined : now.nodes[leaders[selected] ?? -1];
-  const leaderText = leader === undefined ? 'has no leader' : `is led by ${leader.name}`;
-  fill('shard-says', selected === undefined ? '' : leaderText);
 }
 
 /** Labels each fault injection button with its exact effect, so that a click needs no confirmation. */

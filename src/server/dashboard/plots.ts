@@ -17,6 +17,8 @@ export interface Mark {
 interface Line {
   /** One value per second; null if it is missing. */
   values: readonly (number | null)[];
+  /** A second series, which is drawn as a dashed line. */
+  others?: readonly (number | null)[];
   top: number;
   label: string;
   marks: readonly Mark[];
@@ -43,7 +45,7 @@ function draw(parent: SVGElement, name: string, attributes: Record<string, strin
   parent.append(element);
 }
 
-export function drawLine(svg: SVGElement, { values, top, label, marks, cursor, hasWords }: Line): void {
+export function drawLine(svg: SVGElement, { values, others = [], top, label, marks, cursor, hasWords }: Line): void {
   const { clientWidth: width, clientHeight: height } = svg;
   const head = hasWords ? 20 : 4;
   const x = (index: number): number => (index / (values.length - 1)) * width;
@@ -68,6 +70,12 @@ export function drawLine(svg: SVGElement, { values, top, label, marks, cursor, h
   }
   if (hasWords) draw(svg, 'path', { class: 'area', d: area });
   draw(svg, 'path', { class: 'line', d: line });
+  const steps = others.map((value, index) =>
+    value === null
+      ? ''
+      : `${(others[index - 1] ?? null) === null ? 'M' : 'L'}${x(index).toFixed(1)} ${y(value).toFixed(1)}`,
+  );
+  draw(svg, 'path', { class: 'line other', d: steps.join('') });
   drawMarks(svg, { marks, width, height, hasWords });
   draw(svg, 'text', { class: 'scale', x: 0, y: y(top) + 12 }, label);
   if (cursor !== undefined) {

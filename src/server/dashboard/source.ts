@@ -1,34 +1,24 @@
-/** Receives the dashboard's data as server-sent events from the node that served the page. */
-import type { Order, Overview, PastOverview } from '../../api/status/overview.ts';
+/**
+ * Polls the node that served the page. A stream would hold one of the six connections that a browser opens to a host,
+ * so a seventh tab could not load.
+ */
+import type { DashboardView, Order } from '../../api/status/overview.ts';
 
 export interface SourceListener {
-  history(past: PastOverview): void;
-  overview(now: Overview): void;
-  /** Called when the connection is lost. It is opened again, and `history` is then called again. */
-  gone(): void;
+  view(view: DashboardView): void;
+  /** Called when a poll fails, with the node's reason if it gave one. Polling continues. */
+  gone(reason: string | undefined): void;
 }
 
-/** A connection can die without an error, as when its node hangs. A node sends an overview each second. */
-const SILENCE_MS = 5000;
-const RECONNECT_MS = 1000;
+const POLL_MS = 500;
+const TIMEOUT_MS = 5000;
 
-export function open(listener: SourceListener): void {
-  const events = new EventSource('events');
-  const reconnect = (): void => {
-    clearTimeout(silence);
-    events.close();
-    setTimeout(() => open(listener), RECONNECT_MS);
-    listener.gone();
-  };
-  let silence = setTimeout(reconnect, SILENCE_MS);
-  events.addEventListener('history', ({ data }) => listener.history(JSON.parse(data)));
-  events.onmessage = ({ data }) => {
-    clearTimeout(silence);
-    silence = setTimeout(reconnect, SILENCE_MS);
-    listener.overview(JSON.parse(data));
-  };
-  // An EventSource would give up after an HTTP error, such as a proxy's 502.
-  events.onerror = reconnect;
+export async function poll(listener: SourceListener): Promise<void> {
+  const response = await fetch('view', { signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => undefined);
+  const body = await response?.json().catch(() => undefined);
+  setTimeout(() => poll(listener), POLL_MS);
+  if (body?.now !== undefined) listener.view(body);
+  else listener.gone(body?.starting === undefined ? body?.error?.message : `It is starting: ${body.starting}.`);
 }
 
 export async function act(order: Order): Promise<void> {

@@ -1,6 +1,5 @@
 /** The page's state: the data received and the user's selection. */
-import type { Overview, PastOverview } from '../../api/status/overview.ts';
-import { addToHistory } from './history.ts';
+import type { DashboardView, Overview, PastOverview } from '../../api/status/overview.ts';
 
 /** How long a shard is highlighted after its leader changed. */
 const FRESH_MS = 6000;
@@ -11,34 +10,30 @@ export interface PageState {
   /** The index of each shard's leader, or -1 if it has none. */
   leaders: number[];
   movedAt: Map<number, number>;
-  /** When the page lost its connection to the node; undefined while it is connected. */
-  goneAt: number | undefined;
-  /**
-   * The time that the user points at in the plots, as an index into the plotted per-second values. If undefined, the
-   * page shows the current values.
-   */
+  /** When `now` arrived, by `performance.now()`. The browser's date may differ from the node's. */
+  receivedMs: number;
+  /** Present while the node does not answer, with its reason if it gave one. */
+  gone: { reason: string | undefined } | undefined;
+  /** The second that the user has chosen in the plots, by the node's clock. If undefined, the page shows the present. */
   cursor: number | undefined;
 }
 
 export const state: PageState = {
   now: undefined,
-  past: { from: 0, rate: [], p99: [] },
+  past: { from: 0, rate: [], readRate: [], p99: [] },
   leaders: [],
   movedAt: new Map(),
-  goneAt: undefined,
+  receivedMs: 0,
+  gone: undefined,
   cursor: undefined,
 };
 
 /** Records a new cluster overview in the page's state. */
-export function remember(overview: Overview): void {
-  const { past, movedAt } = state;
-  addToHistory(past, overview);
-  const next = Array.from(overview.leaders, (letter) => (letter === '-' ? -1 : Number.parseInt(letter, 36)));
-  for (const [shard, leader] of next.entries()) {
-    if (leader !== (state.leaders[shard] ?? leader)) movedAt.set(shard, overview.at);
-  }
-  for (const [shard, at] of movedAt) if (overview.at - at > FRESH_MS) movedAt.delete(shard);
-  state.leaders = next;
-  state.now = overview;
-  state.goneAt = undefined;
+export function remember({ now, past }: DashboardView): void {
+  const { movedAt, now: before } = state;
+  const leaders = Array.from(now.leaders, (letter) => (letter === '-' ? -1 : Number.parseInt(letter, 36)));
+  for (const [shard, leader] of state.leaders.entries())
+    if (before?.nodes[leader]?.name !== now.nodes[leaders[shard]]?.name) movedAt.set(shard, now.at);
+  for (const [shard, at] of movedAt) if (now.at - at > FRESH_MS) movedAt.delete(shard);
+  Object.assign(state, { now, past, leaders, receivedMs: performance.now(), gone: undefined });
 }

@@ -149,7 +149,8 @@ const OVERVIEW_SCHEMAS = {
       unlinked: INTEGERS,
     },
     {
-      ...each('isNonVoting isUnsettled isCatchingUp hasLostRecords', BOOLEAN),
+      ...each('isNonVoting isLearning isNew isConnecting isUnsettled isCatchingUp hasLostRecords', BOOLEAN),
+      calls: object(each('rate readRate inFlight', NUMBER)),
       lag: words('setsPace', 'leftBehind'),
       fault: words('forked', 'diverged', 'stopped'),
       mismatch: words('history', 'state'),
@@ -161,18 +162,23 @@ const OVERVIEW_SCHEMAS = {
     {
       level: LEVEL,
       kind: words('node', 'replica'),
-      ...each('title text cluster device leaders', STRING),
+      ...each('title text cluster device leaders scope', STRING),
       ...each('voting needed self', INTEGER),
-      ...each('at since rate inFlight acknowledged', NUMBER),
+      ...each('at since rate readRate inFlight acknowledged', NUMBER),
       ...each('canBreak durable', BOOLEAN),
       ...each('p50 p99 lost', orNull(NUMBER)),
       stages: orNull(arrayOf(arrayOf(NUMBER))),
-      memory: object({ ...MEMORY, keys: INTEGER }),
+      memory: object({ ...MEMORY, keys: INTEGER, shards: arrayOf(INTEGERS) }),
       problems: arrayOf(object({ level: LEVEL, since: NUMBER, ...each('what why where command', STRING) })),
       nodes: arrayOf(ref('MemberOverview')),
       events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),
     },
-    { indexes: object(INDEXES, INDEXES_OPTIONAL), refusedCalls: INTEGER, messages: object(MESSAGES) },
+    {
+      indexes: object(INDEXES, INDEXES_OPTIONAL),
+      refusedCalls: INTEGER,
+      messages: object(MESSAGES),
+      isCutOff: BOOLEAN,
+    },
   ),
 };
 

@@ -1,43 +1,55 @@
 /**
  * Describes the changes between two observations of a cluster. Similar events are merged: '21 shards have a new
- * leader'.
+ * leader'. Members are matched by name, because a change of members moves their rows.
  */
 import type { HappenedEvent, MemberOverview } from '../../api/status/overview.ts';
+import { plural } from '../../base/plural.ts';
 
 export interface Seen {
   at: number;
   leaders: string;
   nodes: readonly MemberOverview[];
-}
-
-export function changesBetween(before: Seen, after: Seen): HappenedEvent[] {
-  const note = (level: HappenedEvent['level'], text: string): HappenedEvent => ({ at: after.at, text, level });
-  return [
-    ...after.nodes.flatMap((node, index) =>
-      memberChanges(before.nodes[index], node).map(([level, text]) => note(level, text)),
-    ),
-    ...linkChanges(before.nodes, after.nodes).map(([level, text]) => note(level, text)),
-    ...leaderChanges(before.leaders, after.leaders).map(([level, text]) => note(level, text)),
-  ];
+  isCutOff?: boolean | undefined;
 }
 
 type Change = [HappenedEvent['level'], string];
 
-function memberChanges(before: MemberOverview | undefined, now: MemberOverview): Change[] {
-  if (before === undefined) return [];
+export function changesBetween(before: Seen, after: Seen): HappenedEvent[] {
+  const removed = before.nodes.filter(({ name }) => rowOf(after, name) === undefined);
+  const changes: Change[] = [
+    ...removed.map(({ name }): Change => ['ok', `${name} was removed`]),
+    ...after.nodes.flatMap((node) => memberChanges(rowOf(before, node.name), node, after.isCutOff === true)),
+    ...linkChanges(before, after),
+    ...leaderChanges(before, after),
+  ];
+  return changes.map(([level, text]) => ({ at: after.at, text, level }));
+}
+
+function rowOf({ nodes }: Seen, name: string): MemberOverview | undefined {
+  return nodes.find((node) => node.name === name);
+}
+
+const isStandby = ({ isNonVoting, isLearning }: MemberOverview): boolean => isNonVoting === true && isLearning !== true;
+
+function memberChanges(before: MemberOverview | undefined, now: MemberOverview, isCutOff: boolean): Change[] {
+  const { name, state, log, votes } = now;
+  if (before === undefined) return [['ok', `${name} was added${isStandby(now) ? ' as a standby' : ''}`]];
   const words: Change[] = [];
-  if (before.state !== now.state) words.push([now.state === 'down' ? 'bad' : 'ok', `${now.name} is ${now.state}`]);
-  if (before.log !== now.log) {
+  if (before.state !== state)
     words.push(
-      now.log === 'sound' ? ['ok', `${now.name}: disk is healthy again`] : ['warn', `${now.name}: disk ${now.log}`],
+      state === 'down' ? ['bad', `${name} is ${isCutOff ? 'unreachable' : 'down'}`] : ['ok', `${name} is ${state}`],
     );
+  if (before.isNonVoting === true && now.isNonVoting !== true) words.push(['ok', `${name} is now a voter`]);
+  if (before.isNonVoting !== true && isStandby(now)) words.push(['ok', `${name} is now a standby`]);
+  // Without a report, the remaining fields are placeholders.
+  if (!now.isHeard) return words;
+  if (before.log !== log)
+    words.push(log === 'sound' ? ['ok', `${name}: disk is healthy again`] : ['warn', `${name}: disk ${log}`]);
+  if (before.votes !== votes && now.isNonVoting !== true && before.isNonVoting !== true) {
+    if (votes) words.push(['ok', `${name} has caught up and votes`]);
+    else if (state === 'up' && now.isNew !== true) words.push(['warn', `${name} is catching up and does not vote`]);
   }
-  if (before.votes !== now.votes)
-    words.push([
-      now.votes ? 'ok' : 'warn',
-      `${now.name} ${now.votes ? 'votes again' : 'is catching up and does not vote'}`,
-    ]);
-  if (now.restarts > before.restarts) words.push(['warn', `${now.name}: a worker restarted`]);
+  if (before.isHeard && now.restarts > before.restarts) words.push(['warn', `${name}: a worker restarted`]);
   return words;
 }
 
@@ -45,36 +57,34 @@ function memberChanges(before: MemberOverview | undefined, now: MemberOverview):
  * Describes the network links that broke or recovered between members that are up. Each link is described once, even if
  * both of its ends report the change.
  */
-function linkChanges(before: readonly MemberOverview[], now: readonly MemberOverview[]): Change[] {
-  const isCut = (nodes: readonly MemberOverview[], one: number, other: number): boolean =>
-    nodes[one]?.unlinked.includes(other) === true || nodes[other]?.unlinked.includes(one) === true;
-  const isUp = (place: number): boolean => now[place]?.state === 'up' && before[place]?.state === 'up';
-  return now.flatMap((node, one) =>
-    now.flatMap((partner, other): Change[] => {
-      if (other <= one || !isUp(one) || !isUp(other) || isCut(before, one, other) === isCut(now, one, other)) return [];
-      const words = `${node.name} and ${partner.name}`;
-      return [isCut(now, one, other) ? ['warn', `${words} lost their link`] : ['ok', `${words} are connected again`]];
+function linkChanges(before: Seen, after: Seen): Change[] {
+  const isCut = (seen: Seen, names: string[]): boolean =>
+    names.some((name) => rowOf(seen, name)?.unlinked.some((other) => names.includes(seen.nodes[other]?.name)));
+  const isSettled = (seen: Seen, names: string[]): boolean =>
+    names.every((name) => rowOf(seen, name)?.state === 'up' && rowOf(seen, name)?.isConnecting !== true);
+  return after.nodes.flatMap((node, index) =>
+    after.nodes.slice(index + 1).flatMap((partner): Change[] => {
+      const names = [node.name, partner.name];
+      const wasCut = isSettled(before, names) && isCut(before, names);
+      if (!isSettled(after, names) || wasCut === isCut(after, names)) return [];
+      const words = names.join(' and ');
+      return [wasCut ? ['ok', `${words} are connected again`] : ['warn', `${words} lost their link`]];
     }),
   );
 }
 
-function leaderChanges(before: string, now: string): Change[] {
-  let gained = 0;
-  let lost = 0;
-  let shard = -1;
-  for (let index = 0; index < now.length; index += 1) {
-    if (before[index] === now[index]) continue;
-    shard = index;
-    if (now[index] === '-') lost += 1;
-    else gained += 1;
-  }
+function leaderChanges(before: Seen, after: Seen): Change[] {
+  const shards = after.leaders.length;
+  if (shards !== before.leaders.length) return [['ok', `the cluster now has ${plural(shards, 'shard')}`]];
+  const leaderOf = ({ leaders, nodes }: Seen, shard: number): string | undefined =>
+    nodes[Number.parseInt(leaders[shard], 36)]?.name;
+  const changed = [...Array(shards).keys()].filter((shard) => leaderOf(before, shard) !== leaderOf(after, shard));
+  const lost = changed.filter((shard) => after.leaders[shard] === '-').length;
+  const gained = changed.length - lost;
   const words: Change[] = [];
   if (lost > 0) words.push(['warn', lost === 1 ? 'a shard lost its leader' : `${lost} shards lost their leader`]);
-  if (gained > 0) {
-    words.push([
-      'ok',
-      gained === 1 && lost === 0 ? `shard ${shard} has a new leader` : `${gained} shards have a new leader`,
-    ]);
-  }
+  if (gained === 1)
+    words.push(['ok', `shard ${changed.find((shard) => after.leaders[shard] !== '-')} has a new leader`]);
+  else if (gained > 0) words.push(['ok', `${gained} shards have a new leader`]);
   return words;
 }

@@ -22,46 +22,56 @@ export interface HealthInput {
   isExcluded?: boolean;
   /** True if the reporting node has paused its calls for resharding. */
   isPaused?: boolean;
+  /** True if the reporting node has just started, and has yet to reach some member for the first time. */
+  isConnecting?: boolean;
   /** False if the reporting node's log is in memory or on a volatile file system. */
   durable?: boolean;
   /** The current time in milliseconds since 1970. */
   at: number;
 }
 
+/** Matches the problem of a member that is not connected, which is no news during a start. */
+const ABSENT = / is (?:down|unreachable)$/;
+
+/** True if the voters that a node cannot reach are a majority. It then cannot tell whether they are down or serving. */
+export function isCutOff(kind: HealthInput['kind'], nodes: readonly MemberOverview[]): boolean {
+  const away = nodes.filter(({ state, isNonVoting }) => state === 'down' && isNonVoting !== true);
+  return kind === 'node' && away.length >= majorityOf(nodes);
+}
+
 export function assessHealth(cluster: HealthInput): Verdict {
   const { nodes, kind, leaderless, shards, at } = cluster;
   const voting = nodes.filter(isVoting).length;
   const needed = majorityOf(nodes);
-  if (cluster.isRemoved === true) {
-    const text = 'This node is no longer a member, so stop it. Ask a current member about the health of the cluster.';
-    return { level: 'warn', title: 'Removed', text, voting, needed, problems: [] };
-  }
-  if (cluster.isExcluded === true) {
-    const text =
-      'The cluster has continued without this node, and may lack writes that only this node holds. Replace this node, ' +
-      'or let it rejoin with an empty directory.';
-    return { level: 'bad', title: 'Excluded', text, voting, needed, problems: [] };
-  }
-  if (cluster.isPaused === true) {
-    const text = 'Calls wait while the data is moved. If this lasts, synod status names the members that are awaited.';
-    return { level: 'warn', title: 'Paused for resharding', text, voting, needed, problems: [] };
-  }
+  const own = describeOwnState(cluster);
+  if (own !== undefined) return { ...own, voting, needed, problems: [] };
   const ofFiles = nodes.flatMap((node) => fileProblems(node, whereOf(node)));
   const endings = nodes.flatMap((node) => expiryProblems(node, whereOf(node), at));
   endings.sort((left, right) => left.since - right.since);
-  const problems = [...nodes.flatMap(problemsOf), ...findBrokenLinks(nodes), ...ofFiles, ...endings];
-  problems.sort((left, right) => right.since - left.since);
   const faults = describeFaults(nodes);
+  const mayStart = faults.length === 0 && !hasLostMajority(nodes);
+  const isStarting = cluster.isStarting && mayStart;
+  const isApart = isCutOff(kind, nodes);
+  const ofMembers = nodes.flatMap((node) => problemsOf(node, isApart));
+  const problems = [...ofMembers, ...findBrokenLinks(nodes), ...ofFiles, ...endings];
+  problems.sort((left, right) => right.since - left.since);
   const say = (level: Verdict['level'], headline: string, text: string): Verdict => ({
     level: level === 'ok' && ofFiles.length > 0 ? 'warn' : level,
     title: [headline, ...faults, ...ofFiles.map(({ what }) => what)].join(', '),
     text,
     voting,
     needed,
-    problems,
+    problems: level === 'wait' ? problems.filter(({ what }) => !ABSENT.test(what)) : problems,
   });
 
-  const isStarting = cluster.isStarting && faults.length === 0 && !hasLostMajority(nodes);
+  const absent = joined(nodes.filter(({ state }) => state === 'down').map(({ name }) => name));
+  if (absent !== '' && mayStart && nodes.every(({ state, isNew, isHeard }) => state === 'down' || isNew || !isHeard)) {
+    const text =
+      'A node with an empty directory, as at a first start, serves only after every member has connected once.';
+    return say(isStarting ? 'wait' : 'bad', `Waiting for ${absent}`, text);
+  }
+  if (absent !== '' && mayStart && (cluster.isConnecting === true || (isStarting && isApart)))
+    return say('wait', 'Starting', afterLoss(nodes, `This node has not reached ${absent} yet.`));
   if (isStarting && leaderless > 0) {
     const led = shards - leaderless;
     const text = `${led} of ${shards} shards ${led === 1 ? 'has' : 'have'} a leader. Commands for the others wait.`;
@@ -71,6 +81,12 @@ export function assessHealth(cluster: HealthInput): Verdict {
   if (isStarting && voting < needed && nodes.every(({ state }) => state !== 'down'))
     return say('wait', 'Starting', `Every shard has a leader, but too few ${kind}s have reported that they vote.`);
   const advice = nodes.flatMap((node) => (node.state === 'down' ? [] : replicaProblems(node, '')))[0]?.why;
+  if (isApart) {
+    const text =
+      `This node cannot reach ${absent}, so it cannot serve writes. They may be serving without it, so check them and ` +
+      'the network before you restart anything. Stale reads still work here.';
+    return say('bad', 'No majority in reach', afterLoss(nodes, text));
+  }
   if (voting < needed) {
     // The shards that have not stopped may still have their majority.
     const isPartial = shards > 1 && nodes.filter(isRunningVoter).length >= needed;
@@ -102,6 +118,23 @@ export function assessHealth(cluster: HealthInput): Verdict {
   return say('ok', title, `Every shard has a leader, every ${kind} is ${presence}. ${spare}`);
 }
 
+/** Describes a reporting node that cannot judge the cluster, or returns undefined. */
+function describeOwnState(cluster: HealthInput): Pick<Verdict, 'level' | 'title' | 'text'> | undefined {
+  if (cluster.isRemoved === true) {
+    const text = 'This node is no longer a member, so stop it. Ask a current member about the health of the cluster.';
+    return { level: 'warn', title: 'Removed', text };
+  }
+  if (cluster.isExcluded === true) {
+    const text =
+      'The cluster has continued without this node, and may lack writes that only this node holds. Replace this node, ' +
+      'or let it rejoin with an empty directory.';
+    return { level: 'bad', title: 'Excluded', text };
+  }
+  if (cluster.isPaused !== true) return undefined;
+  const text = 'Calls wait while the data is moved. If this lasts, synod status names the members that are awaited.';
+  return { level: 'warn', title: 'Paused for resharding', text };
+}
+
 /**
  * Describes the worst remaining problem of a cluster whose members are all up and whose shards all have leaders.
  * Returns a suffix for the title and an explanatory sentence, or undefined if there is no problem.
@@ -113,10 +146,17 @@ function describeWorstProblem(
   const led = 'Every shard has a leader.';
   const slow = nodes.find(({ log }) => log === 'slow');
   if (slow !== undefined) return [`${slow.name} has a slow disk`, led];
+  const connecting = nodes.find(({ isConnecting }) => isConnecting);
+  if (connecting !== undefined)
+    return [`${connecting.name} is starting`, 'It has just started or returned, and is connecting to the others.'];
   const learning = nodes.find(({ votes }) => !votes);
   if (learning !== undefined) {
     const lag = learning.behind ? `It is ${learning.behind.toLocaleString('en-US')} slots behind, and` : 'It';
-    const text = [describeLoss([learning]) ?? [], `${lag} will vote again once it has caught up with the others.`];
+    const outlook =
+      learning.isNonVoting === true && learning.isLearning !== true
+        ? 'is a standby, so no write waits for it'
+        : `will vote${learning.isLearning || learning.isNew ? '' : ' again'} once it has caught up with the others`;
+    const text = [describeLoss([learning]) ?? [], `${lag} ${outlook}.`];
     return [`${learning.name} is catching up`, text.flat().join(' ')];
   }
   const started = nodes.find(({ isCatchingUp }) => isCatchingUp);
@@ -166,6 +206,10 @@ function describeLoss(nodes: readonly MemberOverview[]): string | undefined {
   return `The ${names.length === 1 ? `log of ${names[0]} has` : `logs of ${joined(names)} have`} lost records.`;
 }
 
+function afterLoss(nodes: readonly MemberOverview[], text: string): string {
+  return [describeLoss(nodes) ?? [], text].flat().join(' ');
+}
+
 /** True if so many voters have lost log records that the others are no majority, even if all of them are up. */
 function hasLostMajority(nodes: readonly MemberOverview[]): boolean {
   const intact = nodes.filter(({ isNonVoting, hasLostRecords }) => isNonVoting !== true && hasLostRecords !== true);
@@ -203,7 +247,7 @@ function describeFaultTolerance(kind: string, nodes: readonly MemberOverview[]):
     return `Stopping a ${voter} could block writes, because ${voting.map(doubtAbout).find(Boolean)}.`;
   // If network links are broken, some combinations of two failed members may cost the quorum. The message then promises
   // to survive only one failure.
-  return spare === 1 || findBrokenLinks(nodes).length > 0
+  return spare === 1 || findBrokenLinks(nodes).length > 0 || nodes.some(({ isConnecting }) => isConnecting)
     ? `Any one ${voter} may fail.`
     : `Any ${spare} ${voter}s may fail.`;
 }
@@ -234,7 +278,7 @@ function probeCommand({ address }: MemberOverview): string {
   return address === '' ? 'synod status' : `nc -vz ${address.replace(/:(\d+)$/, ' $1')}`;
 }
 
-function problemsOf(member: MemberOverview): Problem[] {
+function problemsOf(member: MemberOverview, isApart: boolean): Problem[] {
   const { name, state, log, since } = member;
   const where = whereOf(member);
   if (state === 'down' && member.refusal !== undefined) {
@@ -243,8 +287,11 @@ function problemsOf(member: MemberOverview): Problem[] {
     return [{ level: 'bad', since, what: `${name} ${REFUSED}`, why, where, command: 'synod status' }];
   }
   if (state === 'down') {
-    const why = 'No other member can reach it. Start it again, and it will catch up automatically.';
-    return [{ level: 'bad', since, what: `${name} is down`, why, where, command: probeCommand(member) }];
+    const why = isApart
+      ? 'It may be serving with the others. Check the network, and ask it with synod status.'
+      : 'If its process has stopped, start it again, and it will catch up automatically. Otherwise check the network.';
+    const what = `${name} is ${isApart ? 'unreachable' : 'down'}`;
+    return [{ level: 'bad', since, what, why, where: isApart ? 'on this host' : where, command: probeCommand(member) }];
   }
   const advice = LOG_ADVICE[log];
   const disk = advice === undefined ? [] : [{ ...advice, since, what: `${name}: disk ${log}`, where }];
@@ -252,8 +299,9 @@ function problemsOf(member: MemberOverview): Problem[] {
 }
 
 /** Returns the members that are running, but to which the given member has no network link. */
-function unreachablePeers({ state, unlinked }: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
-  return unlinked.flatMap((other) => (state === 'up' && nodes[other]?.state === 'up' ? [nodes[other]] : []));
+function unreachablePeers(member: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
+  const isSettled = (node?: MemberOverview): boolean => node?.state === 'up' && node.isConnecting !== true;
+  return isSettled(member) ? member.unlinked.map((other) => nodes[other]).filter(isSettled) : [];
 }
 
 /** Returns one problem for each broken network link between two running members, even if both of them report it. */

@@ -1,13 +1,14 @@
 /**
  * Turns raw observations of a cluster or node into overviews (the health and statistics that the dashboard shows),
- * keeps 15 minutes of history, and notifies listeners.
+ * and keeps 15 minutes of history.
  *
- *   source.observe() ─▶ rates, events, health ─▶ Overview ─▶ listeners
+ *   source.observe() ─▶ rates, events, health ─▶ Overview
  *
  * The monitor has no timer: its owner calls `look`, normally once a second.
  */
 
 import type {
+  CallRates,
   HappenedEvent,
   IndexesOverview,
   MemberOverview,
@@ -16,9 +17,10 @@ import type {
   Overview,
   PastOverview,
 } from '../../api/status/overview.ts';
-import { addToHistory } from '../dashboard/history.ts';
 import { changesBetween } from './events.ts';
-import { assessHealth } from './health.ts';
+import { joined } from './faults.ts';
+import { assessHealth, isCutOff } from './health.ts';
+import { addToHistory, emptyHistory } from './history.ts';
 import { indexProblem, withIndexes } from './index-health.ts';
 import { withLoad } from './load-health.ts';
 import { withMemory } from './memory-health.ts';
@@ -38,7 +40,8 @@ export interface Observation {
   messages?: MessagesOverview;
   indexes?: IndexesOverview;
   refusedCalls?: number;
-  inFlight: number;
+  /** The calls of an in-process cluster. Those of nodes are in their rows. */
+  calls?: CallRates;
   /** Call latencies of the last second in milliseconds; null if no call was timed. */
   p50: number | null;
   p99: number | null;
@@ -49,6 +52,8 @@ export interface Observation {
   isRemoved?: boolean;
   isExcluded?: boolean;
   isPaused?: boolean;
+  /** True if the node has just started, and has yet to reach some member for the first time. */
+  isConnecting?: boolean;
 }
 
 export interface MonitorSource {
@@ -56,17 +61,15 @@ export interface MonitorSource {
   readonly kind: 'node' | 'replica';
   readonly self: number;
   readonly canBreak: boolean;
-  /**
-   * When the monitored cluster or node started, in milliseconds since 1970. The default is the time of the first
-   * observation.
-   */
-  readonly startedAt?: number;
   observe(): Observation;
 }
 
 const EVENTS_KEPT = 64;
-const EVENTS_SHOWN = 8;
 const SECOND_MS = 1000;
+/** The rates of logs and refusals span at least this time, however often somebody looks. */
+const RATE_MS_MIN = 900;
+/** After a longer time without a look, the time of a change is not known, so it is no event. */
+const EVENT_GAP_MS_MAX = 10_000;
 /** A cluster that still lacks leaders after this time is reported as failing rather than starting. */
 const START_MS_MAX = 60_000;
 /**
@@ -75,14 +78,13 @@ const START_MS_MAX = 60_000;
  */
 const DEGRADED_START_MS_MAX = 10_000;
 
-type Listener = (overview: Overview) => void;
-
 export class Monitor {
   readonly #source: MonitorSource;
-  readonly #past: PastOverview = { from: 0, rate: [], p99: [] };
+  readonly #past: PastOverview = emptyHistory();
   readonly #events: HappenedEvent[] = [];
-  readonly #listeners = new Set<Listener>();
-  #seen: { at: number; observation: Observation; overview: Overview } | undefined;
+  #overview: Overview | undefined;
+  /** The last observation from which rates were computed, and those rates. */
+  #sample: { at: number; observation: Observation; logRates: Map<string, number>; refusedRate: number } | undefined;
   /** True once all shards have had a leader while a majority was known to vote. */
   #hasServed = false;
   /** Since when the state is near its memory limit. */
@@ -95,9 +97,10 @@ export class Monitor {
   #loadSince: number | undefined;
   #startedAt: number | undefined;
 
-  constructor(source: MonitorSource) {
+  /** `startedAt` is when the cluster or node started. The default is the time of the first look. */
+  constructor(source: MonitorSource, startedAt?: number) {
     this.#source = source;
-    this.#startedAt = source.startedAt;
+    this.#startedAt = startedAt;
   }
 
   get past(): PastOverview {
@@ -106,13 +109,7 @@ export class Monitor {
 
   /** The most recent overview; undefined before the first. */
   get overview(): Overview | undefined {
-    return this.#seen?.overview;
-  }
-
-  /** Adds a listener, and returns a function that removes it. */
-  listen(listener: Listener): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    return this.#overview;
   }
 
   /** Ends the start, for a monitor that does not look regularly and so may have missed the first leaders. */
@@ -121,35 +118,58 @@ export class Monitor {
   }
 
   look(now: number): Overview {
-    const observation = this.#source.observe();
-    const overview = this.#describe(now, observation);
-    addToHistory(this.#past, overview);
-    this.#seen = { at: now, observation, overview };
-    for (const listener of this.#listeners) listener(overview);
-    return overview;
+    this.#overview = this.#describe(now, this.#source.observe());
+    addToHistory(this.#past, this.#overview);
+    return this.#overview;
+  }
+
+  #ratesAt(at: number, observation: Observation): { logRates: Map<string, number>; refusedRate: number } {
+    const before = this.#sample;
+    if (before !== undefined && at >= before.at && at - before.at < RATE_MS_MIN) return before;
+    const perSecond = (grown: number): number =>
+      before === undefined ? 0 : Math.max(0, Math.round((SECOND_MS * grown) / (at - before.at)));
+    const logRates = new Map<string, number>();
+    for (const { name, logBytes } of observation.nodes) {
+      const earlier = before?.observation.nodes.find((node) => node.name === name && node.isHeard);
+      logRates.set(name, perSecond(logBytes - (earlier?.logBytes ?? logBytes)));
+    }
+    const refusedRate = perSecond((observation.refusedCalls ?? 0) - (before?.observation.refusedCalls ?? 0));
+    this.#sample = { at, observation, logRates, refusedRate };
+    return this.#sample;
   }
 
   #describe(at: number, observation: Observation): Overview {
     const { cluster, kind, self, canBreak } = this.#source;
-    const { leaders, inFlight, p50, p99, stages, device, durable, lost, commands, isRemoved = false } = observation;
-    const before = this.#seen;
-    const seconds = before === undefined ? 0 : (at - before.at) / SECOND_MS;
-    const perSecond = (grown: number): number => (seconds > 0 ? Math.max(0, Math.round(grown / seconds)) : 0);
-    const nodes = observation.nodes.map(({ logBytes, ...node }, index) => ({
+    const { leaders, p50, p99, stages, device, durable, lost, commands, isRemoved = false } = observation;
+    const before = this.#overview;
+    const { logRates, refusedRate } = this.#ratesAt(at, observation);
+    const nodes = observation.nodes.map(({ logBytes: _, ...node }) => ({
       ...node,
-      since: sinceOf(before?.overview.nodes[index], node, at),
-      logRate: perSecond(logBytes - (before?.observation.nodes[index]?.logBytes ?? logBytes)),
+      since: sinceOf(
+        before?.nodes.find(({ name }) => name === node.name),
+        node,
+        at,
+      ),
+      logRate: logRates.get(node.name) ?? 0,
     }));
-    if (before !== undefined) this.#note(changesBetween(before.overview, { at, leaders, nodes }));
     const leaderless = countOf(leaders, '-');
     this.#startedAt ??= at;
+    if (before === undefined)
+      this.#note([
+        { at: this.#startedAt, level: 'wait', text: `${kind === 'node' ? nodes[self]?.name : 'the cluster'} started` },
+      ]);
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
     const isStarting = !this.#hasServed && at - this.#startedAt < startMs;
     const isPaused = observation.isPaused === true;
-    const own = { isStarting, isRemoved, isPaused, isExcluded: observation.isExcluded === true };
+    const { isExcluded = false, isConnecting = false } = observation;
+    const own = { isStarting, isRemoved, isPaused, isExcluded, isConnecting };
     const { memory, indexes, messages } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, durable, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
+    const reach = { ...(health.level === 'bad' && isCutOff(kind, nodes) && { isCutOff: true }) };
+    // The first links and leaders of a start are not news.
+    if (before !== undefined && before.level !== 'wait' && !isRemoved && at - before.at <= EVENT_GAP_MS_MAX)
+      this.#note(changesBetween(before, { at, leaders, nodes, ...reach }));
     this.#indexesSince = indexProblem(indexes) !== undefined ? (this.#indexesSince ?? at) : undefined;
     const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);
     const ofState = withMemory(ofIndexes, memory, this.#memorySince ?? at);
@@ -157,12 +177,13 @@ export class Monitor {
     const ofMessages = withMessages(ofState, messages, this.#messagesSince ?? at);
     this.#messagesSince = ofMessages === ofState ? undefined : (this.#messagesSince ?? at);
     const { refusedCalls = 0 } = observation;
-    const refusedRate = perSecond(refusedCalls - (before?.observation.refusedCalls ?? 0));
     const verdict = withLoad(ofMessages, nodes, refusedRate, this.#loadSince ?? at);
     this.#loadSince = verdict === ofMessages ? undefined : (this.#loadSince ?? at);
-    const isSame = before?.overview.title === verdict.title;
+    const isSame = before?.title === verdict.title;
     return {
       ...verdict,
+      ...reach,
+      ...sumCalls(observation),
       ...(isRemoved && { isRemoved }),
       ...(isPaused && { isPaused }),
       ...(memory && { memory }),
@@ -170,11 +191,10 @@ export class Monitor {
       ...(messages && { messages }),
       ...(refusedCalls > 0 && { refusedCalls }),
       at,
-      since: isSame ? before.overview.since : at,
-      ...{ cluster, kind, self, canBreak, device, durable, inFlight, p50, p99, stages, leaders, nodes, lost },
-      rate: perSecond(commands - (before?.observation.commands ?? commands)),
+      since: isSame ? before.since : at,
+      ...{ cluster, kind, self, canBreak, device, durable, p50, p99, stages, leaders, nodes, lost },
       acknowledged: commands,
-      events: this.#events.slice(-EVENTS_SHOWN),
+      events: [...this.#events],
     };
   }
 
@@ -182,6 +202,14 @@ export class Monitor {
     this.#events.push(...events);
     this.#events.splice(0, Math.max(0, this.#events.length - EVENTS_KEPT));
   }
+}
+
+function sumCalls({ calls, nodes }: Observation): CallRates & Pick<Overview, 'scope'> {
+  if (calls !== undefined) return { ...calls, scope: 'the cluster' };
+  const counted = nodes.filter((node) => node.calls !== undefined);
+  const sum = (field: keyof CallRates): number => counted.reduce((all, node) => all + (node.calls?.[field] ?? 0), 0);
+  const scope = counted.length === nodes.length ? 'the cluster' : joined(counted.map(({ name }) => name));
+  return { rate: sum('rate'), readRate: sum('readRate'), inFlight: sum('inFlight'), scope };
 }
 
 /** Returns when the member's state, WAL state or links last changed. */

@@ -1,5 +1,5 @@
 /**
- * The HTTP routes served on the `monitorListen` address: the dashboard, its event stream, health probes and metrics.
+ * The HTTP routes served on the `monitorListen` address: the dashboard, its data, health probes and metrics.
  * They are read-only, except for the demo's fault injection.
  */
 import { readFileSync } from 'node:fs';
@@ -9,16 +9,16 @@ import { packageRoot } from '../../platform/module-url.ts';
 import type { HttpExchange } from '../http/exchange.ts';
 import { ROUTES, type RouteEntry, type Routes } from '../http/routes.ts';
 import { HttpError } from '../http-error.ts';
-import type { EventStreams } from './sse.ts';
+import type { Monitor } from './monitor.ts';
 
 const READ_ONLY = ['/healthz', '/readyz', '/status', '/metrics', '/overview'];
 const ORDER_BYTES_MAX = 1000;
 
-export function monitorRoutes(streams: EventStreams, obey?: (order: Order) => void): Routes {
+export function monitorRoutes(monitor: Monitor, obey?: (order: Order) => void): Routes {
   const orders = obey === undefined ? [] : [['/orders', { method: 'POST', run: ordering(obey) }] as const];
   return new Map<string, RouteEntry>([
     ...PAGE_PATHS.map((path) => [path, { method: 'GET', run: servePage }] as const),
-    ['/events', { method: 'GET', run: (exchange) => serveEvents(exchange, streams) }],
+    ['/view', { method: 'GET', run: (exchange) => exchange.json(200, { now: monitor.overview, past: monitor.past }) }],
     ...[...ROUTES].filter(([path]) => READ_ONLY.includes(path)),
     ...orders,
   ]);
@@ -28,11 +28,6 @@ function servePage(exchange: HttpExchange): void {
   const file = pageFile(exchange.path);
   if (file === undefined) throw new HttpError(404, 'The dashboard has no such file.');
   exchange.answer(200, file.type, file.content);
-}
-
-function serveEvents(exchange: HttpExchange, streams: EventStreams): void {
-  if (streams.isFull) throw new HttpError(503, 'Too many dashboard pages are open. Close some of them.');
-  streams.add(exchange.stream('text/event-stream'));
 }
 
 function ordering(obey: (order: Order) => void): (exchange: HttpExchange) => Promise<void> {
@@ -71,7 +66,7 @@ interface PageFile {
   content: Uint8Array;
 }
 
-const SCRIPTS = ['app', 'dom', 'format', 'history', 'nodes', 'plots', 'scale', 'source', 'stages', 'state'];
+const SCRIPTS = ['app', 'dom', 'format', 'nodes', 'plots', 'scale', 'shards', 'source', 'stages', 'state'];
 /**
  * The dashboard's scripts are served from the build output. Its HTML and CSS need no compilation, and are served from
  * the source directory.

@@ -1,8 +1,8 @@
 /**
- * The monitor's HTTP server: the dashboard, its event stream, probes and metrics. It is read-only, so probes and
+ * The monitor's HTTP server: the dashboard, its data, probes and metrics. It is read-only, so probes and
  * scrapers need no client certificate.
  *
- *   timer, engine events ─▶ Monitor ─▶ EventStreams ─▶ browsers
+ *   timer, engine events ─▶ Monitor ◀─ polls of browsers
  */
 import type { Level, Order, Overview } from '../../api/status/overview.ts';
 import { nameOf, renderMetrics, type Sample } from '../../api/status/prometheus.ts';
@@ -12,7 +12,6 @@ import { HttpServer } from '../http/server.ts';
 import type { ClientTarget } from '../target.ts';
 import { Monitor, type MonitorSource } from './monitor.ts';
 import { monitorRoutes } from './routes.ts';
-import { EventStreams } from './sse.ts';
 
 export interface MonitorServerOptions {
   source: MonitorSource;
@@ -40,15 +39,13 @@ export class MonitorServer {
   readonly monitor: Monitor;
   /** The server's URL, which remains readable after closing. */
   readonly url: string;
-  readonly #streams: EventStreams;
   readonly #endpoint: HttpServer;
   readonly #timer: NodeJS.Timeout;
   #hurried: NodeJS.Timeout | undefined;
 
   static async open({ source, target, listen, obey, ownMetrics }: MonitorServerOptions): Promise<MonitorServer> {
     const monitor = new Monitor(source);
-    const streams = new EventStreams(monitor);
-    const routes = monitorRoutes(streams, obey);
+    const routes = monitorRoutes(monitor, obey);
     const limits = { payloadBytesMax: 0, timeoutMs: TIMEOUT_MS, insecure: true };
     const healthMetrics = (): string =>
       monitor.overview === undefined ? '' : renderMetrics(overviewSamples(monitor.overview));
@@ -57,13 +54,12 @@ export class MonitorServer {
       ...options,
       ownMetrics: () => (ownMetrics?.() ?? endpoint.metrics()) + healthMetrics(),
     });
-    return new MonitorServer(monitor, streams, endpoint);
+    return new MonitorServer(monitor, endpoint);
   }
 
-  private constructor(monitor: Monitor, streams: EventStreams, endpoint: HttpServer) {
+  private constructor(monitor: Monitor, endpoint: HttpServer) {
     this.monitor = monitor;
     this.url = endpoint.url;
-    this.#streams = streams;
     this.#endpoint = endpoint;
     monitor.look(Date.now());
     this.#timer = setInterval(() => monitor.look(Date.now()), POLL_MS).unref();
@@ -89,7 +85,6 @@ export class MonitorServer {
   async close(withinMs: number): Promise<void> {
     clearInterval(this.#timer);
     clearTimeout(this.#hurried);
-    this.#streams.close();
     await this.#endpoint.close(withinMs);
   }
 }

@@ -158,6 +158,7 @@ const FAULTS: Record<string, [RegExp, string]> = {
         { scrapes: [healthy], others: [alone, undefined], firing: [] },
         { scrapes: [degraded, undefined], firing: ['SynodNoSpare'] },
         { scrapes: [alone, undefined, undefined], firing: ['SynodNotServing', 'SynodNoSpare'] },
+        { scrapes: [alone, degraded, degraded], firing: ['SynodNoSpare'] },
         { scrapes: [undefined, undefined, undefined], others: [healthy], firing: ['SynodDown'] },
         { scrapes: [], others: [healthy], firing: ['SynodDown'] },
         ...Object.entries(FAULTS).map(([name, change]) => ({

@@ -2,9 +2,7 @@
  * Tests the dashboard in a real browser. Every state must fit desktop and phone screens, show the right figures, and
  * escape names.
  */
-import { accessSync, constants } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -12,8 +10,8 @@ import { openDashboard } from '../../../src/cli/demo/dashboard.ts';
 import { kv, openCluster } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { monitorRoutes } from '../../../src/server/monitor/routes.ts';
-import { EventStreams } from '../../../src/server/monitor/sse.ts';
 import type { ClientTarget } from '../../../src/server/target.ts';
+import { browserPath } from '../../support/browser-path.ts';
 import { SCENES, type Scene, watchScene } from '../../support/monitor-scenes.ts';
 
 const SIZES = [
@@ -24,36 +22,12 @@ const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown 
 
 const test = suite('integration/server/dashboard');
 
-/** Returns the path of an installed browser. None is downloaded. */
-function browserPath(): string | undefined {
-  const folders = (process.env['PATH'] ?? '').split(delimiter);
-  return folders
-    .flatMap((folder) => ['chromium', 'chromium-browser', 'google-chrome'].map((name) => join(folder, name)))
-    .find(isExecutable);
-}
-
-function isExecutable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /** Serves a scenario, and returns the URL of its page. */
 async function serve(scene: Scene): Promise<{ url: string; close(): Promise<void> }> {
-  const streams = new EventStreams(watchScene(scene, Date.now()));
-  const routes = monitorRoutes(streams);
+  const routes = monitorRoutes(watchScene(scene, Date.now()));
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 64, timeoutMs: 1000, routes });
-  return {
-    url: endpoint.url,
-    async close() {
-      streams.close();
-      await endpoint.close(0);
-    },
-  };
+  return { url: endpoint.url, close: () => endpoint.close(0) };
 }
 
 /** Opens the page and waits for its first update. An error in the page fails the test. */
@@ -125,6 +99,17 @@ if (path === undefined) {
       assert.not.match(text, /\b1\s+(nodes|shards)\b/);
     }));
 
+  test("a phone shows all of a node's figures, and many long events can be scrolled to", () =>
+    look(browser, { flaps: true }, SIZES[1], async (page) => {
+      assert.is(await page.locator('#nodes tbody tr:first-child .number span:visible').count(), 10);
+      for (const size of SIZES) {
+        await page.setViewportSize(size);
+        assert.is(await page.locator('#events li').count(), 64);
+        await page.locator('#events li').last().scrollIntoViewIfNeeded();
+        assert.ok(await page.evaluate('events.scrollTop > 0 && events.scrollWidth <= events.clientWidth'));
+      }
+    }));
+
   test('the page follows the light or dark theme of the system', () =>
     look(browser, {}, SIZES[0], async (page) => {
       for (const colorScheme of ['light', 'dark'] as const) {
@@ -151,7 +136,7 @@ if (path === undefined) {
     const cutEnds = (): number => [0, 1, 2].flatMap((replica) => cluster.unlinkedOf(replica)).length;
     try {
       await kv(cluster).put('k', 'kept');
-      await page.goto(await openDashboard(cluster, () => ({ inFlight: 0, p50: null, p99: null, lost: 0 }), tmpdir()));
+      await page.goto(await openDashboard(cluster, () => ({ p50: null, p99: null, lost: 0 }), tmpdir()));
       const trouble = page.locator('#nodes').getByText('no link to').first();
       await page.getByRole('button', { name: /^Disconnect / }).press('Enter');
       await trouble.waitFor();

@@ -1,34 +1,25 @@
 /** Tests the monitor endpoint of a real cluster: it reports events, and closes with the handle. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../src/api/status/overview.ts';
+import type { DashboardView, Overview } from '../../../src/api/status/overview.ts';
 import { kv, openCluster, openNode } from '../../../src/index.ts';
 import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
+import { until } from '../../support/until.ts';
 
 const SMALL = { durability: 'memory', shards: 2, workers: 1, memoryLogBytes: 2 ** 25, monitorListen: 0 } as const;
 
 const test = suite('integration/server/monitor');
 const more = effort(test.skip, test);
 
-/** Reads overviews from the event stream until one satisfies `fits`. */
+/** Polls the dashboard's data until the overview satisfies `fits`. */
 async function newsUntil(url: string, fits: (overview: Overview) => boolean): Promise<Overview> {
-  const abort = new AbortController();
-  const { body } = await fetch(`${url}/events`, { signal: abort.signal });
-  let text = '';
-  for await (const chunk of (body as ReadableStream<Uint8Array>).pipeThrough(new TextDecoderStream())) {
-    text += chunk;
-    const messages = text.split('\n\n');
-    text = messages.pop() as string;
-    const found = messages
-      .filter((message) => message.startsWith('data: '))
-      .map((message) => JSON.parse(message.slice('data: '.length)) as Overview)
-      .find(fits);
-    if (found === undefined) continue;
-    abort.abort();
-    return found;
-  }
-  throw new Error('the news ended');
+  let now: Overview | undefined;
+  await until(async () => {
+    ({ now } = (await (await fetch(`${url}/view`)).json()) as DashboardView);
+    return fits(now);
+  });
+  return now as Overview;
 }
 
 async function checkMetrics(url: string): Promise<void> {
@@ -43,7 +34,7 @@ async function checkMetrics(url: string): Promise<void> {
   );
 }
 
-test('the event stream reports commands, a crashed worker and the recovery', async () => {
+test('the overview reports commands, a crashed worker and the recovery', async () => {
   const cluster = await openCluster(SMALL);
   const url = cluster.monitor?.url as string;
   try {

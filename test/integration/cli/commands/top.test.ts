@@ -37,24 +37,18 @@ test('a screen begins with the health summary, and --json prints the whole overv
   assert.is((await runCli(['top', '--url', 'http://127.0.0.1:1'])).code, 3);
 });
 
-test('a single screen and --json show the rates between two samples', async () => {
-  const { overview } = watchScene({}, Date.now());
-  const first = overview as Overview;
+test('a single screen and --json show the rates of a node that starts to measure when it is asked', async () => {
+  const first = watchScene({}, Date.now()).overview as Overview;
   let samples = 0;
-  const assess = async (): Promise<Overview> => {
-    const nodes = first.nodes.map((node) => ({ ...node, logRate: 4096 }));
-    samples += 1;
-    return { ...first, nodes, rate: 0, at: first.at + 2000 * samples, acknowledged: 500 * samples };
-  };
+  const assess = async (): Promise<Overview> =>
+    samples++ % 2 === 0 ? { ...first, scope: '', rate: 0 } : { ...first, rate: 250, readRate: 70 };
   const target = Object.assign(new AssessedTarget(), { assess });
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
   try {
     const top = async (flag: string) => (await runCli(['top', flag, '--url', endpoint.url])).stdout;
-    const [screen, json] = await Promise.all([top('--once'), top('--json')]);
-    assert.match(screen, /commands\/s +250 /);
-    const { rate, nodes } = JSON.parse(json) as Overview;
-    assert.equal([rate, nodes[0].logRate], [250, 4096]);
+    assert.match(await top('--once'), /calls of the cluster\nwrites\/s +250 .*\nreads\/s +70 /);
+    assert.is((JSON.parse(await top('--json')) as Overview).rate, 250);
   } finally {
     await endpoint.close();
   }

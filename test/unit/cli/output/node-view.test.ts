@@ -1,7 +1,7 @@
 /** Tests how the command line gets a node's health, with and without a monitor. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { monitorOf, summaryOf, viewOf } from '../../../../src/cli/output/node-view.ts';
+import { summaryOf } from '../../../../src/cli/output/node-view.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import type { TargetStatus } from '../../../../src/server/target.ts';
@@ -22,23 +22,18 @@ async function asked(overview: object | undefined, ask: (client: HttpClient) => 
   await endpoint.close(0);
 }
 
-test('the view from a monitor includes the disk state of other nodes', async () => {
+test('the summary from a monitor includes the disk state of other nodes', async () => {
   const { overview } = watchScene(SCENES['disk-full'] ?? {}, Date.now());
   await asked(overview, async (client) => {
-    const view = await viewOf(client);
-    const { title, problems, leaders } = monitorOf(() => view).look(Date.now());
-    assert.equal([title, leaders], [overview?.title, overview?.leaders]);
-    assert.is(problems[0]?.what, 'node 2: disk full');
     assert.match(await summaryOf(client), /^Serving, node 2 has a full disk\. /);
   });
 });
 
-test('a cluster that lost its majority after serving is not reported as starting', async () => {
+test('the summary of a node that is cut off says that the others may be serving', async () => {
   const { overview } = watchScene(SCENES['no-quorum'] ?? {}, Date.now());
-  await asked(overview, async (client) => {
-    const view = await viewOf(client);
-    assert.is(monitorOf(() => view).look(Date.now()).title, 'Not serving');
-  });
+  await asked(overview, async (client) =>
+    assert.match(await summaryOf(client), /^No majority in reach\..* may be serving/),
+  );
 });
 
 test('a node that has no overview yet gets no summary', async () => {

@@ -1,27 +1,24 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Overview } from '../../../../src/api/status/overview.ts';
+import type { DashboardView } from '../../../../src/api/status/overview.ts';
 import { ago, bytes, milliseconds, short } from '../../../../src/server/dashboard/format.ts';
 import { columnsOf, scaleFor } from '../../../../src/server/dashboard/scale.ts';
 import { remember, state } from '../../../../src/server/dashboard/state.ts';
 
-const told = (at: number, rate: number, p99: number | null, leaders: string): Overview =>
-  ({ at, rate, p99, leaders }) as Overview;
+const told = (at: number, leaders: string, ids = [1, 2]): DashboardView =>
+  ({ now: { at, leaders, nodes: ids.map((id) => ({ name: `node ${id}` })) } }) as DashboardView;
 
 const test = suite('server/dashboard/state');
 
-test('updates extend the history with the worst value of each second, and moved shards are highlighted briefly', () => {
-  state.past = { from: 1000, rate: [5], p99: [1] };
-  state.goneAt = 7;
-  remember(told(2000, 10, 2, '01'));
-  remember(told(2400, 4, 1, '0-'));
-  remember(told(4000, 6, null, '00'));
-  assert.equal(state.past.rate, [5, 4, null, 6]);
-  assert.equal(state.past.p99, [1, 2, null, null]);
+test('a shard is highlighted briefly if its leader changes, but not if the row of its leader moves', () => {
+  state.gone = { reason: undefined };
+  remember(told(2000, '01'));
+  remember(told(2400, '0-'));
+  remember(told(4000, '00'));
   assert.equal(state.leaders, [0, 0]);
   assert.equal([...state.movedAt], [[1, 4000]]);
-  assert.is(state.goneAt, undefined);
-  remember(told(11_000, 6, null, '00'));
+  assert.is(state.gone, undefined);
+  remember(told(11_000, '11', [0, 1]));
   assert.is(state.movedAt.size, 0);
 });
 

@@ -61,8 +61,13 @@ test('a missing member is named, with what to do', () => {
   assert.is(verdict.problems[0]?.where, 'on 10.0.0.2');
 });
 
-test('a cluster without a majority is not serving, and down, full, failed or rejoining members do not count', () => {
-  const losses: Partial<MemberOverview>[] = [{ state: 'down' }, { log: 'full' }, { log: 'failed' }, { votes: false }];
+test('a cluster without a majority is not serving, and starting, full, failed or rejoining members do not count', () => {
+  const losses: Partial<MemberOverview>[] = [
+    { state: 'starting' },
+    { log: 'full' },
+    { log: 'failed' },
+    { votes: false },
+  ];
   for (const loss of losses) {
     const verdict = assessHealth(cluster({}, loss, { state: 'down' }));
     assert.equal(
@@ -72,6 +77,44 @@ test('a cluster without a majority is not serving, and down, full, failed or rej
     );
     assert.match(verdict.text, /blocked until one more node is available/);
   }
+});
+
+test('a node that reaches no majority says so, and does not advise restarting the others', () => {
+  const { level, title, text, problems } = assessHealth(
+    cluster({ leaderless: 4 }, { state: 'down' }, { state: 'down' }),
+  );
+  assert.equal([level, title], ['bad', 'No majority in reach']);
+  assert.match(text, /cannot reach node 1 and node 2.* may be serving/);
+  assert.equal(
+    problems.map(({ what }) => what),
+    ['node 2 is unreachable', 'node 1 is unreachable'],
+  );
+  for (const { why } of problems) assert.not.match(why, /start/i);
+  const half = [1, 2, 3, 4].map((id) => member(id, id > 2 ? { state: 'down' } : {}));
+  assert.is(assessHealth(cluster({ nodes: half })).title, 'Not serving', 'the other half has no majority either');
+});
+
+test('a first start names the member that has yet to connect', () => {
+  const empty = { votes: false, isNew: true };
+  const levels = [true, false].map((isStarting) => {
+    const { level, title } = assessHealth(cluster({ isStarting, leaderless: 4 }, empty, empty, { state: 'down' }));
+    assert.is(title, 'Waiting for node 3');
+    return level;
+  });
+  assert.equal(levels, ['wait', 'bad']);
+});
+
+test('a node that is connecting has no broken link, but promises no spare', () => {
+  const { title, text, problems } = assessHealth(cluster({}, { unlinked: [2], isConnecting: true }));
+  assert.equal([title, problems], ['Serving, node 1 is starting', []]);
+  assert.match(text, /Writes will block if node 2 fails\.$/);
+});
+
+test('only a learner is said to vote once it has caught up', () => {
+  const textOf = (changes: Partial<MemberOverview>) =>
+    assessHealth(cluster({}, { isNonVoting: true, votes: false, ...changes })).text;
+  assert.match(textOf({}), /^It is a standby/);
+  assert.match(textOf({ isLearning: true }), /^It will vote once/);
 });
 
 test('shards without a leader are reported at startup, during elections, and when no shard has one', () => {
@@ -165,7 +208,7 @@ test('every refusal in a handshake has a remedy, and an outdated member is told 
     const isRefusal = code > REASONS.slow.code && code < REASONS.malformed.code;
     assert.match(
       adviceFor(reason).replace(text, ''),
-      isRefusal ? /failed: \. [A-Z].+\. The logs/ : /Start it again/,
+      isRefusal ? /failed: \. [A-Z].+\. The logs/ : /start it again/,
       reason,
     );
   }
@@ -233,7 +276,7 @@ test('a single node with a full or failed disk is not told to wait for another n
 
 test('without a majority, the summary promises that nothing is lost only if every running voter votes', () => {
   const textOf = (first: Partial<MemberOverview>) => assessHealth(cluster({}, first, { state: 'down' })).text;
-  assert.match(textOf({ state: 'down' }), /Stale reads still work, and no acknowledged write is lost\.$/);
+  assert.match(textOf({ state: 'starting' }), /Stale reads still work, and no acknowledged write is lost\.$/);
   assert.match(textOf({ votes: false }), /Stale reads still work\.$/);
   assert.match(textOf({ votes: false, hasLostRecords: true }), /^The log of node 1 has lost records\..*still work\.$/);
 });

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PAST_SECONDS } from '../../../../src/server/dashboard/history.ts';
+import { PAST_SECONDS } from '../../../../src/server/monitor/history.ts';
 import { Monitor, type MonitorSource, type Observation } from '../../../../src/server/monitor/monitor.ts';
 import { overviewSamples } from '../../../../src/server/monitor/server.ts';
 
@@ -22,7 +22,6 @@ const observation = (changes: Partial<Observation> = {}): Observation => ({
   })) as Observation['nodes'],
   leaders: '012',
   commands: 0,
-  inFlight: 0,
   ...{ p50: null, p99: null, stages: null, device: 'direct', durable: true, lost: null },
   ...changes,
 });
@@ -46,15 +45,37 @@ function watching(): {
 
 const test = suite('server/monitor/monitor');
 
-test('counters become rates per second', () => {
+const calls = (rate: number) => ({ rate, readRate: 2 * rate, inFlight: 1 });
+
+test('the rates are the sums of those that the nodes report, and name their scope', () => {
   const { see } = watching();
-  assert.is(see(0, { commands: 500 }).rate, 0);
-  assert.is(see(2000, { commands: 2500 }).rate, 1000);
-  assert.is(see(3000, { commands: 0 }).rate, 0, 'a counter that began anew is no negative rate');
+  const figuresOf = (count: number) => {
+    const nodes = observation().nodes.map((node, at) => (at < count ? { ...node, calls: calls(10) } : node));
+    const { rate, readRate, inFlight, scope } = see(1000 * count, { nodes, commands: 62_000 * count });
+    return [rate, readRate, inFlight, scope];
+  };
+  assert.equal([0, 2, 3].map(figuresOf), [
+    [0, 0, 0, ''],
+    [20, 40, 2, 'node 1 and node 2'],
+    [30, 60, 3, 'the cluster'],
+  ]);
+});
+
+test("a log's rate follows its node, and an extra look does not change it", () => {
+  const { see } = watching();
+  const nodes = (logBytes: number) => observation().nodes.map((node, at) => ({ ...node, logBytes: at * logBytes }));
+  see(0, { nodes: nodes(0) });
+  for (const at of [1000, 1300])
+    assert.equal(
+      see(at, { nodes: nodes(50).slice(1) }).nodes.map(({ logRate }) => logRate),
+      [50, 100],
+    );
 });
 
 test('without a majority, only a durable log promises that no write is lost', () => {
-  const nodes = observation().nodes.map((node, index) => (index > 0 ? { ...node, state: 'down' as const } : node));
+  const nodes = observation()
+    .nodes.map((node, index) => (index > 0 ? { ...node, state: 'down' as const } : node))
+    .slice(0, 2);
   const { see } = watching();
   assert.match(see(0, { nodes }).text, /no acknowledged write is lost/);
   assert.match(see(1000, { nodes, device: 'memory', durable: false }).text, /Stale reads still work\.$/);
@@ -71,18 +92,19 @@ test('each state records when it began', () => {
   assert.is(later.nodes[0]?.since, START);
   assert.equal(
     later.events.map(({ text }) => text),
-    ['node 2 is down'],
+    ['node 1 started', 'node 2 is down'],
   );
 });
 
-test('the history keeps the worst value of each second, up to a maximum length', () => {
+test('the history has one value for each second, up to a maximum length', () => {
   const { monitor, see } = watching();
   see(0);
-  see(1000, { commands: 1000, p99: 4 });
-  see(1500, { commands: 1100, p99: 9 });
-  see(4000, { commands: 1100 });
-  assert.equal(monitor.past.rate, [0, 200, null, null, 0]);
-  assert.equal(monitor.past.p99, [null, 9, null, null, null]);
+  see(1000, { calls: calls(20), p99: 4 });
+  see(1500, { calls: calls(20), p99: 4 });
+  see(4000, { calls: calls(0) });
+  assert.equal(monitor.past.rate, [null, 20, null, null, 0]);
+  assert.equal(monitor.past.readRate, [null, 40, null, null, 0]);
+  assert.equal(monitor.past.p99, [null, 4, null, null, null]);
   for (let second = 5; second < 2 * PAST_SECONDS; second += 1) see(second * 1000);
   assert.is(monitor.past.rate.length, PAST_SECONDS);
   assert.is(monitor.past.from, START + PAST_SECONDS * 1000);
@@ -111,23 +133,22 @@ test('a cluster that lacks leaders after a minute is no longer reported as start
   assert.is(see(60_000, { leaders: '---' }).title, 'Not serving');
 });
 
-test('listeners receive each overview until they unsubscribe', () => {
-  const { monitor, see } = watching();
-  let heard = 0;
-  const end = monitor.listen(() => {
-    heard += 1;
-  });
-  see(0);
-  end();
-  see(1000);
-  assert.is(heard, 1);
+test('the first links and leaders of a start are neither problems nor events', () => {
+  const { see } = watching();
+  const nodes = observation().nodes.map((node, index) => (index === 2 ? { ...node, state: 'down' as const } : node));
+  const { title, text, problems } = see(0, { nodes, isConnecting: true, leaders: '01-' });
+  assert.equal([title, text, problems], ['Starting', 'This node has not reached node 3 yet.', []]);
+  assert.equal(
+    see(1000).events.map((event) => event.text),
+    ['node 1 started'],
+  );
 });
 
 test('a node that starts without a majority reports an outage after ten seconds', () => {
   const { see } = watching();
   const nodes = observation().nodes.map((node, index) => (index === 0 ? node : { ...node, state: 'down' as const }));
   const titles = [0, 9999, 10_000].map((at) => see(at, { nodes, leaders: '---' }).title);
-  assert.equal(titles, ['Starting', 'Starting', 'Not serving']);
+  assert.equal(titles, ['Starting', 'Starting', 'No majority in reach']);
 });
 
 test('a removed node says so, and exports no figures about the cluster', () => {

@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert';
 import type { ClusterStatus, NodeStatus } from '../../../../src/api/status/status.ts';
 import { describeCredentials, observeCluster, observeNode } from '../../../../src/server/monitor/observe.ts';
 
-const EXTRAS = { inFlight: 3, p50: 1, p99: 2, lost: null, free: 7 };
+const EXTRAS = { calls: { rate: 5, readRate: 4, inFlight: 3 }, p50: 1, p99: 2, lost: null, free: 7 };
 
 const worker = (changes: object): object => ({
   ...{ replica: 0, worker: 0, isUp: true, restarts: 0, device: 'direct', durable: true, log: 'sound' },
@@ -30,8 +30,8 @@ test('a cluster has a row per replica: its workers together, and how far it lags
       worker({ replica: 1, isUp: false }),
     ],
   } as unknown as ClusterStatus;
-  const { nodes, leaders, commands, device, durable, inFlight } = observeCluster(status, EXTRAS);
-  assert.equal([leaders, commands, device, durable, inFlight], ['1-', 10, 'direct', true, 3]);
+  const { nodes, leaders, commands, device, durable, calls } = observeCluster(status, EXTRAS);
+  assert.equal([leaders, commands, device, durable, calls], ['1-', 10, 'direct', true, EXTRAS.calls]);
   const [first, second] = nodes;
   assert.equal([first?.state, first?.log, first?.votes, first?.behind, first?.flushMs], ['up', 'full', false, 3, 9]);
   assert.equal([first?.restarts, first?.logBytes, first?.kept, first?.snapshotAgeMs], [2, 20, 10, null]);
@@ -75,7 +75,11 @@ test('a node reports its own state and the peers that it has no link to', () => 
 
 test('the rows of peers come from their reports, and a peer that others can reach is up', () => {
   const told = [{ member: { log: 'full', behind: 4, isHeard: true }, unlinked: [5, 77] } as const];
-  const { nodes } = observeNode(NODE, [2, 5, 9], told, {}, EXTRAS, (id) => id === 9);
+  const { nodes } = observeNode(NODE, [2, 5, 9], told, {}, EXTRAS, {
+    isSeen: (id) => id === 9,
+    isConnecting: () => false,
+    isYoung: false,
+  });
   assert.equal([nodes[0]?.log, nodes[0]?.behind, nodes[0]?.unlinked], ['full', 4, [1]]);
   assert.equal([nodes[2]?.state, nodes[2]?.isHeard, nodes[2]?.behind], ['up', false, null]);
 });

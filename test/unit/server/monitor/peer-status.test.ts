@@ -40,6 +40,8 @@ function trio(applied: readonly number[]) {
           now: () => clock.ms,
         },
         status: () => status(self),
+        slots: () => ({ chosen: applied[self] + 1, applied: applied[self], behind: 1 }),
+        calls: () => ({ rate: self, readRate: 2, inFlight: 3 }),
         urlOf: (member, port) => `http://10.0.0.${member}:${port}/`,
         send(member, message) {
           sent += 1;
@@ -65,8 +67,33 @@ test('a requesting node gets the row and the progress of every peer', () => {
   );
   const { certificateEnd, endingPart, unusableFiles } = second?.member ?? {};
   assert.equal([certificateEnd, endingPart, unusableFiles], [5, 'authority', ['ca.pem']]);
-  assert.equal([third?.member.behind, third?.member.url, nodes[0]?.behind], [0, null, 31]);
+  assert.equal([third?.member.behind, third?.member.url, nodes[0]?.behind], [1, null, 31]);
   assert.equal(nodes[1]?.reports(), [undefined, undefined, undefined]);
+});
+
+test('the lag and the calls in a report are current, although the rest is cached', () => {
+  const applied = [100, 100, 100];
+  const { nodes, ask } = trio(applied);
+  ask(2);
+  applied.fill(700);
+  ask(0);
+  const { behind, calls } = nodes[0].reports()[1]?.member ?? {};
+  assert.equal([behind, nodes[0].behind, calls], [1, 1, { rate: 1, readRate: 2, inFlight: 3 }]);
+});
+
+test('a node is connecting while it lacks a link and all its other links are new', () => {
+  const { clock, nodes, ask, down } = trio([1, 1, 1]);
+  const connecting = (): number[] => {
+    clock.ms += 1000;
+    ask(0);
+    return [1, 2, 3].filter((id) => nodes[0].isConnecting(id));
+  };
+  clock.ms = 60_000;
+  down[1].add(3);
+  down[2].add(2);
+  assert.equal(connecting(), [], 'a cut link');
+  nodes[0].onLink(2, 3);
+  assert.equal([connecting(), connecting(), connecting()], [[3], [3], []]);
 });
 
 test('an old report is ignored', () => {
@@ -76,7 +103,7 @@ test('an old report is ignored', () => {
   assert.ok(nodes[0]?.reports()[1]);
   clock.ms = 3501;
   assert.is(nodes[0]?.reports()[1], undefined);
-  assert.is(nodes[0]?.behind, 0);
+  assert.is(nodes[0]?.behind, 1);
 });
 
 test('a node that only this one cannot reach counts as up, once the others have had time to notice a failure', () => {
@@ -108,7 +135,7 @@ test('malformed reports and reports from other versions are read as far as possi
 test('a refresh waits for the answers, and a forgotten report is not used', async () => {
   const { nodes } = trio([1, 1, 1]);
   await nodes[0].refresh([1, 2]);
-  nodes[0].forget(2);
+  nodes[0].onLink(2, 3);
   assert.equal(nodes[0].reports().map(Boolean), [false, true, false]);
 });
 
@@ -127,7 +154,13 @@ test('a report tells of a stopped shard, of a missing vote and of another epoch'
             monitorPort: () => 0,
             now: () => 0,
           },
-          ...{ status: () => status, urlOf: () => '', send: (member, message) => pair[member].take(self, message) },
+          ...{
+            status: () => status,
+            slots: () => ({ chosen: 0, applied: 0, behind: 0 }),
+            calls: () => undefined,
+            urlOf: () => '',
+            send: (member, message) => pair[member].take(self, message),
+          },
         }),
     );
     pair[0].requestReports(own);
@@ -157,7 +190,12 @@ test('a node reports its first vote at once, although it has just sent a report'
       monitorPort: () => 0,
       now: () => 0,
     },
-    ...{ status: () => status, urlOf: () => '' },
+    ...{
+      status: () => status,
+      slots: () => ({ chosen: 0, applied: 0, behind: 0 }),
+      calls: () => undefined,
+      urlOf: () => '',
+    },
     send: (_member, { votes: isVoting }) => votes.push(isVoting),
   });
   for (const withoutVote of [[0], []]) {

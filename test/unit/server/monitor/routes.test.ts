@@ -1,9 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Order } from '../../../../src/api/status/overview.ts';
+import type { DashboardView, Order } from '../../../../src/api/status/overview.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { monitorRoutes, PAGE_PATHS, pageFile } from '../../../../src/server/monitor/routes.ts';
-import { EventStreams } from '../../../../src/server/monitor/sse.ts';
 import type { ClientTarget } from '../../../../src/server/target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 
@@ -12,15 +11,13 @@ const listen = { host: '127.0.0.1', port: 0 };
 
 const test = suite('server/monitor/routes');
 
-async function serving(obey?: (order: Order) => void): Promise<{ endpoint: HttpServer; streams: EventStreams }> {
-  const streams = new EventStreams(watchScene(SCENES['healthy'] ?? {}, Date.now()));
-  const routes = monitorRoutes(streams, obey);
-  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 64, timeoutMs: 1000, routes });
-  return { endpoint, streams };
+function serving(obey?: (order: Order) => void): Promise<HttpServer> {
+  const routes = monitorRoutes(watchScene(SCENES['healthy'] ?? {}, Date.now()), obey);
+  return HttpServer.open({ target, listen, payloadBytesMax: 64, timeoutMs: 1000, routes });
 }
 
-test('the monitor serves the page, its events and the probes, but no commands or transfers', async () => {
-  const { endpoint, streams } = await serving();
+test('the monitor serves the page, its data and the probes, but no commands or transfers', async () => {
+  const endpoint = await serving();
   try {
     for (const path of ['/', '/app.js', '/healthz', '/readyz', '/status', '/metrics']) {
       assert.is((await fetch(endpoint.url + path)).status, 200, path);
@@ -28,18 +25,16 @@ test('the monitor serves the page, its events and the probes, but no commands or
     for (const path of ['/propose?key=a', '/transfer?shard=0&to=1', '/orders']) {
       assert.is((await fetch(endpoint.url + path, { method: 'POST' })).status, 404, path);
     }
-    const events = await fetch(`${endpoint.url}/events`);
-    const { value } = await (events.body as ReadableStream<Uint8Array>).getReader().read();
-    assert.match(new TextDecoder().decode(value), /^event: history\ndata: \{"from":/);
+    const { now, past } = (await (await fetch(`${endpoint.url}/view`)).json()) as DashboardView;
+    assert.equal([now.title, past.rate.at(-1)], ['Serving', now.rate]);
   } finally {
-    streams.close();
     await endpoint.close(0);
   }
 });
 
 test('an action of the demo is either fully valid or rejected', async () => {
   const orders: Order[] = [];
-  const { endpoint } = await serving((order) => orders.push(order));
+  const endpoint = await serving((order) => orders.push(order));
   const order = (body: string, type = 'application/octet-stream') =>
     fetch(`${endpoint.url}/orders`, { method: 'POST', headers: { 'content-type': type }, body });
   try {

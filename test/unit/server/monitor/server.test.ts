@@ -14,19 +14,17 @@ test('a change triggers an early update, and a burst of changes triggers only on
   let looks = 0;
   const observe = () => {
     looks += 1;
-    const measured = { inFlight: 0, p50: null, p99: null, stages: null, device: 'fs', durable: true, lost: null };
+    const measured = { p50: null, p99: null, stages: null, device: 'fs', durable: true, lost: null };
     return { nodes: [], leaders: '0', commands: looks, ...measured };
   };
   const source = { cluster: 'c', kind: 'node', self: 0, canBreak: false, observe } as const;
   const server = await MonitorServer.open({ source, target, listen: { host: '127.0.0.1', port: 0 } });
   try {
     assert.is(looks, 1);
-    const looked = new Promise<number>((resolve) => {
-      server.monitor.listen(({ acknowledged }) => resolve(acknowledged));
-    });
     server.scheduleEarlyUpdate();
     server.scheduleEarlyUpdate();
-    assert.is(await looked, 2);
+    await until(() => looks > 1);
+    assert.is(looks, 2);
     assert.is(server.overview?.acknowledged, 2);
   } finally {
     await server.close(0);
