@@ -92,7 +92,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(WRITES, '!this.#reachesCommand()', 'true', 'mix: a put before a command costs a round trip', MIXED),
   m(WRITES, 'hasChanged &&', 'false &&', 'mix: the first batch leaves alone', MIXED),
   m(WRITES, 'i < lastLost &&', 'false &&', 'mix: a refused put is repeated after a later command', MIXED),
-  m(WRITES, 'entries.filter(isRepeatable)', '[]', 'mix: a put stays with a silent node', MIXED),
+  m(WRITES, 'entries.filter(maySendAgain)', '[]', 'mix: a put stays with a silent node', MIXED),
   m(WRITES, 'firstWindowBytes(roundTripMs)', '0', 'load: a distant burst takes several round trips', OVERLOAD),
   m(WRITES, 'this.#groupWindow.size -', 'Infinity -', 'load: groups of commands have no window', OVERLOAD),
   m(WRITES, 'this.#openRunBytes >= this.#runWindow.size', 'false', 'load: runs have no window', OVERLOAD),

@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 
@@ -21,6 +22,8 @@ const UNKNOWN = 'ERR_SYNOD_OUTCOME_UNKNOWN';
 type Write = (service: VirtualService, n: number) => Promise<unknown>;
 const put: Write = ({ client }, n) => kv(client).put(`k${n}`, '');
 const briefPut: Write = ({ client }, n) => kv(client).put(`k${n}`, '', { timeout: 8000 });
+const largePut: Write = ({ client }, n) => kv(client).put(`k${n}`, 'x'.repeat(200));
+const remove: Write = ({ client }, n) => kv(client).delete(`k${n}`);
 const increment: Write = ({ client }) => kv(client).increment('count');
 const command: Write = ({ client }, n) => client.propose('k', plain(n));
 const commandWithId: Write = ({ client }, n) => client.propose('k', withId(n));
@@ -72,6 +75,38 @@ for (const [name, kinds] of Object.entries({
     }
   });
 
+for (const [count, roundTrips] of [
+  [200, 1],
+  [1000, 2],
+])
+  test(`${count} puts and deletes in turn, and then a command, take ${roundTrips} round trips`, async () => {
+    await using service = new VirtualService();
+    await warmUp(service);
+    service.delayMs = 50;
+    const timeOf = async (writes: Write[]): Promise<number> => {
+      const began = service.time.nowMs;
+      assert.equal(new Set(await send(service, writes)), new Set(['ok']));
+      return service.time.nowMs - began;
+    };
+    const roundTripMs = await timeOf([command]);
+    const mixedMs = await timeOf([...range(count).map((n) => (n % 2 === 0 ? largePut : remove)), command]);
+    assert.is(Math.round(mixedMs / roundTripMs), roundTrips);
+  });
+
+test('a command without an id stays ahead of later writes while the next node is silent in its handshake', async () => {
+  await using service = new VirtualService();
+  await warmUp(service);
+  // The service restores this method.
+  HttpClient.prototype.upgrade = async ({ url }) => {
+    if (url.port === '2') await new Promise((resolve) => setTimeout(resolve, 700));
+    return service.dial(Number(url.port));
+  };
+  failNext(service, ['ERR_SYNOD_NO_LEADER', 'ERR_SYNOD_NO_LEADER']);
+  assert.equal(await send(service, [command, commandWithId]), ['ok', 'ok']);
+  await service.time.pass(1000);
+  assert.equal(arrived(service), [0, 1, 0, 1]);
+});
+
 test('after a lost answer, only the commands without an id are not repeated', async () => {
   await using service = new VirtualService();
   await warmUp(service);
@@ -121,7 +156,6 @@ test('a full state refuses no delete together with a put', async () => {
   await using service = new VirtualService();
   await warmUp(service);
   failNext(service, [undefined, 'ERR_SYNOD_STATE_FULL']);
-  const remove: Write = ({ client }) => kv(client).delete('k0');
   assert.equal(await send(service, [command, put, remove, command]), ['ok', 'ERR_SYNOD_STATE_FULL', 'ok', 'ok']);
 });
 
