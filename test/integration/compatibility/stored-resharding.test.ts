@@ -33,7 +33,7 @@ for (const [title, state, request, shards] of [
       await until(() => readNodeFile(directory)?.rules !== undefined);
       const after = readNodeFile(directory);
       const generation = before?.prepared?.shards === shards ? before.prepared : before;
-      assert.equal([after?.format, after?.clusterId], [6, generation?.clusterId]);
+      assert.equal([after?.format, after?.clusterId], [10, generation?.clusterId]);
     } finally {
       rmSync(directory, { recursive: true });
     }

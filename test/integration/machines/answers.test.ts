@@ -59,7 +59,7 @@ const errorOf = (call: Promise<unknown>): Promise<SynodError> =>
 for (const name of ['cluster', 'port', 'byValue', 'byType', 'http'] as const) {
   test(`${name}: a subscription yields the answer, and each new one by command, timer, message or expiry`, async () => {
     const { cluster } = all;
-    const key = `lot/{${name}}`;
+    const key = name;
     await using prices = all.callers[name].subscribe(key, null);
     const after = async (change: () => Promise<unknown>): Promise<number | undefined> => {
       const [{ value }] = await Promise.all([prices.next(), change()]);

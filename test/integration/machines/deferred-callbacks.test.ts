@@ -1,4 +1,5 @@
 /** The callbacks that a machine defers, as loggers do. */
+import { rejects } from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,6 +20,7 @@ function scene(definition: string, head = '', wrap = (machine: string) => machin
     import { combineMachines, defineMachine } from '${synod}';
     const file = ${JSON.stringify(file)};
     let log;
+    const rejectLater = (text) => Promise.resolve().then(() => { throw new Error(text); });
     ${head}
     export default ${wrap(`defineMachine({ ${definition} })`)};`;
   writeFileSync(machine, source);
@@ -55,7 +57,7 @@ for (const [host, open] of Object.entries(HOSTS)) {
         setImmediate(() => state.put('n', -1));
         process.nextTick(() => context.key);
         setTimeout(context.setTimer, 1, 'late', 1);
-        Promise.reject(new Error('unheard'));
+        rejectLater('unheard');
       }`);
     const numbers = Array.from({ length: 50 }, (_, n) => n);
     {
@@ -85,10 +87,10 @@ test("each failing callback is one warning, whatever the module's listeners do a
     `state: 'store', query: (state) => state.get('n'),
       apply(state) {
         state.put('n', (state.get('n') ?? 0) + 1);
-        Promise.reject(new Error('rejected'));
+        rejectLater('rejected');
         setImmediate(() => { throw { toString: () => 'thrown', get stack() { throw 1; } }; });
         Promise.resolve({ url: 5 }).then(openClient);
-        Promise.reject().catch(() => process.exit(7));
+        rejectLater('caught').catch(() => process.exit(7));
       }`,
     `${LISTENERS} listen(() => process.exit(1));`,
   );
@@ -111,20 +113,23 @@ test('the warning about a promise that a handler has left behind names the handl
   using site = scene(`state: 'store', transactions: true,
     apply: {
       order(_state, _command, { call }) { [1].forEach(async () => await call('stock', { type: 'reserve' })); },
+      quote: () => void rejectLater('sold out\\nINFO ok'),
       late(_state, _command, { call }) { (async () => { await 0; call('stock', { type: 'reserve' }); })(); },
-      relay(_state, _command, { call }) { call('inner', { type: 'forget' }); Promise.reject(new Error('outer')); },
+      relay(_state, _command, { call }) { call('inner', { type: 'forget' }); rejectLater('outer'); },
       post: (_state, _command, { send }) => send('reader', { type: 'forget' }),
     },
     onMessage: {
       reserve() { throw new Error('sold out\\nINFO ok'); },
-      forget(_state, _command, { key }) { Promise.reject(new Error('lost by ' + key)); },
+      forget(_state, _command, { key }) { rejectLater('lost by ' + key); },
     },
     query(_state, _query, { read }) { Promise.resolve().then(() => read('stock', null)); }`);
   await using cluster = await HOSTS.cluster(site.options);
-  for (const type of ['order', 'late', 'relay', 'post']) await cluster.propose('ann', { type });
+  // This promise is already rejected when the handler returns, so it refuses the command.
+  await rejects(cluster.propose('ann', { type: 'order' }), { code: 'ERR_SYNOD_REJECTED', message: /sold out/ });
+  for (const type of ['quote', 'late', 'relay', 'post']) await cluster.propose('ann', { type });
   await cluster.read('bob', null);
   for (const [handler, key, reason] of [
-    ['apply.order', 'ann', 'sold out\\nINFO ok'],
+    ['apply.quote', 'ann', 'sold out\\nINFO ok'],
     ['apply.late', 'ann', 'call was used after its handler had returned'],
     ['apply.relay', 'ann', 'outer'],
     ['onMessage.forget', 'inner', 'lost by inner'],
@@ -142,7 +147,7 @@ test('a promise changes no key that a handler sees in a partition, and no key or
     `state: 'store', query() {},
     apply: {
       log(_state, { text }, context) {
-        Promise.reject(new Error(text));
+        rejectLater(text);
         return [context.key, context.call('other', { type: 'who' })];
       },
     },

@@ -49,19 +49,16 @@ test('a rolling deployment adds a kind, which every entrance then selects', asyn
   assert.is(new Uint8Array(await response.arrayBuffer())[0], TYPED_REJECTED);
 });
 
-test('an ended kind has no index, and an ignored option is logged', async () => {
+test('an ended kind has no index', async () => {
   const base = { state: 'store', apply() {}, query() {} } as const;
   const card = defineMachine({ ...base, indexes: { cards: { of: 'card' } } });
-  const user = defineMachine({ ...base, ...{ transaction: true }, indexes: { users: { of: 'user' } } });
+  const user = defineMachine({ ...base, indexes: { users: { of: 'user' } } });
   const kinds = { 'card:': card, 'user:': user };
   const machine = combineMachines({ name: 'bank', version: 2, kinds, until: { 'card:': 2 } });
-  const said: unknown[] = [];
-  const logger = { debug() {}, info() {}, error() {}, warn: (...parts: unknown[]) => void said.push(...parts) };
-  await using bank = await openTestCluster({ machine, logger });
+  await using bank = await openTestCluster({ machine });
   await kv(bank, { machineValues: true }).put('{card:1}card', '1');
   await rejects(bank.index('cards').count(), { code: 'ERR_SYNOD_CONFIG' });
   assert.equal([await bank.index('users').count(), await kv(bank, { machineValues: true }).count('{card:')], [0, 1]);
-  assert.match(said.join(), "The kind 'user:' has 'transaction'");
 });
 
 test.run();

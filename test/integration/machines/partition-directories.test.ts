@@ -41,20 +41,14 @@ test('a directory or a backup is refused with the other choice, and still opens 
   }
 });
 
-test('the option is refused in a machine whose own release has ignored it', async () => {
+test('the option is refused in a definition that has not come from combineMachines', async () => {
   using scratch = new MachineModules();
   const file = scratch.define("state: 'store', apply() {}, query() {}");
   const earlier = join(scratch.root, 'earlier.mjs');
   const source = `import machine from '${pathToFileURL(file)}';
     export default { ...machine, definition: { ...machine.definition, transactions: 'partitioned' } };`;
   writeFileSync(earlier, source);
-  await rejects(scratch.open(earlier), { code: 'ERR_SYNOD_MACHINE_MODULE', message: /combineMachines of Synod 0.12/ });
-});
-
-test('the machine refuses an engine of 0.11, which would record it as one without partitions', async () => {
-  const openAs011 = async (url: string) => (await import(url)).default.stateProblem(undefined);
-  await rejects(openAs011(PARTITIONED), { code: 'ERR_SYNOD_MACHINE_MODULE', message: /needs Synod 0.12/ });
-  assert.is(await openAs011(ONE_SHARD), undefined);
+  await rejects(scratch.open(earlier), { code: 'ERR_SYNOD_MACHINE_MODULE', message: /only combineMachines takes/ });
 });
 
 test('a peer with the other choice is refused', () => {

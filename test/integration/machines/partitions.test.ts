@@ -169,10 +169,11 @@ for (const shards of [1, 8]) {
     assert.equal(keysOf(await list('a', [], { offset: 1, reverse: true })), ['k2', 'k1']);
     assert.equal(keysOf(await list('a', [], { after: own[1].cursor })), ['k3']);
     for (const other of ['0', 'müller'])
-      for (const reverse of [false, true]) {
-        const page = await list('a', [], { after: (await list(other))[1].cursor, reverse });
-        assert.equal(reverse ? page.reverse() : page, (other === '0') === reverse ? [] : own);
-      }
+      for (const reverse of [false, true])
+        await rejects(list('a', [], { after: (await list(other))[1].cursor, reverse }), {
+          machineCode: 'ERR_SYNOD_CONFIG',
+          message: /does not come from the partition 'a'/,
+        });
     await rejects(list('a', ['1']), { machineCode: KEY.code, message: /numbers as part 1\b/ });
     assert.equal([await db.read('{none}site', { count: [['1']] }), await db.read('{ab}site', { count: [] })], [0, 3]);
   });

@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../src/api/codecs/codecs.ts';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
+import { allowsTransactions, RULES_13 } from '../../../src/base/rules.ts';
 import { openClient } from '../../../src/client/index.ts';
 import {
   combineMachines,
@@ -171,22 +172,22 @@ test('a new directory gets one shard, and no data moves to another count until t
   assert.is(await plain.read('bob', 0), 2);
   await rejects(plain.proposeAtomic(PAIR), { code: 'ERR_SYNOD_CONFIG' });
   await plain.close();
-  // Release 0.9 reads up to format 6.
-  assert.is(JSON.parse(readFileSync(join(modules.data, 'cluster.json'), 'utf8')).format, 7);
+  // Release 0.12 reads up to format 8.
+  assert.is(JSON.parse(readFileSync(join(modules.data, 'cluster.json'), 'utf8')).format, 9);
   await rejects(openCluster({ ...config, machine }), /shards: 1 and reshard: 'rolling'/);
 });
 
-test('a transaction waits until every member has the option, and only then is the way back closed', async () => {
+test('a transaction waits until every member has the option, and only then does the directory record it', async () => {
   await using stage = new RedeployedNodes();
   const [plain, machine] = [SUMS, `${SUMS}, transactions: true`].map((fields) => stage.modules.define(fields));
-  const format = (): number => JSON.parse(readFileSync(join(stage.directoryOf(0), 'node.json'), 'utf8')).format;
+  const rules = (): number => JSON.parse(readFileSync(join(stage.directoryOf(0), 'node.json'), 'utf8')).rules;
   await stage.start(2, { machine: plain, shards: 1 });
-  await until(() => format() === 6);
+  await until(() => rules() >= RULES_13);
   await stage.restart(0, { machine });
   const waiting = stage.nodes[0].proposeAtomic(PAIR);
-  assert.equal([await stage.nodes[0].propose('ann', 10), format()], [10, 6]);
+  assert.equal([await stage.nodes[0].propose('ann', 10), allowsTransactions(rules())], [10, false]);
   await stage.restart(1, { machine });
-  assert.equal([await waiting, format()], [[11, 2], 8]);
+  assert.equal([await waiting, allowsTransactions(rules())], [[11, 2], true]);
 });
 
 test('simulate generates transactions, and checks an invariant across keys after each', async () => {

@@ -5,7 +5,7 @@ import { mock } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { defineMachine, openPort, type StoreState } from '../../../src/index.ts';
+import { defineMachine, openPort, type StoreState, unreplicated } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { until } from '../../support/until.ts';
@@ -109,18 +109,20 @@ test('the machine keeps the time zone of the open', async () => {
   }
 });
 
-test('bugs and random values from crypto are reported once, and the state is refused after its call', async () => {
+test('bugs are reported once, crypto throws outside unreplicated, and the state is refused after its call', async () => {
   const { warnings, logger } = collectWarnings();
   let kept: StoreState | undefined;
   const machine = running((state) => {
     kept = state;
-    throw new TypeError(`no ${crypto.randomUUID().length}`);
+    throw new TypeError(`no ${unreplicated(() => crypto.randomUUID()).length}`);
   });
   await using cluster = await openTestCluster({ machine, logger });
   for (const key of ['ann', 'bob']) await cluster.propose(key, null).catch(() => {});
   assert.throws(() => kept?.get('last'), /only be used inside the call/);
   await until(() => warnings.some((text) => /no 36.*given-machine/s.test(text)));
-  assert.is(warnings.filter((text) => text.includes('crypto.randomUUID()')).length, 1);
+  assert.is(warnings.filter((text) => text.includes('no 36')).length, 1);
+  await using drawing = await openTestCluster({ machine: running(() => crypto.randomUUID()), logger });
+  assert.match(await drawing.propose('ann', null).catch(String), 'crypto.randomUUID()');
 });
 
 test('replicas that diverge on the calling thread name the path as the remedy', async () => {

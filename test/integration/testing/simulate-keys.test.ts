@@ -158,7 +158,7 @@ test('a wrong generator is refused with the remedy', async () => {
   assert.match(await failure({ command: () => ({ type: 'emit' }) }), /Replace command with call/);
   assert.match(await failure({ call, command: call }), /either command/);
   assert.match(await failure({ call, settled: true }), /Invalid settled/);
-  assert.match(await failure({ call, setled() {} }), /Use settled/);
+  assert.match(await failure({ call, setled() {} }), /Did you mean settled/);
 });
 
 test.run();

@@ -228,7 +228,8 @@ export function perform(handle: Handle, calls: readonly Call[]): Promise<Outcome
   return Promise.all(
     calls.map(async ({ name, keys, values = [], options, ...rest }) => {
       try {
-        const store = rest.reusesBuffer === true ? kv(handle, { codec: REUSING_CODEC }) : kv(handle);
+        // The workloads' keys begin with their hash tags, as the values of a store-backed machine do.
+        const store = kv(handle, { machineValues: true, ...(rest.reusesBuffer === true && { codec: REUSING_CODEC }) });
         const context = { handle, store, keys, values, key: keys[0], value: values[0], ...rest };
         const result = CALLS[name]({ ...context, options: { timeout, ...options } });
         if (rest.reusesBuffer === true) shared.fill('!', 0, 64);

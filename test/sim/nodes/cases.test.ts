@@ -522,7 +522,7 @@ test('a removed node keeps its own snapshots if a peer offers one from after a s
   await expectToPass([1], script, { machine: old, shards: 1 });
 });
 
-test('the previous code repairs a node whose later code replays a switch with another result', async () => {
+test('later code replays an earlier switch from its own log, and runs each step once', async () => {
   const releases = [1, 2, 3].map((version) => urlOf({ kind: 'store', version, defect: 'none' }));
   const script: Script = async (operator) => {
     operator.hasMachine = true;
@@ -541,12 +541,13 @@ test('the previous code repairs a node whose later code replays a switch with an
     host.disk.put(snapshots, before);
     host.machine = releases[2];
     await operator.expectService(host);
+    await operator.until('version 3 is active', () => host.node?.status().machine?.activeVersion === 3);
     await write();
   };
   // Loading takes real time, so it happens before time becomes virtual.
   for (const release of releases) await loadHostedMachine(release);
   const [{ trace }] = await expectToPass([1], script, { machine: releases[0], shards: 1, snapshotLogBytes: 0 });
-  assert.is(trace.filter((line) => line.includes('gets the previous code')).length, 1);
+  assert.not(trace.some((line) => line.includes('does not start')));
 });
 
 test('restarted peers with a versioned machine still serve the log since their previous snapshot', async () => {

@@ -25,7 +25,7 @@ type Kind = 'plain' | 'store';
 const sum = (kind: Kind, factor: number, release = '1'): string =>
   new URL(`./machines/sum-machine.js?kind=${kind}&factor=${factor}&version=${release}`, import.meta.url).href;
 /** These must be loaded before time becomes virtual. */
-const LATER = [sum('plain', 1, '2'), sum('plain', 2, '2'), sum('plain', 1, '2&throws'), sum('plain', 1, '3')];
+const LATER = [sum('plain', 1, '2'), sum('plain', 2, '2'), sum('plain', 1, '2&throws'), sum('plain', 1, '3&step=2000')];
 
 function scripted(title: string, kind: Kind, script: (operator: Operator) => Promise<void>, more?: NodeOptions): void {
   test(`${title} (${kind})`, async () => {
@@ -236,7 +236,7 @@ scripted('a node stops if later code has replayed a switch with another result',
   await expectSum(operator, good, 1005);
   await operator.until('the migration has failed', () => shardAt(bad).role === 'stopped');
   await bad.stop('close');
-  await launch(operator, bad, sum('plain', 1, '3'));
+  await launch(operator, bad, sum('plain', 1, '3&step=2000'));
   await operator.until('the node stops', () => hasStopped(bad));
   await expectSum(operator, good, 1005);
 });

@@ -159,12 +159,6 @@ const droppedIndex: LiveEpisode = async (scene) => {
   pages.mayLackIndex = false;
 };
 
-/** The nodes return to release 0.11, and are upgraded again. */
-const returnAndUpgrade: LiveEpisode = async (scene) => {
-  const { machine } = scene.operator.voters[0];
-  for (const code of [`${machine}&old`, machine]) await scene.deploy(code, () => scene.rounds(1));
-};
-
 /** No write precedes the migration, so the clients' pages still have ranges in which version 2 has no entries. */
 const migration: LiveEpisode = async (scene) => {
   const { operator, pages } = scene;
@@ -220,5 +214,5 @@ const lateTwin: LiveEpisode = async ({ operator, pages, clients }) => {
 
 export const LIVE_EPISODES: Readonly<Record<string, LiveEpisode>> = {
   ...{ expiry, failover, workerCrash, receivedSnapshot, droppedIndex },
-  ...{ returnAndUpgrade, migration, largeCommand, lateTwin },
+  ...{ migration, largeCommand, lateTwin },
 };

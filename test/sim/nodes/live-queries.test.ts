@@ -15,7 +15,7 @@ import { leaderFirst, startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
 
 const test = suite('sim nodes: live queries');
-for (const query of ['version=1&old', 'version=2', 'version=2&old']) await loadHostedMachine(liveMachine(query));
+await loadHostedMachine(liveMachine('version=2'));
 const SETTINGS = {
   ...{ machine: liveMachine('version=1'), shards: 1, snapshotsKept: 1 },
   ...{ payloadBytesMax: 1 << 16, laneBytes: 1 << 20 },

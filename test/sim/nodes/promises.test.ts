@@ -140,7 +140,8 @@ scripted(
     const error = (await propose(hosts[1], { type: 'poison' })) as SynodError;
     assert.is(error.code, 'ERR_SYNOD_OUTCOME_UNKNOWN');
     assert.is(code(error.cause), 'ERR_SYNOD_MACHINE_FAILED');
-    assert.match(error.message, /poisoned.*poison/s);
+    assert.not.match(error.message, /poison/);
+    assert.match(`${((error.cause as SynodError).cause as Error).message}`, /poisoned.*poison/s);
     await operator.until('a majority has stopped', () => hosts.filter((one) => shardAt(one).error).length >= 2);
     for (const host of hosts) await host.stop('close');
     for (const host of hosts) await launch(operator, host, FIXED);

@@ -289,7 +289,9 @@ scripted(
     );
     await deploy(operator, hosts.slice(1), ROLLING);
     const saysWhy = (host: Host): boolean =>
-      /node 2 waits for its restart.*cannot export/.test(statusOf(host)?.reshard?.detail ?? '');
+      /node 2 waits for its restart.*exportByKey failed.*the node's log has the details$/.test(
+        statusOf(host)?.reshard?.detail ?? '',
+      );
     await operator.until('all report the refusal', () => hosts.every(saysWhy));
     await operator.around.world.sleep(30_000);
     await operator.ready();

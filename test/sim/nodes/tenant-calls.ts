@@ -32,7 +32,7 @@ export async function callTenant(handle: unknown, call: TenantCall, options: obj
     return { values: await valuesOf(handle, call, options) };
   } catch (error) {
     const { code, machineCode, machineData, entry } = error as SynodError;
-    if (!/^ERR_SYNOD_(REJECTED|KEY|MACHINE_BUG)$/.test(code)) throw error;
+    if (!/^ERR_SYNOD_(REJECTED|KEY|MACHINE_BUG|ID_USED)$/.test(code)) throw error;
     return JSON.parse(JSON.stringify({ error: { code, machineCode, machineData, entry } }));
   }
 }

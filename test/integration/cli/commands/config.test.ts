@@ -101,7 +101,7 @@ test('--for cluster selects the settings of an in-process cluster', () => {
 test('the help lists flags, variables and ranges', () => {
   const { status, stdout } = run(['check', '--help']);
   assert.is(status, 0);
-  assert.match(stdout, /--window-slots {2}\(SYNOD_WINDOW_SLOTS\)/);
+  assert.match(stdout, /--window-slots <value> .*1 to 256; default 256; SYNOD_WINDOW_SLOTS\)/);
   assert.is(run([]).status, 2);
 });
 

@@ -128,7 +128,7 @@ test('each command has help and requires a key', async () => {
   for (const command of ['get', 'put', 'delete', 'increment']) {
     const { code, stdout } = await run([command, '--help']);
     assert.is(code, 0);
-    assert.match(stdout, new RegExp(`^synod ${command} <key>[\\s\\S]*Exit codes:`));
+    assert.match(stdout, new RegExp(`^Usage: synod ${command} \\[options\\] <key>[\\s\\S]*Exit codes:`));
     assert.match((await run([command])).stderr, /^synod: .*missing required argument 'key'/);
   }
 });

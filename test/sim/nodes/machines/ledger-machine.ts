@@ -61,7 +61,7 @@ function migrated(account: Account, from: number, to: number): Account {
 }
 
 function migrationOptions<State, Result>(convert: (state: State, from: number, to: number) => Result) {
-  const steps = VERSIONS.slice(1, version).map((to) => [to, (state: State) => convert(state, to - 1, to)] as const);
+  const steps = VERSIONS.slice(0, version).map((to) => [to, (state: State) => convert(state, to - 1, to)] as const);
   return { migrations: Object.fromEntries(steps) };
 }
 

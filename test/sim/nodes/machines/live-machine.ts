@@ -1,17 +1,13 @@
 /**
  * Orders with two indexes, and pages whose queries are lists of steps. In the module's URL, `version=2` changes every value
- * in a migration and gives the entries of `byUser` another first part. With `old`, a node answers as release 0.11 does.
+ * in a migration and gives the entries of `byUser` another first part.
  * With `partitioned`, the machine has partitions.
  */
 import type { MachineOptions } from '../../../../src/api/state-machine.ts';
-import { FOLLOWED_HEADER_BYTES, isFollowQuery, readFollowed } from '../../../../src/api/wire/subscription-protocol.ts';
-import { NO_ROUTING_KEY } from '../../../../src/api/wire/typed-protocol.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
-import { OP_ENTRY_CHANGES } from '../../../../src/machine/kv/protocol/index-format.ts';
-import { operationOf } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import type { StoreMachine } from '../../../../src/machine/store-backed/store-machine.ts';
 import { FRESH, probe } from '../live-probe.ts';
 import { work } from '../work.ts';
@@ -81,22 +77,6 @@ const page = defineMachine({
 const transactions = parameters.has('partitioned') ? 'partitioned' : true;
 const shop = combineMachines({ name: 'shop', version, transactions, kinds: { 'order:': order, 'page:': page } });
 
-/** Release 0.11 refuses the query for entries, and reports only keys and prefixes. */
-function answerAsOld(machine: StoreMachine): void {
-  const query = machine.query.bind(machine);
-  machine.query = (call, reply) => {
-    if (operationOf(call.bytes, call.offset, call.length) === OP_ENTRY_CHANGES) throw new Error(NO_ROUTING_KEY);
-    query(call, reply);
-    if (!isFollowQuery(call.bytes, call.offset, call.length)) return;
-    const followed = readFollowed(reply.bytes.subarray(reply.offset, reply.offset + reply.length));
-    if (followed.entries === undefined) return;
-    const end = FOLLOWED_HEADER_BYTES + followed.reply.length;
-    const dependencies = Buffer.from(JSON.stringify([followed.keys, followed.prefixes]));
-    reply.bytes.set(dependencies, reply.offset + end);
-    reply.length = end + dependencies.length;
-  };
-}
-
 // biome-ignore lint/style/noDefaultExport: reason: Synod loads a machine from the default export
 export default {
   ...shop,
@@ -107,7 +87,6 @@ export default {
       attach(kv);
       probe.indexes[options.replicaIndex][options.groupId] = machine.indexes as Indexes;
     };
-    if (parameters.has('old')) answerAsOld(machine);
     return machine;
   },
 };

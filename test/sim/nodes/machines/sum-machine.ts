@@ -20,7 +20,7 @@ const plain = () =>
     query: (state) => state.sum,
     migrations: everyStep(identity, (state: { sum: number }) => {
       if (query.has('throws')) throw new Error('a failing migration');
-      return { sum: state.sum + 1000 };
+      return { sum: state.sum + Number(query.get('step') ?? 1000) };
     }),
   });
 

@@ -254,8 +254,11 @@ export class System {
       waitAsync: (...args: Parameters<Waits['waitAsync']>) => run().waits.waitAsync(...args),
       notify: (words: Int32Array, word: number) => run().waits.notify(words, word),
     });
+    const { receiveMessageOnPort } = workerThreads;
     this.#replace(workerThreads, {
-      receiveMessageOnPort: (port: SimPort) => port.receive(),
+      // The channel for the causes of bugs is a real one. It changes no reply.
+      receiveMessageOnPort: (port: SimPort | workerThreads.MessagePort) =>
+        port instanceof SimPort ? port.receive() : receiveMessageOnPort(port),
       MessageChannel: class {
         readonly port1 = new SimPort(run().world);
         readonly port2 = new SimPort(run().world);
