@@ -55,7 +55,7 @@ async function main(args: readonly string[]): Promise<number> {
     console.log(listLines(steps).join('\n'));
     return 0;
   }
-  const saved = settings.compare === undefined ? undefined : readRun(settings.compare);
+  const saved = settings.compare === undefined ? undefined : await readRun(settings.compare);
   checkPaths(settings, steps);
   const machine = describeMachine();
   const conditions = conditionLines(settings, machine, unused);

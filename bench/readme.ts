@@ -3,7 +3,7 @@ import { readmeTable } from './report/readme-table.ts';
 import { onePerCase, readRun } from './report/saved-run.ts';
 
 try {
-  console.log(readmeTable(onePerCase(process.argv.slice(2).flatMap((path) => readRun(path)))).join('\n'));
+  console.log(readmeTable(onePerCase((await Promise.all(process.argv.slice(2).map(readRun))).flat())).join('\n'));
 } catch (error) {
   console.error((error as Error).message);
   process.exitCode = 2;

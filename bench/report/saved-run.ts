@@ -1,7 +1,7 @@
 /** Saves a run as JSON lines, the format of `--json`, and compares a run with a saved one. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { FlagError } from '../../src/cli/args/flags.ts';
-import { decodeText } from '../../src/config/decode-text.ts';
+import { decodeText, NOT_TEXT } from '../../src/config/decode-text.ts';
 import { middle } from '../harness/compare.ts';
 import { type Row, toJson } from '../harness/row.ts';
 import { spreadPercent } from '../harness/statistics.ts';
@@ -33,12 +33,12 @@ export function saveRun(file: string, rows: readonly Row[]): void {
 }
 
 /** Reads a saved run. Other lines, such as npm's banner above redirected output, are skipped. Throws FlagError. */
-export function readRun(file: string): Row[] {
+export async function readRun(file: string): Promise<Row[]> {
   let rows: Row[];
   try {
-    const decoded = decodeText(readFileSync(file));
-    if ('problem' in decoded) throw new Error(decoded.problem);
-    const lines = decoded.text.split(/\r?\n/).filter((line) => line.startsWith('{"name":"bench"'));
+    const text = await decodeText(readFileSync(file));
+    if (text === undefined) throw new Error(NOT_TEXT);
+    const lines = text.split(/\r?\n/).filter((line) => line.startsWith('{"name":"bench"'));
     rows = lines.map((line) => JSON.parse(line) as Row);
   } catch (error) {
     throw new FlagError(

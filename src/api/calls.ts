@@ -162,17 +162,6 @@ export const BYTES_RECEIVER = new PromiseReceiver(copyBytes);
  * Caches a `Buffer` view of each shared-memory ring in which replies arrive, so that decoding a string does not
  * allocate a view.
  */
-const ringViews = new WeakMap<Uint8Array, Buffer>();
-
-/** Decodes `bytes[from, to)` as UTF-8. A leading byte order mark is kept. */
-export function readUtf8(bytes: Uint8Array, from: number, to: number): string {
-  let view = bytes instanceof Buffer ? bytes : ringViews.get(bytes);
-  if (view === undefined) {
-    view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    if (bytes.buffer instanceof SharedArrayBuffer) ringViews.set(bytes, view);
-  }
-  return view.toString(undefined, from, to);
-}
 
 /** Passes the outcome of a promise to a receiver. */
 export function forward<C>(call: Promise<Uint8Array>, receiver: Receiver<C>, context: C): void {

@@ -5,10 +5,15 @@ export const WARNING_PERIOD_MS = 60_000;
 export class WarningLimit {
   readonly #kindsMax: number;
   readonly #periodMs: number;
+  readonly #repeats: boolean;
   readonly #sources = new Map<string, { kinds: Set<string>; sinceMs: number }>();
 
-  /** Each source may report `kindsMax` kinds. Then they are forgotten, but at most once per `periodMs`. */
-  constructor(kindsMax: number, periodMs = WARNING_PERIOD_MS) {
+  /**
+   * Each source may report `kindsMax` kinds. Then they are forgotten, but at most once per `periodMs`. With `repeats`,
+   * they are forgotten after every period.
+   */
+  constructor(kindsMax: number, periodMs = WARNING_PERIOD_MS, repeats = false) {
+    this.#repeats = repeats;
     this.#kindsMax = kindsMax;
     this.#periodMs = periodMs;
   }
@@ -19,13 +24,16 @@ export class WarningLimit {
    */
   admits(kind: string, source = '', nowMs = performance.now()): boolean {
     let seen = this.#sources.get(source);
-    if (seen?.kinds.has(kind) === true) return false;
-    if (seen === undefined || seen.kinds.size >= this.#kindsMax) {
-      if (seen !== undefined && nowMs - seen.sinceMs < this.#periodMs) return false;
+    const mayForget = this.#repeats || (seen?.kinds.size === this.#kindsMax && !seen.kinds.has(kind));
+    if (seen === undefined || (mayForget && nowMs - seen.sinceMs >= this.#periodMs)) {
       seen = { kinds: new Set(), sinceMs: nowMs };
       this.#sources.set(source, seen);
     }
+    if (seen.kinds.has(kind) || seen.kinds.size === this.#kindsMax) return false;
     seen.kinds.add(kind);
     return true;
   }
 }
+
+/** For events that an operator must see for as long as they go on, such as refused connections. */
+export const recurringWarnings = (): WarningLimit => new WarningLimit(256, 5000, true);

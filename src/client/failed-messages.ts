@@ -1,7 +1,7 @@
 /** Lists, retries and removes the messages and timers that a store-backed machine keeps as failed (machine/messages/failed). */
-import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs/codecs.ts';
 import { SynodError } from '../base/errors.ts';
+import { readUtf8 } from '../base/utf8.ts';
 import { RANGE_AFTER, RANGE_KEYS, RANGE_REVERSE, RESERVED_BYTES } from '../machine/kv/protocol/layout.ts';
 import {
   DONE,

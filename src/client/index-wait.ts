@@ -1,20 +1,11 @@
 /** Repeats a query while the node answers that an index is not up to date. A wait in the node would hold up other reads. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  BYTES_RECEIVER,
-  callQuery,
-  copyBytes,
-  forward,
-  type Receiver,
-  readUtf8,
-  type Sender,
-  senderOf,
-} from '../api/calls.ts';
+import { BYTES_RECEIVER, callQuery, copyBytes, forward, type Receiver, type Sender, senderOf } from '../api/calls.ts';
 import { type Limits, optionsWithin, waitWithin } from '../api/deadline.ts';
 import type { CallOptions, ReadOptions } from '../api/options.ts';
 import { TYPED_INDEX_PENDING } from '../api/wire/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
-import { SHORT_LENGTH } from '../base/utf8.ts';
+import { readUtf8, SHORT_LENGTH } from '../base/utf8.ts';
 import { type ByteHost, KvCalls } from './store/kv-calls.ts';
 
 const POLL_MS_MAX = 50;

@@ -4,6 +4,7 @@
  *   budget = process + WAL caches and rings + shards' buffers + state × (1 + copies made for snapshots)
  */
 import { totalmem } from 'node:os';
+import { formatBytes } from '../base/format-bytes.ts';
 import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../base/limits.ts';
 import type { CommonConfig } from './types.ts';
 
@@ -100,12 +101,11 @@ export function planMemory(
 function describeShortage(budget: number, busyBytes: number, counts: Record<string, number>): { shortage?: string } {
   const needed = busyBytes / (1 - STATE_SHARE_MIN);
   if (needed <= budget) return {};
-  const inMib = (bytes: number): string => `${Math.ceil(bytes / MIB)} MiB`;
   const settings = Object.entries(counts).map(([name, count]) => `${name}: ${count}`);
   const shortage =
-    `The memory budget (memoryBytesMax) of ${inMib(budget)} is too small for this process (${settings.join(', ')}). ` +
-    `Once every shard has had a few MiB of writes, threads and buffers take about ${inMib(busyBytes)}, so the process ` +
-    `may exceed the budget and the store fills early. Give it more than ${inMib(needed)}, or lower those counts.`;
+    `The memory budget (memoryBytesMax) of ${formatBytes(budget)} is too small for this process (${settings.join(', ')}). ` +
+    `Once every shard has had a few MiB of writes, threads and buffers take about ${formatBytes(busyBytes)}, so the process ` +
+    `may exceed the budget and the store fills early. Give it more than ${formatBytes(needed)}, or lower those counts.`;
   return { shortage };
 }
 

@@ -4,13 +4,12 @@
  * because reading a log may block the opening thread for minutes.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { formatBytes } from '../base/format-bytes.ts';
 import type { Address } from '../config/index.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import { PoolThread } from '../coordinator/workers/task-thread.ts';
 import { addressSpaceLimit } from '../platform/address-space.ts';
 import { moduleUrl } from '../platform/module-url.ts';
-
-const MIB = 2 ** 20;
 
 export class StartProbes {
   #control: MessagePort | undefined;
@@ -43,7 +42,7 @@ export class StartProbes {
   /** Shows the progress of a coordinator's recovery. */
   follow({ reporter }: Coordinator): void {
     reporter.onRecovering = (what, bytes, total) =>
-      this.show(`reading the ${what}: ${Math.floor(bytes / MIB)} of ${Math.ceil(total / MIB)} MiB`);
+      this.show(`reading the ${what}: ${formatBytes(bytes)} of ${formatBytes(total)}`);
   }
 
   /** Resolves once the address is free for the monitor. Idempotent. */

@@ -9,6 +9,7 @@
  */
 import { PLEASE_REPORT, SynodError } from '../base/errors.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
+import { readUtf8 } from '../base/utf8.ts';
 
 export interface MemberEntry {
   readonly id: number;
@@ -142,7 +143,7 @@ export function encodeMembers(set: MemberSet): Uint8Array {
 export function decodeMembers(bytes: Uint8Array): MemberSet {
   let set: unknown;
   try {
-    set = JSON.parse(new TextDecoder().decode(bytes));
+    set = JSON.parse(readUtf8(bytes));
   } catch {
     // Invalid JSON leaves `set` undefined, which fails the `isMemberSet` check and throws there.
   }

@@ -5,6 +5,7 @@
  * @hot
  */
 import { assert } from '../base/assert.ts';
+import { readUtf8 } from '../base/utf8.ts';
 import { loadNumber, storeNumber } from './counters.ts';
 import { KEY_MARKS_BYTES, KeyMarks } from './key-marks.ts';
 import {
@@ -497,7 +498,7 @@ export class StatusReader {
     const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_REASON_WORD, STATUS_REASON_BYTES).slice();
     const end = bytes.indexOf(0);
     // reason: status requests are not on the hot path
-    return new TextDecoder().decode(end < 0 ? bytes : bytes.subarray(0, end));
+    return readUtf8(end < 0 ? bytes : bytes.subarray(0, end));
   }
 
   /**
@@ -518,7 +519,7 @@ export class StatusReader {
 
   get failureDetails(): string {
     const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_FAILURE_WORD, STATUS_FAILURE_BYTES).slice();
-    return new TextDecoder().decode(bytes).replace(/\0+$/, '');
+    return readUtf8(bytes).replace(/\0+$/, '');
   }
 
   get errorSlot(): number {

@@ -8,7 +8,7 @@ import { CLUSTER_HEADER } from '../api/cluster-identity.ts';
 import { REFUSED_CERTIFICATE_HEADER } from '../api/net/refused-certificate.ts';
 import type { Sample } from '../api/status/prometheus.ts';
 import { SynodError } from '../base/errors.ts';
-import { LogThrottle } from '../base/log-throttle.ts';
+import { recurringWarnings } from '../base/warning-limit.ts';
 import { HttpError } from './http-error.ts';
 
 /**
@@ -67,7 +67,7 @@ export class AccessRejections {
    * otherwise miss its first increase.
    */
   readonly #counts = new Map<RefusalReason, number>(REASONS.map((reason) => [reason, 0]));
-  readonly #recent = new LogThrottle(() => performance.now());
+  readonly #recent = recurringWarnings();
 
   constructor(warn: (text: string) => void) {
     this.#warn = warn;
@@ -79,7 +79,7 @@ export class AccessRejections {
    */
   add(reason: RefusalReason, address: string | undefined, what: string, why: string): void {
     this.#counts.set(reason, (this.#counts.get(reason) ?? 0) + 1);
-    if (this.#recent.shouldLog(`${reason} ${address} ${what}`))
+    if (this.#recent.admits(`${reason} ${address} ${what}`))
       this.#warn(`client endpoint: rejected ${what} from ${address ?? 'a disconnected client'}: ${why}`);
   }
 

@@ -4,8 +4,7 @@
  * without white space, of at most SMALL_JSON_BYTES. For anything else, callers fall back to those two functions.
  */
 
-import { encodeUtf8 } from '../../base/utf8.ts';
-import { readUtf8 } from '../calls.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
 import { knownName, type Name, NO_NAME, slotAfter, successors } from './json-names.ts';
 import { jsonRules } from './json-rules.ts';
 

@@ -7,7 +7,8 @@
  */
 import { types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
-import { copyBytes, readUtf8 } from '../calls.ts';
+import { readUtf8 } from '../../base/utf8.ts';
+import { copyBytes } from '../calls.ts';
 import { type Codec, notInFormat, noValue } from './codecs.ts';
 import { SHORT_STRING_LENGTH, setProperty, shortString } from './small-json.ts';
 

@@ -9,8 +9,7 @@
  */
 
 import type { SchemaIssue, SynodError } from '../../base/errors.ts';
-import { encodeUtf8 } from '../../base/utf8.ts';
-import { readUtf8 } from '../calls.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
 import type { Codec } from '../codecs/codecs.ts';
 
 export const REFUSAL_DATA_BYTES_MAX = 4096;

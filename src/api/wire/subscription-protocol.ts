@@ -8,7 +8,7 @@
  * The payload has no routing key at its start, so release 0.10 fails it with NO_ROUTING_KEY.
  */
 
-import { readUtf8 } from '../calls.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 import { entryEnd, LENGTH_BYTES } from './atomic-protocol.ts';
 
 export const FOLLOWED = 25;

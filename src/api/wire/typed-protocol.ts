@@ -15,8 +15,8 @@
 
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { setStackLimit } from '../../base/stack-limit.ts';
-import { encodeUtf8 } from '../../base/utf8.ts';
-import { copyBytes, PromiseReceiver, type Resolve, readUtf8 } from '../calls.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
+import { copyBytes, PromiseReceiver, type Resolve } from '../calls.ts';
 import {
   type Codec,
   exactJson,

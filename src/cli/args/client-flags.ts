@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { HttpClient, type HttpClientOptions } from '../../client/remote/http-client.ts';
 import { readPipes } from '../../client/remote/tls-options.ts';
-import { decodeText } from '../../config/decode-text.ts';
+import { decodeText, NOT_TEXT } from '../../config/decode-text.ts';
 import { withProgress } from '../output/progress.ts';
 import { anyText, FlagError, type FlagSetting, type FlagValues, integerIn } from './flags.ts';
 
@@ -46,18 +46,21 @@ export const CLIENT_FLAGS: readonly FlagSetting[] = [
 ];
 
 /** Creates the client that the flags describe. Throws FlagError for an invalid URL or token file. */
-export function clientOf(values: FlagValues, environment: NodeJS.ProcessEnv = process.env): HttpClient {
+export async function clientOf(values: FlagValues, environment: NodeJS.ProcessEnv = process.env): Promise<HttpClient> {
   const watch = (answer: Promise<Uint8Array>, { host }: URL) =>
     withProgress(() => `${host} has not answered yet`, answer);
-  return new HttpClient({ ...clientOptionsOf(values, environment), watch });
+  return new HttpClient({ ...(await clientOptionsOf(values, environment)), watch });
 }
 
-export function clientOptionsOf(values: FlagValues, environment: NodeJS.ProcessEnv = process.env): HttpClientOptions {
+export async function clientOptionsOf(
+  values: FlagValues,
+  environment: NodeJS.ProcessEnv = process.env,
+): Promise<HttpClientOptions> {
   const given = values['url'] ?? (environment['SYNOD_URL'] || URL_DEFAULT);
   const urls = String(given)
     .split(',')
     .map((text) => parseUrl(text.trim()));
-  return { urls, timeoutMs: values['timeout'] as number, ...credentialsOf(values, environment) };
+  return { urls, timeoutMs: values['timeout'] as number, ...(await credentialsOf(values, environment)) };
 }
 
 type Credentials = Pick<HttpClientOptions, 'tls' | 'token'>;
@@ -65,11 +68,11 @@ type Credentials = Pick<HttpClientOptions, 'tls' | 'token'>;
 /** A command may create several clients, but a pipe such as `<(command)` can be read only once. */
 const credentialsByFlags = new WeakMap<FlagValues, Credentials>();
 
-function credentialsOf(values: FlagValues, environment: NodeJS.ProcessEnv): Credentials {
+async function credentialsOf(values: FlagValues, environment: NodeJS.ProcessEnv): Promise<Credentials> {
   const path = (name: string): string | undefined => values[name] as string | undefined;
   const credentials = credentialsByFlags.get(values) ?? {
     tls: readPipes({ ca: path('tlsCa'), cert: path('tlsCert'), key: path('tlsKey') }),
-    token: tokenOf(path('tokenFile'), environment),
+    token: await tokenOf(path('tokenFile'), environment),
   };
   credentialsByFlags.set(values, credentials);
   return credentials;
@@ -79,22 +82,22 @@ function credentialsOf(values: FlagValues, environment: NodeJS.ProcessEnv): Cred
  * Reads the access token from the token file, or else from SYNOD_TOKEN. No flag takes the token itself, because other
  * users of the host can read command lines.
  */
-function tokenOf(path: string | undefined, environment: NodeJS.ProcessEnv): string | undefined {
-  const token = path === undefined ? (environment['SYNOD_TOKEN'] ?? '') : readToken(path);
+async function tokenOf(path: string | undefined, environment: NodeJS.ProcessEnv): Promise<string | undefined> {
+  const token = path === undefined ? (environment['SYNOD_TOKEN'] ?? '') : await readToken(path);
   if (/^[\x21-\x7e]*$/.test(token.trim())) return token.trim() || undefined;
   throw new FlagError('--token-file', 'holds no token: expected the single line that synod token saved');
 }
 
-function readToken(path: string): string {
+async function readToken(path: string): Promise<string> {
   let bytes: Uint8Array;
   try {
     bytes = readFileSync(path);
   } catch (error) {
     throw new FlagError('--token-file', `${path} cannot be read (${(error as NodeJS.ErrnoException).code})`);
   }
-  const decoded = decodeText(bytes);
-  if ('text' in decoded) return decoded.text;
-  throw new FlagError('--token-file', `holds no token: ${decoded.problem}`);
+  const text = await decodeText(bytes);
+  if (text === undefined) throw new FlagError('--token-file', `${path} ${NOT_TEXT}`);
+  return text;
 }
 
 function parseUrl(text: string): URL {

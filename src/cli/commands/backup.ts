@@ -4,6 +4,7 @@ import { Console } from 'node:console';
 import type { Writable } from 'node:stream';
 import type { ClusterStatus, NodeStatus, SnapshotStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { formatBytes } from '../../base/format-bytes.ts';
 import type { Slot } from '../../base/types.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { backupStopped } from '../../engine/backup/offline-source.ts';
@@ -15,7 +16,7 @@ import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, type Call, FlagError, type FlagValues } from '../args/flags.ts';
 import { jsonOf } from '../output/node-view.ts';
-import { Progress, sizeOf } from '../output/progress.ts';
+import { Progress } from '../output/progress.ts';
 import { withOutput } from '../output/reserved-output.ts';
 
 export const BACKUP: Command = {
@@ -68,7 +69,7 @@ async function backUp(values: FlagValues, file: string, output: Writable): Promi
   const bytes = await writeBackup(counted(parts), file === '-' ? output : file);
   if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
   if (isJson) new Console(file === '-' ? process.stderr : output).log(JSON.stringify({ file, bytes, messageLosses }));
-  else if (file !== '-') console.log(`${file}: ${sizeOf(bytes)}`);
+  else if (file !== '-') console.log(`${file}: ${formatBytes(bytes)}`);
   return EXIT_OK;
 }
 
@@ -80,7 +81,7 @@ async function partsOf(
   if (directory !== undefined)
     return backupStopped(directory, { machine, until: slotsOf(until ?? ''), onMessageLosses });
   if (until !== undefined) throw new FlagError('--until', 'requires --directory');
-  const client = clientOf(values);
+  const client = await clientOf(values);
   return explained(client, await client.stream('/backup', { timeout: client.timeoutMs }));
 }
 
@@ -119,7 +120,7 @@ async function* counted(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8A
   try {
     for await (const part of parts) {
       bytes += part.length;
-      progress.update(() => `${sizeOf(bytes)} so far`);
+      progress.update(() => `${formatBytes(bytes)} so far`);
       yield part;
     }
   } finally {

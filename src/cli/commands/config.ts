@@ -4,6 +4,7 @@
  */
 
 import { Console } from 'node:console';
+import table from 'text-table';
 import { type Address, formatAddress, formatMember, type Member } from '../../config/addresses.ts';
 import { type ConfigSources, checkShared, loadConfig, loadNodeConfig } from '../../config/load.ts';
 import { flagOf, SETTINGS } from '../../config/settings.ts';
@@ -77,12 +78,9 @@ async function runPrint({ values, words }: Call): Promise<number> {
     console.log(JSON.stringify({ settings }));
     return EXIT_OK;
   }
-  const width = Math.max(...rows.map(({ name }) => name.length));
-  for (const { name, value, source } of rows) {
-    if (name === 'logger' || name === 'canLead') continue;
-    const text = typeof value === 'object' && value !== null ? JSON.stringify(value) : String(value ?? '-');
-    console.log(`${name.padEnd(width)}  ${text}  (${source})`);
-  }
+  const show = (value: unknown): string => (typeof value === 'object' ? JSON.stringify(value) : String(value));
+  const shown = rows.filter(({ name }) => name !== 'logger' && name !== 'canLead');
+  console.log(table(shown.map(({ name, value, source }) => [name, `${show(value ?? '-')}  (${source})`])));
   return EXIT_OK;
 }
 

@@ -118,12 +118,12 @@ export const MEMBER: CommandTable = {
 const commandOf = (change: Change): Command => ({ ...change, run: (call) => runChange(change, call) });
 
 async function runList({ values }: Call): Promise<number> {
-  printMembers(await statusOf(clientOf(values)), values['json'] === true);
+  printMembers(await statusOf(await clientOf(values)), values['json'] === true);
   return EXIT_OK;
 }
 
 async function runChange(command: Change, { values, words }: Call): Promise<number> {
-  const client = clientOf(values);
+  const client = await clientOf(values);
   const before = await statusOf(client);
   const { members, epoch } = before;
   const isMade = command.isMade?.(before, words) === true;

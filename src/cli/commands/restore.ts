@@ -1,6 +1,7 @@
 /** `synod restore <file> <directory>` creates the data directory of a new cluster from a backup. */
 
 import { Console } from 'node:console';
+import { formatBytes } from '../../base/format-bytes.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { plural } from '../../base/plural.ts';
 import { loadConfig } from '../../config/load.ts';
@@ -11,7 +12,7 @@ import { JSON_FLAG } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, type Call, type FlagSetting, integerIn } from '../args/flags.ts';
-import { sizeOf, withProgress } from '../output/progress.ts';
+import { withProgress } from '../output/progress.ts';
 import { withOutput } from '../output/reserved-output.ts';
 
 const FLAGS: readonly FlagSetting[] = [
@@ -76,7 +77,7 @@ async function runRestore({ values, words }: Call, args: readonly string[]): Pro
     if (isJson) new Console(output).log(JSON.stringify(restored));
     else
       console.log(
-        `${directory}: ${plural(shards, 'shard')} as of ${madeAt}, ${sizeOf(bytes)}. ${start}\n${SEVERAL_NODES}`,
+        `${directory}: ${plural(shards, 'shard')} as of ${madeAt}, ${formatBytes(bytes)}. ${start}\n${SEVERAL_NODES}`,
       );
     return EXIT_OK;
   });
@@ -89,7 +90,7 @@ export async function withShardProgress<Result>(
   const running = work((progress) => {
     at = progress;
   });
-  return await withProgress(() => `shard ${at.done} of ${at.shards}, ${sizeOf(at.bytes)} so far`, running);
+  return await withProgress(() => `shard ${at.done} of ${at.shards}, ${formatBytes(at.bytes)} so far`, running);
 }
 
 /**

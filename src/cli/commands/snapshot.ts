@@ -4,6 +4,7 @@
  */
 
 import { crc32c } from '../../base/crc32c.ts';
+import { formatBytes } from '../../base/format-bytes.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { plural } from '../../base/plural.ts';
 import { inspectSnapshots, type SnapshotInspection, verifySnapshots } from '../../storage/snapshot/inspect.ts';
@@ -11,7 +12,7 @@ import { CLIENT_FLAGS, clientOf, JSON_FLAG } from '../args/client-flags.ts';
 import type { Command, CommandTable } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE, REQUEST_EXITS } from '../args/exit-codes.ts';
 import { type Call, parseIndex } from '../args/flags.ts';
-import { Progress, sizeOf } from '../output/progress.ts';
+import { Progress } from '../output/progress.ts';
 
 const TAKE: Command = {
   words: '[shard]',
@@ -24,7 +25,7 @@ const TAKE: Command = {
 
 async function runSnapshotTake({ values, words }: Call): Promise<number> {
   const shard = words[0] === undefined ? undefined : parseIndex('<shard>', words[0], GROUPS_MAX - 1);
-  const answer = Buffer.from(await clientOf(values).post('/snapshot', { shard }, new Uint8Array(0))).toString();
+  const answer = Buffer.from(await (await clientOf(values)).post('/snapshot', { shard }, new Uint8Array(0))).toString();
   const { shards } = JSON.parse(answer) as { shards: number[] };
   console.log(
     values['json'] === true ? JSON.stringify({ shards }) : `requested a snapshot of shards ${shards.join(', ')}`,
@@ -91,7 +92,7 @@ async function runSnapshotVerify(call: Call): Promise<number> {
   let read = 0;
   const checksum: typeof crc32c = (bytes, offset, length, seed) => {
     read += length;
-    progress.update(() => `${sizeOf(read)} read`);
+    progress.update(() => `${formatBytes(read)} read`);
     return crc32c(bytes, offset, length, seed);
   };
   try {
@@ -113,7 +114,7 @@ function report({ values, words }: Call, read: (directory: string) => SnapshotIn
 
 function lineOf({ path, shard, watermark, bytes, state, ageMs, chunks, problem }: SnapshotInspection): string {
   const found = problem === null ? describeState(state, chunks) : `DAMAGED: ${problem}`;
-  const size = sizeOf(bytes).padStart(10);
+  const size = formatBytes(bytes).padStart(10);
   return `shard ${shard}  slot ${String(watermark).padStart(12)}  ${size}  ${ageOf(ageMs).padStart(8)}  ${found}  ${path}`;
 }
 

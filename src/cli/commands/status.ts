@@ -46,12 +46,12 @@ export const STATUS: Command = {
 };
 
 async function runStatus({ values }: Call): Promise<number> {
-  const client = clientOf(values);
+  const client = await clientOf(values);
   const isJson = values['json'] === true;
   const wait = values['wait'] as number | undefined;
   // With these flags, a script may be reading the JSON of `/readyz` in the message.
   const isRaw = isJson || values['ready'] === true;
-  if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S, isRaw);
+  if (wait !== undefined) await waitUntilReady(await clientsOfEach(values), wait * MS_PER_S, isRaw);
   // A successful wait has shown readiness. A second probe could fail during a leader change.
   if (values['ready'] === true)
     return printReadiness(wait === undefined ? await whyNotReady(client) : undefined, isJson);
@@ -78,8 +78,8 @@ function printReadiness(failure: SynodError | undefined, isJson: boolean): numbe
 }
 
 /** Returns one client for each address, so that no node answers in place of another. */
-function clientsOfEach(values: FlagValues): HttpClient[] {
-  const options = clientOptionsOf(values);
+async function clientsOfEach(values: FlagValues): Promise<HttpClient[]> {
+  const options = await clientOptionsOf(values);
   return options.urls.map((url) => new HttpClient({ ...options, urls: [url] }));
 }
 

@@ -36,7 +36,7 @@ export const TOP: Command = {
 };
 
 async function runTop({ values }: Call): Promise<number> {
-  const client = clientOf(values);
+  const client = await clientOf(values);
   const past = emptyHistory();
   const refresh = async (): Promise<Overview> => {
     const overview = await jsonOf<Overview>(client, '/overview');

@@ -17,7 +17,7 @@ export const TRANSFER: Command = {
 async function runTransfer({ values, words }: Call): Promise<number> {
   const shard = parseIndex('<shard>', words[0], GROUPS_MAX - 1);
   const to = parseIndex('<node>', words[1], NODE_ID_MAX);
-  await clientOf(values).post('/transfer', { shard, to }, new Uint8Array(0));
+  await (await clientOf(values)).post('/transfer', { shard, to }, new Uint8Array(0));
   console.log(
     values['json'] === true ? JSON.stringify({ shard, to }) : `shard ${shard}: requested a transfer to node ${to}`,
   );

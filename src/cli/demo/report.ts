@@ -2,6 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import table from 'text-table';
 import type { Histogram } from '../../base/histogram.ts';
 import { plural } from '../../base/plural.ts';
 
@@ -136,7 +137,7 @@ export function summaryTable(result: DemoResult): string {
     ['replicas agree', result.digestsEqual ? 'yes' : 'NO'],
     ['verdict', result.ok ? 'ok: every command was applied exactly once' : 'FAILED'],
   ];
-  return rows.map(([name, value]) => `  ${name.padEnd(15)} ${value}`).join('\n');
+  return table(rows.map((row) => ['', ...row]));
 }
 
 export function count(value: number): string {

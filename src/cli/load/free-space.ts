@@ -4,6 +4,7 @@
  * cannot use more space than was checked.
  */
 import { freemem } from 'node:os';
+import { formatBytes } from '../../base/format-bytes.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import { measureFutureVolume } from '../../platform/free-space.ts';
 
@@ -61,9 +62,5 @@ export function freeMemoryBytes(): number {
 /** Returns an error message if `free` is less than `needed`. */
 export function missingSpace(needed: number, free: number, place: string): string | undefined {
   if (free >= needed) return undefined;
-  return `not enough space: the logs may grow to ${gigabytes(needed)}, ${place} has ${gigabytes(free)} free`;
-}
-
-function gigabytes(bytes: number): string {
-  return `${(bytes / 1e9).toFixed(2)} GB`;
+  return `not enough space: the logs may grow to ${formatBytes(needed)}, ${place} has ${formatBytes(free)} free`;
 }

@@ -1,4 +1,5 @@
 /** Formats the status of a node or cluster as tables. */
+import table from 'text-table';
 import { plural } from '../../base/plural.ts';
 
 /** The status fields that the tables show. The other fields are printed only with `--json`. */
@@ -71,17 +72,4 @@ function linkRows(links: NonNullable<ShownStatus['links']>): string[][] {
       : [String(node), state, '-', '-', reason],
   );
   return [['node', 'link', 'transport', 'round trip', 'reason'], ...rows];
-}
-
-/** Pads each column to its widest cell. */
-function table(rows: readonly string[][]): string {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
-  return rows
-    .map((row) =>
-      row
-        .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-        .join('  ')
-        .trimEnd(),
-    )
-    .join('\n');
 }

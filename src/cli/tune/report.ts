@@ -1,4 +1,6 @@
 /** The text that `synod tune` prints: what it will measure, one line per trial, and its advice. */
+
+import { formatBytes } from '../../base/format-bytes.ts';
 import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { budgetBytes } from '../../config/memory-budget.ts';
 import { settingsLines } from './apply-advice.ts';
@@ -77,8 +79,8 @@ export function adviceText(advice: Advice, subject: Subject, { baseline }: Plan,
     ...(rejected > 0 ? [`The machine rejected ${rejected} % of the calls, so --command may not be typical.`] : []),
     `\nEach of ${counted(subject.members, subject.isNode ? 'node' : 'replica')}, with ${counted(keys, 'key')}, needs about`,
     `  threads  ${size.threads} busy`,
-    `  memory   ${gigabytes(size.memoryBytes)}${fits ? '' : ', which is more than this process may use'}`,
-    `  disk     ${gigabytes(size.diskBytes)}`,
+    `  memory   ${formatBytes(size.memoryBytes)}${fits ? '' : ', which is more than this process may use'}`,
+    `  disk     ${formatBytes(size.diskBytes)}`,
     ...(subject.load.commands === undefined ? [] : ['A plain state of objects may need several times that memory.']),
     `\n${apply?.join('\n') ?? `If the cluster has data, ${reshardAdvice('these settings')}.`}`,
     '\n# Recommended settings',
@@ -98,8 +100,4 @@ function verdictText({ best, verdict, noisePercent }: Found): string {
 
 function tableLine(cells: readonly (string | number)[]): string {
   return cells.map((cell, column) => String(cell).padStart(WIDTHS[column])).join('  ');
-}
-
-function gigabytes(bytes: number): string {
-  return `${(bytes / 1e9).toFixed(1)} GB`;
 }

@@ -5,6 +5,7 @@
 
 import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { checkInteger, checkOptions, checkRecipeId, invalid, show, withDefaults } from '../store/check-options.ts';
@@ -73,7 +74,7 @@ export function rateLimiter(
       const costUs = Math.floor(count * eachUs);
       const operations = [item.take(keys.encode(key), costUs, holdsUs)];
       const { results } = await calls.atomic(keys.route(key), { operations }, taking);
-      let usedUs = Number(new TextDecoder().decode(results[0]?.value));
+      let usedUs = Number(readUtf8(results[0]?.value ?? new Uint8Array(0)));
       // The stored usage exceeds the token bucket's capacity, which happens only if a limiter with a longer `perMs`
       // wrote it. Reset the bucket to zero available tokens, so that it refills at the new rate.
       if (usedUs - costUs > holdsUs) {

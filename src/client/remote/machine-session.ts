@@ -7,6 +7,7 @@ import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { OPTION_NAMES } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
 import { checkOptionNames } from '../../base/option-names.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 
 /** Sends a request and retries it until a node answers or the deadline passes. */
 export type Post = (
@@ -48,7 +49,7 @@ export async function openMachineSession(post: Post, options: SessionOptions = {
   const { key = SESSION_KEY, timeout } = options;
   const place = options.token === undefined ? { key } : { token: options.token };
   const answer = await post('/session', place, NOTHING, timeout === undefined ? {} : { timeout });
-  const { token, lastApplied } = JSON.parse(new TextDecoder().decode(answer)) as { token: string; lastApplied: number };
+  const { token, lastApplied } = JSON.parse(readUtf8(answer)) as { token: string; lastApplied: number };
   return {
     token,
     lastApplied,

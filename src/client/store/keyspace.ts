@@ -14,7 +14,7 @@ import type { Field } from '../../api/staging-buffer.ts';
 import { binaryText } from '../../base/binary-text.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import { encodeUtf8 } from '../../base/utf8.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
 import { show } from './check-options.ts';
 import type { Keys } from './types.ts';
 
@@ -47,7 +47,6 @@ export interface Keyspace {
   onlyRoute(keys: Keys<AnyKey>, routing: Routing): string | undefined;
 }
 
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const NOTHING = new Uint8Array();
 /** A range bound that sorts after every string key, because the byte 0xff does not occur in UTF-8. */
 const AFTER_ALL_STRINGS = Uint8Array.of(0xff);
@@ -236,7 +235,7 @@ export function textKeys(prefix: string): Keyspace {
     route: (key) => prefix + key,
     encode,
     asText: (key) => (isWhole && typeof key === 'string' ? prefix + key : undefined),
-    decode: (key) => decoder.decode(key).slice(prefix.length),
+    decode: (key) => readUtf8(key).slice(prefix.length),
     ofText: (key) => (prefix === '' ? key : key.slice(prefix.length)),
     ranges(keys) {
       if (keys instanceof Uint8Array) encode(keys);
@@ -253,7 +252,7 @@ export function textKeys(prefix: string): Keyspace {
 
 const isRecipeKey = (key: Uint8Array): boolean => RECIPES.every((byte, at) => key[at] === byte);
 const latin1Route = (key: Uint8Array): string => Buffer.from(key.subarray(0, ROUTE_CHARACTERS)).toString('latin1');
-const routeOfBytes = (key: Uint8Array): string => (isUtf8(key) ? decoder.decode(key) : latin1Route(key));
+const routeOfBytes = (key: Uint8Array): string => (isUtf8(key) ? readUtf8(key) : latin1Route(key));
 const spreadRoute = (name: string, key: AnyKey): string => `${name}/${key}`.slice(0, ROUTE_CHARACTERS);
 
 /**
@@ -262,7 +261,7 @@ const spreadRoute = (name: string, key: AnyKey): string => `${name}/${key}`.slic
  */
 export function parseRecipeKey(stored: Uint8Array): { recipe: string; name: string; key: string } | undefined {
   if (!isRecipeKey(stored)) return undefined;
-  const [recipe = '', name = '', ...rest] = decoder.decode(stored.subarray(RECIPES.length)).split('\0');
+  const [recipe = '', name = '', ...rest] = readUtf8(stored.subarray(RECIPES.length)).split('\0');
   return { recipe, name, key: rest.join('\0') };
 }
 
@@ -315,7 +314,7 @@ export function recipeKeys(recipe: string, name: string): Keyspace {
   return {
     route: (key) => (isApart ? spreadRoute(name, key) : name),
     encode,
-    decode: (key) => decoder.decode(key.subarray(inside.length)),
+    decode: (key) => readUtf8(key.subarray(inside.length)),
     ranges: (keys) => [rangeOf(keys, inside, encode)],
     onlyRoute: () => (isApart ? undefined : name),
   };

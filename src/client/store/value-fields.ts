@@ -3,11 +3,11 @@
  * is a string, which saves the byte arrays on the way to and from a command. A string stands for its UTF-8 bytes.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { copyBytes, readUtf8 } from '../../api/calls.ts';
+import { copyBytes } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs/codecs.ts';
 import { textFormOf } from '../../api/codecs/text-form.ts';
 import type { Field } from '../../api/staging-buffer.ts';
-import { encodeUtf8 } from '../../base/utf8.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
 import { decodeWith, encodeCopy } from './operations.ts';
 
 /** Copies the value `bytes[from, to)` out of a reply. */

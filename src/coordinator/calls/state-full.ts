@@ -1,5 +1,6 @@
 /** Decides which commands are rejected while the state is at its memory limit, and words the error. */
 import { SynodError } from '../../base/errors.ts';
+import { formatBytes } from '../../base/format-bytes.ts';
 import type { GroupId } from '../../base/types.ts';
 import { commandMayGrow, type GatedDefinition } from '../../machine/hosting/command-gate.ts';
 import { mayGrow } from '../../machine/kv/protocol/encode.ts';
@@ -37,9 +38,9 @@ export function describeUse(gauge: MemoryGauge): string {
   const { isHeapFull, usedBytes, limitBytes, bufferBytes } = gauge;
   if (isHeapFull)
     return "The machine's state nearly fills the heap of a worker thread, which memoryBytesMax or --max-old-space-size limits.";
-  const use = `The state uses ${mebibytes(usedBytes)} of the ${mebibytes(limitBytes)} of memory that ${budgetOf(gauge)} leaves for it.`;
+  const use = `The state uses ${formatBytes(usedBytes)} of the ${formatBytes(limitBytes)} of memory that ${budgetOf(gauge)} leaves for it.`;
   if (bufferBytes === 0) return use;
-  return `${use} The buffers of busy shards take ${mebibytes(bufferBytes)} of that, which only fewer shards would free.`;
+  return `${use} The buffers of busy shards take ${formatBytes(bufferBytes)} of that, which only fewer shards would free.`;
 }
 
 /** Words the warning for a store in which some shard rejects commands. */
@@ -53,7 +54,7 @@ export function describeFull(gauge: MemoryGauge): string {
 
 function budgetOf({ limiter, budgetBytes }: MemoryGauge): string {
   if (limiter === BY_ADDRESS_SPACE) return 'the limit of the address space (ulimit -v)';
-  if (limiter === 0) return `memoryBytesMax (${mebibytes(budgetBytes)})`;
+  if (limiter === 0) return `memoryBytesMax (${formatBytes(budgetBytes)})`;
   return `ulimit -v or memoryBytesMax of node ${limiter}`;
 }
 
@@ -74,8 +75,4 @@ export function shardFull(group: GroupId): SynodError {
     'ERR_SYNOD_STATE_FULL',
     `Shard ${group} has nearly reached the memory limit of a shard (8 GiB). The command had no effect. ${SHARD_REMEDY}`,
   );
-}
-
-function mebibytes(bytes: number): string {
-  return `${Number((bytes / 2 ** 20).toFixed(1))} MiB`;
 }

@@ -13,6 +13,7 @@ import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 
 export const BACKUP_FORMAT = 1;
 export const LINE_BYTES_MAX = 4096;
@@ -71,8 +72,8 @@ export function contentOf<T>(line: Uint8Array): T | undefined {
   const end = line.length - CRC_DIGITS - 1;
   if (end <= 0) return undefined;
   const text = line.subarray(0, end);
-  if (new TextDecoder().decode(line.subarray(end)) !== ` ${checksumOf(text)}`) return undefined;
-  return JSON.parse(new TextDecoder().decode(text)) as T;
+  if (readUtf8(line.subarray(end)) !== ` ${checksumOf(text)}`) return undefined;
+  return JSON.parse(readUtf8(text)) as T;
 }
 
 function checksumOf(text: Uint8Array): string {

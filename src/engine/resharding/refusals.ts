@@ -30,8 +30,6 @@ export function afterSwitch(refusal: SynodError, label: string): SynodError {
 
 export const showKey = (key: string): string => JSON.stringify(key.slice(0, EXAMPLE_LENGTH_MAX));
 
-export const megabytes = (bytes: number): string => `${Math.ceil(bytes / 1e6).toLocaleString('en-US')} MB`;
-
 /** Counts the keys that are stored in another shard than the one they hash to. */
 export class StrayKeys {
   #count = 0;

@@ -4,6 +4,7 @@
  */
 import { nameBraceOf } from '../../api/partitions.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { printable } from '../../base/printable.ts';
 import { WarningLimit } from '../../base/warning-limit.ts';
 import { storedKeyAt, writeParts } from '../kv/protocol/index-format.ts';
 import type { KeyRange } from '../kv/protocol/message-format.ts';
@@ -100,6 +101,5 @@ export class FailedValues {
 
 /** Keys and errors may hold a user's text, whose line ends and terminal escapes must not take effect in the log. */
 function quote(text: string): string {
-  const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return JSON.stringify(text).replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, escaped);
+  return printable(JSON.stringify(text));
 }

@@ -6,13 +6,12 @@
  *                └─ sends while the backlog is full ─▶ discarded and deferred ─▶ resume, before a later batch
  */
 
-import { readUtf8 } from '../../api/calls.ts';
 import { json } from '../../api/codecs/codecs.ts';
 import { decodeAt } from '../../api/wire/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
-import { encodeUtf8 } from '../../base/utf8.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
 import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';

@@ -3,8 +3,8 @@
  * logs how to undo each write, so that a throw discards exactly the writes of that call.
  */
 
-import { readUtf8 } from '../../api/calls.ts';
 import { binaryText } from '../../base/binary-text.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 import { type Content, RouteWrites, type Write } from './route-writes.ts';
 
 /** Up to this many routing keys are searched linearly. With more, a `Map` is built. */

@@ -4,6 +4,7 @@
  */
 import { binaryText } from '../../base/binary-text.ts';
 import { align } from '../../base/bits.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 import { encodeRange } from '../kv/protocol/encode.ts';
 import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../kv/protocol/layout.ts';
 import { KV_OK } from '../kv/protocol/single-key.ts';
@@ -19,7 +20,6 @@ export interface RangeRequest {
 }
 
 const PAGE_ENTRIES_MAX = 1 << 20;
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** An instance is valid only while the stored keys do not change and no hidden name becomes visible again. */
 export class StoredRange {
@@ -59,7 +59,7 @@ export class StoredRange {
         const [keyLength, valueLength] = [words[at >> 2], words[(at >> 2) + 1]];
         const valueAt = at + ENTRY_HEADER_BYTES + align(keyLength, 4);
         last = bytes.slice(at + ENTRY_HEADER_BYTES, at + ENTRY_HEADER_BYTES + keyLength);
-        const name = decoder.decode(last.subarray(nameAt));
+        const name = readUtf8(last.subarray(nameAt));
         if (this.#isHidden(name)) run.push(last);
         else {
           this.#endRun(run, reverse);

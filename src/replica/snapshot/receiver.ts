@@ -13,6 +13,7 @@
  */
 
 import { CONTRACTS, ensures } from '../../base/assert.ts';
+import { formatBytes } from '../../base/format-bytes.ts';
 import { RetryTimeout } from '../../base/retry-timeout.ts';
 import type { MemberIndex, Slot, Tick } from '../../base/types.ts';
 import {
@@ -34,7 +35,6 @@ import {
 import type { GroupDriver } from '../group/driver.ts';
 import { isDamage, readContext, readMachine, restoreSnapshot, type SnapshotContext } from './restore.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PARTS } from './sender.ts';
-import { mebibytes } from './volume.ts';
 import { giveUp } from './writer.ts';
 
 /**
@@ -251,7 +251,10 @@ export class SnapshotReceiver {
   #checkSpace(size: number): boolean {
     const free = this.#options.store.freeBytes?.() ?? Number.POSITIVE_INFINITY;
     if (size > free && this.#spaceTick < 0)
-      this.#reportError(`the disk has no space for its ${mebibytes(size)}, with ${mebibytes(free)} free`, AWAITS_SPACE);
+      this.#reportError(
+        `the disk has no space for its ${formatBytes(size)}, with ${formatBytes(free)} free`,
+        AWAITS_SPACE,
+      );
     this.#spaceTick = size > free ? this.#tick + SPACE_TICKS : -1;
     return size <= free;
   }

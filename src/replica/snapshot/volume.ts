@@ -2,11 +2,12 @@
  * Fits the WALs of a process to their volume. Snapshots are taken earlier as the free space shrinks, so that the log is
  * truncated before it fills the disk. The free space also reflects other processes on the same volume.
  */
+
+import { formatBytes } from '../../base/format-bytes.ts';
 import { LOG_SEGMENT_BYTES, SNAPSHOT_LOG_BYTES_DEFAULT } from '../../base/limits.ts';
 import { bytesForLogs } from '../../base/log-space.ts';
 import type { VolumeSpace } from '../../platform/free-space.ts';
 
-const MIB = 2 ** 20;
 /** The WALs, each with one interval per retained snapshot and the current one, may take this share of the free space. */
 const FREE_SHARE = 1 / 4;
 /** Only whole segments are freed, so a shorter interval would gain nothing. */
@@ -39,19 +40,15 @@ export function volumeWarning(use: VolumeUse, directory: string, space: VolumeSp
   if (space.totalBytes < neededBytes) {
     const need = logs === 1 ? 'the log needs' : `${logs} logs (one per replica and worker) need`;
     return (
-      `${volume} is too small: it has ${mebibytes(space.totalBytes)}, and ${need} ${mebibytes(neededBytes)} ` +
+      `${volume} is too small: it has ${formatBytes(space.totalBytes)}, and ${need} ${formatBytes(neededBytes)} ` +
       'besides the snapshots. Writes may fail with ERR_SYNOD_DISK_FULL. Use a larger volume.'
     );
   }
   const fitting = fittingInterval(use, 0, space);
   if (everyBytes <= SNAPSHOT_LOG_BYTES_DEFAULT || everyBytes <= fitting) return undefined;
   return (
-    `${volume} has ${mebibytes(space.freeBytes)} free, which is too little for snapshotLogBytes of ` +
-    `${mebibytes(everyBytes)}. Snapshots are taken after ${mebibytes(fitting)} of log or less instead. Lower the ` +
+    `${volume} has ${formatBytes(space.freeBytes)} free, which is too little for snapshotLogBytes of ` +
+    `${formatBytes(everyBytes)}. Snapshots are taken after ${formatBytes(fitting)} of log or less instead. Lower the ` +
     'setting, or use a larger volume.'
   );
-}
-
-export function mebibytes(bytes: number): string {
-  return `${Math.floor(bytes / MIB).toLocaleString('en-US')} MiB`;
 }

@@ -22,7 +22,7 @@ import { bindServer } from '../../api/net/bind-server.ts';
 import { renderMetrics, type Sample } from '../../api/status/prometheus.ts';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
-import { LogThrottle } from '../../base/log-throttle.ts';
+import { recurringWarnings } from '../../base/warning-limit.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import type { Authorizer, RequiredRole } from '../auth.ts';
 import { CertifiedSockets, refuseUncertified, serverOptions } from '../certified-sockets.ts';
@@ -132,7 +132,7 @@ export class HttpServer {
   readonly #budget: TransferBudget;
   /** The open long-running requests, such as watches, each with the client role that it requires. */
   readonly #streams = new Map<HttpExchange, RequiredRole>();
-  readonly #overloads = new LogThrottle(() => performance.now());
+  readonly #overloads = recurringWarnings();
   #calls = 0;
   #malformed = 0;
 
@@ -341,7 +341,7 @@ export class HttpServer {
   }
 
   #warnOfOverload(limit: string): void {
-    if (this.#overloads.shouldLog(limit)) this.#options.warn?.(`client endpoint: rejecting requests because ${limit}`);
+    if (this.#overloads.admits(limit)) this.#options.warn?.(`client endpoint: rejecting requests because ${limit}`);
   }
 
   #overloaded(limit: string): SynodError {

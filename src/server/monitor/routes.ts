@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Order } from '../../api/status/overview.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 import { packageRoot } from '../../platform/module-url.ts';
 import type { HttpExchange } from '../http/exchange.ts';
 import { ROUTES, type RouteEntry, type Routes } from '../http/routes.ts';
@@ -32,7 +33,7 @@ function servePage(exchange: HttpExchange): void {
 
 function ordering(obey: (order: Order) => void): (exchange: HttpExchange) => Promise<void> {
   return async (exchange) => {
-    const order = readOrder(new TextDecoder().decode(await exchange.body(ORDER_BYTES_MAX)));
+    const order = readOrder(readUtf8(await exchange.body(ORDER_BYTES_MAX)));
     if (order === undefined)
       throw new HttpError(
         400,

@@ -4,7 +4,7 @@
  */
 
 import { REASONS, type Reason } from '../../api/status/link-reasons.ts';
-import { LogThrottle } from '../../base/log-throttle.ts';
+import { recurringWarnings } from '../../base/warning-limit.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
 
 export interface PeerRejection {
@@ -23,7 +23,8 @@ export class PeerRejections {
   readonly #lineOf: (memberIndex: number) => LinkStatusWriter;
   readonly #nodeIdOf: (memberIndex: number) => number;
   readonly #report: ReportRefusal;
-  readonly #recent: LogThrottle;
+  readonly #recent = recurringWarnings();
+  readonly #now: () => number;
 
   constructor(
     lineOf: (memberIndex: number) => LinkStatusWriter,
@@ -34,13 +35,13 @@ export class PeerRejections {
     this.#lineOf = lineOf;
     this.#nodeIdOf = nodeIdOf;
     this.#report = report;
-    this.#recent = new LogThrottle(now);
+    this.#now = now;
   }
 
   add(refusal: PeerRejection): void {
     this.#lineOf(refusal.memberIndex).addRefusal(refusal.reason);
     const { memberIndex, isByPeer, reason, address } = refusal;
-    if (!this.#recent.shouldLog(`${memberIndex} ${isByPeer} ${reason} ${address}`)) return;
+    if (!this.#recent.admits(`${memberIndex} ${isByPeer} ${reason} ${address}`, '', this.#now())) return;
     this.#report(refusal, messageOf(refusal, this.#nodeIdOf(memberIndex)));
   }
 }

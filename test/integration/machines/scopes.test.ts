@@ -67,7 +67,7 @@ for (const kind of ['port', 'resp', 'http'])
       await call(1);
       await rejects(call(2), { code: 'ERR_SYNOD_ID_USED', message: /Do not repeat it with a new id/ });
     }
-    assert.is((await post('ann', '{"put":3}', 'same')).status, 409);
+    assert.is((await post('ann', '{"put":3}', 'same')).status, 422);
   });
 
 test('failed timers are listed and counted, and can be retried after a restore into other shards', async () => {

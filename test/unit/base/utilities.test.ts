@@ -4,7 +4,6 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { remembers } from '../../../src/base/generation-stamp.ts';
-import { LogThrottle } from '../../../src/base/log-throttle.ts';
 import { RetryTimeout } from '../../../src/base/retry-timeout.ts';
 import { suggestName } from '../../../src/base/suggest.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../../src/base/utf8.ts';
@@ -67,27 +66,6 @@ utf8Test('every string is encoded to the same bytes as by TextEncoder', () => {
 });
 
 utf8Test.run();
-
-// Tests the throttling of repeated log messages.
-const logThrottleTest = suite('base/log-throttle');
-
-logThrottleTest('the same message is logged again after five seconds', () => {
-  let now = 0;
-  const recent = new LogThrottle(() => now);
-  assert.equal([recent.shouldLog('a'), recent.shouldLog('a'), recent.shouldLog('b')], [true, false, true]);
-  now = 4999;
-  assert.not.ok(recent.shouldLog('a'));
-  now = 5000;
-  assert.ok(recent.shouldLog('a'));
-});
-
-logThrottleTest('beyond 256 distinct messages, all further ones share one throttle', () => {
-  const recent = new LogThrottle(() => 0);
-  for (let index = 0; index < 256; index++) assert.ok(recent.shouldLog(`${index}`));
-  assert.equal([recent.shouldLog('x'), recent.shouldLog('y'), recent.shouldLog('3')], [true, false, false]);
-});
-
-logThrottleTest.run();
 
 // Tests which of its own stamps a member recognizes when peers report them.
 const generationStampTest = suite('base/generation-stamp');

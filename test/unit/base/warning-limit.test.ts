@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { WarningLimit } from '../../../src/base/warning-limit.ts';
+import { recurringWarnings, WarningLimit } from '../../../src/base/warning-limit.ts';
 
 const test = suite('base/warning-limit');
 
@@ -21,6 +21,14 @@ test('a flood holds back only its own source, and only for one period', () => {
     assert.ok(limit.admits('bug', `other ${startMs}`, startMs));
   }
   assert.ok(limit.admits('bug', 'flooded', 510));
+});
+
+test('a recurring warning is shown again after five seconds, and at most 256 are shown in that time', () => {
+  const recent = recurringWarnings();
+  const admits = (kind: string, nowMs: number): boolean => recent.admits(kind, '', nowMs);
+  assert.equal([admits('a', 0), admits('a', 0), admits('b', 0), admits('a', 4999)], [true, false, true, false]);
+  assert.ok(admits('a', 5000));
+  assert.is(Array.from({ length: 300 }, (_, index) => admits(`${index}`, 5000)).filter(Boolean).length, 255);
 });
 
 test.run();

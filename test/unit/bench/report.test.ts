@@ -67,16 +67,16 @@ test('a comparison names new cases, changed settings and a host that changed', (
   assert.match(text, /shards from 4 to 8\.\n.*floors ran at 0\.50 ×/);
 });
 
-test('a saved run is read back, also as a shell redirected it, and any other file is refused', () => {
+test('a saved run is read back, also as a shell redirected it, and any other file is refused', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-bench-test-'));
   const file = join(directory, 'run.jsonl');
   try {
     saveRun(file, [row()]);
-    assert.equal(readRun(file), [row()]);
+    assert.equal(await readRun(file), [row()]);
     writeFileSync(file, `\ufeff> synod bench\r\n\r\n${readFileSync(file, 'utf8').trim()}\r\n`, 'utf16le');
-    assert.equal(readRun(file), [row()]);
+    assert.equal(await readRun(file), [row()]);
     writeFileSync(file, '{}');
-    assert.throws(() => readRun(file), /has no results/);
+    assert.match(await readRun(file).catch(String), /has no results/);
   } finally {
     rmSync(directory, { recursive: true });
   }

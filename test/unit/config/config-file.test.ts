@@ -65,7 +65,7 @@ test('a file may be saved by Notepad or PowerShell', async () => {
     }
   }
   const foreign = Buffer.from('shards: 8\ncluster: caf\xe9\n', 'latin1');
-  assert.match(await refusal('foreign.yaml', foreign), /^foreign.yaml: is not UTF-8 \(line 2, byte 0xe9/);
+  assert.match(await refusal('foreign.yaml', foreign), /^foreign.yaml: is neither UTF-8 nor .* save it as UTF-8$/);
 });
 
 test('lines may end with CR alone', async () => {
@@ -146,15 +146,15 @@ test('a file cannot bootstrap with a quoted boolean either', async () => {
   );
 });
 
-test('a no-break space beside a key is named, unless the file fails for another reason', async () => {
+test('a no-break space beside a key is named', async () => {
   const inValues = ['members: [{ id: 1, host:~a, port: 1 }]', 'tls: { ca:~a.pem }'];
   for (const text of ['shards:~8\ncluster: a', 'shards~: 8', 'shards:~8', '~~shards: 8', ...inValues]) {
     const message = await refusal('space.yaml', `id: 1\n${text.replaceAll('~', '\u00a0')}\n`);
-    assert.match(message, /^space.yaml:2: a no-break space is next to a key; replace it with an ordinary space$/, text);
+    assert.match(message, /\(line 2 has a no-break space; beside a key, replace it/, text);
   }
   assert.match(
     await refusal('space.json', '{\n"id":\u00a01,\n"shards":\u00a02\n}'),
-    /^space.json:2: a no-break.* 1 more line$/,
+    /^space.json.*line 2 has a no-break space/,
   );
   assert.match(await refusal('other.yaml', 'cluster: "a\u00a0: b"\nid: 1\nid: 2'), /^other.yaml:3: Map keys/);
   assert.match(await refusal('other.yaml', 'directory: "a\u00a0: b"\nid: "x"'), /^id \(.*:2\): "x" is invalid/);
@@ -237,39 +237,23 @@ test('a missing, unreadable or endless file causes a typed error', async () => {
 
 test.run();
 
-// Tests the detection of a text file's encoding.
+// Tests how a text file is decoded.
 const decodeTextTest = suite('config/decode-text');
 
 const TEXT = 'cluster: café\nshards: 8\n';
 const swapped = (bytes: Buffer): Buffer => Buffer.from(bytes).swap16();
 
-decodeTextTest(
-  'UTF-8 and both byte orders of UTF-16 decode to the same text, with or without a byte order mark',
-  () => {
-    for (const bytes of [
-      Buffer.from(TEXT),
-      Buffer.from(`\ufeff${TEXT}`),
-      Buffer.from(`\ufeff${TEXT}`, 'utf16le'),
-      Buffer.from(TEXT, 'utf16le'),
-      swapped(Buffer.from(`\ufeff${TEXT}`, 'utf16le')),
-      swapped(Buffer.from(TEXT, 'utf16le')),
-    ]) {
-      assert.equal(decodeText(bytes), { text: TEXT });
-    }
-    assert.equal(decodeText(new Uint8Array(0)), { text: '' });
-  },
-);
+decodeTextTest('UTF-8, and both byte orders of UTF-16 with their mark, decode to the same text', async () => {
+  const marked = Buffer.from(`\ufeff${TEXT}`, 'utf16le');
+  for (const bytes of [Buffer.from(TEXT), Buffer.from(`\ufeff${TEXT}`), marked, swapped(marked)])
+    assert.is(await decodeText(bytes), TEXT);
+  for (const text of ['', '\ufffd']) assert.is(await decodeText(Buffer.from(text)), text);
+});
 
-decodeTextTest('other encodings are rejected with the line and the invalid byte', () => {
-  const problemOf = (text: string): string => (decodeText(Buffer.from(text, 'latin1')) as { problem: string }).problem;
-  assert.match(problemOf(TEXT), /^is not UTF-8 \(line 1, byte 0xe9; perhaps Windows-1252\): save it as UTF-8$/);
-  assert.match(problemOf('a: 1\nb: \u00e9'), /line 2, byte 0xe9/);
-  // A replacement character that the file really contains is not an encoding error.
-  const saved = Buffer.from('\ufffd\n').toString('latin1');
-  assert.match(problemOf(`${saved}b: \u00fc\n`), /line 2, byte 0xfc/);
-  assert.equal(decodeText(Buffer.from('\ufffd')), { text: '\ufffd' });
-  const half = decodeText(Buffer.from([0xff, 0xfe, 0x00, 0xd8])) as { problem: string };
-  assert.match(half.problem, /not valid UTF-16/);
+decodeTextTest('other encodings are rejected', async () => {
+  const half = Buffer.from([0xff, 0xfe, 0x00, 0xd8]);
+  for (const bytes of [Buffer.from(TEXT, 'latin1'), Buffer.from('id: 1', 'utf16le'), half])
+    assert.is(await decodeText(bytes), undefined);
 });
 
 decodeTextTest.run();

@@ -17,6 +17,8 @@ const outcomeOf = ({ options, ...sources }: ConfigSources<NodeOptions>): Promise
 test('the shortest text of a fraction is exact, and one with further digits is not', () => {
   fc.assert(
     fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (value) => {
+      // Zero with a further digit is another number, which is exact.
+      fc.pre(value !== 0);
       const text = value.toExponential();
       const longer = text.replace('e', `${text.includes('.') ? '' : '.'}${'0'.repeat(20)}1e`);
       return !isRounded(text, Number(text)) && isRounded(longer, Number(longer));

@@ -7,6 +7,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, resourceLimits } from 'node:worker_threads';
 import { type ErrorCode, SynodError } from '../../../base/errors.ts';
+import { formatBytes } from '../../../base/format-bytes.ts';
 import { planMemory } from '../../../config/memory-budget.ts';
 import { explainAllocation, freeAddressSpace } from '../../../platform/address-space.ts';
 import { collectGarbage } from '../../../platform/memory/gc-pressure.ts';
@@ -14,7 +15,7 @@ import { moduleUrl } from '../../../platform/module-url.ts';
 import { endThreads } from '../../../platform/thread-end.ts';
 import { postOutput, type ThreadOutput, writeOutput } from '../../../platform/thread-output.ts';
 import { makeThreadPool, threadFile } from '../../../platform/thread-pool.ts';
-import { cannotReshard, megabytes } from '../refusals.ts';
+import { cannotReshard } from '../refusals.ts';
 
 /** Under `ulimit -v`, the heap takes at most this share of the free address space. V8 aborts if it finds none. */
 const ADDRESS_SPACE_SHARE = 0.4;
@@ -129,7 +130,7 @@ function explainFailure(error: unknown, heapBytes: number): unknown {
 
 function heapFull(heapBytes: number, cause?: unknown): SynodError {
   return cannotReshard(
-    `the machine's state does not fit in a heap of ${megabytes(heapBytes)}. Resharding holds the entries of all shards and two copies of one new shard. Raise memoryBytesMax and the limits of the process, or choose more shards.`,
+    `the machine's state does not fit in a heap of ${formatBytes(heapBytes)}. Resharding holds the entries of all shards and two copies of one new shard. Raise memoryBytesMax and the limits of the process, or choose more shards.`,
     cause,
   );
 }

@@ -1,7 +1,7 @@
 /** Checks for disk space before new snapshots are written, so that resharding does not fill the disk in vain. */
 import { SynodError } from '../../../base/errors.ts';
+import { formatBytes } from '../../../base/format-bytes.ts';
 import { measureVolume } from '../../../platform/free-space.ts';
-import { megabytes } from '../refusals.ts';
 
 /**
  * The disk space that each shard's snapshot needs in addition to its contents: one block for its directory, and up to
@@ -17,6 +17,6 @@ export function checkDiskSpace(directory: string, bytes: number, shards: number)
   if (free >= needed) return;
   throw new SynodError(
     'ERR_SYNOD_DISK_FULL',
-    `Changing the shard count needs ${megabytes(needed)} in ${directory}, and ${megabytes(free)} are free. Free some space and try again. Nothing was changed.`,
+    `Changing the shard count needs ${formatBytes(needed)} in ${directory}, and ${formatBytes(free)} are free. Free some space and try again. Nothing was changed.`,
   );
 }

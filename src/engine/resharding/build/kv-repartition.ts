@@ -18,6 +18,7 @@
 import { assert } from '../../../base/assert.ts';
 import { highWord } from '../../../base/bits.ts';
 import { crc32c } from '../../../base/crc32c.ts';
+import { formatBytes } from '../../../base/format-bytes.ts';
 import { MEMORY_PERCENT_MAX } from '../../../base/limits.ts';
 import { DATED_CALENDAR_FROM } from '../../../base/rules.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../../machine/kv/block.ts';
@@ -29,7 +30,7 @@ import {
 } from '../../../machine/kv/protocol/layout.ts';
 import { encodeEdits } from '../../../storage/snapshot/edits.ts';
 import { type MessageEntry, messageEntryAt } from '../../capture/message-channels.ts';
-import { cannotReshard, keyInTwoShards, megabytes } from '../refusals.ts';
+import { cannotReshard, keyInTwoShards } from '../refusals.ts';
 import { BuiltIndex, hashRecord, OutputChunk } from './built-records.ts';
 import { ChunkStore } from './chunk-store.ts';
 import { type KvHead, nextChunk, openKvImage, readKvHead, wordsOf } from './kv-source.ts';
@@ -411,7 +412,7 @@ export class KvRepartition {
       const bytes = list.memoryBytes + this.#distinctOf(shard).memoryBytes;
       if (bytes <= bytesMax) continue;
       throw cannotReshard(
-        `the new shard ${shard} would hold ${megabytes(bytes)}, and the limit is ${megabytes(bytesMax)}. Choose more shards, or spread the keys over more tags.`,
+        `the new shard ${shard} would hold ${formatBytes(bytes)}, and the limit is ${formatBytes(bytesMax)}. Choose more shards, or spread the keys over more tags.`,
       );
     }
   }

@@ -5,6 +5,7 @@
  */
 import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../../api/routing.ts';
 import { KEY_BYTES_MAX } from '../../../base/limits.ts';
+import { readUtf8 } from '../../../base/utf8.ts';
 import { routeOfStoredKey } from '../../../client/store/keyspace.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from '../../../client/store/reserved-kind.ts';
 import { RESERVED_PARKED } from '../../../machine/kv/protocol/layout.ts';
@@ -24,8 +25,6 @@ export interface ReshardPlan {
  * that selected their shard.
  */
 export const UNROUTED = -1;
-
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
@@ -102,4 +101,4 @@ export class Placement {
   }
 }
 
-export const textOfKey = (key: Uint8Array): string => decoder.decode(key);
+export const textOfKey = (key: Uint8Array): string => readUtf8(key);

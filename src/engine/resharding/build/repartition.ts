@@ -7,9 +7,9 @@
  * Sessions are not carried over: a session belongs to a shard, not to a key, so its token is reported as expired.
  */
 
-import { freemem } from 'node:os';
 import { codecConflict, isSameMachine, machineLabel, partitionConflict } from '../../../api/machine-identity.ts';
 import { crc32c, crc32cPair } from '../../../base/crc32c.ts';
+import { formatBytes } from '../../../base/format-bytes.ts';
 import { uniteRules } from '../../../base/rules.ts';
 import { sidecarPrefix } from '../../../machine/kv/protocol/layout.ts';
 import { isMark } from '../../../machine/kv/protocol/sidecar-mark.ts';
@@ -24,7 +24,7 @@ import { IMAGE_HEADER, IMAGE_SESSION } from '../../../replica/apply/session-tabl
 import type { ShardChanges } from '../../../replica/apply/shard-changes.ts';
 import { encodeEdits } from '../../../storage/snapshot/edits.ts';
 import type { Crc } from '../../../storage/snapshot/format.ts';
-import { cannotReshard, megabytes } from '../refusals.ts';
+import { cannotReshard } from '../refusals.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import { type KvPatch, KvRepartition, type Purpose } from './kv-repartition.ts';
 import { nextChunk } from './kv-source.ts';
@@ -202,12 +202,12 @@ export class Repartition {
     this.#own?.check();
     this.#kv.checkCapacity(shardBytes);
     const copied = replicas * this.#kv.copiedBytes;
-    const copies = `each idempotency id whose key is unknown must be copied to ${to / this.#placement.classes} shards, which needs ${megabytes(copied)} of memory`;
+    const copies = `each idempotency id whose key is unknown must be copied to ${to / this.#placement.classes} shards, which needs ${formatBytes(copied)} of memory`;
     const remedy = `Wait until the ids have expired, or choose a count that has a larger common divisor with ${from}.`;
-    if (copied > freeBytes) throw cannotReshard(`${copies}, and ${megabytes(freeBytes)} are free. ${remedy}`);
+    if (copied > freeBytes) throw cannotReshard(`${copies}, and ${formatBytes(freeBytes)} are free. ${remedy}`);
     const needed = replicas * this.storeBytes;
     if (needed <= storeBytesMax) return;
-    const excess = `the new shards would hold ${megabytes(needed)}, and the store's limit would be ${megabytes(storeBytesMax)}`;
+    const excess = `the new shards would hold ${formatBytes(needed)}, and the store's limit would be ${formatBytes(storeBytesMax)}`;
     throw cannotReshard(
       needed - copied > storeBytesMax
         ? `${excess}. Raise memoryBytesMax, delete data, or choose fewer shards.`
@@ -277,10 +277,7 @@ export class Repartition {
   }
 }
 
-/**
- * Returns the free memory in bytes, respecting a container's limit if possible. Early releases of Node.js 20 lack
- * `availableMemory`.
- */
+/** Returns the free memory in bytes, within a container's limit. */
 export function freeMemory(): number {
-  return (process as { availableMemory?(): number }).availableMemory?.() ?? freemem();
+  return process.availableMemory();
 }

@@ -10,29 +10,28 @@ import { parseFlags } from '../../../support/parse-flags.ts';
 
 const test = suite('cli/args/client-flags');
 
-test('--timeout sets the deadline and defaults to 10 seconds', () => {
-  assert.is(clientOf(parseFlags(CLIENT_FLAGS, []), {}).timeoutMs, 10_000);
-  assert.is(clientOf(parseFlags(CLIENT_FLAGS, ['--timeout', '5']), {}).timeoutMs, 5);
+test('--timeout sets the deadline and defaults to 10 seconds', async () => {
+  assert.is((await clientOf(parseFlags(CLIENT_FLAGS, []), {})).timeoutMs, 10_000);
+  assert.is((await clientOf(parseFlags(CLIENT_FLAGS, ['--timeout', '5']), {})).timeoutMs, 5);
 });
 
-test('a URL that is not http or https is rejected, from the flag and from the environment', () => {
+test('a URL that is not http or https is rejected, from the flag and from the environment', async () => {
   for (const url of ['127.0.0.1:7200', 'ftp://h', 'http://', 'http://a,b']) {
-    assert.throws(
-      () => clientOf(parseFlags(CLIENT_FLAGS, ['--url', url]), {}),
-      (error: unknown) => error instanceof FlagError,
-    );
-    assert.throws(() => clientOf(parseFlags(CLIENT_FLAGS, []), { SYNOD_URL: url }), /^--url: /);
+    assert.instance(await clientOf(parseFlags(CLIENT_FLAGS, ['--url', url]), {}).catch((error) => error), FlagError);
+    assert.match(await clientOf(parseFlags(CLIENT_FLAGS, []), { SYNOD_URL: url }).then(String, String), /: --url: /);
   }
-  clientOf(parseFlags(CLIENT_FLAGS, ['--url', 'http://a:1, https://b:2']), {});
-  clientOf(parseFlags(CLIENT_FLAGS, []), { SYNOD_URL: '' });
+  await clientOf(parseFlags(CLIENT_FLAGS, ['--url', 'http://a:1, https://b:2']), {});
+  await clientOf(parseFlags(CLIENT_FLAGS, []), { SYNOD_URL: '' });
 });
 
-test('a token file may be UTF-16, and may have a byte order mark and a line break', () => {
+test('a token file may be UTF-16, and may have a byte order mark and a line break', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-token-'));
-  const tokens = (['utf8', 'utf16le'] as const).map((encoding) => {
-    writeFileSync(join(directory, encoding), '\ufeffsecret\r\n', encoding);
-    return clientOptionsOf(parseFlags(CLIENT_FLAGS, ['--token-file', join(directory, encoding)]), {}).token;
-  });
+  const tokens = await Promise.all(
+    (['utf8', 'utf16le'] as const).map(async (encoding) => {
+      writeFileSync(join(directory, encoding), '\ufeffsecret\r\n', encoding);
+      return (await clientOptionsOf(parseFlags(CLIENT_FLAGS, ['--token-file', join(directory, encoding)]), {})).token;
+    }),
+  );
   rmSync(directory, { recursive: true });
   assert.equal(tokens, ['secret', 'secret']);
 });

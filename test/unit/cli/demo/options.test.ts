@@ -18,10 +18,7 @@ test('the defaults are 3 replicas, 4 shards, 64 bytes, 100,000 keys and 10 secon
 
 test('the demo has exactly the documented flags', () => {
   const names = DEMO_SETTINGS.map(({ name }) => kebabCase(name)).join(' ');
-  assert.is(
-    names,
-    'replicas shards workers payload keys seconds in-flight durability directory seed dashboard json help',
-  );
+  assert.is(names, 'replicas shards workers payload keys seconds in-flight durability directory seed dashboard json');
 });
 
 test('workers are a number up to the shard count, or one per group', () => {

@@ -1,7 +1,8 @@
 /** Tests the progress line, which appears after two seconds and is erased at the end. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Progress, sizeOf, withProgress } from '../../../../src/cli/output/progress.ts';
+import { formatBytes } from '../../../../src/base/format-bytes.ts';
+import { Progress, withProgress } from '../../../../src/cli/output/progress.ts';
 
 const CLEARED = '\r\x1b[K';
 
@@ -36,7 +37,7 @@ test('nothing is printed unless the stream is a terminal', () => {
 });
 
 test('sizes are formatted with binary units', () => {
-  assert.equal([0, 1023, 1536, 5 * 2 ** 30].map(sizeOf), ['0 B', '1023 B', '1.5 KiB', '5.0 GiB']);
+  assert.equal([0, 1023, 1536, 5 * 2 ** 30].map(formatBytes), ['0 B', '1023 B', '1.5 KiB', '5 GiB']);
 });
 
 test('withProgress passes on the result or the error of the work', async () => {

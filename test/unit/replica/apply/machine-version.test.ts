@@ -64,10 +64,10 @@ test('a stored state that is ahead of its shard is served by the matching rules,
   );
   replica.applier.version.restore(head);
   assert.equal([replica.applier.version.active, replica.propose('b', { price: 1 })], [2, 3]);
-  assert.throws(() => replica.restart(shop(2)), /version 3/);
   replica.restart(THIRD);
   replica.switchTo(3);
   assert.equal(replica.read('a'), [519, 1000]);
+  assert.throws(() => upgraded(shop(2)).applier.version.restore(head), /version 3/);
 });
 
 test('a switch record without a date keeps its results, and a later switch does not repeat its steps', () => {
