@@ -1,8 +1,8 @@
 /** Defines the options that all adapters share, and converts them to options of Synod's key-value store. */
 
+import { checkOptionNames } from '../api/option-names.ts';
 import type { Consistency } from '../api/options.ts';
 import { SynodError } from '../base/errors.ts';
-import { checkOptionNames } from '../base/option-names.ts';
 import { isUndefinedIn, undefinedOption } from '../base/undefined-option.ts';
 import type { StoreOptions } from '../client/store/open.ts';
 import { TTL_MS_MAX } from '../client/store/operations.ts';

@@ -6,8 +6,8 @@
 import { inspect, types } from 'node:util';
 
 import { type ErrorCode, SynodError } from '../base/errors.ts';
-import { refuseOptions } from '../base/option-names.ts';
 import { copyBytes, type Receiver, type Sender } from './calls.ts';
+import { refuseOptions } from './option-names.ts';
 import type { CallOptions } from './options.ts';
 import { OPTION_NAMES } from './options.ts';
 

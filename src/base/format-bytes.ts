@@ -1,4 +1,5 @@
+/** Sizes in messages. */
 import prettyBytes from 'pretty-bytes';
 
-/** Formats a size for a message, in the binary units that the settings use. */
+/** Uses binary units, as the settings do. */
 export const formatBytes = (bytes: number): string => prettyBytes(bytes, { binary: true });

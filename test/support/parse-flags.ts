@@ -1,3 +1,4 @@
+/** Parses a command line as the commands do. */
 import type { FlagSetting, FlagValues } from '../../src/cli/args/flags.ts';
 import { parseCall } from '../../src/cli/args/parser.ts';
 import { DEMO_SETTINGS, type DemoOptions, demoOptionsOf } from '../../src/cli/demo/options.ts';

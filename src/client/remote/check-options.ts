@@ -3,9 +3,9 @@
 import { inspect, types } from 'node:util';
 import { refuseTooLarge } from '../../api/command-size.ts';
 import { timedOutUnsent } from '../../api/deadline.ts';
+import { checkOptionNames } from '../../api/option-names.ts';
 import { SynodError } from '../../base/errors.ts';
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
-import { checkOptionNames } from '../../base/option-names.ts';
 import { isUndefinedIn, undefinedOption } from '../../base/undefined-option.ts';
 import { TIMEOUT_MS_MAX } from './node-pool.ts';
 

@@ -3,10 +3,10 @@
  * any process with the token can repeat a request at any node.
  */
 
+import { checkOptionNames } from '../../api/option-names.ts';
 import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { OPTION_NAMES } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
-import { checkOptionNames } from '../../base/option-names.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 
 /** Sends a request and retries it until a node answers or the deadline passes. */

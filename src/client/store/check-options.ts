@@ -4,9 +4,9 @@
  */
 
 import { checkInteger, invalid, show } from '../../api/invalid.ts';
+import { checkOptionNames, isOptionsObject, unknownOptionText } from '../../api/option-names.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
-import { checkOptionNames, isOptionsObject, unknownOptionText } from '../../base/option-names.ts';
 import { undefinedOption } from '../../base/undefined-option.ts';
 import { INDEX_OPTIONS } from '../../machine/kv/protocol/index-request.ts';
 

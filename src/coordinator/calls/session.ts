@@ -7,10 +7,10 @@
  * A resumed session continues the request numbers of the earlier process, whose remaining commands are then rejected.
  */
 
+import { refuseOptions } from '../../api/option-names.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { OPTION_NAMES } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
-import { refuseOptions } from '../../base/option-names.ts';
 import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { resharded, sessionsFull } from './errors.ts';
 import type { Proposals } from './proposals.ts';

@@ -5,9 +5,9 @@
  *   backup ─▶ each shard: verify ─▶ drop sessions, raise revisions ─▶ [repartition] ─▶ new directory
  */
 
+import { checkOptionNames } from '../../api/option-names.ts';
 import { checkShardCount } from '../../api/transactions-option.ts';
 import { SynodError } from '../../base/errors.ts';
-import { checkOptionNames } from '../../base/option-names.ts';
 import { type Config, pinDirectory, validateOptions } from '../../config/index.ts';
 import { invalidOption } from '../../coordinator/calls/validate.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';

@@ -76,7 +76,7 @@ test('a saved run is read back, also as a shell redirected it, and any other fil
     writeFileSync(file, `\ufeff> synod bench\r\n\r\n${readFileSync(file, 'utf8').trim()}\r\n`, 'utf16le');
     assert.equal(await readRun(file), [row()]);
     writeFileSync(file, '{}');
-    assert.match(await readRun(file).catch(String), /has no results/);
+    assert.match(await readRun(file).then(String, String), /has no results/);
   } finally {
     rmSync(directory, { recursive: true });
   }

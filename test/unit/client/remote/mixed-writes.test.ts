@@ -98,7 +98,7 @@ test('a command without an id stays ahead of later writes while the next node is
   await warmUp(service);
   // The service restores this method.
   HttpClient.prototype.upgrade = async ({ url }) => {
-    if (url.port === '2') await new Promise((resolve) => setTimeout(resolve, 700));
+    if (url.port === '2') await new Promise((resolve) => setTimeout(resolve, 700)); // reason: virtual time
     return service.dial(Number(url.port));
   };
   failNext(service, ['ERR_SYNOD_NO_LEADER', 'ERR_SYNOD_NO_LEADER']);

@@ -3,8 +3,8 @@
  * notice that a misspelled condition or limit was ignored.
  */
 import { inspect } from 'node:util';
-import { SynodError } from './errors.ts';
-import { suggestName } from './suggest.ts';
+import { SynodError } from '../base/errors.ts';
+import { suggestName } from '../base/suggest.ts';
 
 /** Returns the first name in `options` that is not in `known`. An option whose value is undefined counts as absent. */
 export function unknownName(options: object, known: readonly string[]): string | undefined {
