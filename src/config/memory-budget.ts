@@ -105,7 +105,7 @@ function describeShortage(budget: number, busyBytes: number, counts: Record<stri
   const shortage =
     `The memory budget (memoryBytesMax) of ${formatBytes(budget)} is too small for this process (${settings.join(', ')}). ` +
     `Once every shard has had a few MiB of writes, threads and buffers take about ${formatBytes(busyBytes)}, so the process ` +
-    `may exceed the budget and the store fills early. Give it more than ${formatBytes(needed)}, or lower those counts.`;
+    `may exceed the budget and the store fills early. Give it more than ${Math.ceil(needed / MIB)} MiB, or lower those counts.`;
   return { shortage };
 }
 

@@ -36,11 +36,4 @@ export const SETUP_MUTATIONS: readonly Mutation[] = [
     'setups: a valid string is converted',
     CONFIG,
   ),
-  m(
-    'config/config-file',
-    ' || failsWith(error, () => read(repaired))',
-    '',
-    'setups: a harmless space is blamed',
-    CONFIG,
-  ),
 ];

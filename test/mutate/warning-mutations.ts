@@ -5,9 +5,13 @@ const CONTEXT = 'machine/definition/call-context';
 const MISTAKES = ['unit/machine/environment/mistakes'];
 
 export const WARNING_MUTATIONS: readonly Mutation[] = [
-  m('base/warning-limit', ' && nowMs - seen.sinceMs < this.#periodMs', '', 'warnings: a flood ends them permanently', [
-    'unit/base/warning-limit',
-  ]),
+  m(
+    'base/warning-limit',
+    'nowMs - seen.sinceMs >= this.#periodMs',
+    'false',
+    'warnings: a flood ends them permanently',
+    ['unit/base/warning-limit'],
+  ),
   m(CONTEXT, 'kindOfBug(text), source)', 'kindOfBug(text))', 'warnings: all handlers share one limit', MISTAKES),
   m(
     'machine/definition/handler-name',

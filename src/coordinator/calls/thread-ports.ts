@@ -40,6 +40,8 @@ export type ToThread =
   /** Resharding holds back the thread's calls, then takes its lanes away, and then gives it the new shards. */
   | { kind: 'pause' | 'evict' }
   | ({ kind: 'resume' } & ThreadInit)
+  /** Another version of the machine has become active in every shard. */
+  | { kind: 'switch' }
   | { kind: 'close' };
 
 export type FromThread =

@@ -61,7 +61,7 @@ test('a token that was pasted instead of its digest does not appear in the error
 
 test('a role may have any letter case, and a no-break space beside a key is named', async () => {
   assert.equal(await read('a: { role: Write, certificate: b }'), await read('a: { role: write, certificate: b }'));
-  assert.match(await refusal('\na: { role:\u00a0read, certificate: b }'), /access.yaml:2: a no-break space/);
+  assert.match(await refusal('\na: { role:\u00a0read, certificate: b }'), /access.yaml.*line 2 has a no-break space/);
 });
 
 test.run();

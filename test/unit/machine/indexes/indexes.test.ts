@@ -335,14 +335,8 @@ test('any number of failing values can be repaired, and their memory counts', ()
 });
 
 test('a by that is no function is named', () => {
-  const warnings: string[] = [];
   const indexes = { other: { of: 'v*', by: 'status' as never } };
-  new BorrowedSources(undefined, (text) => warnings.push(text))
-    .lendTo(() => new IndexedReplica(indexes))
-    .build()
-    .fill('a', 2);
-  assert.is(warnings.length, 1);
-  assert.match(warnings[0], 'by must be a function');
+  assert.throws(() => new IndexedReplica(indexes), /indexes.other.by must be a function/);
 });
 
 test('a page has every value whole, also if those of one batch exceed a reply of the store', () => {
