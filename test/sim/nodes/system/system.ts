@@ -27,7 +27,7 @@ import { noticeHooks } from '../workloads/notice-workload.ts';
 import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
 import { Network, SimServer, simulateListener } from './network.ts';
-import { SimPool, SimPort, Waits } from './threads.ts';
+import { SimBroadcastChannel, SimPool, SimPort, Waits } from './threads.ts';
 import { type Process, SHORT_INTERVAL_MS, Timer, type World } from './world.ts';
 
 /** The wall-clock time at which every run starts. */
@@ -259,6 +259,11 @@ export class System {
       // The channel for the causes of bugs is a real one. It changes no reply.
       receiveMessageOnPort: (port: SimPort | workerThreads.MessagePort) =>
         port instanceof SimPort ? port.receive() : receiveMessageOnPort(port),
+      BroadcastChannel: class extends SimBroadcastChannel {
+        constructor(name: string) {
+          super(run().world, name);
+        }
+      },
       MessageChannel: class {
         readonly port1 = new SimPort(run().world);
         readonly port2 = new SimPort(run().world);

@@ -78,7 +78,38 @@ export class SimPort extends EventEmitter {
 
   ref(): void {}
 
-  unref(): void {}
+  unref(): this {
+    return this;
+  }
+}
+
+const openChannels = new WeakMap<World, Map<SimPort, string>>();
+
+export class SimBroadcastChannel extends SimPort {
+  /** The world's open channels, with their names. */
+  readonly #open: Map<SimPort, string>;
+
+  constructor(world: World, name: string) {
+    super(world);
+    this.#open = openChannels.get(world) ?? new Map();
+    openChannels.set(world, this.#open.set(this, name));
+  }
+
+  set onmessage(listener: (event: { data: unknown }) => void) {
+    this.on('message', (data) => listener({ data }));
+  }
+
+  override postMessage(message: unknown): void {
+    for (const [port, name] of this.#open) {
+      this.peer = port !== this && name === this.#open.get(this) ? port : undefined;
+      super.postMessage(message);
+    }
+  }
+
+  override close(): void {
+    this.#open.delete(this);
+    super.close();
+  }
 }
 
 /** Like `structuredClone`, except that shared memory keeps its identity, by which waits find it. */
@@ -88,6 +119,7 @@ function clone(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(clone);
   if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, clone(item)]));
   if (value instanceof Uint8Array) return new Uint8Array(value);
+  if (value instanceof Int32Array) return value.buffer instanceof SharedArrayBuffer ? value : value.slice();
   const copy: Record<string, unknown> = {};
   for (const key in value) copy[key] = clone((value as Record<string, unknown>)[key]);
   return copy;
