@@ -57,7 +57,7 @@ export const LONG_STORIES = paths({
   'integration/workers': ['supervisor'],
   'model/exhaustive': ['exhaustive'],
   native: ['bad-blocks', 'crash-points', 'faults', 'isolate'],
-  property: ['kv-native.property', 'session-table.property', 'store-model.property'],
+  property: ['session-table.property', 'store-model.property'],
   'sim/nodes': [
     'atomic-bank',
     'call-bank',

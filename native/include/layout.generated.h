@@ -5,7 +5,7 @@
 
 namespace synod::layout {
 
-constexpr int32_t VERSION = 469302677;
+constexpr int32_t VERSION = 1398998020;
 constexpr int32_t LOG_BLOCK_BYTES = 4096;
 constexpr int32_t LOG_SEGMENT_BYTES = 16777216;
 constexpr int32_t LOG_SPARE_SEGMENTS_MAX = 24;
@@ -13,19 +13,7 @@ constexpr int32_t SUBMISSIONS_IN_FLIGHT_MAX = 16;
 constexpr int32_t DOORBELL_AWAKE = 0;
 constexpr int32_t DOORBELL_ASLEEP = 1;
 constexpr int32_t DOORBELL_LOOP_OFFSET = 3;
-constexpr int32_t BATCH_COMMANDS_MAX = 64;
-constexpr int32_t RUN_REPLY_BYTES = 65536;
-constexpr int32_t RECORD_ALIGNMENT = 8;
-constexpr int32_t RECORD_HEADER_BYTES = 8;
-constexpr int32_t RECORD_TYPE_SHIFT = 24;
-constexpr int32_t TYPE_PADDING = 1;
-constexpr int32_t TYPE_COMMAND = 2;
-constexpr int32_t COMMAND_HEADER_BYTES = 16;
-constexpr int32_t COMMAND_NUMBER_LOW_WORD = 2;
-constexpr int32_t COMMAND_NUMBER_HIGH_MASK = 2097151;
-constexpr int32_t COMMAND_SESSION_WORD = 3;
-constexpr int32_t SESSION_INDEX_BITS = 12;
-constexpr int32_t REPLY_HEADER_BYTES = 8;
+constexpr int32_t PREFETCH_ADDRESSES_MAX = 256;
 
 // Words that threads of both languages share.
 static_assert(sizeof(std::atomic<int32_t>) == 4 && std::atomic<int32_t>::is_always_lock_free, "shared words are plain words");

@@ -57,11 +57,6 @@ export const BATCH_BYTES_TARGET = 1 << 17;
  * is still in the CPU cache when they are applied.
  */
 export const BATCH_COMMANDS_MAX = 64;
-/**
- * A C++ state machine stops applying batches and returns once it has produced about this many reply bytes (one batch
- * may exceed the limit). The replies are then stored while they are still in the CPU cache.
- */
-export const RUN_REPLY_BYTES = 1 << 16;
 /** The most upcoming commands whose data a state machine is asked to load into the CPU cache in one call. */
 export const PREFETCH_COMMANDS_MAX = BATCH_COMMANDS_MAX;
 

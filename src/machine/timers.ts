@@ -124,7 +124,7 @@ export class Timers {
       port.add(ITEM_DELETE, named);
     }
     if (delayMs > 0) {
-      const { bytes, words } = port.target;
+      const { bytes, words } = port.buffers.request;
       times[0] = logTimeMs + delayMs;
       times[1] = calendarMs + delayMs;
       setDueTime(times[0]);

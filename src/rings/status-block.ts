@@ -72,7 +72,6 @@ import {
   STATUS_STATE_FULL_WORD,
   STATUS_STORE_BYTES_WORD,
   STATUS_WATCHED_WORD,
-  STATUS_WINDOW_WORD,
   STATUS_WORDS,
 } from './layout.ts';
 
@@ -530,14 +529,6 @@ export class StatusReader {
   get errorMember(): number {
     return Atomics.load(this.words, STATUS_ERROR_MEMBER_WORD);
   }
-}
-
-/**
- * Returns a view of the 64-bit id, in a replica's status block, by which application threads find that replica's kv
- * state in the addon in order to read it directly.
- */
-export function windowIdOf(block: SharedArrayBuffer): Int32Array {
-  return new Int32Array(block, 4 * STATUS_WINDOW_WORD, 2);
 }
 
 /** These figures come from records that callers could overwrite before release 0.7. */

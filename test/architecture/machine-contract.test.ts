@@ -14,7 +14,7 @@ const ADVICE =
 
 /** The members of each interface, including those of its nested object types. */
 const MEMBERS: Readonly<Record<string, string>> = {
-  HostedMachine: 'apply beginRun? endRun? user store setCalendar',
+  HostedMachine: 'apply beginRun? endRun? window? user store setCalendar',
   HostedCommand: 'calendarMs? allowsRequests? rules? takesSteps? steps?',
   HostedReply: 'digestedLength? writesDigest? isRetryable?',
   HostedOptions: 'shards?',

@@ -10,7 +10,6 @@ const ROLLOUT = 'coordinator/rollout/machine-rollout';
 const KINDS = ['unit/machine/combine-machines'];
 const CHANGES = ['unit/coordinator/rollout/kind-changes'];
 const ATOMIC = ['unit/machine/store-backed/atomic'];
-const RUNS = ['property/command-run'];
 const LEVEL = [`unit/${ROLLOUT}`];
 
 export const KIND_MUTATIONS: readonly Mutation[] = [
@@ -79,14 +78,6 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
     'false',
     'atomic call: two entries of a key do not share their writes',
     ATOMIC,
-  ),
-  m(WRITES, 'let k = 0; k < this.#table.count', 'let k = 0; k < 1', 'atomic call: the run keeps an old value', RUNS),
-  m(
-    WRITES,
-    'routes[i].runRoute === 0',
-    'routes[0].runRoute === 0',
-    'atomic call: a key without a row stays in the run',
-    RUNS,
   ),
   m(CONTEXT, 'this.#isContinued = true;', '', 'atomic call: all entries draw the same numbers', ATOMIC),
   m(

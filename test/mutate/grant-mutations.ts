@@ -8,7 +8,7 @@ const READERS = ['unit/replica/requests/granted-reads'];
 const WAKEUP = ['unit/replica/group/quorum-wakeup'];
 const PUBLISHER = ['unit/replica/requests/lease-publisher'];
 const RUNNER = ['unit/replica/worker/group-runner'];
-const CALLER = ['unit/coordinator/calls/local-reads'];
+const CALLER = ['unit/coordinator/calls/local-lease-reads'];
 const MARKS = ['unit/machine/kv/unapplied-slots'];
 
 export const GRANT_MUTATIONS: readonly Mutation[] = [

@@ -22,8 +22,8 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     MACHINES,
   ),
   m(
-    'machine/kv/hash-table',
-    'this.#frozen.keep(this.#table, 2 * slot, 2);',
+    'machine/kv/slot-table',
+    'this.frozen.keep(table, at, 2);',
     '{ }',
     'a hash table slot changes without being copied for the snapshot in progress (S16)',
     MACHINES,

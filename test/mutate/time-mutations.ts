@@ -85,10 +85,10 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
   ]),
   m(
     'coordinator/calls/local-reads',
-    'isOverdue(this.#date[0], Date.now())',
+    'isOverdue(reader.date, Date.now())',
     'false',
     'the calling thread returns a key long after its date',
-    ['unit/coordinator/calls/local-reads.test'],
+    ['unit/coordinator/calls/local-lease-reads'],
   ),
   m(
     KEEPER,

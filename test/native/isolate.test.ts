@@ -146,7 +146,8 @@ function testIsolates(): void {
     logCloseDirectory: 'addon.logCloseDirectory(directory)',
     machineIdentity: "addon.machineIdentity('kv')",
     machineOpen: "addon.machineOpen('', 0, 0)",
-    readerOpen: 'addon.readerOpen(view, 0, view, ids, view)',
+    addressOf: 'addon.addressOf(view)',
+    prefetcher: 'addon.prefetcher(list)?.()',
     loading: 'process.dlopen({ exports: {} }, file)',
   };
   for (const [name, call] of Object.entries(calls)) {
@@ -155,7 +156,7 @@ function testIsolates(): void {
         const { parentPort, workerData: { file, directory } } = require('node:worker_threads');
         const addon = require(file);
         const view = new Uint8Array(new SharedArrayBuffer(64));
-        const ids = Array(64).fill(view);
+        const list = new Float64Array(new SharedArrayBuffer(4096));
         parentPort.postMessage('calling');
         for (;;) ${call};`;
       const options = { eval: true, workerData: { file: loadNative('required').reason, directory } };

@@ -5,13 +5,10 @@ import { suite } from 'uvu';
 import type { IndexDefinition } from '../../src/api/typed-kinds.ts';
 import { draft, entryByte, entryLength, makeRecord, packRecord } from '../../src/machine/indexes/record.ts';
 import { RecordSorter } from '../../src/machine/indexes/record-sorter.ts';
-import { loadNative } from '../../src/platform/addon/binding.ts';
-import { BindingScope } from '../../src/platform/addon/scoped-binding.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedReplica, type Row, times, type Write } from '../support/indexed-replica.ts';
 
 const test = suite('builds of indexes against a model');
-const { binding } = loadNative('auto');
 
 test('the sorter orders records of any length, also if they differ only in trailing zeros', () => {
   const text = fc.string({ unit: fc.constantFrom('\0', '\0', 'a', '\x80', '\xff'), maxLength: 9 });
@@ -63,10 +60,8 @@ test('writes, deletes, expiry, a migration, a snapshot and a resumed index in a 
   const property = fc.property(
     fc.array(round, { minLength: 5, maxLength: 20 }),
     fc.record({ resumedAt: fc.nat(60), migratedAt: fc.nat(80), restoredAt: fc.nat(120) }),
-    fc.boolean(),
-    (rounds, { resumedAt, migratedAt, restoredAt }, isNative) => {
-      const scope = isNative && binding !== undefined ? new BindingScope(binding) : undefined;
-      const replica = new IndexedReplica(INDEXES, scope?.binding);
+    (rounds, { resumedAt, migratedAt, restoredAt }) => {
+      const replica = new IndexedReplica(INDEXES);
       const model = new Map<string, { value: number; endMs: number }>();
       const write = (writes: Write[]): void => {
         replica.propose('a', writes);
@@ -104,7 +99,6 @@ test('writes, deletes, expiry, a migration, a snapshot and a resumed index in a 
       // Every loaded entry can be found by its key, and no memory of the build is left.
       write([...model.keys()].map((name) => ({ name })));
       for (const { entries } of replica.indexes.all) same([entries.count, entries.bytes], [0, 0]);
-      scope?.release();
     },
   );
   fc.assert(property, { numRuns: effort(12, 500), endOnFailure: true });

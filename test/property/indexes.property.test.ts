@@ -19,14 +19,11 @@ import {
 } from '../../src/machine/indexes/record.ts';
 import { item } from '../../src/machine/kv/protocol/encode.ts';
 import { FAILING } from '../../src/machine/kv/protocol/index-format.ts';
-import { loadNative } from '../../src/platform/addon/binding.ts';
-import { BindingScope } from '../../src/platform/addon/scoped-binding.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedReplica, kvCommand, type Row, times } from '../support/indexed-replica.ts';
 
 const test = suite('indexes against a scan');
-const { binding } = loadNative('auto');
 
 const INDEXES: Record<string, IndexDefinition> = {
   keys: { of: 'v' },
@@ -122,15 +119,9 @@ test('indexes agree with a scan through every kind of write, pause and rebuild, 
   const property = fc.property(
     fc.array(slot, { minLength: 5, maxLength: 14 }),
     fc.integer({ min: 1, max: 50 }),
-    fc.boolean(),
-    (slots, sliceCalls, isNative) => {
-      const scope = isNative && binding !== undefined ? new BindingScope(binding) : undefined;
+    (slots, sliceCalls) => {
       const ms = Float64Array.of(1);
-      const replica = new IndexedReplica(
-        INDEXES,
-        scope?.binding,
-        new TimeSlice({ ms, read: () => void ms[0]++ }, sliceCalls),
-      );
+      const replica = new IndexedReplica(INDEXES, new TimeSlice({ ms, read: () => void ms[0]++ }, sliceCalls));
       const plain = new IndexedReplica({});
       const step = (): void => replica.indexes.step({ stride: 3, charge: () => true });
       replica.onPause = step;
@@ -150,7 +141,6 @@ test('indexes agree with a scan through every kind of write, pause and rebuild, 
       }
       compare(replica.build(), 0);
       same(Buffer.concat(replica.image()).equals(Buffer.concat(plain.image())), true, 'the snapshots differ');
-      scope?.release();
     },
   );
   fc.assert(property, { numRuns: effort(20, 300), endOnFailure: true });

@@ -6,7 +6,6 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../src/api/state-machine.ts';
-import { createMachine } from '../../src/machine/kv/builtin.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { readAtomic, readHistory, readRange } from '../../src/machine/kv/protocol/decode.ts';
 import {
@@ -19,8 +18,6 @@ import {
 } from '../../src/machine/kv/protocol/encode.ts';
 import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/machine/kv/protocol/layout.ts';
 import { KV_OK, kv } from '../../src/machine/kv/protocol/single-key.ts';
-import { nativeOpener } from '../../src/machine/native-machine.ts';
-import { loadNative } from '../../src/platform/addon/binding.ts';
 import { KvModel } from '../support/kv-model.ts';
 import { bytes, check, key, operation } from '../support/kv-steps.ts';
 import { MachineCalls } from '../support/machine-calls.ts';
@@ -36,13 +33,11 @@ const step = fc.record({
 
 class Pair {
   readonly model = new KvModel();
-  readonly #make: () => StateMachine;
   #machine: StateMachine;
   #calls: MachineCalls;
 
-  constructor(make: () => StateMachine) {
-    this.#make = make;
-    this.#machine = make();
+  constructor() {
+    this.#machine = new KvMachine();
     this.#calls = new MachineCalls(this.#machine);
     assert.is(kv.decodeReply(this.#calls.apply(encodeUpgrade())).status, 'ok');
   }
@@ -66,7 +61,7 @@ class Pair {
     }
     assert.is(Buffer.compare(Buffer.concat(image), whole), 0, 'an image is that of its moment');
     assert.is(this.#machine.snapshotBytesKept?.(), 0);
-    this.#machine = this.#make();
+    this.#machine = new KvMachine();
     runSteps(this.#machine.restore(image));
     this.#calls = new MachineCalls(this.#machine);
     const again = Buffer.concat(Array.from(this.#machine.snapshot(), (chunk) => Buffer.from(chunk)));
@@ -97,30 +92,22 @@ class Pair {
 
 const test = suite('property: upgraded key-value machine');
 
-const { binding } = loadNative('auto');
-const openNative = nativeOpener(binding, 0, 0);
-const machines: [name: string, make: () => StateMachine][] = [['in TypeScript', () => new KvMachine()]];
-if (binding !== undefined)
-  machines.push(['in native code', () => createMachine({ groupId: 0, replicaIndex: 0, openNative })]);
-
-for (const [name, make] of machines) {
-  test(`${name}: every command and query agrees with a model of plain maps, across snapshots`, () => {
-    fc.assert(
-      fc.property(
-        fc.array(step, { maxLength: 25 }),
-        key,
-        key,
-        fc.integer({ min: 1, max: 5 }),
-        (steps, from, to, limit) => {
-          const pair = new Pair(make);
-          for (const one of steps) pair.step(one);
-          pair.check(from, to, limit);
-          pair.check(new Uint8Array(), new Uint8Array(), limit);
-        },
-      ),
-      { numRuns: 300 },
-    );
-  });
-}
+test('every command and query agrees with a model of plain maps, across snapshots', () => {
+  fc.assert(
+    fc.property(
+      fc.array(step, { maxLength: 25 }),
+      key,
+      key,
+      fc.integer({ min: 1, max: 5 }),
+      (steps, from, to, limit) => {
+        const pair = new Pair();
+        for (const one of steps) pair.step(one);
+        pair.check(from, to, limit);
+        pair.check(new Uint8Array(), new Uint8Array(), limit);
+      },
+    ),
+    { numRuns: 300 },
+  );
+});
 
 test.run();

@@ -1,6 +1,6 @@
 /**
  * Random trees of calls agree with a model, as single commands and as entries of transactions. They run in batches under
- * both codecs, on the TypeScript kv machine and on the native one, which reads ahead and defers writes.
+ * both codecs.
  */
 import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
@@ -8,14 +8,10 @@ import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';
 import { atomicProtocol } from '../../src/client/atomic-calls.ts';
-import { nativeOpener } from '../../src/machine/native-machine.ts';
-import { loadNative, type NativeBinding } from '../../src/platform/addon/binding.ts';
-import { BindingScope } from '../../src/platform/addon/scoped-binding.ts';
 import { outcomeOf, ScriptModel, SINK, type Step, scriptMachine, TIMER_MS } from '../support/call-trees.ts';
 import { effort } from '../support/effort.ts';
 import { MessageShard } from '../support/message-shards.ts';
 
-const { binding } = loadNative('auto');
 const test = suite('nested calls');
 
 const numbered = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
@@ -62,9 +58,8 @@ type Transaction = [string, Step[]][];
 const transaction = fc.array(fc.tuple(key, stepsOf(3)), { minLength: 1, maxLength: 3 });
 const batches = fc.array(fc.array(transaction, { minLength: 1, maxLength: 8 }), { minLength: 1, maxLength: 4 });
 
-function check(log: Transaction[][], isJson: boolean, addon: NativeBinding | undefined): void {
-  const options = addon && { openNative: nativeOpener(addon, 0, 0) };
-  const shard = new MessageShard(scriptMachine({ codec: isJson ? json : structured }), 0, 1, options).withLatestRules();
+function check(log: Transaction[][], isJson: boolean): void {
+  const shard = new MessageShard(scriptMachine({ codec: isJson ? json : structured }), 0, 1).withLatestRules();
   const [single, atomic, model] = [shard.protocol, atomicProtocol(shard.protocol), new ScriptModel()];
   const encode = (entries: Transaction): Uint8Array => {
     const commands = entries.map(([at, steps]) => [at, { type: 'run', steps }] as const);
@@ -77,7 +72,7 @@ function check(log: Transaction[][], isJson: boolean, addon: NativeBinding | und
       return outcomeOf(error);
     }
   };
-  // After these reads, the native kv machine reads their names ahead.
+  // After these reads, the kv machine prefetches their names.
   const reads = encode([['a', NAMES.slice(0, 2).map((get) => ({ get }))]]);
   shard.apply(...Array.from({ length: 40 }, () => reads));
   for (const batch of log) {
@@ -97,14 +92,7 @@ function check(log: Transaction[][], isJson: boolean, addon: NativeBinding | und
 }
 
 test('replies, data, timers, messages and jobs agree with a model that copies the state', () => {
-  const property = fc.property(batches, fc.boolean(), fc.boolean(), (log, isJson, isNative) => {
-    const scope = isNative && binding !== undefined ? new BindingScope(binding) : undefined;
-    try {
-      check(log, isJson, scope?.binding);
-    } finally {
-      scope?.release();
-    }
-  });
+  const property = fc.property(batches, fc.boolean(), check);
   fc.assert(property, { numRuns: effort(80, 4000) });
 });
 

@@ -9,6 +9,7 @@ import { recipeKeys } from '../../src/client/store/keyspace.ts';
 import { Repartition } from '../../src/engine/resharding/build/repartition.ts';
 import { type Clocks, EXACT_RECORDS_MAX, LATE_MS_MAX } from '../../src/engine/resharding/build/time-shift.ts';
 import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
+import { applyChanges } from '../../src/machine/kv/image.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { CommandWriter } from '../../src/machine/kv/protocol/command-writer.ts';
 import { readInspection } from '../../src/machine/kv/protocol/decode.ts';
@@ -30,15 +31,12 @@ import {
   RESERVED_DELIVERED,
 } from '../../src/machine/kv/protocol/message-format.ts';
 import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
-import { NativeMachine } from '../../src/machine/native-machine.ts';
-import { loadNative, type NativeMachineState } from '../../src/platform/addon/binding.ts';
 import { storeChunks, withoutKeys } from '../../src/replica/apply/preloaded-store.ts';
 import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { applyEdits, decodeEdits } from '../../src/storage/snapshot/edits.ts';
 import { effort } from '../support/effort.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';
 
-const { binding: addon } = loadNative('auto');
 const MEMORY = makeReplyMemory();
 const EPOCH_MS = 1_800_000_000_000;
 const RULES = JSON.stringify(rulesRecord(RULES_08));
@@ -47,16 +45,9 @@ const NOTHING = new Uint8Array();
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const whole = (chunks: Iterable<Uint8Array>): Buffer => Buffer.concat(copyChunks(chunks));
 
-const opened: NativeMachineState[] = [];
-function openNative(): NativeMachine[] {
-  if (addon === undefined) return [];
-  opened.push(addon.machineOpen('kv', 0, 0) as NativeMachineState);
-  return [new NativeMachine(addon, opened[opened.length - 1])];
-}
-
-/** An old shard in both implementations. It is upgraded by its first command. */
+/** An old shard. It is upgraded by its first command. */
 class Shard {
-  readonly machines = [new KvMachine(), ...openNative()];
+  readonly machine = new KvMachine();
   logTimeMs = 0;
   #isUsed = false;
 
@@ -68,8 +59,7 @@ class Shard {
     const padded = new Uint8Array((payload.length + 7) & ~7);
     padded.set(payload);
     const command = { bytes: padded, words: new Int32Array(padded.buffer), length: payload.length, rules: RULES_07 };
-    for (const machine of this.machines)
-      machine.apply({ ...emptyCommand(), ...command, logTimeMs: this.logTimeMs }, emptyReply(MEMORY.reply));
+    this.machine.apply({ ...emptyCommand(), ...command, logTimeMs: this.logTimeMs }, emptyReply(MEMORY.reply));
   }
 
   atomic(...items: Item[]): void {
@@ -77,7 +67,7 @@ class Shard {
   }
 
   image(): Uint8Array[] {
-    return imageOf(this.logTimeMs, [sidecarPrefix(), ...copyChunks(this.machines[0].snapshot())], RULES);
+    return imageOf(this.logTimeMs, [sidecarPrefix(), ...copyChunks(this.machine.snapshot())], RULES);
   }
 }
 
@@ -128,16 +118,12 @@ class World {
   }
 
   track(): Clocks {
-    for (const { machines } of this.shards) for (const machine of machines) machine.trackChanges(2 ** 20);
+    for (const { machine } of this.shards) machine.trackChanges(2 ** 20);
     return this.shards.map(({ logTimeMs }) => logTimeMs);
   }
 
   #changes(): Uint8Array[] {
-    return this.shards.map(({ machines }) => {
-      const [records, native = records] = machines.map((machine) => machine.changes() ?? NOTHING);
-      assert.is(Buffer.compare(records, native), 0, 'both machines report the same changes');
-      return records;
-    });
+    return this.shards.map(({ machine }) => machine.changes() ?? NOTHING);
   }
 
   endRound(): void {
@@ -195,7 +181,7 @@ class World {
   wait(ms: number): void {
     for (const shard of this.shards) {
       shard.logTimeMs += ms;
-      for (const machine of shard.machines) machine.elapse(shard.logTimeMs);
+      shard.machine.elapse(shard.logTimeMs);
     }
   }
 
@@ -240,21 +226,15 @@ class World {
       const [restored, expected] = [new KvMachine(), whole(storeChunks(final.images[shard]))];
       finish(restored.restore(storeChunks(edited)));
       assert.ok(whole(restored.snapshot()).equals(expected), 'a store that is restored from it');
-      if (addon === undefined) continue;
-      const [adopting, loaded] = [...openNative(), ...openNative()];
+      const [adopting, loaded] = [new KvMachine(), new KvMachine()];
       finish(loaded.restore(storeChunks(base)));
-      let claimed = opened[opened.length - 1];
-      for (const patch of [...earlier.map((round) => round[shard]), changes]) {
-        addon.machineOffer(claimed, patch, 'property');
-        claimed = addon.machineClaim('property') as NativeMachineState;
-        assert.ok(claimed);
-      }
-      adopting.adoptAtRestore(claimed);
+      const { store } = loaded.records;
+      for (const patch of [...earlier.map((round) => round[shard]), changes]) assert.ok(applyChanges(store, patch));
+      adopting.adoptAtRestore(structuredClone(store.parts));
       finish(adopting.restore(storeChunks(withoutKeys(edited))));
       assert.ok(whole(adopting.snapshot()).equals(expected), 'the store that was loaded early');
     }
     assert.is(early.repartition.checksum, final.repartition.checksum);
-    for (const state of opened.splice(0)) addon?.machineClose(state);
     return { images: final.images, patchBytes };
   }
 }
@@ -315,16 +295,15 @@ test('many expiries and earlier rounds stay out of the last patch unless the clo
 
 test('the changes are unknown after a restore, and once their keys outgrow their memory', () => {
   const shard = new Shard();
-  for (const machine of shard.machines) machine.trackChanges(500);
+  shard.machine.trackChanges(500);
   for (let n = 0; n < 10; n++) shard.atomic(item.put(bytes('same'), NOTHING));
-  for (const machine of shard.machines) assert.ok(machine.changes());
+  assert.ok(shard.machine.changes());
   for (let n = 0; n < 10; n++) shard.atomic(item.put(bytes(`key-${n}`), NOTHING));
-  for (const machine of shard.machines) {
-    assert.is(machine.changes(), undefined);
-    machine.trackChanges(500);
-    finish(machine.restore(copyChunks(machine.snapshot())));
-    assert.is(machine.changes(), undefined);
-  }
+  const { machine } = shard;
+  assert.is(machine.changes(), undefined);
+  machine.trackChanges(500);
+  finish(machine.restore(copyChunks(machine.snapshot())));
+  assert.is(machine.changes(), undefined);
 });
 
 test.run();

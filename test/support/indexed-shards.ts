@@ -12,7 +12,7 @@ export class IndexedShards {
 
   constructor(indexes: Record<string, IndexDefinition>, shards: number, codec: Codec<unknown> = json) {
     this.routing = { shards, byTag: true };
-    this.replicas = times(shards, () => new IndexedReplica(indexes, undefined, undefined, codec).build());
+    this.replicas = times(shards, () => new IndexedReplica(indexes, undefined, codec).build());
     this.#codec = codec;
   }
 

@@ -1,11 +1,10 @@
 /**
  * Generates scripts that stress the kv machine's indexes: runs of keys with long common prefixes, zero bytes and keys
- * that are prefixes of others. `record` plays one on the TypeScript machine and checks it against a model, which is a
- * map that is sorted for each query. The native machine must then give the recorded replies.
+ * that are prefixes of others. `checkScript` plays one and checks it against a model, which is a map that is sorted
+ * for each query.
  */
 import fc from 'fast-check';
 import * as assert from 'uvu/assert';
-import type { StateMachine } from '../../src/api/state-machine.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { readHistory, readRange } from '../../src/machine/kv/protocol/decode.ts';
 import { encodeAtomic, encodeHistory, encodeRange, encodeUpgrade, item } from '../../src/machine/kv/protocol/encode.ts';
@@ -15,18 +14,9 @@ import { encodeIdempotent } from './encode-idempotent.ts';
 import { MachineCalls } from './machine-calls.ts';
 import { runSteps } from './run-steps.ts';
 
-/** A `reload` takes a snapshot and restores it. It has no payload and no reply. */
-export interface Call {
-  kind: 'apply' | 'query' | 'reload';
-  nowMs: number;
-  payload: Uint8Array;
-  reply: Uint8Array;
-}
-
 /** The most keys that one command expires or clears. */
 const REMOVALS_MAX = 1000;
 const PAGE_KEYS = 40;
-const NOTHING = new Uint8Array(0);
 const PREFIXES = [
   '\0',
   'a',
@@ -82,28 +72,17 @@ export function scripts(keysMax: number): fc.Arbitrary<Step[]> {
   return fc.array(fc.oneof(put, put, put, other, other, other, elapse, reload), { maxLength: 24, size: 'max' });
 }
 
-/** Returns a function that makes a call on a machine, and returns the reply. */
-export function playerOf(machine: StateMachine): (call: Omit<Call, 'reply'>) => Uint8Array {
-  const calls = new MachineCalls(machine);
-  return ({ kind, payload, nowMs }) => {
-    if (kind !== 'reload') return calls[kind](payload, nowMs);
-    runSteps(machine.restore(Array.from(machine.snapshot(), (chunk) => chunk.slice())));
-    return NOTHING;
-  };
+export function checkScript(steps: readonly Step[]): void {
+  const player = new Player();
+  for (const step of steps) player.step(step);
+  player.scan('', '');
+  player.elapse(1000);
+  player.clear('', '');
 }
 
-export function record(steps: readonly Step[]): Call[] {
-  const recorder = new Recorder();
-  for (const step of steps) recorder.step(step);
-  recorder.scan('', '');
-  recorder.elapse(1000);
-  recorder.clear('', '');
-  return recorder.calls;
-}
-
-class Recorder {
-  readonly calls: Call[] = [];
-  readonly #play = playerOf(new KvMachine());
+class Player {
+  readonly #machine = new KvMachine();
+  readonly #calls = new MachineCalls(this.#machine);
   /** The model: the time at which each key expires. */
   readonly #expiries = new Map<string, number>();
   #nowMs = 1;
@@ -113,7 +92,8 @@ class Recorder {
   }
 
   step(step: Step): void {
-    if (step.kind === 'reload') this.#call('reload', NOTHING);
+    if (step.kind === 'reload')
+      runSteps(this.#machine.restore(Array.from(this.#machine.snapshot(), (chunk) => chunk.slice())));
     else if (step.kind === 'elapse') this.elapse(step.ms);
     else {
       const { prefix, suffix, first, count, isDescending } = step.run;
@@ -196,10 +176,7 @@ class Recorder {
     return [...this.#expiries.keys()].filter((key) => key >= from && (to === '' || key < to)).sort();
   }
 
-  #call(kind: Call['kind'], payload: Uint8Array): Uint8Array {
-    const call = { kind, payload, nowMs: this.#nowMs, reply: NOTHING as Uint8Array };
-    call.reply = this.#play(call);
-    this.calls.push(call);
-    return call.reply;
+  #call(kind: 'apply' | 'query', payload: Uint8Array): Uint8Array {
+    return this.#calls[kind](payload, this.#nowMs);
   }
 }

@@ -9,7 +9,6 @@ import type { HostedMachine } from '../../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { KV_PUT, kv, kvCommandBytes } from '../../../src/machine/kv/protocol/single-key.ts';
-import { nativeOpener } from '../../../src/machine/native-machine.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
@@ -36,14 +35,11 @@ const BATCH_COMMANDS = 1024;
 const VALUES = 64;
 
 export function applyCases(): BenchCase[] {
-  const native = (): HostedMachine | string => nativeOpener(loadNative('auto').binding, 0, 0)('kv');
+  // The machine prefetches through the addon.
+  loadNative('auto');
   return [
     windowed('apply', 'counter', ({ settings }) => applying(settings, new KvSidecar(new CounterMachine()))),
-    windowed('apply', 'kv-portable', ({ settings }) => applying(settings, new KvMachine())),
-    windowed('apply', 'kv-native', ({ settings }) => {
-      const machine = native();
-      return typeof machine === 'string' ? machine : applying(settings, machine);
-    }),
+    windowed('apply', 'kv', ({ settings }) => applying(settings, new KvMachine())),
   ];
 }
 

@@ -16,11 +16,10 @@ import { json } from '../../../src/api/codecs/codecs.ts';
 import { encodeUtf8 } from '../../../src/base/utf8.ts';
 import type { AnyDefinition } from '../../../src/machine/definition/machine-definition.ts';
 import { Indexes } from '../../../src/machine/indexes/indexes.ts';
-import { createMachine } from '../../../src/machine/kv/builtin.ts';
+import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { encodeAtomic, item } from '../../../src/machine/kv/protocol/encode.ts';
 import { KV_VERSION_REQUIRED } from '../../../src/machine/kv/protocol/layout.ts';
 import { KvPort } from '../../../src/machine/kv-port.ts';
-import { nativeOpener } from '../../../src/machine/native-machine.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { freeDeadBuffers } from '../../../src/platform/memory/gc-pressure.ts';
 import { compareCpuTimes, type Loads, type Pair } from '../../harness/cpu-rounds.ts';
@@ -200,8 +199,8 @@ async function offset({ settings }: Context): Promise<Figures> {
 
 /** Returns the unbuilt index of a shard on this thread. */
 function shardOf(count: number): Indexes {
-  const openNative = nativeOpener(loadNative('auto').binding, 0, 0);
-  const port = new KvPort(createMachine({ groupId: 0, replicaIndex: 0, openNative }));
+  loadNative('auto');
+  const port = new KvPort(new KvMachine());
   port.requireVersion(KV_VERSION_REQUIRED);
   for (let id = 0; id < count; id++)
     port.call('apply', encodeAtomic([], [item.put(encodeUtf8(`{order:${id}}order`), json.encode(orderOf(id)))]));

@@ -11,8 +11,7 @@
 import { Histogram } from '../../../src/base/histogram.ts';
 import { LOG_BLOCK_BYTES } from '../../../src/base/limits.ts';
 import { EncodedCommands } from '../../../src/cli/load/command-table.ts';
-import { createMachine } from '../../../src/machine/kv/builtin.ts';
-import { nativeOpener } from '../../../src/machine/native-machine.ts';
+import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { majority } from '../../../src/paxos/quorum.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { RawDisk } from '../../floors/raw-medium.ts';
@@ -79,10 +78,8 @@ async function rawQuorumAppend({ settings, scratch }: Context): Promise<Subject>
 const RING_COMMANDS = 50_000;
 
 export function openRawRing({ replicas, keys, payload, seed }: Settings): RawRing {
-  const openNative = nativeOpener(loadNative('auto').binding, 0, 0);
-  const machines = Array.from({ length: replicas }, (_, replicaIndex) =>
-    createMachine({ groupId: 0, replicaIndex, openNative }),
-  );
+  loadNative('auto');
+  const machines = Array.from({ length: replicas }, () => new KvMachine());
   return new RawRing(machines, EncodedCommands.ofOneShard(keys, payload, seed));
 }
 

@@ -4,6 +4,7 @@ import { planMemory } from '../../config/memory-budget.ts';
 import type { MachineDescription } from '../../machine/hosting/load.ts';
 import { addressSpaceLimit } from '../../platform/address-space.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
+import type { PreloadedStore } from '../../replica/worker/protocol.ts';
 import { PoolThread, type ThreadOptions } from './task-thread.ts';
 import { hostThread, sharesThread } from './thread-sharing.ts';
 import { workersAsked } from './topology.ts';
@@ -13,10 +14,13 @@ const kindOf = (entry: URL, { tasks = 1, heapBytes }: ThreadOptions): string => 
 export class SpareThreads {
   /** Resolves when the threads have loaded their code or have failed to. It never rejects. */
   readonly loaded: Promise<unknown>;
+  /** The stores that are loaded for the new workers, by shard. Whoever hands one to a worker removes it. */
+  readonly stores: Map<number, PreloadedStore>;
   readonly #spares: { kind: string; thread: PoolThread }[] = [];
 
   /** `config` has the settings of the next coordinator. */
-  constructor(config: NodeConfig, machine: MachineDescription) {
+  constructor(config: NodeConfig, machine: MachineDescription, stores = new Map<number, PreloadedStore>()) {
+    this.stores = stores;
     // Under `ulimit -v`, V8 aborts the process if a second set of threads does not fit.
     this.loaded = Promise.allSettled(Number.isFinite(addressSpaceLimit()) ? [] : this.#startAll(config, machine));
   }

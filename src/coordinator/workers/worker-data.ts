@@ -3,7 +3,7 @@
 import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
 import type { CommonConfig } from '../../config/index.ts';
-import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
+import type { GroupData, HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
 import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
@@ -151,7 +151,15 @@ export class WorkerDataFactory {
         status: this.memory.status[replica][groupId],
         lanes: lanesOf(replica, groupId),
         indexSizes: this.indexes.begin(replica, groupId),
+        preloaded: this.#takeStore(groupId),
       })),
     };
+  }
+
+  /** Only a worker's first launch gets the store, because that launch changes it. */
+  #takeStore(groupId: number): GroupData['preloaded'] {
+    const store = this.spares?.stores.get(groupId);
+    this.spares?.stores.delete(groupId);
+    return store;
   }
 }

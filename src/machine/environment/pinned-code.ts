@@ -89,7 +89,7 @@ function importsOf(path: string, content: Buffer | undefined, hash = hashOf(cont
 /** Returns the folder of Synod's own modules, or undefined if they are part of a program's bundle. */
 function ownFolder(): string | undefined {
   try {
-    return fileURLToPath(new URL('../..', moduleUrl('src/machine/kv/builtin')));
+    return fileURLToPath(new URL('../..', moduleUrl('src/machine/kv/machine')));
   } catch {
     return undefined;
   }

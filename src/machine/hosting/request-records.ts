@@ -67,7 +67,7 @@ export function applyRequest(
   const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
   const keyWords = key.words;
   for (let i = 0; i < ONCE_ID_BYTES / 4; i++) keyWords[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
-  const foundLength = port.run?.isNewId(command.bytes, offset + ID_AT) === true ? -1 : port.read(key, logTimeMs);
+  const foundLength = port.read(key, logTimeMs);
   if (foundLength >= 0) {
     const found = port.buffers.reply.bytes.subarray(KV_REPLY_BYTES, KV_REPLY_BYTES + foundLength);
     repeat(found, command.bytes.subarray(4 * fingerprintWord, 4 * fingerprintWord + FINGERPRINT_BYTES), reply);
@@ -95,7 +95,7 @@ export function applyRequest(
   const route = rules >= ROUTED_IDS_FROM ? words[(offset >> 2) + 1] : 0;
   const headBytes = route === 0 ? REPLY_AT : ROUTED_REPLY_AT;
   const recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
-  const record = port.target.words;
+  const record = port.buffers.request.words;
   if (route !== 0) {
     record[recordAt >> 2] = ROUTED_ID;
     record[(recordAt >> 2) + 1] = route;
@@ -105,7 +105,8 @@ export function applyRequest(
   record[storedWord + 1] = words[fingerprintWord + 1];
   record[(recordAt + IS_KEPT_AT) >> 2] =
     (isKept ? 1 : 0) | ((digestedLength & 0xff) << 8) | (route === 0 ? 0 : 1 << 16);
-  if (keptLength > LOOP_BYTES_MAX) port.target.bytes.set(reply.bytes.subarray(at, at + length), recordAt + headBytes);
+  if (keptLength > LOOP_BYTES_MAX)
+    port.buffers.request.bytes.set(reply.bytes.subarray(at, at + length), recordAt + headBytes);
   else copyPadded(reply.words, at >> 2, record, (recordAt + headBytes) >> 2, keptLength);
   port.commit();
   finish(reply, KV_OK, isLength(length, capacity) ? length : reply.capacity, digestedLength);

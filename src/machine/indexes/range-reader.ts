@@ -135,7 +135,7 @@ export class RangeReader {
         }
         batch.set(i, leaf.words, leaf.positionOf(slot));
       }
-      batch.load(store, count, logTimeMs);
+      batch.load(store, count);
       for (let i = 0; i < count; i++) {
         const size = batch.read(store, i, logTimeMs);
         if (size < 0) return EXPIRING;

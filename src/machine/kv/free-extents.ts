@@ -25,23 +25,26 @@ function listOf(size: number): number {
 
 export class FreeExtents {
   readonly #memory: ExtentMemory;
-  readonly #heads = new Int32Array(128);
+  /** The address of the first extent of each free list. */
+  readonly heads: Int32Array;
   /** An upper bound on the index of the highest non-empty free list. */
-  #top = 0;
+  #top: number;
 
-  constructor(memory: ExtentMemory) {
+  constructor(memory: ExtentMemory, heads: Int32Array = new Int32Array(128)) {
+    this.heads = heads;
+    this.#top = Math.max(0, heads.findLastIndex(Boolean));
     this.#memory = memory;
   }
 
   clear(): void {
-    this.#heads.fill(0);
+    this.heads.fill(0);
     this.#top = 0;
   }
 
   add(address: number, size: number): void {
     const list = listOf(size);
-    this.#memory.link(address, size, this.#heads[list]);
-    this.#heads[list] = address;
+    this.#memory.link(address, size, this.heads[list]);
+    this.heads[list] = address;
     if (list > this.#top) this.#top = list;
   }
 
@@ -52,10 +55,10 @@ export class FreeExtents {
   take(size: number): number {
     const first = listOf(size);
     for (let list = first; list <= this.#top; list++) {
-      const address = this.#heads[list];
+      const address = this.heads[list];
       if (address === 0) continue;
       const rest = this.#memory.read(address) - size;
-      this.#heads[list] = this.#memory.read(address + 1);
+      this.heads[list] = this.#memory.read(address + 1);
       if (rest > 0) this.add(address + size, rest);
       return address;
     }
@@ -69,7 +72,7 @@ export class FreeExtents {
    */
   merge(free: Int32Array, pageWords: number): void {
     for (let list = 0; list <= this.#top; list++) {
-      for (let at = this.#heads[list]; at !== 0; at = this.#memory.read(at + 1))
+      for (let at = this.heads[list]; at !== 0; at = this.#memory.read(at + 1))
         markFree(free, at, this.#memory.read(at));
     }
     this.clear();

@@ -187,7 +187,7 @@ export class IdempotencyTable {
     const length = isEvicted ? KV_REPLY_BYTES : reply.length;
     const hash = store.hash(key, 0, key.byteLength);
     revision[0] = revision[0] + 1;
-    const block = this.#records.prepare(key, 0, key.byteLength, hash, 4 * headWords + length);
+    const block = this.#records.prepare(key, 0, key.byteLength, hash, 4 * headWords + length, true);
     const page = store.page(block);
     const at = store.valueAt(block) + headWords;
     copyWords(head, 0, headWords, page, at - headWords);

@@ -1,6 +1,5 @@
 /**
- * Finds where the kv chunks end in a snapshot that also contains a user machine's chunks. Without this boundary, the
- * native kv machine would consume the user machine's chunks too.
+ * Finds where the kv chunks end in a snapshot that also contains a user machine's chunks.
  */
 
 import { assert } from '../../base/assert.ts';

@@ -114,7 +114,7 @@ export class JobScan {
     if (first === last) return this.#records.copy(waiting, this.#parked, 0, keyLength, expiry);
     const digits = writeDecimal(attempt, this.#decimal, 0);
     const hash = store.hash(this.#parked, 0, keyLength);
-    const block = this.#records.prepare(this.#parked, 0, keyLength, hash, first + digits + 1);
+    const block = this.#records.prepare(this.#parked, 0, keyLength, hash, first + digits + 1, true);
     const target = store.page(block);
     const to = store.valueAt(block);
     copyWords(page, at, (first + 3) >> 2, target, to);

@@ -1,8 +1,8 @@
 /**
- * A native kv store that resharding has loaded before its pause. The builder offers it under the name of the snapshot
- * that it equals, and the worker that starts from that snapshot adopts it instead of reading the keys.
+ * A store that resharding has loaded before its pause. Its shared buffers pass from the builder through the coordinator
+ * to a new worker, which adopts them instead of reading the keys of the snapshot that they equal.
  */
-import { resolve } from 'node:path';
+import type { StoreParts } from '../../machine/kv/hash-table.ts';
 import { IMAGE_HEAD_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { isMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import type { SnapshotName } from '../../storage/snapshot/format.ts';
@@ -11,9 +11,9 @@ import type { SnapshotName } from '../../storage/snapshot/format.ts';
 const LEADING_CHUNKS = 2;
 const KEY_COUNT_AT = IMAGE_HEAD_BYTES - 8;
 
-/** `snapshots` is the replica's directory of snapshots. */
-export function preloadName(snapshots: string, { clusterId, group, watermark }: SnapshotName): string {
-  return `${resolve(snapshots)} ${clusterId} ${group} ${watermark}`;
+/** Only one worker may ever get it, because that worker changes it. */
+export interface PreloadedStore extends SnapshotName {
+  readonly parts: StoreParts;
 }
 
 /** Yields the chunks of a new shard's store. */

@@ -6,7 +6,6 @@ import { assert } from '../../base/assert.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { emptyCommand, emptyReply, isLength, type ReplyMemory } from '../../machine/command-batch.ts';
 import type { HostedCommand, HostedMachine, HostedReply } from '../../machine/hosted-machine.ts';
-import { NativeMachine } from '../../machine/native-machine.ts';
 import { REPLY_OK, REPLY_QUERY_FAILED, REPLY_TOO_LARGE } from '../../rings/layout.ts';
 import type { MachineVersion } from './machine-version.ts';
 import type { ApplyPhase } from './phase.ts';
@@ -16,7 +15,6 @@ import type { StateScanner } from './state-scanner.ts';
 /** The parts of the applier that a query reads. */
 export interface QueriedState {
   readonly phase: ApplyPhase;
-  readonly isObservable: boolean;
   readonly version: MachineVersion;
   readonly scanner: StateScanner | undefined;
 }
@@ -45,15 +43,6 @@ export class QueryRunner {
   /** The buffer that holds the last answer in its first `length` bytes. */
   get bytes(): Uint8Array {
     return this.#reply.bytes;
-  }
-
-  /**
-   * Lets a native machine answer several queries in one call (`NativeMachine.queryRun`), and returns how many it
-   * answered. The caller passes any unanswered queries to `run`.
-   */
-  runMany(queries: Uint8Array, replies: Uint8Array, places: Int32Array): number {
-    if (!this.#state.isObservable || !(this.#machine instanceof NativeMachine)) return 0;
-    return this.#machine.queryRun(queries, replies, this.bytes, places, this.#logTime[0]);
   }
 
   /**

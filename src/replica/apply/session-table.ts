@@ -438,10 +438,6 @@ export class SessionTable {
     this.#usedMs[index] = logTimeMs[0];
   }
 
-  noteUse(index: number, logTimeMs: number): void {
-    this.#usedMs[index] = logTimeMs;
-  }
-
   /**
    * Returns the size in bytes of a session's contiguous replies from request number `first` on, limited to about
    * `bytesMax`.

@@ -48,6 +48,8 @@ export interface BuiltWorker {
   close(): void;
   /** Closes the files of a worker that has failed, without recording a clean end. */
   abandon(): void;
+  /** Frees the stores, once nothing of this worker will run again. */
+  release(): void;
 }
 
 /** True if the worker runs a user's machine on a thread of Synod. */
@@ -143,7 +145,7 @@ export async function buildWorker(
       // The transport may already know this peer, if the worker restarted after the peer was added.
       if (!transport.knows(peer.memberIndex)) transport.add(peer);
     },
-    ...closers(data, host, logs),
+    ...closers(data, host, logs, builder),
   };
 }
 
@@ -166,8 +168,14 @@ async function loadInEnvironment(
   return { createMachine: await loadHostedMachine(machine, machineSetup) };
 }
 
-function closers(data: WorkerData, host: Scheduler, logs: OpenedLog[]): Pick<BuiltWorker, 'abandon' | 'close'> {
+function closers(
+  data: WorkerData,
+  host: Scheduler,
+  logs: OpenedLog[],
+  builder: GroupBuilder,
+): Pick<BuiltWorker, 'abandon' | 'close' | 'release'> {
   return {
+    release: () => builder.release(),
     abandon: () => {
       for (const { snapshots } of host.groups) snapshots?.stop();
       for (const { close } of logs) close();

@@ -91,6 +91,7 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     if (data.isThreadShared === true && isGuarded) setTimeout(freeDeadBuffers).unref();
     throw error;
   } finally {
+    built?.release();
     scope?.release();
     Atomics.store(words, WORKER_READY_WORD, 0);
     restoreOutput?.();

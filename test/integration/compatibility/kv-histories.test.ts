@@ -4,8 +4,7 @@ import { deserialize } from 'node:v8';
 import { brotliDecompressSync } from 'node:zlib';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { createMachine } from '../../../src/machine/kv/builtin.ts';
-import { nativeOpener } from '../../../src/machine/native-machine.ts';
+import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
@@ -13,19 +12,20 @@ import { type Notes, play, type Recording, STREAMS, type Step } from '../../supp
 
 const FIXTURE = new URL('../../../../test/fixtures/kv-histories-4250dadc.br', import.meta.url);
 const { scripts, streams }: Recording = deserialize(brotliDecompressSync(readFileSync(FIXTURE)));
-const { binding } = loadNative('auto');
-const options = { groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) };
-const engine = { createMachine: () => createMachine(options), Applier, SessionTable };
+const engine = { createMachine: () => new KvMachine(), Applier, SessionTable };
 
 function replay(steps: Iterable<Step>, expected: Notes, name: string): void {
   const { lines, bytes } = play(engine, steps);
   for (const [n, line] of expected.lines.entries()) assert.is(lines[n], line, `step ${n} of ${name}`);
-  assert.equal(bytes, expected.bytes, `storeBytes of ${name}`);
+  // The C++ machine rounded blocks up to whole cache lines, so it never took less memory.
+  for (const [n, own] of bytes.entries())
+    assert.ok(own <= expected.bytes[n], `${name}: storeBytes is ${own}, and was ${expected.bytes[n]}`);
 }
 
 const test = suite('compatibility/kv-histories');
 
-for (const native of binding === undefined ? [] : (['auto'] as const)) {
+// The addon's memory calls stay in use once they are loaded, so the order matters.
+for (const native of ['off', 'auto'] as const) {
   test(`scripts of every command, well-formed and damaged (native: ${native})`, () => {
     loadNative(native);
     for (const [n, script] of scripts.entries()) replay(script.steps, script, `script ${n}`);

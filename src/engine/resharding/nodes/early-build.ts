@@ -8,21 +8,21 @@
  */
 
 import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { assert } from '../../../base/assert.ts';
 import type { Slot } from '../../../base/types.ts';
 import type { NodeCoordinator } from '../../../coordinator/coordinator.ts';
 import { SnapshotRequest } from '../../../coordinator/workers/snapshot-request.ts';
 import { workersAsked } from '../../../coordinator/workers/topology.ts';
-import { loadNative } from '../../../platform/addon/binding.ts';
+import { KvHashTable } from '../../../machine/kv/hash-table.ts';
 import { freeAddressSpace } from '../../../platform/address-space.ts';
-import { preloadName } from '../../../replica/apply/preloaded-store.ts';
+import { countShared } from '../../../platform/memory/gc-pressure.ts';
+import type { PreloadedStore } from '../../../replica/apply/preloaded-store.ts';
 import type { TrackedShard, TrackingRequest } from '../../../replica/apply/shard-changes.ts';
 import { mintId } from '../../../storage/datadir/files.ts';
 import { stageOf } from '../../../storage/datadir/generation-switch.ts';
 import { inEachShard } from '../../capture/barrier.ts';
 import { aborted, runOnBuilder } from '../build/builder-thread.ts';
-import { type BuildProgress, type GenerationTask, latestOf, type Sequel } from '../build/generation-writer.ts';
+import type { BuildProgress, GenerationTask, Sequel } from '../build/generation-writer.ts';
 import { type ImageOwner, loadImageOwner } from '../build/keyed-machine.ts';
 import { type GenerationBuild, storeLimit } from '../build/next-generation.ts';
 import { freeMemory } from '../build/repartition.ts';
@@ -80,6 +80,8 @@ export class EarlyBuild {
   readonly ready: Promise<void>;
   /** Why this node must build inside the pause, if it must. */
   inPause: string | undefined;
+  /** The loaded stores of the new shards, by shard. Whoever hands one to a worker removes it. */
+  readonly stores = new Map<number, PreloadedStore>();
   detail = 'taking snapshots of the old shards';
   readonly #coordinator: NodeCoordinator;
   readonly #config: DurableConfig;
@@ -97,7 +99,6 @@ export class EarlyBuild {
   #onChecksum: (checksum: number) => void = () => {};
   #progress: ReshardProgress | undefined;
   #captured: TrackedShard[] = [];
-  #offered: string[] = [];
   #discarded: Promise<void> | undefined;
 
   /** `config` has the new settings. */
@@ -173,11 +174,12 @@ export class EarlyBuild {
 
   /** Resolves once the builder waits for the changes, or has finished its check. */
   #startThread(task: GenerationTask): Promise<unknown> {
-    const onProgress = ({ step, done, isWaiting }: BuildProgress): void => {
+    const onProgress = ({ step, done, isWaiting, loaded }: BuildProgress): void => {
       const [text, total] =
         step === 'read' ? ['reading the old', task.old.shards] : ['writing the new', task.next.shards];
       this.detail = `${text} shards (${done} of ${total} done)`;
       this.#progress?.advance(step, done);
+      if (loaded !== undefined) this.stores.set(loaded.group, loaded);
       if (isWaiting === true) this.#onWaiting();
     };
     this.#thread = runOnBuilder('build', task, {
@@ -259,17 +261,12 @@ export class EarlyBuild {
     const shards = this.#captured;
     assert(this.#thread !== undefined && shards.length > 0, 'a build must be captured before it is finished');
     const { clusterId } = next;
-    const watermark = latestOf(shards.map(({ applied }) => applied));
-    const snapshots = join(this.#config.directory, 'snapshots');
-    this.#offered = Array.from({ length: next.shards }, (_, group) =>
-      preloadName(snapshots, { clusterId, group, watermark }),
-    );
     this.#progress = progress;
     progress.begin('read');
     const abort = (): void => this.#ending.abort(signal?.reason);
     if (signal?.aborted === true) abort();
     signal?.addEventListener('abort', abort);
-    this.#send({ clusterId, shards, clocks, names: this.#offered });
+    this.#send({ clusterId, shards, clocks });
     try {
       return await new Promise<number>((resolve, reject) => {
         this.#onChecksum = resolve;
@@ -291,13 +288,13 @@ export class EarlyBuild {
     this.#captured = [];
     void askAll(this.#coordinator, { bytesMax: 0 });
     await this.#thread?.catch(() => {});
-    const { binding } = loadNative(this.#config.native);
     const stage = stageOf(this.#config.directory, this.#draftId);
-    // A thread that was ended in a round may have left a store under the name of the stage.
-    for (const name of [stage, ...this.#offered]) {
-      const unused = binding?.machineClaim(name);
-      if (unused !== undefined) binding?.machineClose(unused);
+    for (const { parts } of this.stores.values()) {
+      const unused = new KvHashTable(true, parts);
+      unused.discard();
+      countShared(unused.heldBytes);
     }
+    this.stores.clear();
     try {
       rmSync(stage, { recursive: true, force: true });
     } catch {

@@ -93,7 +93,7 @@ export class Preparation {
     this.build = new EarlyBuild(coordinator, config, clocks?.length === 0 ? undefined : clocks);
     await this.build.ready;
     if (this.#isStopped) return;
-    this.spares = new SpareThreads(config, (coordinator.parts.machine as MachineDeployment).machine);
+    this.spares = new SpareThreads(config, (coordinator.parts.machine as MachineDeployment).machine, this.build.stores);
     await this.spares.loaded;
     this.#stage = 'updating';
     for (; !this.#isStopped; await delay(REPEAT_MS, undefined, { ref: false })) {

@@ -4,19 +4,18 @@ import * as assert from 'uvu/assert';
 import { encodeUtf8 } from '../../../../src/base/utf8.ts';
 import { KeyScan } from '../../../../src/machine/indexes/key-scan.ts';
 import { LeafTable } from '../../../../src/machine/indexes/leaf-table.ts';
-import { createMachine } from '../../../../src/machine/kv/builtin.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_VERSION_REQUIRED, RANGE_BYTES_MAX } from '../../../../src/machine/kv/protocol/layout.ts';
 import { KV_REPLY_BYTES } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { KeyBuffer, KvPort } from '../../../../src/machine/kv-port.ts';
-import { nativeOpener } from '../../../../src/machine/native-machine.ts';
 import { IndexedReplica, times } from '../../../support/indexed-replica.ts';
 
 const test = suite('the build of an index');
 
 /** Scans values of these sizes. Returns the number of single lookups, and the bytes of all pages. */
 function scan(sizes: number[]): { lookups: number; pageBytes: number } {
-  const port = new KvPort(createMachine({ groupId: 0, replicaIndex: 0, openNative: nativeOpener(undefined, 0, 0) }));
+  const port = new KvPort(new KvMachine());
   const { reply } = port.buffers;
   const values = sizes.map((size, i) => Buffer.alloc(size, i));
   port.requireVersion(KV_VERSION_REQUIRED);

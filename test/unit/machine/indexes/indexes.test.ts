@@ -16,14 +16,11 @@ import { KV_VERSION_REQUIRED } from '../../../../src/machine/kv/protocol/layout.
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { encodeRun } from '../../../../src/machine/kv/protocol/run.ts';
 import { KvPort } from '../../../../src/machine/kv-port.ts';
-import { nativeOpener } from '../../../../src/machine/native-machine.ts';
-import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
 import { forKv, IndexedReplica, kvCommand, type Row, times } from '../../../support/indexed-replica.ts';
 
 const test = suite('machine/indexes');
-const { binding } = loadNative('auto');
 const ALL = { all: { of: 'v*', by: (value: number) => [value] } };
 const DAY_MS = 86_400_000;
 /** A few thousand changes under such routing keys overrun the history. */
@@ -79,7 +76,7 @@ test('an index that is dropped during its scan frees its entries, and the other 
 test('a slow by pauses its slot, and runs after its commands', () => {
   const ms = Float64Array.of(1);
   const slice = new TimeSlice({ ms, read() {} }, 10);
-  const replica = new IndexedReplica({ slow: { of: 'v*', by: () => [ms[0]++] } }, undefined, slice).build();
+  const replica = new IndexedReplica({ slow: { of: 'v*', by: () => [ms[0]++] } }, slice).build();
   const pauses: number[][] = [];
   replica.onPause = () => pauses.push([replica.replies.length, replica.indexes.all[0].entries.count]);
   replica.apply(...times(300, (i) => replica.command(`k${i}`, [{ name: 'v', value: i }])));
@@ -123,34 +120,28 @@ test('the messages and timers of one command cause no rebuild', () => {
   }
 });
 
-(binding ? test : test.skip)(
-  'the writes of a timer count towards the next collection, also if a run defers them',
-  () => {
-    const machine = defineMachine({
-      ...{ name: 'timed', version: 1, state: 'store' as const, indexes: ALL, query() {}, onTimer() {} },
-      apply(_state: StoreState, timers: number, context: StoreContext) {
-        for (let i = 0; i < timers; i++) context.setTimer(`t${i}`, 1000);
-      },
-    });
-    for (const addon of [undefined, binding]) {
-      const options = { shards: 1, ...(addon && { openNative: nativeOpener(addon, 0, 0) }) };
-      const replica = new AppliedMachine(machine, options, { name: 'timed' });
-      replica.switchTo(1);
-      replica.raiseRules(LATEST_RULES);
-      replica.propose('first', 1);
-      let writes = 0;
-      (replica.machine.indexes as Indexes).noteWrites = (count = 0) => {
-        writes += count;
-      };
-      const writesOf = (key: string, timers: number): number => {
-        writes = 0;
-        replica.propose(key, timers);
-        return writes;
-      };
-      assert.is(writesOf('a', 10) - writesOf('b', 0), 20, addon ? 'with runs' : 'without runs');
-    }
-  },
-);
+test('the writes of a timer count towards the next collection', () => {
+  const machine = defineMachine({
+    ...{ name: 'timed', version: 1, state: 'store' as const, indexes: ALL, query() {}, onTimer() {} },
+    apply(_state: StoreState, timers: number, context: StoreContext) {
+      for (let i = 0; i < timers; i++) context.setTimer(`t${i}`, 1000);
+    },
+  });
+  const replica = new AppliedMachine(machine, { shards: 1 }, { name: 'timed' });
+  replica.switchTo(1);
+  replica.raiseRules(LATEST_RULES);
+  replica.propose('first', 1);
+  let writes = 0;
+  (replica.machine.indexes as Indexes).noteWrites = (count = 0) => {
+    writes += count;
+  };
+  const writesOf = (key: string, timers: number): number => {
+    writes = 0;
+    replica.propose(key, timers);
+    return writes;
+  };
+  assert.is(writesOf('a', 10) - writesOf('b', 0), 20);
+});
 
 test('a count waits for expiry only while a value of its index may have expired, however it got its expiry', () => {
   const key = encodeUtf8('{b}v0');
@@ -166,10 +157,8 @@ test('a count waits for expiry only while a value of its index may have expired,
     // The calendar jumps past the key's date.
     [[kvCommand(item.clock(1), item.touch(key, calendar(DAY_MS))), kvCommand(item.clock(DAY_MS - 55))], -WAITING],
   ];
-  for (const [[commands, count], addon] of ways.flatMap((way) =>
-    [undefined, binding].map((one) => [way, one] as const),
-  )) {
-    const replica = new IndexedReplica(ALL, addon).build().fill('b', 1);
+  for (const [commands, count] of ways) {
+    const replica = new IndexedReplica(ALL).build().fill('b', 1);
     replica.propose(
       'a',
       times(2500, (i) => ({ name: `w${i}`, value: 0, ttlMs: 50 })),
@@ -217,15 +206,14 @@ test('a migration of many indexed values starts a rebuild', () => {
 });
 
 test('a migration of other values causes no build and no wait, and its few indexed values are followed', () => {
-  for (const addon of [undefined, binding])
-    for (const of of ['w', 'w*']) {
-      const replica = new IndexedReplica({ all: { of, by: (value) => [value] } }, addon).build();
-      for (let i = 0; i < 5000; i += 50)
-        replica.apply(...times(50, (n) => replica.command(longKey(i + n), [{ name: 'x', value: 0 }])));
-      replica.propose('a', [{ name: 'w', value: 0 }]);
-      replica.switchTo(2);
-      assert.equal([replica.indexes.takeCause(), replica.count('all')], [undefined, 1]);
-    }
+  for (const of of ['w', 'w*']) {
+    const replica = new IndexedReplica({ all: { of, by: (value) => [value] } }).build();
+    for (let i = 0; i < 5000; i += 50)
+      replica.apply(...times(50, (n) => replica.command(longKey(i + n), [{ name: 'x', value: 0 }])));
+    replica.propose('a', [{ name: 'w', value: 0 }]);
+    replica.switchTo(2);
+    assert.equal([replica.indexes.takeCause(), replica.count('all')], [undefined, 1]);
+  }
   const replica = new IndexedReplica(ALL).build().fill('a', 1).fill('b', 1);
   let passed = 0;
   // The switch ends the history of entries, which would remove an ordinary listener.
@@ -236,18 +224,17 @@ test('a migration of other values causes no build and no wait, and its few index
 });
 
 test('a command that overruns the history causes a rebuild only if keys with a hash tag are lost', () => {
-  for (const addon of [undefined, binding])
-    for (const first of ['c', '{']) {
-      const replica = new IndexedReplica(ALL, addon).build().fill('a', 1);
-      const put = (n: number) => item.put(encodeUtf8(`${first}${longKey(n)}}v`), encodeUtf8('0'), 50);
-      for (let i = 0; i < 7000; i += 250) replica.apply(kvCommand(...times(250, (n) => put(i + n))));
-      replica.logTimeMs += 50;
-      // Each command of a run removes a thousand expired keys.
-      const header = { client: new Uint8Array(16), slot: 0, number: 1, deadlineMs: replica.logTimeMs + 1000 };
-      const commands = times(6, () => encodeAtomic([], [item.delete(encodeUtf8('other'))]));
-      replica.apply(forKv(encodeRun(header, commands)));
-      assert.equal([replica.count('all'), replica.build().count('all')], [first === 'c' ? 1 : -WAITING, 1]);
-    }
+  for (const first of ['c', '{']) {
+    const replica = new IndexedReplica(ALL).build().fill('a', 1);
+    const put = (n: number) => item.put(encodeUtf8(`${first}${longKey(n)}}v`), encodeUtf8('0'), 50);
+    for (let i = 0; i < 7000; i += 250) replica.apply(kvCommand(...times(250, (n) => put(i + n))));
+    replica.logTimeMs += 50;
+    // Each command of a run removes a thousand expired keys.
+    const header = { client: new Uint8Array(16), slot: 0, number: 1, deadlineMs: replica.logTimeMs + 1000 };
+    const commands = times(6, () => encodeAtomic([], [item.delete(encodeUtf8('other'))]));
+    replica.apply(forKv(encodeRun(header, commands)));
+    assert.equal([replica.count('all'), replica.build().count('all')], [first === 'c' ? 1 : -WAITING, 1]);
+  }
 });
 
 test('no entry outlives a restored snapshot', () => {
@@ -258,7 +245,7 @@ test('no entry outlives a restored snapshot', () => {
 });
 
 test('a query waits while expired values that could affect it await removal', () => {
-  for (const addon of [undefined, binding]) checkExpiring(new IndexedReplica(ALL, addon).build());
+  checkExpiring(new IndexedReplica(ALL).build());
 });
 
 function checkExpiring(replica: IndexedReplica): void {
@@ -342,59 +329,35 @@ test('a by that is no function is named', () => {
 test('a page has every value whole, also if those of one batch exceed a reply of the store', () => {
   const lengths = [...times(40, (n) => 7 * n), ...times(4, (n) => 300_000 + n), ...times(5, (n) => n)];
   const rows = lengths.map((length, n): Row => [`{k${100 + n}}v`, String.fromCharCode(65 + (n % 26)).repeat(length)]);
-  for (const addon of [undefined, binding]) {
-    const replica = new IndexedReplica({ all: { of: 'v' } }, addon).build();
-    for (const [n, [, value]] of rows.entries()) replica.propose(`k${100 + n}`, [{ name: 'v', value }]);
-    assert.equal(replica.list('all'), rows);
-    assert.equal(replica.list('all', [], 17, true), rows.toReversed());
-    // A page is full before it reaches the values that exceed the store's reply, whereas a query's list goes on.
-    const all = { from: new Uint8Array(0), to: Uint8Array.of(0xfe), offset: 0, limit: rows.length, isReverse: false };
-    const texts: string[] = [];
-    (replica.indexes.reader('all') as RangeReader).walk(all, replica.logTimeMs, (_, { bytes }, from, to) => {
-      texts.push(Buffer.from(bytes.subarray(from, to)).toString());
-      return true;
-    });
-    assert.ok(rows.every(([, value], n) => texts[n] === JSON.stringify(value)));
-  }
+  const replica = new IndexedReplica({ all: { of: 'v' } }).build();
+  for (const [n, [, value]] of rows.entries()) replica.propose(`k${100 + n}`, [{ name: 'v', value }]);
+  assert.equal(replica.list('all'), rows);
+  assert.equal(replica.list('all', [], 17, true), rows.toReversed());
+  // A page is full before it reaches the values that exceed the store's reply, whereas a query's list goes on.
+  const all = { from: new Uint8Array(0), to: Uint8Array.of(0xfe), offset: 0, limit: rows.length, isReverse: false };
+  const texts: string[] = [];
+  (replica.indexes.reader('all') as RangeReader).walk(all, replica.logTimeMs, (_, { bytes }, from, to) => {
+    texts.push(Buffer.from(bytes.subarray(from, to)).toString());
+    return true;
+  });
+  assert.ok(rows.every(([, value], n) => texts[n] === JSON.stringify(value)));
 });
 
-test('without the addon, a page copies at most one value that it has no room for', () => {
+test('a page copies at most one value that it has no room for', () => {
   const replica = new IndexedReplica({ all: { of: 'v*' } }).build().fill('a', 8, { value: 'x'.repeat(100_000) });
-  const { query } = KvPort.prototype;
+  const { read } = KvPort.prototype;
   let copied = 0;
-  KvPort.prototype.query = function (isIndependent) {
-    query.call(this, isIndependent);
-    copied += this.buffers.reply.length;
+  KvPort.prototype.read = function (...args) {
+    const length = read.apply(this, args);
+    copied += length;
+    return length;
   };
   try {
     assert.is((replica.list('all') as Row[]).length, 8);
   } finally {
-    KvPort.prototype.query = query;
+    KvPort.prototype.read = read;
   }
   assert.is(Math.floor(copied / 100_000), 2 * 8 - 1);
-});
-
-test('with the addon, short values are read in batches, and a batch copies no long values', () => {
-  if (binding === undefined) return;
-  const replica = new IndexedReplica({ short: { of: 'v*' }, long: { of: 'w' } }, binding).build();
-  replica.fill('a', 32, { value: 'x'.repeat(1000) });
-  for (let n = 0; n < 16; n++) replica.propose(`k${n}`, [{ name: 'w', value: 'x'.repeat(62_000) }]);
-  const { readMany } = KvPort.prototype;
-  const copiedKb: number[] = [];
-  KvPort.prototype.readMany = function (...args) {
-    const bytes = this.buffers.reply.bytes.fill(0);
-    const isLoaded = readMany.apply(this, args);
-    copiedKb.push(Math.floor(bytes.findLastIndex((byte) => byte !== 0) / 1000));
-    return isLoaded;
-  };
-  try {
-    assert.is((replica.list('short') as Row[]).length, 32);
-    assert.equal(copiedKb.splice(0), [16, 16]);
-    assert.is((replica.list('long') as Row[]).length, 16);
-    assert.is(Math.max(...copiedKb), 0);
-  } finally {
-    KvPort.prototype.readMany = readMany;
-  }
 });
 
 test('a malformed query is refused', () => {

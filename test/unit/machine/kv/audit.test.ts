@@ -5,8 +5,6 @@ import { GatheredCommands, ReplyRun } from '../../../../src/machine/command-batc
 import { AUDIT_HEADER_BYTES, AuditMachine, createMachine } from '../../../../src/machine/kv/audit.ts';
 import { decodeReport, mixDigest, reportQuery } from '../../../../src/machine/kv/audit-report.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { nativeOpener } from '../../../../src/machine/native-machine.ts';
-import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 
@@ -61,9 +59,7 @@ test('a restored snapshot gives the same report and replies', () => {
   assert.equal(copied.query(kv.get('k50')), calls.query(kv.get('k50')));
 });
 
-const { binding } = loadNative('auto');
-
-(binding === undefined ? test.skip : test)('a batch on the C++ kv machine equals single commands in TypeScript', () => {
+test('a batch equals single commands', () => {
   const commands = [
     command(1, 1, kv.put('a', 'x')),
     new Uint8Array(12),
@@ -80,9 +76,9 @@ const { binding } = loadNative('auto');
     batch.offsets[i] = 64 * i;
     batch.lengths[i] = bytes.length;
   }
-  const native = createMachine({ groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) });
+  const batched = new AuditMachine();
   const replies = new ReplyRun();
-  native.applyBatch?.(batch, replies);
+  batched.applyBatch?.(batch, replies);
 
   const expected = new ReplyRun();
   const single = new MachineCalls(new AuditMachine());
@@ -92,14 +88,14 @@ const { binding } = loadNative('auto');
     expected.end(reply.length);
   }
   assert.is(replies.count, commands.length);
-  assert.is(native.store?.storeKeys(), 2);
+  assert.is(batched.store?.storeKeys(), 2);
   assert.equal(replies.bytes.slice(0, replies.offset), expected.bytes.slice(0, expected.offset));
   const report = single.query(reportQuery());
   assert.is(decodeReport(report).outOfOrder, 1);
-  assert.equal(new MachineCalls(native).query(reportQuery()), report);
+  assert.equal(new MachineCalls(batched).query(reportQuery()), report);
 
   const restored = new AuditMachine();
-  runSteps(restored.restore(native.snapshot()));
+  runSteps(restored.restore(batched.snapshot()));
   assert.equal(new MachineCalls(restored).query(reportQuery()), report);
   assert.equal(new MachineCalls(restored).query(kv.get('b')), single.query(kv.get('b')));
 });

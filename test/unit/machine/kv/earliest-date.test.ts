@@ -1,7 +1,7 @@
-/** Both kv machines report the earliest date of the keys that a query has found. */
+/** The kv machine reports the earliest date of the keys that a query has found. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { createMachine } from '../../../../src/machine/kv/builtin.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import {
   calendar,
   encodeAtomic,
@@ -13,50 +13,39 @@ import {
 import { KV_VERSION_LATEST } from '../../../../src/machine/kv/protocol/layout.ts';
 import { leaseKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
 import { KV_GET } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { nativeOpener } from '../../../../src/machine/native-machine.ts';
-import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { singleKey } from '../../../support/marked-follower.ts';
 
 const NOW_MS = 1.8e12;
 const [DATED, LATER, LEASED, PERMANENT, TIMED] = ['a', 'b', 'c', 'd', 'e'].map(bytes);
-const { binding } = loadNative('auto');
 
 const test = suite('kv earliest date');
 
-for (const [name, addon, run] of [
-  ['TypeScript', undefined, test],
-  ['C++', binding, binding === undefined ? test.skip : test],
-] as const)
-  run(`the ${name} machine reports the dates of live keys and of their leases`, () => {
-    const machine = createMachine({ groupId: 0, replicaIndex: 0, openNative: nativeOpener(addon, 0, 0) });
-    const calls = new MachineCalls(machine);
-    calls.apply(encodeUpgrade(KV_VERSION_LATEST));
-    machine.setCalendar?.(NOW_MS, 0);
-    const puts = [
-      item.put(leaseKey(7), DATED, calendar(NOW_MS + 3000)),
-      item.put(DATED, DATED, calendar(NOW_MS + 1000)),
-      item.put(LATER, DATED, calendar(NOW_MS + 2000)),
-      item.put(LEASED, DATED, leased(7)),
-      item.put(PERMANENT, DATED),
-      item.put(TIMED, DATED, 500),
-    ];
-    for (const put of puts) calls.apply(encodeAtomic([], [put]));
-    machine.store?.takeEarliestDate();
-    const dateOf = (query: Uint8Array, logTimeMs = 0): number => {
-      calls.query(query, logTimeMs);
-      return Math.max(0, (machine.store?.takeEarliestDate() as number) - NOW_MS);
-    };
-    const gets = [DATED, LATER, LEASED, PERMANENT, TIMED].map((key) => dateOf(singleKey(KV_GET, key)));
-    assert.equal(gets, [1000, 2000, 3000, 0, 0]);
-    assert.is(dateOf(encodeAtomic([], [item.get(LATER), item.get(DATED), item.get(PERMANENT)])), 1000);
-    assert.is(dateOf(encodeRange(LATER, TIMED, 10)), 2000);
-    assert.is(
-      dateOf(singleKey(KV_GET, DATED), 1000),
-      0,
-      'an expired key is not returned, so its date is of no concern',
-    );
-  });
+test('the machine reports the dates of live keys and of their leases', () => {
+  const machine = new KvMachine();
+  const calls = new MachineCalls(machine);
+  calls.apply(encodeUpgrade(KV_VERSION_LATEST));
+  machine.setCalendar?.(NOW_MS, 0);
+  const puts = [
+    item.put(leaseKey(7), DATED, calendar(NOW_MS + 3000)),
+    item.put(DATED, DATED, calendar(NOW_MS + 1000)),
+    item.put(LATER, DATED, calendar(NOW_MS + 2000)),
+    item.put(LEASED, DATED, leased(7)),
+    item.put(PERMANENT, DATED),
+    item.put(TIMED, DATED, 500),
+  ];
+  for (const put of puts) calls.apply(encodeAtomic([], [put]));
+  machine.store?.takeEarliestDate();
+  const dateOf = (query: Uint8Array, logTimeMs = 0): number => {
+    calls.query(query, logTimeMs);
+    return Math.max(0, (machine.store?.takeEarliestDate() as number) - NOW_MS);
+  };
+  const gets = [DATED, LATER, LEASED, PERMANENT, TIMED].map((key) => dateOf(singleKey(KV_GET, key)));
+  assert.equal(gets, [1000, 2000, 3000, 0, 0]);
+  assert.is(dateOf(encodeAtomic([], [item.get(LATER), item.get(DATED), item.get(PERMANENT)])), 1000);
+  assert.is(dateOf(encodeRange(LATER, TIMED, 10)), 2000);
+  assert.is(dateOf(singleKey(KV_GET, DATED), 1000), 0, 'an expired key is not returned, so its date is of no concern');
+});
 
 test.run();

@@ -1,7 +1,7 @@
-/** Both kv machines keep a history without values for the queries that ask for it, and for no others. */
+/** The kv machine keeps a history without values for the queries that ask for it, and for no others. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { createMachine } from '../../../../src/machine/kv/builtin.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { readChanges } from '../../../../src/machine/kv/protocol/decode.ts';
 import {
   encodeAtomic,
@@ -12,17 +12,14 @@ import {
 } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_VERSION_LATEST } from '../../../../src/machine/kv/protocol/layout.ts';
 import { KV_NOT_FOUND, KV_OK } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { nativeOpener } from '../../../../src/machine/native-machine.ts';
-import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 
 const ALL = [{ from: new Uint8Array(), to: new Uint8Array() }];
 const LARGE = new Uint8Array(900_000);
-const { binding } = loadNative('auto');
 
-function openStore(addon: typeof binding) {
-  const machine = createMachine({ groupId: 0, replicaIndex: 0, openNative: nativeOpener(addon, 0, 0) });
+function openStore() {
+  const machine = new KvMachine();
   const calls = new MachineCalls(machine);
   calls.apply(encodeUpgrade(KV_VERSION_LATEST));
   return {
@@ -36,47 +33,39 @@ function openStore(addon: typeof binding) {
 
 const test = suite('kv key history');
 
-for (const [name, addon, run] of [
-  ['TypeScript', undefined, test],
-  ['C++', binding, binding === undefined ? test.skip : test],
-] as const) {
-  run(
-    `large values leave no gap in the keys of the ${name} machine, whose image and other replies stay the same`,
-    () => {
-      const [store, other] = [openStore(addon), openStore(addon)];
-      for (const { put } of [store, other]) put('early');
-      const { revision } = store.keysAfter(0);
-      for (const { calls, put } of [store, other]) {
-        calls.apply(encodeAtomic([], [item.put(bytes('a'), bytes('1')), item.delete(bytes('early'))]));
-        for (let n = 0; n < 6; n++) put('b');
-      }
-      const page = store.keysAfter(revision, 1);
-      assert.equal(
-        [page.status, page.changes.map(({ key }) => Buffer.from(key).toString())],
-        [KV_OK, ['early', ...'bbbbbb']],
-      );
-      assert.is(store.keysAfter(revision - 1).status, KV_NOT_FOUND, 'the keys begin at the first query');
-      for (const query of [encodeChanges(revision, 0, ALL, true), encodeChanges(revision, 0, ALL)])
-        assert.equal(store.calls.query(query), other.calls.query(query));
-      assert.ok(Buffer.concat(store.image()).equals(Buffer.concat(other.image())));
-      for (const _step of store.machine.restore(other.image(), 0) ?? []);
-      assert.is(store.keysAfter(revision).status, KV_NOT_FOUND, 'a restore may have skipped changes');
-    },
+test('large values leave no gap in the keys of the machine, whose image and other replies stay the same', () => {
+  const [store, other] = [openStore(), openStore()];
+  for (const { put } of [store, other]) put('early');
+  const { revision } = store.keysAfter(0);
+  for (const { calls, put } of [store, other]) {
+    calls.apply(encodeAtomic([], [item.put(bytes('a'), bytes('1')), item.delete(bytes('early'))]));
+    for (let n = 0; n < 6; n++) put('b');
+  }
+  const page = store.keysAfter(revision, 1);
+  assert.equal(
+    [page.status, page.changes.map(({ key }) => Buffer.from(key).toString())],
+    [KV_OK, ['early', ...'bbbbbb']],
   );
+  assert.is(store.keysAfter(revision - 1).status, KV_NOT_FOUND, 'the keys begin at the first query');
+  for (const query of [encodeChanges(revision, 0, ALL, true), encodeChanges(revision, 0, ALL)])
+    assert.equal(store.calls.query(query), other.calls.query(query));
+  assert.ok(Buffer.concat(store.image()).equals(Buffer.concat(other.image())));
+  for (const _step of store.machine.restore(other.image()));
+  assert.is(store.keysAfter(revision).status, KV_NOT_FOUND, 'a restore may have skipped changes');
+});
 
-  run(`the ${name} machine keeps 1 MiB of keys`, () => {
-    const { put, keysAfter } = openStore(addon);
-    const { revision } = keysAfter(0);
-    for (let n = 0; n < 1100; n++) put('{'.repeat(1008), LARGE.subarray(0, 4096));
-    assert.equal([keysAfter(revision + 75).status, keysAfter(revision + 76).status], [KV_NOT_FOUND, KV_OK]);
-  });
+test('the machine keeps 1 MiB of keys', () => {
+  const { put, keysAfter } = openStore();
+  const { revision } = keysAfter(0);
+  for (let n = 0; n < 1100; n++) put('{'.repeat(1008), LARGE.subarray(0, 4096));
+  assert.equal([keysAfter(revision + 75).status, keysAfter(revision + 76).status], [KV_NOT_FOUND, KV_OK]);
+});
 
-  run(`keys without a hash tag leave no gap in the ${name} machine, unless a query skips changes`, () => {
-    const { put, keysAfter } = openStore(addon);
-    const { revision } = keysAfter(0);
-    for (let n = 0; n < 1100; n++) put('k'.repeat(1008), LARGE.subarray(0, 4096));
-    assert.equal([keysAfter(revision).status, keysAfter(revision, 1).status], [KV_OK, KV_NOT_FOUND]);
-  });
-}
+test('keys without a hash tag leave no gap in the machine, unless a query skips changes', () => {
+  const { put, keysAfter } = openStore();
+  const { revision } = keysAfter(0);
+  for (let n = 0; n < 1100; n++) put('k'.repeat(1008), LARGE.subarray(0, 4096));
+  assert.equal([keysAfter(revision).status, keysAfter(revision, 1).status], [KV_OK, KV_NOT_FOUND]);
+});
 
 test.run();

@@ -1,7 +1,7 @@
 /** The key-value machine: each operation, its replies, expiry by log time, snapshots. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KEY_BYTES_MAX, PREFETCH_COMMANDS_MAX } from '../../../../src/base/limits.ts';
+import { KEY_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { createMachine, KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
@@ -120,26 +120,6 @@ test('malformed commands answer KV_MALFORMED and change nothing', () => {
     assert.is(run(calls, bytes).status, 'malformed');
   }
   assert.is(ask(calls, kv.put('a', 'x')).status, 'malformed');
-});
-
-test('prefetching changes nothing, whatever the commands contain', () => {
-  const machine = new KvMachine();
-  const calls = new MachineCalls(machine);
-  run(calls, kv.put('a', 'x'));
-  const image = (): Uint8Array[] => Array.from(machine.snapshot(), (chunk) => chunk.slice());
-  const before = image();
-  for (const command of [kv.get('a'), kv.put('b', 'y'), kv.increment('n'), kv.delete('a'), oversizedKey()]) {
-    const bytes = new Uint8Array((command.length + 3) & ~3);
-    bytes.set(command);
-    const payloads = new Int32Array(PREFETCH_COMMANDS_MAX);
-    machine.prefetch(new Int32Array(bytes.buffer), payloads, PREFETCH_COMMANDS_MAX);
-    machine.prefetchBehind(16, new Int32Array(bytes.buffer), payloads, 1);
-  }
-  assert.equal(image(), before);
-  assert.throws(
-    () => machine.prefetch(new Int32Array(8), new Int32Array(8), PREFETCH_COMMANDS_MAX + 1),
-    /commands may be prefetched/,
-  );
 });
 
 test('a value that does not fit the reply is reported by its length, without an exception', () => {

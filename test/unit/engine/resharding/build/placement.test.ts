@@ -11,8 +11,6 @@ import { encodeUpgrade } from '../../../../../src/machine/kv/protocol/encode.ts'
 import { KV_ID_REUSED, sidecarPrefix } from '../../../../../src/machine/kv/protocol/layout.ts';
 import { encodeRequest } from '../../../../../src/machine/kv/protocol/request.ts';
 import { kv } from '../../../../../src/machine/kv/protocol/single-key.ts';
-import { nativeOpener } from '../../../../../src/machine/native-machine.ts';
-import { loadNative } from '../../../../../src/platform/addon/binding.ts';
 import { AppliedMachine } from '../../../../support/applied-machine.ts';
 import { copyChunks, finish } from '../../../../support/shard-set.ts';
 
@@ -45,52 +43,46 @@ function call(shard: AppliedMachine, key: string, input = 1): Uint8Array[] {
   return shard.apply(request, marked(withId(key, kv.put(key, `${input}`), { id: 'id' })));
 }
 
-for (const [where, addon] of [
-  ['TypeScript', undefined],
-  ['the addon', loadNative('auto').binding],
-] as const) {
-  const open = (): AppliedMachine =>
-    new AppliedMachine(counter, { openNative: nativeOpener(addon, 0, 0) }, { kind: 'store' });
+const open = (): AppliedMachine => new AppliedMachine(counter, {}, { kind: 'store' });
 
-  for (const copies of [1, SHARDS]) {
-    test(`an id from ${copies === 1 ? 'after' : 'before'} the rules of 0.7 is in ${copies} of the new shards, with ${where}`, () => {
-      const old = open();
-      old.apply(marked(encodeUpgrade(4)));
-      if (copies === 1) old.raiseRules(RULES_07);
-      const replies = KEYS.map((key) => call(old, key));
-      old.raiseRules(RULES_07);
-      const check = (storeBytesMax: number): Repartition => {
-        const repartition = new Repartition({ from: 1, to: SHARDS, routesByTag: true }, { kind: 'store' });
-        finish(repartition.read(0, old.applier.image()));
-        repartition.check({ replicas: 1, storeBytesMax });
-        return repartition;
-      };
-      assert.throws(() => check(5000), /the store's limit would be 1 MB\. Raise memoryBytesMax/);
-      if (copies > 1) assert.throws(() => check(35_000), /the store's limit.*must be copied to 7 shards/);
-      const repartition = check(copies * 35_000);
-      const shards = Array.from({ length: SHARDS }, (_, shard) => {
-        const next = open();
-        const [head, , ...store] = copyChunks(finish(repartition.image(shard)));
-        // The test's own session stays.
-        const [, table, session] = copyChunks({ [Symbol.iterator]: () => next.applier.image() });
-        finish(next.applier.restore([head, table, session, ...store].values()));
-        assert.is(next.applier.version.rules, RULES_07);
-        return next;
-      });
-      assert.is(
-        shards.reduce((sum, { machine }) => sum + (machine.store?.storeKeys() ?? 0), 0),
-        2 * KEYS.length * (1 + copies),
-      );
-      for (const [n, key] of KEYS.entries()) {
-        const shard = shards[shardOf(key, { shards: SHARDS, byTag: true })];
-        assert.equal(call(shard, key), replies[n]);
-        assert.equal(
-          call(shard, key, 2).map(([status]) => status),
-          [KV_ID_REUSED, KV_ID_REUSED],
-        );
-      }
+for (const copies of [1, SHARDS]) {
+  test(`an id from ${copies === 1 ? 'after' : 'before'} the rules of 0.7 is in ${copies} of the new shards`, () => {
+    const old = open();
+    old.apply(marked(encodeUpgrade(4)));
+    if (copies === 1) old.raiseRules(RULES_07);
+    const replies = KEYS.map((key) => call(old, key));
+    old.raiseRules(RULES_07);
+    const check = (storeBytesMax: number): Repartition => {
+      const repartition = new Repartition({ from: 1, to: SHARDS, routesByTag: true }, { kind: 'store' });
+      finish(repartition.read(0, old.applier.image()));
+      repartition.check({ replicas: 1, storeBytesMax });
+      return repartition;
+    };
+    assert.throws(() => check(5000), /the store's limit would be 1 MB\. Raise memoryBytesMax/);
+    if (copies > 1) assert.throws(() => check(35_000), /the store's limit.*must be copied to 7 shards/);
+    const repartition = check(copies * 35_000);
+    const shards = Array.from({ length: SHARDS }, (_, shard) => {
+      const next = open();
+      const [head, , ...store] = copyChunks(finish(repartition.image(shard)));
+      // The test's own session stays.
+      const [, table, session] = copyChunks({ [Symbol.iterator]: () => next.applier.image() });
+      finish(next.applier.restore([head, table, session, ...store].values()));
+      assert.is(next.applier.version.rules, RULES_07);
+      return next;
     });
-  }
+    assert.is(
+      shards.reduce((sum, { machine }) => sum + (machine.store?.storeKeys() ?? 0), 0),
+      2 * KEYS.length * (1 + copies),
+    );
+    for (const [n, key] of KEYS.entries()) {
+      const shard = shards[shardOf(key, { shards: SHARDS, byTag: true })];
+      assert.equal(call(shard, key), replies[n]);
+      assert.equal(
+        call(shard, key, 2).map(([status]) => status),
+        [KV_ID_REUSED, KV_ID_REUSED],
+      );
+    }
+  });
 }
 
 test.run();

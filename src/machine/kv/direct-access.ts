@@ -1,0 +1,88 @@
+/**
+ * The calls by which a user's machine reads and writes its store without encoding a query or getting a reply. The machine
+ * may come from another release than the engine, so a change of these members needs another name for `KvMachine.direct`.
+ * @hot
+ */
+import { fromWords } from '../../base/bits.ts';
+import { PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
+import { hashKey } from './block.ts';
+import { LookAhead } from './look-ahead.ts';
+import { prefetchKeys } from './prefetch.ts';
+import { ATOMIC_HEADER_BYTES, CHANGE_DELETE, ITEM_HEADER_BYTES, ITEM_PUT } from './protocol/layout.ts';
+import type { KvRecords } from './records.ts';
+import { copyPadded, Region, regionOf } from './region.ts';
+
+const NOWHERE = new Region(new Int32Array(0));
+const hashes = new Int32Array(PREFETCH_COMMANDS_MAX);
+
+export class DirectAccess {
+  readonly ahead = new LookAhead();
+  /** The value that was found last begins at the byte `at` of `region`. It is valid until the next write, and must not be changed. */
+  region = NOWHERE;
+  at = 0;
+  /** A restore replaces them. */
+  records: KvRecords;
+
+  constructor(records: KvRecords) {
+    this.records = records;
+  }
+
+  /** Returns the length of a key's value, or -1 if the key is absent or has expired. */
+  find(words: Int32Array, at: number, length: number, logTimeMs: number): number {
+    return this.#find(words, at, length, hashKey(words, at, length), logTimeMs);
+  }
+
+  /** The same for the key in a cell of `ahead`. */
+  findCell(cell: number, logTimeMs: number): number {
+    const { ahead } = this;
+    return this.#find(ahead.keys, ahead.keyAts[cell], ahead.keyLengths[cell], ahead.hashes[cell], logTimeMs);
+  }
+
+  #find(words: Int32Array, at: number, length: number, hash: number, logTimeMs: number): number {
+    const { store } = this.records;
+    const block = store.find(words, at, length, hash);
+    if (block === 0 || this.records.isExpired(block, logTimeMs)) return -1;
+    this.region = store.region(block);
+    this.at = 4 * store.valueAt(block);
+    return store.valueLength(block);
+  }
+
+  /** Copies the value that was found last to the byte `to` of `target`, and pads it with zeros. */
+  copyValue(length: number, target: Int32Array, to: number): void {
+    copyPadded(this.region, this.at, regionOf(target), to, length);
+  }
+
+  /** Loads the entries of the first `count` keys into the CPU cache. They must not be more than PREFETCH_COMMANDS_MAX. */
+  prefetch(keys: readonly { words: Int32Array; length: number }[], count: number): void {
+    for (let i = 0; i < count; i++) hashes[i] = hashKey(keys[i].words, 0, keys[i].length);
+    prefetchKeys(this.records.store, hashes, 0, count);
+  }
+
+  /**
+   * Applies the transaction at the start of `words`, which must be well-formed and hold only puts and deletes without
+   * leases or dates. Returns false, and changes nothing, if a key is due: `apply` then decides the order of the expiries.
+   */
+  applyWrites(words: Int32Array, logTimeMs: number): boolean {
+    const { records } = this;
+    if (records.history === undefined || records.dueMs() <= logTimeMs) return false;
+    const source = regionOf(words);
+    let hasChanged = false;
+    for (let left = words[2], at = ATOMIC_HEADER_BYTES / 4; left > 0; left--) {
+      const key = at + ITEM_HEADER_BYTES / 4;
+      const keyLength = words[at] >>> 8;
+      const value = key + ((keyLength + 3) >> 2);
+      const length = words[at + 1];
+      const hash = hashKey(words, key, keyLength);
+      const found = records.live(words, key, keyLength, hash, logTimeMs);
+      const isPut = (words[at] & 0xff) === ITEM_PUT;
+      const ttl = fromWords(words[at + 4], words[at + 5]);
+      if (!hasChanged && (isPut || found !== 0)) records.revision[0] += 1;
+      hasChanged ||= isPut || found !== 0;
+      if (isPut)
+        records.put(found, words, key, keyLength, hash, source, 4 * value, length, ttl > 0 ? logTimeMs + ttl : ttl);
+      else if (found !== 0) records.forget(found, hash, CHANGE_DELETE);
+      at = value + ((length + 3) >> 2);
+    }
+    return true;
+  }
+}
