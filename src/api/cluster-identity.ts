@@ -10,7 +10,7 @@ export interface ClusterIdentity {
   origins: readonly number[];
   /**
    * When the node first started after the restore or recovery, in milliseconds since 1970. It differs a little between
-   * the members. It is absent if the cluster was never restored, or was restored by a release before 0.8.
+   * the members. It is absent if the cluster was never restored, or its `node.json` lacks that time.
    */
   restoredAt?: number | undefined;
 }
@@ -23,7 +23,7 @@ export const CLUSTER_HEADER = 'synod-cluster';
 export const ANY_CLUSTER = '*';
 export const MISDIRECTED = 421;
 
-/** It precedes the time in the header. No cluster has this id, and release 0.7 takes both numbers for unknown origins. */
+/** It precedes the time in the header. No cluster has this id. */
 const TIME_MARK = 0;
 
 export function formatIdentity({ name, id, origins, restoredAt }: ClusterIdentity): string {

@@ -1,7 +1,6 @@
 /** The error of a call that a handle or a client refuses unsent because of overload. */
 import { asOverloaded, SynodError } from '../base/errors.ts';
 
-/** The clients of release 0.9 do not know the field `overloaded`, and look for "overload" in the message. */
 const WORDS = 'is overloaded and would not have answered in time.';
 const ADVICE = 'Retry it later, send fewer calls, or raise the timeout.';
 

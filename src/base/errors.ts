@@ -187,8 +187,7 @@ export function hasOwnRetryable(code: string): boolean {
 }
 
 /**
- * Recreates an error that a node has sent. Release 0.4 reports a divergence also for commands that may take effect, so
- * the error of a stopped replica is retryable only if the node says so.
+ * Recreates an error that a node has sent. The error of a stopped replica is retryable only if the node says so.
  */
 export function reportedError(code: ErrorCode, message: string, retryable: unknown): SynodError {
   const error = new SynodError(code, message);

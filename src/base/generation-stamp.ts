@@ -7,8 +7,7 @@
 export interface GenerationStamp {
   start: number;
   /**
-   * A random nonce that the member picks each time it starts. It is 0 if the member ran Synod's first release, which
-   * had no nonces.
+   * A random nonce that the member picks each time it starts. It is 0 if the stored stamp has none.
    */
   mark: number;
   beat: number;
@@ -33,7 +32,7 @@ export function remembers(starts: readonly GenerationStamp[], reported: Generati
   const oldest = starts[0];
   if (reported.start === 0 || oldest === undefined) return true;
   const present = starts[starts.length - 1];
-  // A stamp from Synod's first release has no nonce (`mark` is 0), so only the start counts can be compared.
+  // If a stored stamp has no nonce (`mark` is 0), only the start counts can be compared.
   if (reported.mark === 0) return reported.start <= present.start;
   if (reported.start < oldest.start) return true;
   return starts.some(

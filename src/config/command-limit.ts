@@ -23,7 +23,7 @@ export function laneBytesFor(payloadBytesMax: number): number {
 }
 
 export interface LimitOrigin {
-  /** The metadata in the data directory, if it has been used. Earlier releases recorded no limit. */
+  /** The metadata in the data directory, if it has been used. One without a limit has the small one. */
   stored: { payloadBytesMax?: number } | undefined;
   /** True if the node will ask a running cluster for its identity. `withClusterLimit` then sets the limit. */
   isJoining: boolean;

@@ -1,7 +1,7 @@
 /**
  * The messages between the coordinators of different nodes. Each is a JSON object in a note of the link, and is dropped
- * if the link is down. A message has a field with the name of its kind, except for `status`. Earlier releases take any
- * message that they do not know for a status report, so a new kind may go only to members that have announced it.
+ * if the link is down. A message has a field with the name of its kind, except for `status`. The previous release takes
+ * any message that it does not know for a status report, so a new kind may go only to members that have announced it.
  */
 import type { LimitsMessage } from './memory-limit.ts';
 import type { StateHashMessage } from './rollout/machine-state-comparison.ts';

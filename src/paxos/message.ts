@@ -52,7 +52,7 @@ export const PREPARE_ATTEMPT = M_AUX2;
 export const PREPARE_UNVERIFIED = M_VALUE_LENGTH;
 export const UNVERIFIED_FLAG = 1;
 /**
- * A PREPARE field that is 1 if the candidate's own data directory may be an old copy. Earlier releases always send 0.
+ * A PREPARE field that is 1 if the candidate's own data directory may be an old copy.
  */
 export const PREPARE_FROM_UNVERIFIED = M_VALUE_CRC;
 
@@ -120,7 +120,7 @@ export const HEARTBEAT_LEASE_MS = M_AUX2;
 export const HEARTBEAT_QUIESCE = M_VALUE_LENGTH;
 /**
  * In a commit notice, the number of slots from COMMIT on for which the leader's own votes are durable. If it is above 0,
- * the message is a vote notice (vote-notices.ts). Release 0.7 sends 0 and ignores the field.
+ * the message is a vote notice (vote-notices.ts).
  */
 export const HEARTBEAT_VOTED_SLOTS = M_VALUE_LENGTH;
 /**
@@ -256,7 +256,7 @@ export const FORWARD = 19;
  * Set to 1 if the FORWARD message was relayed by another follower, because its original sender cannot reach the leader.
  */
 export const FORWARD_PASSED = M_AUX;
-/** The sender's promise if it asks for vote notices, or 0. Release 0.7 sends 0 and ignores the field. */
+/** The sender's promise if it asks for vote notices, or 0. */
 export const FORWARD_NOTICE_BALLOT = M_BALLOT;
 
 /**
@@ -278,7 +278,7 @@ export const READ_INDEX_SERIAL = M_AUX;
 export const READ_INDEX_NONCE = M_AUX2;
 /**
  * GRANT_ASK also asks for a read grant. GRANT_RETURN asks for nothing, and returns the grants of the sender's requests
- * up to this serial number. Release 0.6 sends 0 and ignores the field.
+ * up to this serial number.
  */
 export const READ_INDEX_GRANT = M_VALUE_CRC;
 export const GRANT_ASK = 1;

@@ -53,7 +53,7 @@ export class CertificateRefused extends AccessDenied {
     return { connection: 'close', [REFUSED_CERTIFICATE_HEADER]: 'true' };
   }
 
-  /** Synod's clients know a failed handshake as ERR_SYNOD_UNREACHABLE. Release 0.7 tries another node only for that code. */
+  /** Synod's clients know a failed handshake as ERR_SYNOD_UNREACHABLE. They then try another node. */
   override reportTo({ headers }: IncomingMessage): AccessDenied | SynodError {
     const isOwnClient = CLUSTER_HEADER in headers || 'upgrade' in headers;
     return isOwnClient && this.reason === 'handshake' ? new SynodError('ERR_SYNOD_UNREACHABLE', this.message) : this;

@@ -41,7 +41,7 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
     'rules: a restore forgets the level',
     ['unit/replica/apply/rules-record'],
   ),
-  m('storage/datadir/node-format', 'rules >= RULES_07', 'false', 'rules: 0.6 opens a directory after the switch', [
+  m('storage/datadir/stored-formats', 'rules >= RULES_07', 'false', 'rules: 0.6 opens a directory after the switch', [
     'unit/storage/datadir/node-directory',
   ]),
   m('base/rules', ' && (rules & 1) === 0', '', 'rules: a later level implies transactions', ['unit/base/rules']),

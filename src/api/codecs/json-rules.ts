@@ -1,7 +1,8 @@
 /**
  * Tells the codecs of this thread whether a command from before EXACT_JSON_FROM is being applied. They then accept the
- * values, and throw the texts, of release 0.12. A handler can call the exported codecs itself, so no argument could carry
- * this. It is stored under a global symbol, because the engine and the machine may use different copies of this package.
+ * values, and throw the texts, of the earlier level. A handler can call the exported codecs itself, so no argument
+ * could carry this. It is stored under a global symbol, because the engine and the machine may use different copies of
+ * this package.
  */
 import { EXACT_JSON_FROM } from '../../base/rules.ts';
 

@@ -94,7 +94,7 @@ export interface MemoryOverview {
   usedBytes: number;
   limitBytes: number;
   isFull: boolean;
-  /** The keys and the bytes of each shard's kv store. An earlier release does not report them. */
+  /** The keys and the bytes of each shard's kv store. The previous release does not report them. */
   shards?: [keys: number, bytes: number][];
 }
 

@@ -5,7 +5,7 @@ import type { NodeStatus } from './status.ts';
 
 type View = Pick<NodeStatus, 'members' | 'links'>;
 
-/** Nodes of earlier releases begin their error with the same sentence. */
+/** A caller recognizes a node's error by this sentence. */
 const PENDING = 'The membership change has not finished yet, and continues.';
 const ADVICE =
   'Repeat the request, or check synod member list or status().members. A change needs a majority of the voters; ' +

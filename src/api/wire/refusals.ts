@@ -3,9 +3,8 @@
  *
  *   refusal   message │ 0xff │ JSON of the code │ line feed │ data        each later part is optional
  *
- * The data is in the machine's codec, and each of its bytes is written as four characters of JSON white space. Callers
- * of release 0.7 parse everything after 0xff as JSON, so they skip it. They cannot be given a different reply, because
- * they may repeat an id whose reply was stored for a newer caller.
+ * The data is in the machine's codec, and each of its bytes is written as four characters of JSON white space.
+ * Everything after 0xff thus stays valid JSON. Stored replies have this form, and the digests of old logs depend on it.
  */
 
 import type { SchemaIssue, SynodError } from '../../base/errors.ts';
@@ -83,7 +82,7 @@ export function decodeData<Thrown>(error: Thrown, codec: Codec<unknown>): Thrown
   return error;
 }
 
-/** The optional fields of an error that a node sends as JSON. Nodes before release 0.8 send none of them. */
+/** The optional fields of an error that a node sends as JSON. */
 export interface WireDetails {
   machineCode?: string | number;
   /** The data of a query's error in the machine's codec, as base64. */

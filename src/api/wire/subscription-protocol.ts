@@ -5,7 +5,7 @@
  *   reply     the query's reply, if it has read only its own key
  *             FOLLOWED │ the reply's length, 4 bytes │ the query's reply │ JSON of its `Dependencies`
  *
- * The payload has no routing key at its start, so release 0.10 fails it with NO_ROUTING_KEY.
+ * The payload has no routing key at its start, so it cannot be mistaken for a query.
  */
 
 import { readUtf8 } from '../../base/utf8.ts';
@@ -18,8 +18,8 @@ export const FOLLOW_PREFIX_BYTES = PREFIX.length;
 
 /**
  * The routing keys that a query has read, and the prefixes of those whose values an index has shown it. `entries` may
- * be followed in place of the prefixes. Release 0.11 neither sends nor reads it. With partitions, each key and prefix
- * begins with `partition}{`, as in the store.
+ * be followed in place of the prefixes. With partitions, each key and prefix begins with `partition}{`, as in the
+ * store.
  */
 export type Dependencies = [keys: string[], prefixes: string[], entries?: FollowedEntries];
 /** The id of a history of entries, its revision at the time of the query, and ranges of its keys in base64. */

@@ -159,7 +159,7 @@ const staging = new StagingBuffer();
 /**
  * Returns the encoders and the reply decoder for a `defineMachine` machine. If `isStaged` is true, payloads are encoded
  * into a reused buffer and are valid only until the next payload is encoded. That is enough for a `Sender`, which
- * copies them. `isExtended` is false only for calls without a key, and for those of older clients. `routeOf`
+ * copies them. `isExtended` is false only for calls without a key, and for payloads that a caller has built. `routeOf`
  * checks a key of a store-backed machine without partitions, unless that key is plain.
  */
 export function typedProtocol(

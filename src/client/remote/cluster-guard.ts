@@ -28,7 +28,9 @@ export class ClusterGuard {
     this.#onMove = onMove;
   }
 
-  /** Returns an error if the node at `url` must not be used. A node before release 0.7 names no cluster, and passes. */
+  /**
+   * Returns an error if the node at `url` must not be used. An answer that names no cluster, such as a proxy's, passes.
+   */
   check(found: ClusterIdentity | undefined, url: URL): OtherCluster | undefined {
     const own = this.#own;
     if (found === undefined) return undefined;

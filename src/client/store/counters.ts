@@ -5,8 +5,8 @@ import { structured } from '../../api/codecs/structured-codec.ts';
 import { SynodError } from '../../base/errors.ts';
 
 /**
- * The `structured` codec, extended to read the counters that releases up to 0.12 have stored beside its values. A value
- * that starts with '-' or a digit from 1 to 9 is decoded as a number.
+ * The `structured` codec, extended to read the counters that are stored as decimal text beside its values. A value that
+ * starts with '-' or a digit from 1 to 9 is decoded as a number.
  */
 export const STRUCTURED_OR_COUNTER: Codec<unknown> = {
   encode: (value) => structured.encode(value),

@@ -14,7 +14,7 @@ export type Zone = Pick<AnnouncedMachine, 'timeZone' | 'isZoneOpen'>;
 
 /** `version` is the highest machine version that any shard has switched to. */
 export interface MachineFile extends MachineIdentity, Zone, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {
-  /** The prefixes of a combined machine at that version. Release 0.9 ignores them. */
+  /** The prefixes of a combined machine at that version. */
   kinds?: string[];
 }
 
@@ -28,8 +28,8 @@ export function machineFileFolders(directory: string, replicas: number): string[
 
 /**
  * Reads the file of a data directory. A replica's folder that is still inside its cluster's directory uses the
- * cluster's file, which is written first, and is the only one that release 0.4 wrote. A cluster that has
- * lost its file uses that of its first replica.
+ * cluster's file, which is written first, and may be the only one. A cluster that has lost its file uses that of its
+ * first replica.
  */
 export function readMachineFile(directory: string): MachineFile | undefined {
   const parent = dirname(resolve(directory));

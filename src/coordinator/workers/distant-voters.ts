@@ -6,8 +6,8 @@
  * A voter is distant if another one reaches a quorum in under a third of its time, and at least 5 ms sooner. A link counts
  * with the lower of the figures from its two ends, because a busy node overestimates its own round trips.
  *
- * A voter needs a report from every voter that it is connected to. One of an earlier release sends none, and would hand the
- * leadership straight back. Nodes that are all close to each other exchange nothing.
+ * A voter needs a report from every voter that it is connected to. One that sends none would hand the leadership
+ * straight back. Nodes that are all close to each other exchange nothing.
  */
 import type { MemberIndex } from '../../base/types.ts';
 import type { Topology } from './topology.ts';

@@ -26,7 +26,7 @@ export interface BackupHead {
   id: number;
   /** The id of the cluster that was backed up. Each snapshot in the backup carries the same id. */
   clusterId: number;
-  /** Recorded by nodes from release 0.7 on (storage/datadir/lineage.ts). */
+  /** See storage/datadir/lineage.ts. A stored backup may lack it. */
   lineage?: readonly number[] | undefined;
   shards: number;
   /** True if a key's hash tag selects its shard. */

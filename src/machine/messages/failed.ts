@@ -40,7 +40,7 @@ export class FailedMessages {
   }
 
   #note(record: Uint8Array, sign: 1 | -1): void {
-    // Before release 0.7, a caller could store a record that was never counted.
+    // Stored data may hold a record that a caller wrote, and that was never counted.
     this.count = Math.max(0, this.count + sign);
     if (record[KIND_AT] === FAILED_TIMER) this.timerCount += sign;
     this.bytes += sign * (record.length + MESSAGE_OVERHEAD_BYTES);

@@ -251,7 +251,7 @@ export class Inbox {
 
   #keep(message: RecordReader, source: number, position: Position, reason: string): number {
     const { recipient, failed, shard } = this.#parts;
-    // The clients of release 0.6 list only plain returns.
+    // A failed message is stored as a plain return.
     failed.add(failedId(source, shard, position), encodeMessage({ ...message.message, kind: MESSAGE_RETURN }));
     this.lastFailure = `${describeFailure(message)}, and ${reason}.`;
     const remedy = 'It is kept as failed, like any further ones. Retry or remove them with failedMessages.';
@@ -264,7 +264,7 @@ export class Inbox {
       this.#storeJob(message);
       return 0;
     } catch (error) {
-      // `enqueue` has checked every job, so a caller wrote this one before release 0.7. The kv machine refuses it whole.
+      // `enqueue` has checked every job, so this is a stored one that a caller wrote. The kv machine refuses it whole.
       if (!(error instanceof SynodError || error instanceof TypeError || error instanceof MalformedWrite)) throw error;
       this.#parts.recipient.warn('job', () => `the damaged record of a job was dropped: ${error.message}`);
       return 3;

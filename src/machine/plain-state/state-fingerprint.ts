@@ -64,15 +64,15 @@ class Hasher implements StateVisitor {
   }
 
   #number(value: number): void {
-    // Normalize the number so that equal states hash equally. Adding 0 turns -0 into 0, as restoring a JSON snapshot of
-    // an earlier release does. NaN is replaced by a constant, because it has many bit patterns.
+    // Normalize the number so that equal states hash equally. Adding 0 turns -0 into 0, as restoring a JSON snapshot
+    // does. NaN is replaced by a constant, because it has many bit patterns.
     double[0] = Number.isNaN(value) ? Number.MAX_VALUE : value + 0;
     this.hash = mix(mix(this.hash, doubleWords[0]), doubleWords[1]);
   }
 
   primitive(value: unknown): void {
-    // Skip properties whose value is undefined. A replica restored from an earlier release's JSON snapshot lacks them,
-    // and must still get the same hash.
+    // Skip properties whose value is undefined. A replica restored from a JSON snapshot lacks them, and must still get
+    // the same hash.
     if (value === undefined && this.#key !== undefined) return;
     this.#begin(typeof value === 'number' ? 1 : typeof value === 'string' ? 2 : 3);
     if (typeof value === 'number') this.#number(value);

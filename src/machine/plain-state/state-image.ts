@@ -3,7 +3,7 @@
  * of two forms:
  *
  *   MARK | binary format     MARK is a fixed first chunk; the format is that of machine/plain-state/state-writers
- *   the codec's bytes        if only the codec can encode the state; releases up to 0.4 wrote this whenever they could
+ *   the codec's bytes        if only the codec can encode the state; a stored snapshot may have it for any state
  */
 
 import { isDeepStrictEqual } from 'node:util';

@@ -1,7 +1,7 @@
 /**
  * The JSON that raises a shard's rules (base/rules), in a switch record or in the head of an image. It has the
- * form of a machine's identity, with a kind that no machine has. Release 0.6 therefore stops at it and prints its name,
- * instead of applying what follows by the wrong rules.
+ * form of a machine's identity, with a kind that no machine has. A reader that does not know such records therefore
+ * stops at it and prints its name, instead of applying what follows by the wrong rules.
  */
 import { SynodError } from '../../base/errors.ts';
 import { LATEST_RULES, releaseOf } from '../../base/rules.ts';

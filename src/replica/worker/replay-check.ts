@@ -5,7 +5,7 @@
  *             hash of a plain state whenever one was taken
  *   start     the log is replayed up to the last checkpoint before the worker serves anything, and each is compared
  *
- * The record's BALLOT field holds the unsigned state hash plus 1, or 0. Earlier releases ignore that field.
+ * The record's BALLOT field holds the unsigned state hash plus 1, or 0.
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';

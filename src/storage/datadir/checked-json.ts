@@ -4,8 +4,8 @@
  *
  *   {"format":5,"shards":2, "crc32c": 123456789}
  *
- * Releases before 0.10 carry the field along when they change a file, but drop its spaces. Only the form with spaces is
- * therefore checked.
+ * A stored file may have an outdated field without spaces, from a writer that only carried it along. Only the form with
+ * spaces is therefore checked.
  */
 import { crc32c } from '../../base/crc32c.ts';
 

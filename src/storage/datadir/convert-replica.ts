@@ -32,7 +32,7 @@ interface ReplicaIdentity {
   nodeId: number;
   boots: number;
   isForgotten: boolean;
-  /** The cluster's settings. Absent if only earlier versions of Synod have opened the folder. */
+  /** The cluster's settings. A stored folder may lack them. */
   shape?: ClusterShape;
 }
 
@@ -107,8 +107,8 @@ function checkClosed(directory: string): void {
 }
 
 /**
- * Reads the cluster's settings from `cluster.json` in the parent directory. This is needed for replica folders that an
- * earlier version of Synod wrote, which have no copy of the settings.
+ * Reads the cluster's settings from `cluster.json` in the parent directory. This is needed for replica folders that
+ * have no copy of the settings.
  */
 function readParentShape(directory: string): ClusterShape {
   const path = join(dirname(directory), 'cluster.json');

@@ -27,9 +27,9 @@ const GIVEN_UP = 'given-up.json';
 
 interface Absentee extends ExcludedMember {
   isVoter: boolean;
-  /** Keeps release 0.3 from lifting the exclusion. */
+  /** Part of the format. It marks an exclusion that must never be lifted. */
   hasForgotten: boolean;
-  /** A random id of the `synod accept` invocation that created this entry. Absent in files of earlier versions. */
+  /** A random id of the `synod accept` invocation that created this entry. A stored file may lack it. */
   decision?: number;
   /** See `Exclusion.known`. It is set when the member is excluded. */
   known?: readonly MemberDirectory[];
@@ -60,7 +60,7 @@ interface AbsentFile {
   confirmations?: number;
   /** The ids of the voters that have stored the exclusions. */
   confirmed?: number[];
-  /** Absent in files of earlier versions. */
+  /** A stored file may lack it. */
   last?: Invocation;
 }
 

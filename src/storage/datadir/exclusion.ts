@@ -13,7 +13,7 @@ export interface Exclusion {
   id: number;
   incarnation: number;
   decision: number;
-  /** Only release 0.3 lifts exclusions, and only those that are not final. */
+  /** Only a stored exclusion can be lifted, and only one that is not final. */
   isLifted: boolean;
   isFinal?: boolean;
   /** All members that the accepted node knew of. It is omitted if one of them could not pass on exclusions. */

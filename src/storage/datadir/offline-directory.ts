@@ -19,7 +19,7 @@ export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' 
   lineage: readonly number[];
   routesByTag: boolean;
   /**
-   * The name of the state machine that the node last ran; undefined if an earlier version of Synod did not record it.
+   * The name of the state machine that the node last ran; undefined if `node.json` lacks it.
    */
   machine: string | undefined;
   /**

@@ -34,7 +34,7 @@ export interface RestoredDirectory {
   timeZone?: string | undefined;
   /** Where the state came from. It is informational only. */
   origin: object;
-  /** The lineage of the source (lineage.ts). Releases before 0.7 did not record it. */
+  /** The lineage of the source (lineage.ts). A stored file may lack it. */
   origins?: readonly number[];
 }
 

@@ -17,6 +17,7 @@ import type { GenerationStamp } from '../../base/generation-stamp.ts';
 import { renameOver } from '../../platform/os.ts';
 import { AtomicJsonFile } from './atomic-json-file.ts';
 import { readJson, writeDurably } from './files.ts';
+import { completeStamp } from './stored-formats.ts';
 
 const STAMP = 'stamp.json';
 /** The file's name in a replica of an in-process cluster, where a start must change no `*.json` (start-count.ts). */
@@ -42,26 +43,26 @@ interface StampFile {
    * proves that the disk was rolled back. This member then does not vote, not even in an election in which all members
    * respond (rule T10).
    */
-  isRefuted?: boolean;
+  isRefuted: boolean;
   /** True if the directory is unverified because it is old, and false if it is merely new. */
-  hasForgotten?: boolean;
+  hasForgotten: boolean;
   /** True from `synod accept` until the directory is verified (rule T16). */
-  isAccepted?: boolean;
+  isAccepted: boolean;
   /** The ids of the members that have proven the rollback. The member catches up with them before it votes. */
-  witnesses?: readonly number[];
+  witnesses: readonly number[];
   /** The inode and birth time of this file; empty if the file system does not keep them stable. */
   file: string;
   writtenMs: number;
   /**
    * True after a clean shutdown, so the member acknowledged nothing afterwards. It stays true until a start has checked
-   * `ends`. Release 0.11 kept `ends` while it ran, so without this flag they are only lower bounds.
+   * `ends`. Without this flag, stored `ends` are only lower bounds.
    */
   isClosed: boolean;
   /**
    * The end position of each WAL at the last clean shutdown. It is kept until the next start has checked that no WAL
    * ends earlier (rule T18).
    */
-  ends?: readonly number[];
+  ends: readonly number[];
   /**
    * The generation stamps (start number, random nonce, counter) of this member's most recent starts, including the
    * current one. After a rollback, the list also contains starts that the directory had lost and a peer reported.
@@ -90,8 +91,8 @@ export class StampStore {
 
   /**
    * Writes a new generation stamp for start number `start` into the directory `dataDir`. If there is no stamp file yet,
-   * `origin` decides whether the directory is trusted. 'known' means that an earlier version of Synod wrote it, and it
-   * is trusted this once. 'new' is trusted. 'empty' is unverified, because its state may have been lost (rule T6).
+   * `origin` decides whether the directory is trusted. 'known' means that it was used without stamps, and it is trusted
+   * this once. 'new' is trusted. 'empty' is unverified, because its state may have been lost (rule T6).
    */
   constructor(dataDir: string, start: number, origin: Origin, name = STAMP) {
     // Renaming keeps the inode, by which a copy is detected.
@@ -107,7 +108,7 @@ export class StampStore {
       ...newStart(start, before?.starts ?? []),
       isInDoubt: isCopy || origin === 'empty' || before?.isInDoubt === true,
       isRefuted: before?.isRefuted === true,
-      hasForgotten: isCopy || (before?.isInDoubt === true && before.hasForgotten === true),
+      hasForgotten: isCopy || (before?.isInDoubt === true && before.hasForgotten),
       isAccepted: before?.isAccepted === true && !isCopy,
       witnesses: before?.witnesses ?? [],
       file: '',
@@ -132,15 +133,15 @@ export class StampStore {
   }
 
   get isRolledBack(): boolean {
-    return this.#file.isRefuted === true;
+    return this.#file.isRefuted;
   }
 
   get isAccepted(): boolean {
-    return this.#file.isAccepted === true;
+    return this.#file.isAccepted;
   }
 
   get witnesses(): readonly number[] {
-    return this.#file.witnesses ?? [];
+    return this.#file.witnesses;
   }
 
   /**
@@ -148,7 +149,7 @@ export class StampStore {
    * is untrusted only because it is new.
    */
   get mayLackVotes(): boolean {
-    return this.#file.isInDoubt && this.#file.hasForgotten === true;
+    return this.#file.isInDoubt && this.#file.hasForgotten;
   }
 
   /**
@@ -241,7 +242,7 @@ export class StampStore {
   }
 }
 
-const hasEnds = ({ ends }: StampFile): boolean => ends?.some(Boolean) === true;
+const hasEnds = ({ ends }: StampFile): boolean => ends.some(Boolean);
 
 function newStart(start: number, before: readonly StoredStart[]): Pick<StampFile, 'start' | 'mark' | 'starts'> {
   const mark = mintMark();
@@ -275,8 +276,8 @@ export function readDoubt(dataDir: string): Doubt {
   const isCopy = !isOriginalFile(dataDir, file);
   return {
     isUnverified: isInDoubt || isCopy,
-    isRolledBack: isRefuted === true,
-    isAccepted: isAccepted === true && !isCopy,
+    isRolledBack: isRefuted,
+    isAccepted: isAccepted && !isCopy,
     madeMs: writtenMs,
   };
 }
@@ -290,7 +291,7 @@ export function acceptStamp(dataDir: string, staysUnverified: boolean): void {
   const accepted: StampFile = {
     ...before,
     ...{ isInDoubt: staysUnverified, isAccepted: staysUnverified, isRefuted: false, witnesses: [], ends: [] },
-    hasForgotten: before.hasForgotten === true || !isOriginalFile(dataDir, before.file),
+    hasForgotten: before.hasForgotten || !isOriginalFile(dataDir, before.file),
   };
   writeDurably(dataDir, stampPath(dataDir), (file) => ({ ...accepted, file: nameOf(dataDir, file) }));
 }
@@ -323,9 +324,10 @@ function readStamp(dataDir: string): StampFile | undefined {
   const path = stampPath(dataDir);
   if (!existsSync(path)) return undefined;
   try {
-    return readJson<StampFile>(path);
+    return completeStamp(readJson<StampFile>(path));
   } catch {
     return {
+      ...{ isRefuted: false, isAccepted: false, witnesses: [], ends: [] },
       start: 0,
       mark: 0,
       isInDoubt: true,

@@ -5,8 +5,8 @@
  *
  *   <watermark, 16 hex digits>.snapshot.<id>.tmp ──published──▶ <watermark>.snapshot ──damaged──▶ <watermark>.snapshot.damaged
  *
- * Releases up to 0.10 write `.snap`, which `jest -u` deletes. A store renames those files when it opens. Every reader
- * accepts both names, as 0.10 does, so offline tools rename nothing, and a rename needs no flush.
+ * A stored snapshot may be named `.snap`, which `jest -u` deletes. A store renames those files when it opens. Every
+ * reader accepts both names, so offline tools rename nothing, and a rename needs no flush.
  */
 import {
   closeSync,
@@ -26,6 +26,7 @@ import type { GroupId, Slot } from '../../base/types.ts';
 import { measureFutureVolume } from '../../platform/free-space.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import { writeWhole } from '../datadir/files.ts';
+import { legacySnapshotPath } from '../datadir/stored-formats.ts';
 import {
   type OpenSnapshot,
   SNAPSHOT_FAILED,
@@ -90,7 +91,7 @@ export const snapshotFileName = (watermark: Slot): string =>
 /** Returns the current and the legacy path of a snapshot. */
 function pathsOf(directory: string, watermark: Slot): [string, string] {
   const path = join(directory, snapshotFileName(watermark));
-  return [path, path.replace(/\.snapshot$/, '.snap')];
+  return [path, legacySnapshotPath(path)];
 }
 
 /** Returns the path that a snapshot has, or will have once it is written. */

@@ -15,7 +15,7 @@
  * The payload of HEADER is the version, the group and the cluster id (two 32-bit words). Version 3, used after the
  * first membership change, adds the membership as of the watermark (rule M13). The payload of END is the number of
  * preceding blocks (two words) and two zero words. A replica adds the hashes of its log up to the watermark, followed by
- * their origin (two words) and their number. Release 0.3 ignores those words.
+ * their origin (two words) and their number. A stored snapshot may lack those words.
  *
  * Resharding writes the body of a snapshot before its name is known, then edits of it (edits.ts), and its front last:
  *

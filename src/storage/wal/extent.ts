@@ -4,9 +4,9 @@
  *
  *   a segment is opened or has grown, durably ──▶ rename to <its end position, 16 hex digits>.extent ──▶ first write
  *
- * The rename needs no flush. If a power cut undoes it, or a release before 0.10 continues the log, the earlier name is
- * still a true lower bound. A copy of a running directory gets the name from the same listing as the segments.
- * Only the addon lowers the record, before it truncates a segment at a bad block.
+ * The rename needs no flush. If a power cut undoes it, or the log was continued without renames, the earlier name is
+ * still a true lower bound. A copy of a running directory gets the name from the same listing as the segments. Only the
+ * addon lowers the record, before it truncates a segment at a bad block.
  */
 import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

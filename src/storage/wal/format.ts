@@ -31,7 +31,7 @@
  *   24  POSITION_LOW     28  POSITION_HIGH      position of this header, so that a misplaced block is rejected
  *   32  FLOOR_LOW        36  FLOOR_HIGH         all positions below this one were durable when the write was submitted
  *   40  RECORDS          44  START              1 + the number of the oldest segment that the WAL must still have
- *                                               (rule T18); 0 if unknown, as written by releases up to 0.10
+ *                                               (rule T18); 0 if unknown
  *   48  reserved         52  reserved
  *   56  reserved         60  CRC                crc32c of bytes 0–59
  *

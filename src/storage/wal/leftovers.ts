@@ -6,8 +6,7 @@
  *   leftovers           │ the WAL
  *
  * A start is recorded no earlier than the hard state that replaces the older segments, and that hard state is after the
- * start. A gap after the start is therefore still found. Releases up to 0.10 record no start, so if one of them wrote
- * last, every segment counts.
+ * start. A gap after the start is therefore still found. In a log without a recorded start, every segment counts.
  *
  * A node that rejoins with an empty directory begins its WAL at position 0 again. In a copy, the lower segments can then
  * be the newer ones. They show it by knowing more chosen slots, and are not ignored.

@@ -15,9 +15,9 @@
  *
  * Segments that are missing at either end leave no gap (rule T18). The newest are noticed by the recorded extent, and by
  * `Expected.end`. The oldest are noticed by the start that the last valid submission records, which is durable before a
- * truncation removes anything. Releases up to 0.10 record no start, and always write before they truncate. If one of
- * them wrote last, only `Expected.groups` can show that the beginning is missing. Segments before the start are not part
- * of the WAL (leftovers.ts).
+ * truncation removes anything. A log without a recorded start was always written before it was truncated, and only
+ * `Expected.groups` can show that the beginning is missing. Segments before the start are not part of the WAL
+ * (leftovers.ts).
  *
  * An unreadable block is damage if a submission could start there, because that submission may have been acknowledged.
  * Elsewhere in the unused part of a segment it never held data, and is ignored.

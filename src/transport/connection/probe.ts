@@ -78,7 +78,7 @@ export function createProber(
   };
 }
 
-/** Tells a peer that this node is running, although its link is silent. To earlier releases it is an ordinary probe. */
+/** Tells a peer that this node is running, although its link is silent. */
 export function sendSignOfLife(dial: Dial, target: Target, self: Identity, withinMs: number): void {
   // reason: a peer that cannot be reached times the link out, which is correct.
   probeNode(dial, target, self, withinMs, { isSignOfLife: true }).catch(() => {});

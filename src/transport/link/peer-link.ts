@@ -24,7 +24,7 @@ import { StreamSender } from './stream-sender.ts';
 
 /**
  * The first byte of a note selects its recipient. This value selects the peer's application thread; values from 0
- * upward select the shared-memory and RDMA negotiators. Older releases ignore notes with this value.
+ * upward select the shared-memory and RDMA negotiators.
  */
 const APP_MESSAGE_NOTE = 255;
 /**

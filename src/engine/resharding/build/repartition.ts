@@ -157,7 +157,7 @@ export class Repartition {
   /**
    * Throws unless the state machine that wrote an old shard matches both the loaded code and the machine of the other
    * shards. `stored` is the machine named in the shard's snapshot. It is undefined if the snapshot holds only kv data
-   * or was written by an earlier release.
+   * or its head names no machine.
    */
   #checkMachine(stored: ReturnType<typeof machineOfImage>): void {
     const { identity: code, kind, isNamedByBackup = false } = this.#owner;

@@ -1,7 +1,7 @@
 /**
  * The commands that move a store-backed machine's messages (machine/kv/protocol/message-format). They are addressed to
- * the machine itself but have no routing key, so release 0.5 rejects them without a change of state. So do all other
- * replicas, unless the batch records that no member runs that release.
+ * the machine itself but have no routing key, so a replica rejects them without a change of state in a batch from
+ * before MESSAGES_FROM.
  *
  *   command   0xfc 's' 'y' 'n' 'm' 0 0 OPERATION │ doubles │ bytes
  *   DELIVER   source, target, the first message's number, the date of the message before it or FIRST_PENDING │
@@ -42,7 +42,7 @@ export const WAITING = 34;
 /** There is no such hold or failed message. */
 export const ABSENT = 35;
 export const MALFORMED = 36;
-/** A member runs release 0.5, or the machine comes from a package without messages. */
+/** The batch is from before MESSAGES_FROM. */
 export const UNSUPPORTED = 0;
 
 /** Returns the OP_* constant of the payload `bytes[offset, offset + length)`, or 0 if it is no such command. */
