@@ -531,7 +531,7 @@ export class StatusReader {
   }
 }
 
-/** These figures come from records that callers could overwrite before release 0.7. */
+/** These figures come from stored records, which a caller may once have overwritten. */
 function storable(figure: number): number {
   return figure >= 0 && figure <= Number.MAX_SAFE_INTEGER ? figure : 0;
 }

@@ -204,9 +204,7 @@ export class GroupReporter {
     this.#reportGroup(group);
     if (!group.isRunning) return;
     if (this.#catchUps.size > 0) this.#reportCatchUp(group);
-    group.reporter?.report(this.#clock.ms);
-    group.courier?.tick();
-    group.checkpoints?.write(this.#clock.ms);
+    group.tickServices(this.#clock.ms);
     this.#divergences.get(group.groupId)?.tick(group.snapshots);
   };
 
