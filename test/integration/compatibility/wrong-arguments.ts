@@ -185,7 +185,7 @@ async function recordAll(recorder: Recorder, api: Stage['api'], root: string): P
   await recordLibrary(recorder, 'cluster', api, cluster as never);
   await recordLibrary(recorder, 'client', api, client);
   await recorder.record('synod', api, () => ({
-    openClient: [{ url: node.clientUrl, timeout: TIMEOUT_MS }],
+    openClient: [{ url: node.clientUrl, timeoutMs: TIMEOUT_MS }],
     openNode: [{}],
     openPort: [{}],
     defineMachine: [{}],

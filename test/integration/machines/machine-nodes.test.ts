@@ -176,7 +176,7 @@ test('the endpoint applies the command schema once, for typed clients, sessions 
 test('a client of a machine is told that the cluster runs only kv', async () => {
   members = members.slice(0, 1);
   await start(0, 'kv', { bootstrap: true, client: { listen: '127.0.0.1:0' } });
-  const options = { url: nodes[0].clientUrl as string, timeout: 0 };
+  const options = { url: nodes[0].clientUrl as string, timeoutMs: 0 };
   type Counter = Machine<number, null, number>;
   await using loaded = openClient({ ...options, machine: (await import(define(COUNTER))).default as Counter });
   await using typeOnly = openClient<Counter>(options);

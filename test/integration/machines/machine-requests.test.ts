@@ -96,7 +96,8 @@ for (const payloadBytesMax of effort([1 << 16], [1 << 16, 1 << 20])) {
       const misspelled = { consistancy: 'stale' } as object;
       assert.is(await codeOf(caller.read(key, '', misspelled)), 'ERR_SYNOD_CONFIG');
       assert.is(await codeOf(inBytes.read(key, json.encode(''), misspelled)), 'ERR_SYNOD_CONFIG');
-      assert.equal(await caller.read(key, '', { label: 'unrelated' } as object), [key, 0]);
+      assert.is(await codeOf(caller.read(key, '', { label: 'unrelated' } as object)), 'ERR_SYNOD_CONFIG');
+      assert.equal(await caller.read(key, ''), [key, 0]);
     }
     const session = await client.machineSession({ key });
     assert.equal(await session.propose(1, text), [key, text.length]);
