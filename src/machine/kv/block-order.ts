@@ -21,21 +21,23 @@ import {
 /** A leaf has 2^LEAF_CLASS words: the number of its addresses that are sorted, and then all its addresses. */
 export const LEAF_CLASS = 7;
 export const LEAF_WORDS = 1 << LEAF_CLASS;
-const TIME_WORDS = 2;
+/** The size class of the largest node that is sorted. */
+export const SORTED_CLASS_MAX = 13;
+export const TIME_WORDS = 2;
 /** Up to this many new addresses of a leaf are inserted one by one, instead of sorting the leaf again. */
 const INSERTED_MAX = 4;
-const BUCKETED_MIN = 12;
-const BUCKET_BITS = 8;
+const BUCKETED_MIN = 16;
+const BUCKET_BITS_MAX = 10;
 const LINE_WORDS = 16;
 const SIGN = 1 << 31;
 
 /** The sort key that is being searched for. All indexes of a thread share it, and the arrays below. */
 export const sought = new Int32Array(TIME_WORDS + KEY_BYTES_MAX / 4 + 2);
-const blocks = new Int32Array(LEAF_WORDS);
-const ranks = new Int32Array(LEAF_WORDS);
-const spareBlocks = new Int32Array(LEAF_WORDS);
-const spareRanks = new Int32Array(LEAF_WORDS);
-const buckets = new Int32Array((1 << BUCKET_BITS) + 1);
+const blocks = new Int32Array(1 << SORTED_CLASS_MAX);
+const ranks = new Int32Array(1 << SORTED_CLASS_MAX);
+const spareBlocks = new Int32Array(1 << SORTED_CLASS_MAX);
+const spareRanks = new Int32Array(1 << SORTED_CLASS_MAX);
+const buckets = new Int32Array((1 << BUCKET_BITS_MAX) + 1);
 
 export class BlockOrder {
   readonly #pages: readonly Int32Array[];
@@ -114,9 +116,9 @@ export class BlockOrder {
 
   /**
    * Sorts the addresses in `leaf[from, to)`, of which the first `sorted` are in order. Returns true if all of them were.
-   * It overwrites `sought`.
+   * Their sort keys are known to share `shared` words. It overwrites `sought`.
    */
-  sort(leaf: Int32Array, from: number, to: number, sorted: number): boolean {
+  sort(leaf: Int32Array, from: number, to: number, sorted: number, shared: number): boolean {
     let at = from + Math.max(1, sorted);
     const isFew = to - at <= INSERTED_MAX;
     if (!isFew) this.load(leaf, from, to);
@@ -132,7 +134,7 @@ export class BlockOrder {
       return false;
     }
     for (let i = 0; i < to - from; i++) blocks[i] = leaf[from + i];
-    this.#sortRange(0, to - from, -this.#timeWords);
+    this.#sortRange(0, to - from, shared - this.#timeWords);
     for (let i = 0; i < to - from; i++) leaf[from + i] = blocks[i];
     return false;
   }
@@ -203,7 +205,22 @@ function sortByRanks(from: number, to: number): void {
     most = Math.max(most, ranks[i]);
   }
   if (least === most) return;
-  if (to - from >= BUCKETED_MIN) distribute(from, to, least, Math.max(0, 32 - BUCKET_BITS - Math.clz32(most - least)));
+  if (to - from < BUCKETED_MIN) {
+    sortByInsertion(from, to);
+    return;
+  }
+  const bits = Math.min(BUCKET_BITS_MAX, 32 - Math.clz32(to - from));
+  const shift = Math.max(0, 32 - bits - Math.clz32(most - least));
+  if (distribute(from, to, least, shift, 1 << bits) >= BUCKETED_MIN) {
+    for (let first = from, end = from + 1; first < to; first = end++) {
+      const bucket = (ranks[first] - least) >>> shift;
+      while (end < to && (ranks[end] - least) >>> shift === bucket) end++;
+      if (end - first > 1) sortByRanks(first, end);
+    }
+  } else sortByInsertion(from, to);
+}
+
+function sortByInsertion(from: number, to: number): void {
   for (let i = from + 1; i < to; i++) {
     const rank = ranks[i];
     const block = blocks[i];
@@ -217,17 +234,23 @@ function sortByRanks(from: number, to: number): void {
   }
 }
 
-function distribute(from: number, to: number, least: number, shift: number): void {
-  buckets.fill(0);
+/** Returns the size of the largest of the `count` buckets. */
+function distribute(from: number, to: number, least: number, shift: number, count: number): number {
+  let largest = 0;
+  for (let i = 0; i <= count; i++) buckets[i] = 0;
   for (let i = from; i < to; i++) {
     spareRanks[i] = ranks[i];
     spareBlocks[i] = blocks[i];
     buckets[1 + ((ranks[i] - least) >>> shift)] += 1;
   }
-  for (let i = 1, sum = 0; i < 1 << BUCKET_BITS; i++) buckets[i] = sum += buckets[i];
+  for (let i = 1, sum = 0; i <= count; i++) {
+    largest = Math.max(largest, buckets[i]);
+    buckets[i] = sum += buckets[i];
+  }
   for (let i = from; i < to; i++) {
     const place = from + buckets[(spareRanks[i] - least) >>> shift]++;
     ranks[place] = spareRanks[i];
     blocks[place] = spareBlocks[i];
   }
+  return largest;
 }

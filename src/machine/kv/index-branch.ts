@@ -14,7 +14,7 @@ export const BRANCH_CLASS = 9;
 export const CHILDREN = 64;
 export const SIZE = 0;
 /** The number of bytes that all separators share. */
-const SKIP = 1;
+export const SKIP = 1;
 /** 1 if the children are leaves. */
 export const HEIGHT = 2;
 const PREFIX = 4;
@@ -28,7 +28,8 @@ const TAIL_WORDS = 3;
 export const SEPARATORS = 7 * CHILDREN;
 const SIGN = 1 << 31;
 
-/** Returns the index of the child whose range contains the zero-padded sort key at `words[key]`. */
+/** Returns the index of the child whose range contains the zero-padded sort key at `words[key]`. Its first `shared` words
+ * are known to be those of the separators. */
 export function findChild(
   nodes: readonly Int32Array[],
   page: Int32Array,
@@ -36,15 +37,16 @@ export function findChild(
   words: Int32Array,
   key: number,
   length: number,
+  shared: number,
 ): number {
   const last = (page[at + SIZE] - 1) & (CHILDREN - 1);
   const skip = page[at + SKIP] & 0xff;
   if (last === 0) return 0;
-  for (let i = 0; 4 * i < skip; i++) {
-    const whole = 4 * i < length ? words[key + i] : 0;
-    const word = 4 * i + 4 > skip ? lastWord(whole, skip & 3) : whole;
-    const shared = page[at + PREFIX + i];
-    if (word !== shared) return (swapBytes(word) ^ SIGN) < (swapBytes(shared) ^ SIGN) ? 0 : last;
+  for (let i = shared; i << 2 < skip; i++) {
+    const whole = i << 2 < length ? words[key + i] : 0;
+    const word = i === skip >> 2 ? lastWord(whole, skip & 3) : whole;
+    const own = page[at + PREFIX + i];
+    if (word !== own) return (swapBytes(word) ^ SIGN) < (swapBytes(own) ^ SIGN) ? 0 : last;
   }
   // The heads after the last child are the highest number, so the search needs no bound, and no branch to mispredict.
   const head = rankAt(words, key, length, skip);

@@ -7,6 +7,7 @@
 import type { Command } from '../../api/state-machine.ts';
 import { fromWords } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { hashKey } from './block.ts';
 import { isReadingKind } from './protocol/encode.ts';
 import {
   ATOMIC_HEADER_BYTES,
@@ -101,8 +102,16 @@ export class TransactionReader {
     this.#next = this.#start;
   }
 
+  /** Skips `count` items of a transaction that `open` has accepted. */
   skip(count: number): void {
-    for (let i = 0; i < count; i++) this.next();
+    for (let i = 0; i < count; i++) this.#next = itemEnd(this.words, this.#next);
+  }
+
+  /** Hashes the keys of its next `count` items, without advancing. */
+  hashNext(hashes: Int32Array, count: number): void {
+    const { words } = this;
+    for (let i = 0, at = this.#next; i < count; i++, at = itemEnd(words, at))
+      hashes[i] = hashKey(words, at + ITEM_HEADER_BYTES / 4, words[at] >>> 8);
   }
 
   /** Advances to the transaction's next check or operation. Returns false if that item is malformed. */
@@ -155,6 +164,10 @@ export class TransactionReader {
     if (kind === ITEM_COPY || kind === ITEM_MOVE) return this.valueLength > 0 && this.valueLength <= KEY_BYTES_MAX;
     return isOld || (kind >= ITEM_APPEND && kind <= ITEM_CLOCK);
   }
+}
+
+function itemEnd(words: Int32Array, at: number): number {
+  return at + ITEM_HEADER_BYTES / 4 + (((words[at] >>> 8) + 3) >> 2) + ((words[at + 1] + 3) >> 2);
 }
 
 function isCount(value: number, most: number): boolean {
