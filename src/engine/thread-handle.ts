@@ -38,6 +38,7 @@ export class ThreadHandle extends Handle {
   readonly code: ThreadInit['code'];
   readonly #port: MessagePort;
   readonly #isKvBeside: boolean;
+  #switches = 0;
 
   /** @internal */
   constructor(port: MessagePort, init: ThreadInit) {
@@ -51,9 +52,15 @@ export class ThreadHandle extends Handle {
       else if (message.kind === 'pause') this.calls.retire();
       else if (message.kind === 'evict') this.calls.evict();
       else if (message.kind === 'resume') this.#onResume(message);
+      else if (message.kind === 'switch') this.#switches += 1;
       else if (message.kind === 'close') void this.close();
     });
     port.on('close', () => void this.close());
+  }
+
+  /** @internal */
+  override deployment(): number {
+    return this.#switches;
   }
 
   #onResume(init: ThreadInit): void {
