@@ -57,9 +57,9 @@ const site = defineMachine({
       limits.map((limit) => index('byDue').list([], { limit }).length),
     /** Makes each call of an index, and returns its result or its error's message. */
     attempt: (_state, { calls }: { calls: [string, 'list' | 'count', unknown?, unknown?][] }, { index }) =>
-      calls.map(([name, method, parts, options]): unknown => {
+      calls.map(([name, method, ...given]): unknown => {
         try {
-          return index(name)[method](parts as never, options as never);
+          return index(name)[method](...(given as []));
         } catch (error) {
           return (error as Error).message;
         }

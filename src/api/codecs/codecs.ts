@@ -275,8 +275,11 @@ function secondChoice(schema: Schema<unknown>, input: unknown, output: unknown, 
  */
 function jsonOf<Value, Input>(schema: Schema<Value, Input>): Codec<Value, Input>;
 function jsonOf<Value>(schema?: Schema<Value>): Codec<Value>;
-function jsonOf(schema?: Schema<unknown>): Codec<unknown> {
-  if (schema === undefined) return { encode: json.encode, decode: readJson };
+function jsonOf(...given: [schema?: Schema<unknown> | undefined]): Codec<unknown> {
+  const [schema] = given;
+  // A schema that is present but undefined usually comes from a failed lookup.
+  if (schema === undefined && (given.length === 0 || jsonRules.areOld))
+    return { encode: json.encode, decode: readJson };
   if (typeof schema?.['~standard']?.validate !== 'function')
     throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid schema: json.of takes a Standard Schema, such as one of Zod.');
   return {

@@ -23,6 +23,13 @@ test("leader() returns the leader's value, and the next candidate leads when the
   assert.is(await others.leader(), undefined);
 });
 
+test('a value that JSON would change is refused', async () => {
+  const boss = election(new KvCluster().process(), 'boss');
+  const error = await boss.campaign({ since: new Date(0) } as never).catch((thrown) => thrown);
+  assert.is(error.code, 'ERR_SYNOD_VALUE');
+  assert.is(await boss.leader(), undefined);
+});
+
 test('watch() yields the current leader and each change, but not waiting candidates', async () => {
   const cluster = new KvCluster();
   const seen: (Leader | undefined)[] = [];

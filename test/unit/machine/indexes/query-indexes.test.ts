@@ -6,10 +6,12 @@ import { BYTES_RECEIVER, callQuery } from '../../../../src/api/calls.ts';
 import type { ReadOptions } from '../../../../src/api/options.ts';
 import { readFollowed, toFollowQuery } from '../../../../src/api/wire/subscription-protocol.ts';
 import { TypedReceiver } from '../../../../src/api/wire/typed-protocol.ts';
+import type { SynodError } from '../../../../src/base/errors.ts';
 import { REPLY_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { AtomicSender } from '../../../../src/client/atomic-calls.ts';
 import { openIndex } from '../../../../src/client/index-reader.ts';
 import { IndexAwaitingSender } from '../../../../src/client/index-wait.ts';
+import { defineMachine } from '../../../../src/index.ts';
 import { emptyReply } from '../../../../src/machine/command-batch.ts';
 import { CommandGate } from '../../../../src/machine/hosting/command-gate.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
@@ -82,6 +84,24 @@ test('a wrong name, part or option is an error that names it', () => {
     [['byDue', 'list', [], { offset: -1 }], /Invalid offset/],
   ];
   for (const [call, text] of mistakes) assert.match(attempt(call)[0] as string, text);
+});
+
+test('undefined does not stand for all parts', () => {
+  const machine = defineMachine({
+    state: 'store',
+    transactions: true,
+    indexes: { all: { of: 'n' } },
+    apply: (state) => state.put('n', 1),
+    query: (_state, method: 'list' | 'count', { index }) => void index('all')[method](undefined),
+  });
+  const shard = new MessageShard(machine, 0, 1).withLatestRules();
+  shard.propose('a', null);
+  (shard.machine.indexes as Indexes).finish();
+  for (const method of ['list', 'count'])
+    assert.throws(
+      () => shard.read('a', method),
+      (error: SynodError) => error.machineCode === 'ERR_SYNOD_KEY',
+    );
 });
 
 test('a query that meets an unfinished index is repeated until it is complete, even if it catches the error', async () => {
