@@ -21,6 +21,11 @@ export function messageOf(error: unknown): string {
   return message.slice(0, REJECTION_LENGTH_MAX);
 }
 
+/** Node.js appends the compared values to the message that some assertions are given. They may be stored data. */
+function withoutComparison(error: unknown, message: string): string {
+  return codeOf(error) === 'ERR_ASSERTION' ? message.split('\n', 1)[0] : message;
+}
+
 /** Returns the `code` of a thrown value, if it is one that callers and senders can receive. */
 export function codeOf(error: unknown): string | number | undefined {
   const code = (error as { code?: unknown } | null | undefined)?.code;
@@ -61,7 +66,7 @@ function detailsOf(error: unknown, codec: Codec<unknown> | undefined): Uint8Arra
 
 /** Encodes the error of a command. It has the error's `data` only if `codec` is given. */
 export function encodeRejection(error: unknown, hasCode: boolean, codec?: Codec<unknown>): Uint8Array {
-  const message = encodeUtf8(messageOf(error));
+  const message = encodeUtf8(withoutComparison(error, messageOf(error)));
   const details = hasCode ? detailsOf(error, codec) : undefined;
   if (details === undefined) return message;
   const bytes = new Uint8Array(message.length + details.length);
@@ -94,7 +99,7 @@ export function queryRefusal(error: unknown, codec: Codec<unknown>): unknown {
   try {
     const details = detailsOf(error, codec);
     if (details === undefined) return error;
-    const message = isError(error) ? String(error.message) : String(error);
+    const message = withoutComparison(error, isError(error) ? String(error.message) : String(error));
     return Object.assign(new Error(message, { cause: error }), { [QUERY_DETAILS]: details });
   } catch {
     // Any value can be thrown, also one that cannot be converted to a string.

@@ -1,23 +1,30 @@
 /**
  * Creates a shard's plain state. If `init` returns an object of its module, as in `init: () => initialState`, all shards
  * of a worker would change that one object, and their replicas would diverge. Each shard then gets a copy.
+ * An `init` that would give each replica another state is refused.
  */
 import { types } from 'node:util';
 import { json } from '../../api/codecs/codecs.ts';
+import { LATEST_LEVEL } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import type { AnyDefinition } from '../definition/machine-definition.ts';
 import { SEE_SAFE_CODE } from '../environment/mistakes.ts';
+import { fingerprintState } from './state-fingerprint.ts';
 import { decodeState, encodeState } from './state-image.ts';
 
 /** Whether a definition's results of `init` share an object, by version. It spares further shards the second call. */
 const sharing = new WeakMap<AnyDefinition, Map<number, boolean>>();
 
+/** About 400 days. It changes each field of a date. */
+const CLOCK_SHIFT_MS = 34_563_661_001;
+
 export function initialState(definition: AnyDefinition, context: CallContext, version: number): unknown {
   const init = (): unknown => definition.init(context.ofNewState(version));
   const state = init();
   const known = sharing.get(definition) ?? new Map<number, boolean>();
-  const isShared = known.get(version) ?? sharesMutableObject(state, init());
+  const again = (): unknown => (version === 0 ? checkedRepetition(init, state, definition, context) : init());
+  const isShared = known.get(version) ?? sharesMutableObject(state, again());
   sharing.set(definition, known.set(version, isShared));
   if (!isShared) return state;
   const copy = exactCopy(state, definition);
@@ -29,6 +36,28 @@ export function initialState(definition: AnyDefinition, context: CallContext, ve
       `Create the object inside init, or freeze it if it never changes. ${SEE_SAFE_CODE}`,
   );
   return copy ?? state;
+}
+
+/**
+ * Calls `init` again as a handler, so that `crypto` throws, and with another time and other random numbers. Only a machine
+ * with a version may use those, because its first switch creates the state anew from the leader's.
+ */
+function checkedRepetition(
+  init: () => unknown,
+  state: unknown,
+  { version = 0 }: AnyDefinition,
+  context: CallContext,
+): unknown {
+  const initAt = (calendarMs: number): unknown => context.during({ slot: 0, calendarMs, rules: LATEST_LEVEL }, init);
+  const other = initAt(Date.now() + CLOCK_SHIFT_MS);
+  const hashOf = (value: unknown): unknown => finishSteps(fingerprintState(value)).hash;
+  if (version > 0 || hashOf(state) === hashOf(other)) return other;
+  // On a test's thread, the first call may have seen other globals than a handler does.
+  if (hashOf(initAt(Date.now())) === hashOf(other)) return other;
+  throw new Error(
+    'init returns another state at each call, so each replica and each replay would begin with its own. Take times, ' +
+      `random numbers and ids from a command. ${SEE_SAFE_CODE}`,
+  );
 }
 
 /** Returns the state as a restart would restore it from a snapshot, or undefined if that would lose something. */

@@ -38,8 +38,9 @@ test('replicas that agree pass', () => {
 });
 
 test('differing replies and states are detected, and a reply is identified by its command number', () => {
-  let replicas = 0;
-  const { watched, apply } = pair(() => ({ sum: replicas++ }));
+  const states: { sum: number }[] = [];
+  const { watched, apply } = pair(() => states[states.push({ sum: 0 }) - 1]);
+  states[0].sum = 1;
   assert.throws(() => watched.compareStates(), /the state at the end differs/);
   assert.match(String(apply(3)), /^the reply to command 1 differs between replicas/);
 });

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RULES_08, RULES_13, rulesOf } from '../../../../src/base/rules.ts';
-import { defineMachine, refusal, type SynodError, unreplicated } from '../../../../src/index.ts';
+import { defineMachine, json, refusal, type SynodError, unreplicated } from '../../../../src/index.ts';
 import type { StoreContext } from '../../../../src/machine/definition/machine-definition.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { installEnvironment } from '../../../../src/machine/environment/determinism.ts';
@@ -87,6 +87,41 @@ test('a refusal keeps its message, with or without a code', () => {
     const { code, message } = errorOf(() => replicaOf(work).propose('k', 0));
     assert.equal([code, message], ['ERR_SYNOD_REJECTED', 'Too low.']);
   }
+});
+
+test('a failed assertion with a message refuses with that message, and without the compared values', () => {
+  for (const compare of [nodeAssert.strictEqual, nodeAssert.deepStrictEqual]) {
+    const replica = replicaOf(() => void Reflect.apply(compare, undefined, [{ pin: 'secret' }, {}, 'Wrong PIN.']));
+    assert.is(errorOf(() => replica.propose('k', 0)).message, 'Wrong PIN.');
+    assert.not.match(errorOf(() => replica.read('k')).message, 'secret');
+  }
+});
+
+test('an init that would give each replica another state is refused', () => {
+  const start = (init: () => unknown, identity = {}) =>
+    new AppliedMachine(defineMachine({ ...identity, init, apply() {}, query() {} }));
+  const versioned = { name: 'shop', version: 1 };
+  onWorker(() => {
+    for (const init of [() => ({ year: new Date().getFullYear() }), () => new Map([['seed', Math.random()]])]) {
+      assert.throws(() => start(init), /init returns another state at each call/);
+      start(init, versioned);
+    }
+    for (const identity of [{}, versioned])
+      assert.throws(() => start(() => ({ id: randomUUID() }), identity), /randomUUID\(\) cannot be used/);
+    start(() => {
+      unreplicated(() => [Date.now(), randomUUID()]);
+      return { since: new Date(0), names: new Set(['ann']) };
+    });
+  });
+});
+
+test('an undefined prefix or schema is refused, except under earlier rules', () => {
+  const works: Work[] = [(state) => state.list(undefined), () => void json.of(undefined)];
+  for (const work of works) {
+    assert.is(errorOf(() => replicaOf(work).propose('k', 0)).code, 'ERR_SYNOD_MACHINE_BUG');
+    replicaOf(work, RULES_08).propose('k', 0);
+  }
+  assert.equal(replicaOf((state) => state.list()).propose('k', 0), []);
 });
 
 test('a stack overflow is reported as a bug that may differ between replicas', () => {
