@@ -9,6 +9,7 @@ import { moduleUrl } from '../../platform/module-url.ts';
 import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool, threadFile } from '../../platform/thread-pool.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
+import { withQuotaCode } from '../../storage/quota-error.ts';
 import { THREAD_FAILED } from '../../storage/snapshot/file-store.ts';
 
 export type PublishTask = Extract<WorkerMessage, { kind: 'publish' }>['task'];
@@ -58,7 +59,7 @@ export class SnapshotPublisher {
     } catch (error) {
       if (this.#failure !== earlier) return `${THREAD_FAILED}: ${String(this.#failure?.error)}`;
       if (isOutOfMemory(error)) return `${THREAD_FAILED}: ${String(error)}`;
-      return error instanceof Error ? error.message : String(error);
+      return error instanceof Error ? (withQuotaCode(error) as Error).message : String(error);
     }
   }
 

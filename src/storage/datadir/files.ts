@@ -21,6 +21,7 @@ import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import { syncDirectory } from '../../platform/sync-path.ts';
+import { withQuotaCode } from '../quota-error.ts';
 import { ChecksumError, formatChecked, parseChecked } from './checked-json.ts';
 import { explainDenial } from './ownership.ts';
 
@@ -119,7 +120,7 @@ function createTemporary(path: string): number {
 }
 
 export function unwritable(path: string, cause: unknown): SynodError {
-  const { code } = cause as NodeJS.ErrnoException;
+  const { code } = withQuotaCode(cause) as NodeJS.ErrnoException;
   if (code === 'ENOSPC' || code === 'EDQUOT')
     return new SynodError('ERR_SYNOD_DISK_FULL', `${path}: no space left to write it. Free some disk space.`, {
       cause,
@@ -134,5 +135,9 @@ export function unwritable(path: string, cause: unknown): SynodError {
  * replace the old one.
  */
 export function writeWhole(descriptor: number, bytes: Uint8Array): void {
-  for (let done = 0; done < bytes.length; ) done += writeSync(descriptor, bytes, done);
+  try {
+    for (let done = 0; done < bytes.length; ) done += writeSync(descriptor, bytes, done);
+  } catch (error) {
+    throw withQuotaCode(error);
+  }
 }

@@ -26,6 +26,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isMainThread, threadId } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import { HOLD_FLAGS, statField } from '../../platform/os.ts';
+import { withQuotaCode } from '../quota-error.ts';
 import { unwritable } from './files.ts';
 import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat, type LockOwner } from './lock-heartbeat.ts';
 import { checkAccess, explainDenial } from './ownership.ts';
@@ -185,7 +186,7 @@ function holdDirectory(directory: string, flags: number): HeldDirectory {
 }
 
 function unmakeable(path: string, cause: unknown): SynodError {
-  const { code } = cause as NodeJS.ErrnoException;
+  const { code } = withQuotaCode(cause) as NodeJS.ErrnoException;
   if (code === 'ENOSPC' || code === 'EDQUOT') return unwritable(path, cause);
   return (
     explainDenial(path, cause, dirname(path)) ??

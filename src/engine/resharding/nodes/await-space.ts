@@ -1,5 +1,6 @@
 /** Repeats the last steps of resharding while the disk is full. They cannot be cancelled, so failing would close the node. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { withQuotaCode } from '../../../storage/quota-error.ts';
 
 /** The wait doubles, because each attempt to open the shards starts threads. */
 const RETRY_MS = { first: 125, max: 2000 };
@@ -15,7 +16,7 @@ export async function awaitSpace<Result>(
     try {
       return await step();
     } catch (error) {
-      const { code = '', message } = error as NodeJS.ErrnoException;
+      const { code = '', message } = withQuotaCode(error) as NodeJS.ErrnoException;
       if (!FULL.includes(code) || signal?.aborted === true) throw error;
       if (waitMs === RETRY_MS.first)
         onFull(`Resharding waits for disk space, and then continues by itself. ${message}`);
