@@ -56,10 +56,14 @@ export function showValue(codec: MachineStatus['codec'], bytes: Uint8Array): Sho
   return { ...jsonBytes(bytes), ...(text === undefined ? { text: inspect(value, IN_FULL) } : { text, value }) };
 }
 
+/** JSON.stringify leaves these control characters, with which users' text could command a terminal. */
+const escapeControls = (text: string): string =>
+  text.replace(/[\x7f-\x9f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
+
 function exactJson(value: unknown): string | undefined {
   try {
     const text = JSON.stringify(value);
-    return isDeepStrictEqual(JSON.parse(text), value) ? text : undefined;
+    return isDeepStrictEqual(JSON.parse(text), value) ? escapeControls(text) : undefined;
   } catch {
     // reason: JSON has no bigint and no undefined.
     return undefined;

@@ -1,6 +1,7 @@
 /** `synod cert` creates development certificates for the nodes and clients of a cluster, using cert-authority.ts. */
 import { isIP } from 'node:net';
 import { NODE_ID_MAX } from '../../base/limits.ts';
+import { findPathProblem } from '../../config/exact-values.ts';
 import { JSON_FLAG } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
@@ -54,6 +55,8 @@ export const CERT: Command = {
 };
 
 async function runCert({ values, words }: Call): Promise<number> {
+  const problem = findPathProblem(words[0] as string);
+  if (problem !== undefined) throw new FlagError('directory', problem);
   const clients = parseNames('--client', values['client']);
   const hosts = parseNames('--hosts', values['hosts']);
   const hasNodes = values['nodes'] !== undefined || clients.length === 0;

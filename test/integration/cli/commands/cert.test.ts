@@ -51,6 +51,12 @@ test('invalid and duplicate ids are rejected', async () => {
   assert.not(existsSync(join(home, 'other')));
 });
 
+test('a directory that only a shell would expand is refused', async () => {
+  const { code, stderr } = await runCli(['cert', '~/certs'], { directory: home });
+  assert.equal([code, existsSync(join(home, '~'))], [2, false]);
+  assert.match(stderr, 'write the full path');
+});
+
 /** An endpoint beyond loopback with the certificates of node 1. */
 function openEndpoint(): Promise<NodeEndpoint | undefined> {
   const tls = { ca: path('ca.pem'), cert: path('node-1.pem'), key: path('node-1-key.pem') };

@@ -88,6 +88,7 @@ test('a machine with the codec structured takes JSON, and shows what JSON cannot
     async (synod) => {
       assert.is((await synod('propose', 'k', '{"a":"b"}')).stdout, "Map(1) { 'b' => 1n }\n");
       assert.is((await synod('read', 'k', '7')).stdout, '[7]\n');
+      assert.is((await synod('read', 'k', '"\\u009b2J"')).stdout, '["\\u009b2J"]\n');
     },
   ));
 
