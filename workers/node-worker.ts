@@ -12,7 +12,8 @@ import { loadNative } from '../src/platform/addon/binding.ts';
 import { WORKER_HEARTBEAT_WORD } from '../src/rings/layout.ts';
 import { beginTask, noteLoaded } from '../src/rings/task-startup.ts';
 
-export async function run({ block, ownerEpoch, control, config, piped, certificates }: NodeTaskData): Promise<void> {
+export async function run(data: NodeTaskData): Promise<void> {
+  const { block, ownerEpoch, control, config, piped, certificates, access } = data;
   const words = new Int32Array(block);
   beginTask(words, ownerEpoch);
   const post = (message: NodeTaskMessage): void => control.postMessage(message);
@@ -24,6 +25,8 @@ export async function run({ block, ownerEpoch, control, config, piped, certifica
   hostThread.piped = piped;
   hostThread.certificates = certificates;
   hostThread.onCertificates = (working) => post({ kind: 'certificates', working });
+  hostThread.access = access;
+  hostThread.onAccess = (entries) => post({ kind: 'access', entries });
   try {
     loadNative(config.native);
     noteLoaded(words, ownerEpoch);

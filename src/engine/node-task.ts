@@ -3,7 +3,7 @@
  * about an open node.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { NodeConfig } from '../config/index.ts';
+import type { AccessEntry, NodeConfig } from '../config/index.ts';
 import type { NodeResources, PipedFiles } from '../coordinator/workers/thread-sharing.ts';
 import type { TlsFiles } from '../transport/tls/checks.ts';
 import type { Node } from './node.ts';
@@ -16,6 +16,7 @@ export interface NodeTaskData {
   config: NodeConfig;
   piped: PipedFiles;
   certificates?: TlsFiles['working'];
+  access?: readonly AccessEntry[] | undefined;
 }
 
 export type NodeTaskMessage =
@@ -24,6 +25,7 @@ export type NodeTaskMessage =
   | { kind: 'log'; level: 'info' | 'warn' | 'error'; fields: object; text: string }
   | { kind: 'resources'; resources: NodeResources }
   | { kind: 'certificates'; working: TlsFiles['working'] }
+  | { kind: 'access'; entries: readonly AccessEntry[] }
   | { kind: 'closed'; failure?: string };
 
 /** The line that `synod node --json` prints once the node is open. */

@@ -7,13 +7,12 @@ import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { bindServer } from '../api/net/bind-server.ts';
 import type { Address, Config, NodeConfig } from '../config/index.ts';
-import type { PipedFiles } from '../coordinator/workers/thread-sharing.ts';
+import { hostThread } from '../coordinator/workers/thread-sharing.ts';
 import { AccessFile } from '../server/access-file.ts';
 import { listenError } from '../server/listen-error.ts';
 import { loadNodeTls, tlsFilesOf } from '../server/tls.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
-import type { TlsFiles } from '../transport/tls/checks.ts';
 
 /** Rejects with the error that listening would give. Only stored data and a join need this protection. */
 export async function checkServers(config: Config | NodeConfig): Promise<void> {
@@ -31,24 +30,27 @@ export async function checkServers(config: Config | NodeConfig): Promise<void> {
 }
 
 /**
- * Rejects if the certificates or the access file are invalid. The access file is returned only if it is a pipe, which the
- * servers cannot read a second time. The contents of pipes are taken from `piped`, or else added to it.
- * `working` has the certificates of a thread that this one replaces.
+ * Rejects if the certificates or the access file are invalid, unless this thread replaces one that had working contents.
+ * The contents of pipes, which cannot be read a second time, are taken from `hostThread.piped`, or else added to it.
  */
 export async function loadCredentials(
   config: NodeConfig,
-  piped: PipedFiles = {},
-  working?: TlsFiles['working'],
-): Promise<{ material: TlsCertificates | undefined; pipedAccess?: AccessFile | undefined }> {
+): Promise<{ material: TlsCertificates | undefined; accessFile?: AccessFile }> {
+  const { piped = {}, certificates: working, access, onAccess } = hostThread;
   const { client, resp, cluster } = config;
   const files = tlsFilesOf(config);
   // One writer may fill the pipes in turn, so the certificates stay first.
   const material = await loadNodeTls(config, files && { ...files, working, ...(piped.tls && { piped: piped.tls }) });
   piped.tls = material?.files.piped;
   if (client.access === undefined || (client.listen ?? resp.listen) === undefined) return { material };
-  const file = await AccessFile.read(client.access, cluster, piped.access);
-  piped.access = file.piped;
-  return { material, pipedAccess: file.piped && file };
+  const accessFile =
+    access === undefined || piped.access !== undefined
+      ? await AccessFile.read(client.access, cluster, piped.access)
+      : AccessFile.resume(client.access, cluster, access);
+  piped.access = accessFile.piped;
+  accessFile.onEntries = onAccess;
+  onAccess?.(accessFile.entries);
+  return { material, accessFile };
 }
 
 async function tryListening(addresses: Record<string, Address | 'off' | undefined>): Promise<void> {

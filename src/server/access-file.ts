@@ -7,11 +7,14 @@ import { Authorizer } from './auth.ts';
 export class AccessFile {
   readonly path: string;
   access: Authorizer;
+  entries: readonly AccessEntry[];
   /** Why the present file is not in use, or undefined if it is. */
   problem: string | undefined;
   readonly #cluster: string;
   /** The entries, if the file was a pipe. A pipe is not checked again, so it may be closed or deleted. */
   readonly piped: readonly AccessEntry[] | undefined;
+  /** Receives the entries whenever they are read again. */
+  onEntries: ((entries: readonly AccessEntry[]) => void) | undefined;
   #version: string;
 
   private constructor(
@@ -25,6 +28,7 @@ export class AccessFile {
     this.path = path;
     this.#cluster = cluster;
     this.#version = version;
+    this.entries = entries;
     this.access = new Authorizer(entries, cluster);
   }
 
@@ -33,6 +37,11 @@ export class AccessFile {
     if (piped !== undefined) return new AccessFile(path, cluster, '', piped, true);
     const [version, wasPipe] = [await versionOf(path), isPipe(path)];
     return new AccessFile(path, cluster, version, await readAccessFile(path), wasPipe);
+  }
+
+  /** Starts from the `entries` that a node has used so far. They stay in effect if the file is unusable. */
+  static resume(path: string, cluster: string, entries: readonly AccessEntry[]): AccessFile {
+    return new AccessFile(path, cluster, '', entries, false);
   }
 
   /** Checks the file regularly, until the returned function is called. It warns once of each problem. */
@@ -55,7 +64,10 @@ export class AccessFile {
     this.#version = version;
     try {
       if (isPipe(this.path)) throw new Error(`${this.path} has been replaced by a pipe. Write a regular file.`);
-      this.access = new Authorizer(await readAccessFile(this.path), this.#cluster);
+      const entries = await readAccessFile(this.path);
+      this.access = new Authorizer(entries, this.#cluster);
+      this.entries = entries;
+      this.onEntries?.(entries);
       this.problem = undefined;
     } catch (error) {
       this.problem = String(error);

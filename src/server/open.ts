@@ -27,7 +27,7 @@ export async function openNodeEndpoint(
   config: NodeConfig,
   warn: (text: string) => void,
   tlsFiles?: TlsFiles,
-  pipedAccess?: AccessFile,
+  accessFile?: AccessFile,
 ): Promise<NodeEndpoint | undefined> {
   const { client, payloadBytesMax, timeoutMs } = config;
   const { listen, insecure, streamsMax } = client;
@@ -40,7 +40,7 @@ export async function openNodeEndpoint(
   const tlsAt = (address: typeof listen) => (isRemote(address) ? material?.options : undefined);
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file =
-    client.access === undefined ? undefined : (pipedAccess ?? (await AccessFile.read(client.access, config.cluster)));
+    client.access === undefined ? undefined : (accessFile ?? (await AccessFile.read(client.access, config.cluster)));
   const lineage = target.peers?.members.lineage;
   const cluster = lineage && {
     name: config.cluster,

@@ -23,6 +23,7 @@ export class NodeThread {
   #resources: NodeResources | undefined;
   #piped: PipedFiles = {};
   #certificates: NodeTaskData['certificates'];
+  #access: NodeTaskData['access'];
   #heartbeat: NodeJS.Timeout | undefined;
   #onClosed: ((failure?: string) => void) | undefined;
 
@@ -40,7 +41,13 @@ export class NodeThread {
       startTimeoutMs: TIMER_MS_MAX,
       suspect: 'its directory',
       silentBeatsMax: WORKER_SILENT_BEATS,
-      startupData: () => ({ block, config, piped: this.#piped, certificates: this.#certificates }),
+      startupData: () => ({
+        block,
+        config,
+        piped: this.#piped,
+        certificates: this.#certificates,
+        access: this.#access,
+      }),
       cleanUp: () => this.#cleanUp(),
       onMessage: (message) => this.#onMessage(message),
       onUp: () => {},
@@ -86,6 +93,7 @@ export class NodeThread {
     if (message.kind === 'log') this.#logger[message.level](message.fields, message.text);
     else if (message.kind === 'closed') this.#onClosed?.(message.failure);
     else if (message.kind === 'certificates') this.#certificates = message.working;
+    else if (message.kind === 'access') this.#access = message.entries;
     else if (message.kind === 'resources') {
       this.#resources = message.resources;
       const { lock } = message.resources;

@@ -71,6 +71,9 @@ export const hostThread: {
   /** The certificates that the replaced thread has used last, and the callback that keeps them for the next one. */
   certificates?: TlsFiles['working'];
   onCertificates?: (working: TlsFiles['working']) => void;
+  /** The same for the entries of the access file. */
+  access?: readonly AccessEntry[] | undefined;
+  onAccess?: (entries: readonly AccessEntry[]) => void;
 } = {};
 
 /** A state of this size takes a few seconds to load. */

@@ -1,7 +1,8 @@
 /** Commands whose files are pipes or terminals. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
@@ -32,6 +33,12 @@ const CRASH_ON_REQUEST = `const fs = require('node:fs');
 if (!require('node:worker_threads').isMainThread)
   setInterval(() => fs.existsSync('crash') && (fs.rmSync('crash'), process.exit(1)), 20).unref();`;
 
+const statusAt = (port: number, token: string): Promise<number> =>
+  fetch(`http://127.0.0.1:${port}/status`, { headers: { authorization: `Bearer ${token}` } }).then(
+    ({ status }) => status,
+    () => 0,
+  );
+
 withTool('bash')(
   "a node's restarted thread keeps what came from pipes, and a certificate whose file is unusable",
   async () => {
@@ -49,18 +56,13 @@ withTool('bash')(
     const closed = once(child, 'close');
     let log = '';
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (part) => (log += part));
-    const statusFor = (token: string): Promise<number> =>
-      fetch(`http://127.0.0.1:${port}/status`, { headers: { authorization: `Bearer ${token}` } }).then(
-        ({ status }) => status,
-        () => 0,
-      );
     try {
       await until(() => log.includes('is open') || child.exitCode !== null);
       assert.match(log, 'is open', log);
       writeFileSync(certificate, '');
       writeFileSync(join(cwd, 'crash'), '');
-      await until(async () => log.includes("The node's thread exited") && (await statusFor('secret')) !== 0);
-      assert.equal([await statusFor('secret'), await statusFor('wrong')], [200, 401]);
+      await until(async () => log.includes("The node's thread exited") && (await statusAt(port, 'secret')) !== 0);
+      assert.equal([await statusAt(port, 'secret'), await statusAt(port, 'wrong')], [200, 401]);
     } finally {
       child.kill('SIGKILL');
       await closed;
@@ -68,5 +70,33 @@ withTool('bash')(
     }
   },
 );
+
+test("a node's restarted thread keeps the last valid access rules while their file is invalid", async () => {
+  const cwd = mkdtempSync(join(tmpdir(), 'synod-access-'));
+  const [peerPort, port] = await freePorts(2);
+  const admit = (token: string): void =>
+    writeFileSync(join(cwd, 'access'), `app: { role: write, token: 'sha256:${digestOf(token)}' }`);
+  admit('old');
+  writeFileSync(join(cwd, 'crash.cjs'), CRASH_ON_REQUEST);
+  const flags = `--id 1 --members 1@127.0.0.1:${peerPort} --bootstrap --directory data --shards 1 --client-listen ${port}`;
+  const args = ['--require', './crash.cjs', env.MAIN, 'node', ...flags.split(' '), '--client-access', 'access'];
+  const child = spawn(process.execPath, args, { cwd });
+  const closed = once(child, 'close');
+  let log = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (part) => (log += part));
+  try {
+    await until(async () => (await statusAt(port, 'old')) === 200);
+    admit('new');
+    await until(async () => (await statusAt(port, 'new')) === 200);
+    writeFileSync(join(cwd, 'access'), '[');
+    writeFileSync(join(cwd, 'crash'), '');
+    await until(async () => log.includes("The node's thread exited") && (await statusAt(port, 'new')) !== 0);
+    assert.equal([await statusAt(port, 'new'), await statusAt(port, 'old')], [200, 401]);
+  } finally {
+    child.kill('SIGKILL');
+    await closed;
+    rmSync(cwd, { recursive: true });
+  }
+});
 
 test.run();
