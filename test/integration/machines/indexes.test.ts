@@ -75,7 +75,16 @@ test('invalid parts, cursors, options and names are refused', async () => {
     indexOf(cluster, name as string)
       .list(parts as [], options as never)
       .toArray();
-  for (const parts of [[undefined], [Number.NaN], [{}], [new Date(Number.NaN)], 'ann', null, ['x'.repeat(9000)]])
+  for (const parts of [
+    [undefined],
+    [Number.NaN],
+    [{}],
+    [new Date(Number.NaN)],
+    'ann',
+    null,
+    undefined,
+    ['x'.repeat(9000)],
+  ])
     assert.is(await codeOf(list(parts)), 'ERR_SYNOD_KEY');
   const cursors = ['order:1', 'abcd', 'BWJj', 1234, {}].map((after) => ({ after }));
   for (const options of [...cursors, { keysOnly: true }, { limit: -1 }, { reverse: 'yes' }, 20])

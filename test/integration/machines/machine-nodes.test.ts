@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../src/client/index.ts';
-import { kv, type Machine, type NodeOptions, openNode } from '../../../src/index.ts';
+import { kv, type Machine, type NodeOptions, openNode, openPort } from '../../../src/index.ts';
 import { readInfo } from '../../../src/machine/kv/protocol/decode.ts';
 import { encodeInfo } from '../../../src/machine/kv/protocol/encode.ts';
 import { codeOf } from '../../support/code-of.ts';
@@ -84,6 +84,22 @@ test('the handshake refuses kv, another name and an older version, and both side
   }
   await start(1, machine, { lostReplicas: 'rejoin' });
   assert.is(await nodes[1].read('k', 0), 7);
+});
+
+test("a subscription of another thread's handle runs again after a switch of the version", async () => {
+  const [first, second] = [1, 2].map((version) =>
+    define(`name: 'page', version: ${version}, state: 'store', apply() {}, query: (s, q, { version }) => version`),
+  );
+  await startAll(first);
+  await until(() => nodes.every((node) => node.status().machine?.activeVersion === 1));
+  await start(0, second);
+  await using handle = await openPort<Machine<unknown, unknown, unknown>>(nodes[0].port());
+  await using versions = handle.subscribe('k', null);
+  assert.is((await versions.next()).value, 1);
+  let next: unknown;
+  void versions.next().then(({ value }) => (next = value));
+  for (const i of [1, 2]) await start(i, second);
+  await until(() => next === 2);
 });
 
 const one = new Uint8Array(Int32Array.of(1, 0).buffer);
