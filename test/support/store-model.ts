@@ -255,7 +255,7 @@ export class StoreModel {
     const sum = Number(old?.value ?? 0) + number;
     const [expected, holds] = this.#condition(step);
     const [expiring, expiry] = this.#expiry(step);
-    const options = { ...common, if: expected as never };
+    const options = { ...common, ...(expected !== undefined && { if: expected as never }) };
     const ifHolds = (change: () => unknown, otherwise: unknown) => () => (holds ? change() : otherwise);
     const setting = (value: number, until: Expiry, result: unknown) => (): unknown => {
       this.#set(key, value, until);
