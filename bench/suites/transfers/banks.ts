@@ -37,7 +37,6 @@ export function machineFor(design: Design, dist: URL): string {
     export default defineMachine({
       name: 'bank',
       state: 'store',
-      idsKeptMs: ${IDS_KEPT_MS},
       transactions: ${design === 'atomic'},
       apply: {
         spend: (state, { amount }) => add(state, 'balance', -amount),
