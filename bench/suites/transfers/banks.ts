@@ -20,8 +20,8 @@ export interface Bank {
 export type Design = 'atomic' | 'oneKey' | 'messages';
 
 interface Handle extends Pick<Node, 'status'> {
-  propose(key: string, command: object, options: { id: string }): Promise<unknown>;
-  proposeAtomic(entries: [string, object][], options: { id: string }): Promise<unknown>;
+  propose(key: string, command: object, options: { id: string; idsKeptMs: number }): Promise<unknown>;
+  proposeAtomic(entries: [string, object][], options: { id: string; idsKeptMs: number }): Promise<unknown>;
   read(key: string, name: string): Promise<number>;
 }
 
@@ -64,19 +64,20 @@ export function synodBank(design: Design, opened: object): Bank {
             [from, { type: 'spend', amount }],
             [to, { type: 'deposit', amount }],
           ],
-          { id },
+          { id, idsKeptMs: IDS_KEPT_MS },
         ),
       balance,
     };
   }
   if (design === 'oneKey') {
     return {
-      pay: (from, to, amount, id) => handle.propose('ledger', { type: 'transfer', from, to, amount }, { id }),
+      pay: (from, to, amount, id) =>
+        handle.propose('ledger', { type: 'transfer', from, to, amount }, { id, idsKeptMs: IDS_KEPT_MS }),
       balance: (account) => handle.read('ledger', account),
     };
   }
   return {
-    pay: (from, to, amount, id) => handle.propose(from, { type: 'pay', to, amount }, { id }),
+    pay: (from, to, amount, id) => handle.propose(from, { type: 'pay', to, amount }, { id, idsKeptMs: IDS_KEPT_MS }),
     balance,
     async settle() {
       do await pause(1);
