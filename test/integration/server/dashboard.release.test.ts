@@ -157,7 +157,7 @@ if (path === undefined) {
     await page.goto(served.url);
     await page.waitForSelector('#nodes tbody tr');
     await served.close();
-    await page.waitForFunction("document.getElementById('title').textContent === 'Disconnected'");
+    await page.locator('#title', { hasText: 'Disconnected' }).waitFor();
     assert.match((await page.textContent('#text')) ?? '', /may still be serving/);
     await page.close();
   });
