@@ -1,4 +1,5 @@
 /** Loading built-in machines by name and modules by path or URL, and the errors for invalid modules. */
+import { rejects } from 'node:assert';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
@@ -233,6 +234,28 @@ test('a file is scanned once for each content, and not at all by a thread that i
     assert.is(scans(), 2);
   } finally {
     decoding.mock.restore();
+  }
+});
+
+test('a machine that lacks a member of the previous release is refused with the step', async () => {
+  const synod = new URL('../../../../src/machine/define-machine.js', import.meta.url).href;
+  for (const member of ['migrateInSteps', 'readsTime', 'messages.resumeInSteps', 'indexes.historyBytes']) {
+    const path = moduleOf(
+      `without-${member}.mjs`,
+      `import { defineMachine } from '${synod}';
+      const machine = defineMachine({ state: 'store', indexes: { all: { of: 'v' } }, apply() {} });
+      const [name, inner] = '${member}'.split('.');
+      const hide = (owner, key) => Object.defineProperty(owner, key, { value: undefined });
+      export default { ...machine, createMachine(options) {
+        const own = machine.createMachine(options);
+        if (inner === undefined) return hide(own, name);
+        const attach = own.attachStore.bind(own);
+        return Object.assign(own, { attachStore: (kv) => (attach(kv), hide(own[name], inner)) });
+      } };`,
+    );
+    const message = `${path} imports a release of Synod before 0.12. Upgrade that installation.`;
+    const load = async () => (await describeMachine(path)) && (await loadHostedMachine(path))(OPTIONS);
+    await rejects(load, { code: 'ERR_SYNOD_MACHINE_MODULE', message });
   }
 });
 
