@@ -3,6 +3,7 @@
  *
  *   loadNodeConfig({ options, flags, environment, file }) ─▶ NodeConfig, and the source of every value
  */
+import { checkOptionNames } from '../api/option-names.ts';
 import { layerOfFile } from './config-file.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import type { Setting } from './settings.ts';
@@ -22,6 +23,8 @@ export interface ConfigSources<Options> {
   file?: string | undefined;
 }
 
+const SOURCES = ['options', 'flags', 'environment', 'file'];
+
 /** A validated configuration, and the source of each of its values. */
 export interface LoadedConfig<C> {
   /** The complete, frozen settings. Pass them to `openCluster` or `openNode`. */
@@ -40,6 +43,7 @@ export interface LoadedConfig<C> {
  * const cluster = await openCluster(config);
  */
 export async function loadConfig(sources: ConfigSources<ClusterOptions>): Promise<LoadedConfig<Config>> {
+  checkOptionNames('loadConfig', sources, SOURCES);
   const resolved = resolveSettings(CLUSTER_SETTINGS, await layersOf(CLUSTER_SETTINGS, sources));
   return { config: clusterConfig(resolved), resolved };
 }
@@ -54,6 +58,7 @@ export async function loadConfig(sources: ConfigSources<ClusterOptions>): Promis
  * const node = await openNode(config);
  */
 export async function loadNodeConfig(sources: ConfigSources<NodeOptions>): Promise<LoadedConfig<NodeConfig>> {
+  checkOptionNames('loadNodeConfig', sources, SOURCES);
   const resolved = resolveSettings(NODE_SETTINGS, await layersOf(NODE_SETTINGS, sources));
   return { config: nodeConfig(resolved), resolved };
 }

@@ -75,4 +75,14 @@ test('a loaded configuration can be passed back as options unchanged', async () 
   assert.equal(validateNodeOptions(config), config);
 });
 
+test('an unknown source is refused instead of being left unread', async () => {
+  const options = { durability: 'memory' };
+  for (const load of [loadConfig, loadNodeConfig]) {
+    const refusal = (sources: unknown) =>
+      load(sources as never).then(String, ({ code, message }) => `${code} ${message}`);
+    assert.match(await refusal({ options, env: {} }), /^ERR_SYNOD_CONFIG env: unknown option; .* environment, file\./);
+    assert.match(await refusal('synod.yaml'), /^ERR_SYNOD_CONFIG .*expected an object, got 'synod.yaml'/);
+  }
+});
+
 test.run();

@@ -182,6 +182,12 @@ test('administrative calls go to the local replica', () =>
     assert.is(node.id, 20);
   }));
 
+test('ready refuses a timeout that is not a number, which would never end', () =>
+  run(async ({ node }) => {
+    for (const wrong of [{ timeout: 5 }, '5', Number.NaN])
+      assert.is(await codeOf(node.ready(wrong as number)), 'ERR_SYNOD_CONFIG');
+  }));
+
 test('an unverified node is ready only once it votes, and ready() rejects at its timeout', () =>
   run(async (fake) => {
     for (const status of fake.statuses) status.setLeaderHint(2);
