@@ -29,23 +29,29 @@ export async function dispatch(table: CommandTable, args: readonly string[]): Pr
     .description('Embeddable replicated state machine')
     .option('-v, --version', 'print the version');
   const names = args.filter((word) => word !== 'help');
+  let parsed = args;
   while (!isCommand(loaded)) {
     parser.enablePositionalOptions();
     for (const [name, { summary }] of Object.entries(loaded)) parser.command(name).summary(summary);
     const name = names.shift();
     const named: Parser | undefined = parser.commands.find((one) => one.name() === name);
+    // A request for help must not hide an unknown command.
+    if (named === undefined && name?.startsWith('-') === false) parsed = args.slice(0, args.indexOf(name) + 1);
     if (named === undefined) break;
     [parser, loaded] = [named, await loaded[named.name()].load()];
   }
   const command = isCommand(loaded) ? loaded : undefined;
   if (command !== undefined) {
+    // Otherwise `synod put key -h` would succeed, and store nothing.
+    parser.helpOption('--help');
+    parsed = bindBareFlags(command, args);
     const read = declareSyntax(describe(parser, command), command);
     parser.action(async () => {
       exitCode = await command.run(read(), args);
     });
   }
   try {
-    await program.parseAsync(command === undefined ? args : bindBareFlags(command, args), { from: 'user' });
+    await program.parseAsync(parsed, { from: 'user' });
     return exitCode;
   } catch (error) {
     const isHelp = error instanceof CommanderError && error.code.startsWith('commander.help');

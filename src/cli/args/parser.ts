@@ -53,7 +53,10 @@ export function bindBareFlags({ words, flags }: Syntax, args: readonly string[])
 /** Returns a `FlagError` for an invalid command line, and any other error unchanged. */
 export function toFlagError(error: unknown): unknown {
   if (!(error instanceof CommanderError)) return error;
-  const [problem, hint = '(--help shows the usage)'] = error.message.replace(/^error: /, '').split('\n');
+  const advice = /unknown option '-[^-]/.test(error.message)
+    ? 'put -- before an argument that begins with a dash; '
+    : '';
+  const [problem, hint = `(${advice}--help shows the usage)`] = error.message.replace(/^error: /, '').split('\n');
   return new FlagError('invalid command line', `${problem} ${hint}`);
 }
 

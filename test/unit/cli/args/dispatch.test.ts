@@ -59,6 +59,24 @@ test('an unknown command is rejected with a suggestion', async () => {
   }
 });
 
+test('an argument that begins with a dash is an error with its remedy, and never a request for help', async () => {
+  for (const word of ['-h', '-100:chat']) {
+    const error = await dispatch(TABLE, ['status', word]).catch((thrown: unknown) => thrown);
+    assert.instance(error, FlagError);
+    assert.match((error as Error).message, `unknown option '${word}' (put -- before`);
+    assert.is(await dispatch(TABLE, ['status', '--', word]), 7);
+    assert.equal(ran.at(-1), [{ json: false }, [word], ['status', '--', word]]);
+  }
+});
+
+test('the help of an unknown command is an error', async () => {
+  for (const args of [
+    ['nope', '--help'],
+    ['log', 'nope', '-h'],
+  ])
+    assert.match(await printed(...args).then(String, String), "unknown command 'nope'");
+});
+
 test('the help names every command with its summary, and is an error without a request for it', async () => {
   const [code, help] = await printed('--help');
   assert.match(help, /^ {2}status +what a node knows$/m);
