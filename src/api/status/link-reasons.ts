@@ -45,7 +45,7 @@ export const REASONS = {
   certificate: { code: 21, text: 'the certificate is missing, is invalid, or names another node', isHostile: true },
   keys: {
     code: 22,
-    text: 'only one of the two nodes routes keys by their {hash tag}; they hold the data of different clusters',
+    text: 'only one of the two nodes routes keys by their {hash tag}; one has lost its data directory',
     isHostile: false,
   },
   /**

@@ -24,10 +24,7 @@ const HOLD_MS_PER_SHARD = 5;
 
 /** The cluster, node or stopped directory from which a backup is taken. */
 export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'lineage' | 'shards' | 'machine' | 'timeZone'> {
-  /**
-   * True if a key's hash tag selects its shard. A new node that has not yet agreed on this with its peers supplies a
-   * promise, which resolves before any shard answers a call.
-   */
+  /** True if a key's hash tag selects its shard. */
   routesByTag: boolean;
   /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;

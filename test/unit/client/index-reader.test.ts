@@ -1,4 +1,4 @@
-/** A handle's index: wrong types, cursors and offsets, also with nodes and cursors of release 0.10. */
+/** A handle's index: wrong types, cursors and offsets. */
 import { rejects, throws } from 'node:assert';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -6,7 +6,6 @@ import { bytes } from '../../../src/api/codecs/codecs.ts';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import type { Index } from '../../../src/api/typed-kinds.ts';
 import { openIndex } from '../../../src/client/index-reader.ts';
-import { encodeIndexQuery, readIndexQuery } from '../../../src/machine/kv/protocol/index-format.ts';
 import { times } from '../../support/indexed-replica.ts';
 import { IndexedShards } from '../../support/indexed-shards.ts';
 
@@ -18,13 +17,6 @@ function numbers(count: number, shards: number): IndexedShards {
   const host = new IndexedShards(INDEXES, shards);
   for (let n = 0; n < count; n++) host.put(`k${n}`, n);
   return host;
-}
-
-/** Lets a shard answer as release 0.10 does: it ignores the offset, and reports no types. */
-function downgrade(host: IndexedShards, shard: number): void {
-  const replica = host.replicas[shard];
-  const ask = replica.ask.bind(replica);
-  replica.ask = (query) => ask(encodeIndexQuery({ ...readIndexQuery(query), offset: 0 })).fill(0, 20, 24);
 }
 
 test('an entry is plain data, whatever the length and the characters of its key and name', async () => {
@@ -78,14 +70,6 @@ test('only the entries with the preceding parts decide the type of a part', asyn
   }
 });
 
-test('a type that only a node of 0.10 may have is not refused', async () => {
-  const host = new IndexedShards({ up: INDEXES.up }, 2);
-  host.replicas[0].fill('a', 1, { name: 'v', value: 'text' });
-  host.replicas[1].fill('b', 1, { name: 'v', value: 5 });
-  downgrade(host, 1);
-  assert.is(await host.index('up').count([5]), 1);
-});
-
 test('a bigint beside a double belongs to neither its prefix nor its type of continuation', async () => {
   const host = new IndexedShards({ all: { of: 'v', by: (parts) => parts } }, 1, structured);
   const big = 2n ** 60n;
@@ -102,7 +86,7 @@ test('a bigint beside a double belongs to neither its prefix nor its type of con
   await rejects(host.index('all').count([big + 1n, 'x']), /has numbers as part 2/);
 });
 
-test('a cursor continues only its own index, and one of 0.10 is accepted', async () => {
+test('a cursor continues only its own index, and one without a head is accepted', async () => {
   const host = numbers(4, 3);
   const [, { cursor }] = await host.index('up').list().toArray();
   assert.is(cursor, 'gYgO8wS_8AAAAAAAAAB7azF9dg');
@@ -118,15 +102,10 @@ test('a cursor continues only its own index, and one of 0.10 is accepted', async
     throws(() => host.index('up').list([], { after }), /Invalid after/);
 });
 
-test('one shard skips an offset itself; with several, or a node of 0.10, the caller does', async () => {
-  for (const [shards, isOld] of [
-    [1, false],
-    [1, true],
-    [3, false],
-  ] as const) {
+test('one shard skips an offset itself; with several, the caller does', async () => {
+  for (const shards of [1, 3]) {
     const host = new IndexedShards({ up: { of: 'v', by: ([n]) => [n] } }, shards);
     for (let n = 0; n < 400; n++) host.put(`k${n}`, [n, 'x'.repeat(2000)]);
-    if (isOld) downgrade(host, 0);
     const read = host.read.bind(host);
     let copied = 0;
     host.read = async (...query) => {
@@ -137,7 +116,7 @@ test('one shard skips an offset itself; with several, or a node of 0.10, the cal
     const list = async (options: object) =>
       (await valuesOf(host.index('up').list([], options))).map((value) => (value as number[])[0]);
     assert.equal(await list({ offset: 350, limit: 2 }), [350, 351]);
-    assert.is(copied === 2, shards === 1 && !isOld);
+    assert.is(copied === 2, shards === 1);
     assert.equal(
       await list({ offset: 200 }),
       times(200, (n) => 200 + n),

@@ -69,7 +69,7 @@ test('Q5: the vote payload of a member comes from its newest reply', () => {
   assert.equal([...state.payloads.slice(0, 3)], [0, 0, 42]);
 });
 
-test('Q6: a commit notice begins no round, and the response of release 0.6 to it confirms none', () => {
+test('Q6: a commit notice begins no round, and a response to it confirms none', () => {
   const { state, contact } = make();
   const round = contact.beginRound(5);
   drain(state.outbox);

@@ -297,7 +297,7 @@ test('X7, X8: a request that proves less than a round would is answered only aft
   }
 });
 
-test('a request of release 0.6, which names no promise, is answered after a round', () => {
+test('a request that names no promise is answered after a round', () => {
   const group = new CoreGroup(3);
   group.act(1, (replica) => replica.requestReadIndex(READ_BY_ROUND));
   group.network[0][M_BALLOT] = 0;

@@ -162,7 +162,7 @@ test('a client that one node refuses tries the next, with or without access rule
   }
 });
 
-test('a client of release 0.7 is told that it may try another node', async () => {
+test('a client of Synod is told that it may try another node', async () => {
   for (const upgrade of [{}, { connection: 'upgrade', upgrade: UPGRADE_PROTOCOL }]) {
     const options = { ca: own.ca, checkServerIdentity: () => undefined, headers: { [CLUSTER_HEADER]: '', ...upgrade } };
     const [response] = await once(get(`${served.url}/routing`, { ...options, agent: false }), 'response');

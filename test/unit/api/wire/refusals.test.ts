@@ -107,7 +107,7 @@ test('a log from before the rules of 0.8 replays to replies without data', () =>
   assert.is(Buffer.from(reply).toString('latin1'), '\x11too low\xff"LOW"');
 });
 
-test('a caller of release 0.7, which parses the rest of the reply as JSON, reads only the code', () => {
+test('the data of a refusal is stored as white space after the JSON of its code', () => {
   const data = Uint8Array.from({ length: 256 }, (_, byte) => byte);
   for (const code of ['LOW', 402]) {
     const reply = replyOf(throwing(refusal(data, code), structured));

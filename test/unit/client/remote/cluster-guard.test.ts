@@ -59,7 +59,7 @@ test('a client follows each later restore of its lineage, and no earlier one', a
   assert.is(moves, 3);
 });
 
-test('the time of a restore keeps the header in the form that release 0.7 reads', () => {
+test('the time of a restore survives the header', () => {
   const identity = { ...orders(2, 1), restoredAt: 1_800_000_000_000 };
   assert.is(formatIdentity(identity), 'orders/2/1/0/1800000000000');
   assert.equal(parseIdentity(formatIdentity(identity)), identity);

@@ -42,16 +42,16 @@ class Member {
     this.#guard = new HistoryGuard({ groupId: 0, replica, chain, transport, clock, observer });
   }
 
-  /** Returns a frame as this member sends it or, with `isOld`, as release 0.3 does. */
-  frame(kind: number, isOld = false): Int32Array {
+  /** Returns a frame as this member sends it or, with `isBare`, without a hash. */
+  frame(kind: number, isBare = false): Int32Array {
     const words = new Int32Array(32);
     const { end } = this.chain;
-    words[0] = FRAME_HEADER_BYTES + (isOld ? 0 : this.#guard.trailerBytes(kind));
+    words[0] = FRAME_HEADER_BYTES + (isBare ? 0 : this.#guard.trailerBytes(kind));
     // The forwarder leaves the watermark to the guard.
     const watermark = kind === M.FORWARD ? 0 : end;
     const fields = message(kind, { from: this.#self, commit: watermark, slot: watermark });
     encodeFrame(words, 0, 0, fields.fill(this.#epoch, M.M_EPOCH, M.M_EPOCH + 1));
-    if (!isOld) this.#guard.stamp(words, 0);
+    if (!isBare) this.#guard.stamp(words, 0);
     assert.ok(isValidFrame(words, 0, words[0], this.#self, 1));
     return words;
   }
@@ -131,7 +131,7 @@ test('standbys never stop their voter, but the voter stops them, and a later epo
   assert.throws(() => voter.admits(new Member(1, 'ax', { epoch: 2 }).frame(M.STATUS_REPLY)), isFork);
 });
 
-test('a member of release 0.3 is neither refused nor sent a frame that it does not know', () => {
+test('a frame without a hash is neither refused nor answered', () => {
   const member = new Member(0, 'abc');
   for (const kind of STAMPED) assert.ok(member.admits(new Member(1, 'ab').frame(kind, true)));
   assert.equal(member.sent, []);
