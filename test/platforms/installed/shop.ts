@@ -1,19 +1,21 @@
 /**
  * `npm run verify -- shop [FOLDER]`: copies the example project out of the installed package as its README says, and runs
- * its three commands. It uses the page in a real browser, also through a failover and an outage. FOLDER gets screenshots.
+ * its three commands. It uses the page in real browsers, also through a failover, an outage and a proxy. FOLDER gets
+ * screenshots.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { Locator, Page } from 'playwright-core';
+import type { Locator, Page, Route } from 'playwright-core';
 import type { NodeStatus } from '../../../src/index.ts';
 import { sendMalformedRequests } from '../../support/malformed-requests.ts';
 import { launchChromium } from './browser.ts';
+import { behindHttps } from './https-proxy.ts';
 import { install, pack, run } from './kit.ts';
 
 /** The example uses nine ports from this one on. */
@@ -51,7 +53,12 @@ interface Shops {
 }
 
 /** Runs a script of the project until `use` ends, and then stops it while its pages are open. */
-async function withShops(script: string, count: number, use: (shops: Shops) => Promise<void>): Promise<void> {
+async function withShops(
+  script: string,
+  count: number,
+  use: (shops: Shops) => Promise<void>,
+  killsFirst = false,
+): Promise<void> {
   const env = { ...process.env, PORT: `${PORT}`, NODE_OPTIONS: '--max-old-space-size=200' };
   const child = spawn('npm', ['run', script], { cwd: project, env, stdio: ['pipe', 'pipe', 'inherit'] });
   const exited = once(child, 'exit');
@@ -61,7 +68,13 @@ async function withShops(script: string, count: number, use: (shops: Shops) => P
   let streamed: Promise<string> | undefined;
   try {
     let started = 0;
+    if (killsFirst) child.stdin.write('1\n');
     for await (const line of createInterface(child.stdout)) {
+      if (line === 'Node 1 has stopped.') {
+        assert.ok(killsFirst, 'node 1 starts');
+        killsFirst = false;
+        child.stdin.write('1\n');
+      }
       const pid = /^The shop is at .* \(process (\d+)\)/.exec(line)?.[1];
       if (pid === undefined) continue;
       main = Number(count === 1 ? pid : run(folder, 'ps', '-o', 'ppid=', '-p', pid));
@@ -89,6 +102,8 @@ const orderButton = (page: Page, sku: string) => page.getByRole('row', { name: R
 const payButton = (page: Page, item: string) => page.getByRole('row', { name: item }).getByRole('button');
 const expectRow = (page: Page, name: string) => page.getByRole('row', { name }).waitFor();
 const expectText = (page: Page, text: string | RegExp) => page.getByRole('status').getByText(text).waitFor();
+const expectNotice = (page: Page, text: string, timeout = 30_000) =>
+  page.getByRole('log').getByText(text, { exact: true }).first().waitFor({ timeout });
 const expectIdle = (page: Page) => page.locator('[aria-busy]').waitFor({ state: 'detached' });
 const expectFocus = async (element: Locator) =>
   assert.equal(await element.and(element.page().locator(':focus')).count(), 1);
@@ -101,7 +116,7 @@ async function put(page: Page, id: string, data: object, suffix = ''): Promise<n
 /** Pays the open orders, so that none expires during a later check. */
 async function payAll(page: Page): Promise<void> {
   const orders = (await (await page.request.get(`${page.url()}orders`)).json()) as { key: string }[];
-  for (const { key } of orders) assert.equal(await put(page, key.slice('order:'.length), {}, '/payment'), 204);
+  for (const { key } of orders) assert.equal(await put(page, key.slice('order:'.length), {}, '/payment'), 200);
   await page.locator('#orders tr').first().waitFor({ state: 'detached' });
 }
 
@@ -118,7 +133,7 @@ async function checkLooks(page: Page, state: string): Promise<void> {
       const name = `${state}-${size.width}-${colorScheme}`;
       await page.setViewportSize(size);
       await page.emulateMedia({ colorScheme });
-      if (screenshots !== undefined) await page.screenshot({ path: join(screenshots, `${name}.png`) });
+      if (screenshots !== undefined) await page.screenshot({ path: join(screenshots, `${name}.png`), fullPage: true });
       const right = await page.evaluate("document.querySelector('table').getBoundingClientRect().right");
       assert.ok(Number(right) < size.width, `${name}: the table ends at ${right}`);
       assert.equal(await page.evaluate('document.documentElement.scrollWidth > innerWidth'), false, name);
@@ -129,12 +144,13 @@ async function checkLooks(page: Page, state: string): Promise<void> {
 
 async function checkRequests(page: Page): Promise<void> {
   const lamps = (id: string, units: number) => put(page, id, { sku: 'lamp', units });
-  assert.deepEqual([await lamps('a', 2), await lamps('a', 2), await lamps('a', 3)], [204, 204, 409]);
+  assert.deepEqual([await lamps('a', 2), await lamps('a', 2), await lamps('a', 3)], [200, 200, 409]);
   assert.deepEqual([await lamps('b', 19), await lamps('c', -1), await lamps('{order:a}', 1)], [409, 400, 400]);
   assert.deepEqual(
     [await put(page, 'd', { sku: '{page}', units: 1 }), await put(page, 'd', {}, '/payment')],
     [409, 409],
   );
+  assert.equal((await page.request.get(`${page.url()}orders/d`)).status(), 404);
   await expectRow(page, 'lamp 18 2 0');
   await payAll(page);
 }
@@ -187,13 +203,13 @@ async function checkRepetitions(page: Page): Promise<void> {
   const urls: string[] = [];
   // The first request takes effect, but its answer is lost. The visitor clicks again meanwhile.
   await page.route('**/orders/*', async (route) => {
-    if (urls.push(route.request().url()) > 1) return route.continue();
+    if (route.request().method() === 'GET' || urls.push(route.request().url()) > 1) return route.continue();
     await route.fetch();
-    await orderButton(page, 'desk').click();
+    await orderButton(page, 'desk').getByText('Waiting').click();
     await route.abort();
   });
   await orderButton(page, 'desk').click();
-  await expectText(page, 'Your desk is reserved.');
+  await expectNotice(page, 'desk: Reserved for you.');
   // The second half of a double click may arrive after the answer to the first.
   await page.mouse.down({ clickCount: 2 });
   await page.mouse.up({ clickCount: 2 });
@@ -202,6 +218,7 @@ async function checkRepetitions(page: Page): Promise<void> {
   await page.unrouteAll();
   await payButton(page, '1 × desk').click();
   await expectRow(page, 'desk 19 0 1');
+  await expectNotice(page, 'desk: Paid.');
 }
 
 async function checkTabs(page: Page): Promise<void> {
@@ -229,7 +246,7 @@ async function checkTabs(page: Page): Promise<void> {
   const postData = { sku: '<img src=x>', units: 1 };
   await tab.route('**/orders/*', (route) => route.continue({ postData }));
   await orderButton(tab, 'desk').click();
-  await expectText(tab, 'The shop has no article "<img src=x>".');
+  await expectNotice(tab, 'desk: The shop has no article "<img src=x>".');
 }
 
 /** Waits until the pages name a leader other than `former`, and returns its id. */
@@ -263,7 +280,7 @@ async function checkFailover({ pages, toggle }: Shops): Promise<void> {
   const refused = page.waitForResponse((response) => response.status() === 503);
   await orderButton(page, 'lamp').click();
   await refused;
-  await expectText(page, 'Waiting for the cluster');
+  await expectNotice(page, 'lamp: Waiting for the cluster…');
   await checkLooks(page, 'no-majority');
   const visitor = await browser.newPage();
   await visitor.goto(page.url());
@@ -273,10 +290,108 @@ async function checkFailover({ pages, toggle }: Shops): Promise<void> {
   await checkLooks(visitor, 'reloaded');
 
   toggle(first);
-  await expectText(page, 'Your lamp is reserved.');
+  await expectNotice(page, 'lamp: Reserved for you.');
   await payButton(page, '1 × lamp').click();
   for (const each of [page, visitor, pages[first - 1]]) await expectRow(each, 'lamp 18 0 2');
   await visitor.close();
+}
+
+/** Each notice has its own order's outcome, although node 1 is down for longer than an order stays open. */
+async function checkOutcomes({ pages: [page, other], toggle }: Shops): Promise<void> {
+  const loseAnswer = async (route: Route): Promise<void> => {
+    await route.fetch();
+    toggle(1);
+    await expectText(page, 'This node does not answer.');
+    await route.abort();
+  };
+  await page.route('**/orders/*', loseAnswer, { times: 1 });
+  await orderButton(page, 'lamp').click();
+  await expectRow(other, 'lamp 19 1 0');
+  await expectText(page, 'This node does not answer.');
+  for (const sku of ['desk', 'chair']) await orderButton(page, sku).click();
+  await orderButton(other, 'chair').click();
+  await expectNotice(other, 'chair: Reserved for you.');
+  assert.equal(await put(other, 'all', { sku: 'desk', units: 20 }), 200);
+  assert.equal(await put(other, 'all', {}, '/payment'), 200);
+  await expectNotice(other, 'chair: The order has expired.', 120_000);
+  await expectRow(other, 'lamp 20 0 0');
+
+  toggle(1);
+  await page.waitForFunction("!document.querySelector('[aria-busy]')", null, { timeout: 60_000 });
+  for (const text of ['chair: Reserved for you.', 'desk: The shop had only 0 left.', 'lamp: The order has expired.'])
+    await expectNotice(page, text);
+  await payAll(other);
+  await expectNotice(page, 'chair: Paid.');
+  assert.equal(await page.locator('#notices p').count(), 3);
+  await checkLooks(page, 'outcomes');
+}
+
+/** All bytes on the open connections are dropped, as after a laptop's sleep. New connections work. */
+async function checkDeadConnections(direct: Page): Promise<void> {
+  const sockets: Socket[] = [];
+  const proxy = createServer((near) => {
+    const far = connect(PORT, '127.0.0.1');
+    sockets.push(...[near, far].map((socket) => socket.on('error', () => {})));
+    near.pipe(far).pipe(near);
+  }).unref();
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const page = await direct.context().newPage();
+  await page.goto(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  await expectRow(page, 'lamp 20 0 0');
+  // This leaves an idle connection for the order.
+  await page.evaluate("fetch('/orders').then((response) => response.text())");
+  for (const socket of sockets) socket.unpipe().resume();
+  const urls: string[] = [];
+  page.on('request', (request) => request.method() === 'PUT' && urls.push(request.url()));
+  await orderButton(page, 'lamp').click();
+  await expectNotice(page, 'lamp: Reserved for you.', 60_000);
+  await expectRow(page, 'lamp 19 1 0 Order');
+  assert.ok(urls.length > 1 && new Set(urls).size === 1, `${urls}`);
+  await page.close();
+  for (const socket of sockets) socket.destroy();
+  proxy.close();
+  await payAll(direct);
+}
+
+async function checkErrorPage(page: Page): Promise<void> {
+  await page.route('**/orders/*', (route) => route.fulfill({ status: 429, contentType: 'text/html', body: '<h1>429' }));
+  await orderButton(page, 'lamp').click();
+  await expectNotice(page, 'lamp: Error 429. Trying again…');
+  await page.unrouteAll();
+  await expectNotice(page, 'lamp: Reserved for you.');
+  await expectRow(page, 'lamp 18 1 1');
+  await payAll(page);
+}
+
+async function checkHeldKey(page: Page): Promise<void> {
+  await orderButton(page, 'lamp').focus();
+  for (let i = 0; i < 5; i++) {
+    await page.keyboard.down('Enter');
+    await expectIdle(page);
+  }
+  await page.keyboard.up('Enter');
+  assert.equal(((await (await page.request.get(`${page.url()}orders`)).json()) as unknown[]).length, 1);
+  await expectRow(page, '1 × lamp');
+  await page.addStyleTag({ content: 'html { font-size: 200% }' });
+  await checkLooks(page, 'large-text');
+  await payAll(page);
+}
+
+function checkProxy(): Promise<void> {
+  let sold = 0;
+  return behindHttps(folder, `location / { proxy_pass http://127.0.0.1:${PORT}; }`, async (context, origin) => {
+    const [page, other] = [await context.newPage(), await context.newPage()];
+    for (const each of [page, other]) await each.goto(origin);
+    await page.bringToFront();
+    await orderButton(page, 'chair').click();
+    await expectNotice(page, 'chair: Reserved for you.');
+    await other.bringToFront();
+    await payButton(other, '1 × chair').click();
+    await page.bringToFront();
+    await expectNotice(page, 'chair: Paid.');
+    sold += 1;
+    await expectRow(page, `chair ${20 - sold} 0 ${sold}`);
+  });
 }
 
 /** Gives the machine two bugs, one of which has a code. Their messages must not reach the customer. */
@@ -311,6 +426,11 @@ try {
   await withShops('nodes', 3, checkFailover);
   await withShops('nodes', 3, async ({ pages }) => {
     for (const page of pages) await expectRow(page, 'lamp 18 0 2');
+  });
+  rmSync(join(project, 'data'), { recursive: true });
+  await withShops('nodes', 3, checkOutcomes, true);
+  await withShops('start', 1, async ({ pages: [page] }) => {
+    for (const check of [checkDeadConnections, checkErrorPage, checkHeldKey, checkProxy]) await check(page);
   });
   await checkBugs();
   assert.deepEqual(pageErrors, []);

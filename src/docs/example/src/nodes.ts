@@ -1,13 +1,12 @@
 /** Runs three nodes on this host. Their shops use the ports from PORT on, followed by their dashboards and their links. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 
 const IDS = [1, 2, 3];
 const running = new Map<number, ChildProcess>();
 const portOf = (id: number, offset: number): number => Number(process.env.PORT ?? 3000) + offset + id - 1;
 
-function start(id: number, isNewCluster = false): void {
+function start(id: number): void {
   const env = {
     ...process.env,
     PORT: `${portOf(id, 0)}`,
@@ -15,7 +14,8 @@ function start(id: number, isNewCluster = false): void {
     SYNOD_DIRECTORY: `data/node-${id}`,
     SYNOD_MEMBERS: IDS.map((member) => `${member}@127.0.0.1:${portOf(member, 6)}`).join(),
     SYNOD_MONITOR_LISTEN: `127.0.0.1:${portOf(id, 3)}`,
-    SYNOD_BOOTSTRAP: `${isNewCluster}`,
+    // A node that was killed before it wrote its directory needs this again. With data, it has no effect.
+    SYNOD_BOOTSTRAP: 'true',
   };
   const node = spawn(process.execPath, ['dist/server.js'], { env, stdio: ['ignore', 'inherit', 'inherit'] });
   running.set(id, node);
@@ -27,8 +27,7 @@ function start(id: number, isNewCluster = false): void {
   });
 }
 
-const isNewCluster = IDS.every((id) => !existsSync(`data/node-${id}`));
-for (const id of IDS) start(id, isNewCluster);
+for (const id of IDS) start(id);
 
 console.log('Type 1, 2 or 3 and press Enter to kill that node, or to start it again.');
 createInterface(process.stdin).on('line', (line) => {

@@ -22,16 +22,19 @@ app.get('/', (_request, reply) => reply.type('text/html').send(file('index.html'
 app.get('/stream.js', (_request, reply) => reply.type('text/javascript').send(file('stream.js')));
 app.get('/orders', () => shop.index('byStatus').list(['open'], { limit: 100 }).toArray());
 
-app.put('/orders/:id', async (request, reply) => {
+app.put('/orders/:id', async (request) => {
   const { id } = orderPath.parse(request.params);
-  await shop.propose(`order:${id}`, { type: 'checkout', ...orderBody.parse(request.body) });
-  return reply.code(204).send();
+  return { status: await shop.propose(`order:${id}`, { type: 'checkout', ...orderBody.parse(request.body) }) };
 });
 
-app.put('/orders/:id/payment', async (request, reply) => {
+app.put('/orders/:id/payment', async (request) => {
   const { id } = orderPath.parse(request.params);
-  await shop.propose(`order:${id}`, { type: 'pay' });
-  return reply.code(204).send();
+  return { status: await shop.propose(`order:${id}`, { type: 'pay' }) };
+});
+
+app.get('/orders/:id', async (request, reply) => {
+  const { id } = orderPath.parse(request.params);
+  return (await shop.read(`order:${id}`, null)) ?? reply.code(404).send({ message: 'This order does not exist.' });
 });
 
 app.setErrorHandler((error, request, reply) => {

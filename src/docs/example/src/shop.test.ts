@@ -23,6 +23,7 @@ test('a paid order keeps its units, and an unpaid one returns them', async (t) =
   await shop.propose('order:2', { type: 'checkout', sku: 'lamp', units: 3 });
   await shop.propose('order:1', { type: 'pay' });
   await shop.advance(PAY_WITHIN_MS);
+  assert.equal(await shop.propose('order:2', { type: 'checkout', sku: 'lamp', units: 3 }), 'expired');
   const { articles, orders } = await shop.read('page', null);
   assert.deepEqual([articles[0], orders], [{ sku: 'lamp', available: 18, reserved: 0, sold: 2 }, []]);
 });

@@ -15,7 +15,7 @@ const article = defineMachine({
   onMessage: {
     move(state, { units, from, to }: { units: number; from: keyof Stock; to: keyof Stock }) {
       const stock = state.get<Stock>('stock') ?? NEW_STOCK;
-      if (units > stock[from]) throw refusal('SOLD_OUT', `The shop has only ${stock[from]} left.`);
+      if (units > stock[from]) throw refusal('SOLD_OUT', `The shop had only ${stock[from]} left.`);
       state.put('stock', { ...stock, [from]: stock[from] - units, [to]: stock[to] + units });
     },
   },
@@ -29,19 +29,21 @@ const order = defineMachine({
       if (!CATALOG.includes(sku)) throw refusal('INVALID', `The shop has no article "${sku}".`);
       if (!Number.isInteger(units) || units < 1) throw refusal('INVALID', 'The units must be a positive integer.');
       const placed = state.get<Order>('order');
-      if (placed?.sku === sku && placed.units === units) return; // A repetition changes nothing.
+      if (placed?.sku === sku && placed.units === units) return placed.status; // A repetition changes nothing.
       if (placed) throw refusal('EXISTS', 'Another order has this id.');
       call<typeof article>(`article:${sku}`, { type: 'move', units, from: 'available', to: 'reserved' });
       state.put('order', { sku, units, status: 'open', placedAt: Date.now() } satisfies Order);
       setTimer('expiry', PAY_WITHIN_MS);
+      return 'open';
     },
     pay(state, _command: object, { call, cancelTimer }) {
       const order = state.get<Order>('order');
-      if (order?.status === 'paid') return;
+      if (order?.status === 'paid') return 'paid';
       if (order?.status !== 'open') throw refusal('NOT_OPEN', 'This order has expired or does not exist.');
       call<typeof article>(`article:${order.sku}`, { type: 'move', units: order.units, from: 'reserved', to: 'sold' });
       state.put('order', { ...order, status: 'paid' });
       cancelTimer('expiry');
+      return 'paid';
     },
   },
   onTimer(state, _timer, { call }) {
