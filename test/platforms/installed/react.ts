@@ -1,6 +1,6 @@
 /**
  * `npm run verify -- react`: follows the guide to a live React page with its own commands and files, and the packed
- * package. It uses the page in a real browser, also while the server restarts, crashes and hangs.
+ * package. It uses the page in real browsers, also behind a proxy, and while the server restarts, crashes and hangs.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
@@ -13,10 +13,12 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { sendMalformedHandshakes, sendMalformedRequests } from '../../support/malformed-requests.ts';
 import { launchChromium } from './browser.ts';
+import { behindHttps } from './https-proxy.ts';
 import { pack, ROOT, run } from './kit.ts';
 
 const PORT = 19_320;
 const ORIGIN = `http://127.0.0.1:${PORT}`;
+const BOB = '/trpc/name=bob&team=acme';
 const ROOMS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 const MARKUP = '<img src=x onerror=alert(1)> & "ü"';
 
@@ -33,15 +35,15 @@ const socketsOpened = new Map<Page, number>();
 let server: ChildProcess | undefined;
 let serverErrors = '';
 
-async function startServer(command = serve): Promise<void> {
-  const env = { ...process.env, HOST: undefined, ORIGIN: undefined, PORT: `${PORT}` };
+async function startServer(command = serve, origin?: string): Promise<void> {
+  const env = { ...process.env, HOST: undefined, ORIGIN: origin, PORT: `${PORT}` };
   const child = spawn('sh', ['-c', `exec ${command}`], { cwd: project, env });
   server = child;
   child.stderr.on('data', (text) => {
     serverErrors += text;
   });
   const [line] = await Promise.race([once(child.stdout, 'data'), once(child, 'close')]);
-  assert.equal(`${line}`, `The rooms are at ${ORIGIN}\n`, serverErrors);
+  assert.equal(`${line}`, `The rooms are at ${origin ?? ORIGIN}\n`, serverErrors);
 }
 
 async function stopServer(signal: NodeJS.Signals): Promise<void> {
@@ -72,10 +74,10 @@ async function signIn(name: string, prepare?: (page: Page) => Promise<void>): Pr
   const context = await browser.newContext();
   context.on('weberror', (error) => pageErrors.push(error.error()));
   const page = await context.newPage();
+  // As at an http: origin other than the loopback address.
+  if (name === 'bob') await page.addInitScript('delete Crypto.prototype.randomUUID');
   await prepare?.(page);
-  // The page leaves for the login as soon as its WebSocket is refused.
-  await page.goto(ORIGIN, { waitUntil: 'commit' });
-  await page.waitForURL(`${ORIGIN}/login`);
+  await page.goto(ORIGIN);
   page.on('websocket', () => socketsOpened.set(page, (socketsOpened.get(page) ?? 0) + 1));
   await page.getByRole('link', { name }).click();
   await page
@@ -94,7 +96,7 @@ interface Reply {
 /** Sends one request on a WebSocket of its own, as a program other than the page might. */
 function request(page: Page, method: string, path: string, input: unknown): Promise<Reply> {
   return page.evaluate(`new Promise((resolve) => {
-    const socket = new WebSocket('ws://127.0.0.1:${PORT}/trpc');
+    const socket = new WebSocket('ws://127.0.0.1:${PORT}${BOB}');
     socket.onopen = () => socket.send(JSON.stringify(${JSON.stringify({ id: 1, method, params: { path, input } })}));
     socket.onmessage = ({ data }) => { resolve(JSON.parse(data)); socket.close(); };
     socket.onclose = ({ code }) => resolve({ closed: code });
@@ -102,9 +104,9 @@ function request(page: Page, method: string, path: string, input: unknown): Prom
 }
 
 /** Returns the status with which the server answers a WebSocket's handshake. */
-async function handshake(more: Record<string, string>): Promise<number> {
+async function handshake(more: Record<string, string>, path = BOB): Promise<number> {
   const key = { 'sec-websocket-version': '13', 'sec-websocket-key': Buffer.alloc(16).toString('base64') };
-  const sent = get(`${ORIGIN}/trpc`, { headers: { connection: 'upgrade', upgrade: 'websocket', ...key, ...more } });
+  const sent = get(ORIGIN + path, { headers: { connection: 'upgrade', upgrade: 'websocket', ...key, ...more } });
   const [response] = await Promise.race([once(sent, 'response'), once(sent, 'upgrade')]);
   response.socket.destroy();
   return response.statusCode;
@@ -133,9 +135,9 @@ async function checkHooks(ann: Page, bob: Page, cy: Page): Promise<void> {
   await bob.getByText('Room 10: This room is for managers.').waitFor();
 
   await book(bob, 1, 'Lunch');
-  await expectRoom(bob, 1, 'ann has already booked this room.', 'alert');
+  await expectRoom(bob, 1, 'ann had already booked this room.', 'alert');
   await roomOf(bob, 1).getByRole('button', { name: 'Release' }).click();
-  await expectRoom(bob, 1, 'You have not booked this room.', 'alert');
+  await expectRoom(bob, 1, "The booking was ann's.", 'alert');
   await book(cy, 1, 'Another team');
   await expectRoom(cy, 1, 'cy: Another team');
   await expectRoom(cy, 2, 'Free');
@@ -151,6 +153,8 @@ async function checkGuards(bob: Page): Promise<void> {
   const booking = (input: object) =>
     request(bob, 'mutation', 'book', { id: randomUUID(), room: 2, topic: 'a', ...input });
   assert.deepEqual((await booking({ room: 1 })).error?.data, { reason: 'TAKEN' });
+  assert.deepEqual((await booking({ room: 1, id: 'used' })).error?.data, { reason: 'TAKEN' });
+  assert.deepEqual((await booking({ room: 1, id: 'used', topic: 'b' })).error?.data, { reason: 'CONFLICT' });
   assert.deepEqual((await booking({ room: 10 })).error?.data, { reason: 'FORBIDDEN' });
   for (const input of [{ room: 11 }, { room: '{zeta}room:1' }, { topic: ' ' }, { topic: 'a'.repeat(101) }, { id: '' }])
     assert.deepEqual((await booking(input)).error?.data, { reason: 'BAD_REQUEST' });
@@ -160,6 +164,7 @@ async function checkGuards(bob: Page): Promise<void> {
   assert.equal(await handshake({ cookie, origin: ORIGIN }), 101);
   assert.equal(await handshake({ cookie, origin: `http://127.0.0.1:${PORT + 1}` }), 401);
   assert.equal(await handshake({ cookie }), 401);
+  assert.equal(await handshake({ origin: ORIGIN }, `${BOB}?connectionParams=1`), 401);
 
   const stranger = await browser.newPage();
   await stranger.goto(`${ORIGIN}/login`);
@@ -174,30 +179,100 @@ async function checkMalformed(page: Page): Promise<void> {
   await startServer();
   const [origin, cookie] = [`origin: ${ORIGIN}`, `cookie: session=${(await page.context().cookies())[0].value}`];
   await sendMalformedRequests(PORT, ['GET /', 'GET /login/ann']);
-  for (const headers of [[origin], [origin, cookie]]) await sendMalformedHandshakes(PORT, '/trpc', headers);
+  for (const headers of [[origin], [origin, cookie]])
+    await sendMalformedHandshakes(PORT, '/trpc/name=ann&team=acme', headers);
   await page.reload();
   await expectRoom(page, 1, `ann: ${MARKUP}`);
   await stopServer('SIGTERM');
+  serverErrors = '';
 }
 
-/** The booking takes effect, but the connection ends in place of its reply. Without the id, the repetition is refused. */
+/** The booking takes effect, but the connection ends in place of its reply. The repetition has the same id. */
 async function checkLostReply(): Promise<void> {
-  const ids: number[] = [];
+  const sent: { id: number; params: { input: object } }[] = [];
   const page = await signIn('ann', (page) =>
     page.routeWebSocket(/trpc/, (socket) => {
       const upstream = socket.connectToServer();
       socket.onMessage((text) => {
-        if (text.includes('"mutation"')) ids.push(JSON.parse(`${text}`).id);
+        if (text.includes('"mutation"')) sent.push(JSON.parse(`${text}`));
         upstream.send(text);
       });
-      upstream.onMessage((text) => (text.includes(`"id":${ids[0]},`) ? socket.close() : socket.send(text)));
+      upstream.onMessage((text) => (text.includes(`"id":${sent[0]?.id},`) ? socket.close() : socket.send(text)));
     }),
   );
   await book(page, 2, 'Once');
   await expectRoom(page, 2, 'ann: Once');
   await expectAccepted(page, 2);
-  assert.equal(ids.length, 2);
+  assert.equal(sent.length, 2);
+  assert.deepEqual(sent[1].params.input, sent[0].params.input);
   await page.close();
+}
+
+async function checkActions(ann: Page, bob: Page): Promise<void> {
+  const button = (name: string) => roomOf(ann, 7).getByRole('button', { name });
+  const topic = 'w'.repeat(100);
+  await roomOf(ann, 7).getByText('Topic').click();
+  await ann.keyboard.press('Control+A');
+  await ann.keyboard.type(topic);
+  // The second click of a double click can come before or after the answer to the first.
+  for (const [name, text] of [
+    ['Book', `ann: ${topic}`],
+    ['Release', 'Free'],
+  ]) {
+    await button(name).dblclick();
+    await expectRoom(ann, 7, text);
+    await button(name).click({ clickCount: 2 });
+    await expectAccepted(ann, 7);
+    await expectRoom(bob, 7, text);
+  }
+
+  await roomOf(ann, 7).getByLabel('Topic').press('Enter');
+  await expectRoom(bob, 7, `ann: ${topic}`);
+  await bob.setViewportSize({ width: 360, height: 740 });
+  assert.equal(await bob.evaluate('document.documentElement.scrollWidth > innerWidth'), false);
+  await book(bob, 7, 'Lunch');
+  await expectRoom(bob, 7, 'ann had already booked this room.', 'alert');
+  await button('Release').click();
+  await expectRoom(bob, 7, 'Free');
+  await roomOf(bob, 7).getByText('already').waitFor({ state: 'detached' });
+}
+
+/** A booking waits in ann's tab while the browser's cookie is cy's. */
+async function checkOtherUser(ann: Page, cy: Page): Promise<void> {
+  const first = await signIn('ann');
+  const second = await first.context().newPage();
+  await second.goto(`${ORIGIN}/login/cy`);
+  await first.getByText('You are signed in as ann.').waitFor();
+  await second.getByText('You are signed in as cy.').waitFor();
+  await stopServer('SIGTERM');
+  await book(first, 8, 'Secret');
+  await roomOf(first, 8).getByText('Waiting…').waitFor();
+  await startServer();
+  await first.getByText('You were signed out. An action that was waiting may not have been carried out.').waitFor();
+  await first.getByRole('link', { name: 'Continue' }).click();
+  await first.getByText('You are signed in as cy.').waitFor();
+  for (const page of [first, second, ann, cy]) await expectRoom(page, 8, 'Free');
+  await first.context().close();
+}
+
+/** Uses the guide's settings for nginx, through which the page also survives a restart. */
+function checkProxy(): Promise<void> {
+  const location = (/```nginx\n(.*?)```/s.exec(guide) as string[])[1].replace('3000', `${PORT}`);
+  return behindHttps(folder, location, async (context, origin) => {
+    await startServer(serve, origin);
+    const page = await context.newPage();
+    await page.goto(origin);
+    await page.getByRole('link', { name: 'ann' }).click();
+    await expectRoom(page, 8, 'Free');
+    await stopServer('SIGTERM');
+    await book(page, 8, MARKUP);
+    await startServer(serve, origin);
+    await expectRoom(page, 8, `ann: ${MARKUP}`);
+    await roomOf(page, 8).getByRole('button', { name: 'Release' }).click();
+    await expectRoom(page, 8, 'Free');
+    await page.close();
+    await stopServer('SIGTERM');
+  });
 }
 
 /** Books a room during an outage, and checks that all ten hooks notice the outage and its end. */
@@ -222,7 +297,7 @@ async function checkOutage(
 
 /** Resolves once a thousand commands are answered, and keeps 50 in flight until the connection ends. */
 const LOAD = `new Promise((resolve) => {
-  const socket = new WebSocket('ws://127.0.0.1:${PORT}/trpc');
+  const socket = new WebSocket('ws://127.0.0.1:${PORT}/trpc/' + document.body.dataset.user);
   let sent = 0;
   const send = () => {
     const input = { id: crypto.randomUUID(), room: 9, topic: 'Load' };
@@ -246,8 +321,9 @@ async function checkFailingQueries(page: Page): Promise<void> {
   for (const room of [3, 6]) await page.getByText(`Room ${room}: Something went wrong.`).waitFor();
   await expectRoom(page, 4, 'ann: Meanwhile');
   await stopServer('SIGTERM');
-  assert.match(serverErrors, /SynodError: .*secret is not defined/);
-  assert.match(serverErrors, /SynodError: .*Unknown encoding: secret/);
+  assert.match(serverErrors, /ERR_SYNOD_MACHINE_BUG/);
+  assert.match(serverErrors, /ReferenceError: secret is not defined/);
+  assert.match(serverErrors, /Unknown encoding: secret/);
   writeFileSync(path, machine);
 }
 
@@ -262,7 +338,7 @@ async function checkEndedSession(page: Page): Promise<void> {
   await page.reload();
   await expectRoom(page, 1, `ann: ${MARKUP}`);
   server?.kill('SIGHUP');
-  await page.waitForURL(`${ORIGIN}/login`);
+  await page.getByText('You were signed out.').waitFor();
   assert.equal((await page.request.get(`${ORIGIN}/login/ann`)).status(), 404, 'only --demo offers the login');
 }
 
@@ -278,6 +354,8 @@ try {
   await checkHooks(ann, bob, cy);
   await checkGuards(bob);
   await checkLostReply();
+  await checkActions(ann, bob);
+  await checkOtherUser(ann, cy);
   await cy.evaluate(LOAD);
   await checkOutage(ann, bob, 3, () => stopServer('SIGTERM'), startServer);
   await checkOutage(ann, bob, 4, () => stopServer('SIGKILL'), startServer);
@@ -289,6 +367,7 @@ try {
   await checkFailingQueries(ann);
   await checkEndedSession(ann);
   await stopServer('SIGTERM');
+  await checkProxy();
   assert.deepEqual(pageErrors, []);
   console.log('The React guide works.');
 } finally {
