@@ -1,5 +1,4 @@
-/** "Did you mean …?" suggestions for misspelled options and environment variables. */
-import { distance } from 'fastest-levenshtein';
+/** "Did you mean …?" suggestions for misspelled options, flags, environment variables and commands. */
 
 const NAME_LENGTH_MAX = 100;
 /** The largest edit distance at which a name is still suggested. */
@@ -13,8 +12,27 @@ export function suggestName(name: string, names: readonly string[]): string | un
   let best: string | undefined;
   let bestDistance = Math.min(MISSPELT_MAX, Math.ceil(wanted.length / 3)) + 1;
   for (const candidate of names) {
-    const edits = distance(wanted, plain(candidate));
-    if (edits < bestDistance) [best, bestDistance] = [candidate, edits];
+    const distance = distanceOf(wanted, plain(candidate));
+    if (distance < bestDistance) [best, bestDistance] = [candidate, distance];
   }
   return best;
+}
+
+/** Returns the edit distance: the number of letters to insert, delete, replace or swap. */
+function distanceOf(from: string, to: string): number {
+  let before: number[] = [];
+  let row = Array.from({ length: to.length + 1 }, (_, index) => index);
+  for (let i = 1; i <= from.length; i++) {
+    const next = [i];
+    for (let j = 1; j <= to.length; j++) {
+      const changed = row[j - 1] + (from[i - 1] === to[j - 1] ? 0 : 1);
+      let least = Math.min(changed, row[j] + 1, next[j - 1] + 1);
+      if (i > 1 && j > 1 && from[i - 1] === to[j - 2] && from[i - 2] === to[j - 1]) {
+        least = Math.min(least, before[j - 2] + 1);
+      }
+      next.push(least);
+    }
+    [before, row] = [row, next];
+  }
+  return row[to.length];
 }

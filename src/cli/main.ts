@@ -1,7 +1,6 @@
 #!/usr/bin/env node
 /** The entry point of the `synod` command. Each subcommand is loaded on demand. */
 import { createRequire } from 'node:module';
-import { isMainThread } from 'node:worker_threads';
 import { collectGarbage } from '../platform/memory/gc-pressure.ts';
 import { dispatch } from './args/dispatch.ts';
 import { describeError, exitCodeOf } from './args/exit-codes.ts';
@@ -38,7 +37,7 @@ process.channel?.unref();
 // So would a timer or socket that the module of a machine holds. Its logger first gets some time to finish.
 const LOADS_MACHINE = ['node', 'config', 'backup', 'recover', 'restore'];
 const EXIT_DELAY_MS = 2000;
-if (isMainThread && LOADS_MACHINE.includes(args[0]))
+if (LOADS_MACHINE.includes(args[0]) && (await import('node:worker_threads')).isMainThread)
   setInterval(() => {
     // A slow reader must still get the end of the output, but a node does not wait for a stalled reader of its log.
     if (args[0] === 'node' || process.stdout.writableLength + process.stderr.writableLength === 0) process.exit();

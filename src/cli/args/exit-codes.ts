@@ -1,7 +1,6 @@
 /** The exit codes and error output that all commands share. The manual lists the same table. */
 import { SynodError } from '../../base/errors.ts';
-import { DirectoryError } from '../load/scratch-directory.ts';
-import { FlagError } from './flags.ts';
+import { DirectoryError, FlagError } from './flags.ts';
 import type { ShownValue } from './machine-values.ts';
 
 export const EXIT_OK = 0;

@@ -30,6 +30,9 @@ export class FlagError extends Error {
   }
 }
 
+/** A directory that the command line names, or implies, cannot be used. */
+export class DirectoryError extends Error {}
+
 export type FlagValues = Record<string, FlagValue | undefined>;
 
 /** A parsed command line. */

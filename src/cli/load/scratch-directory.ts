@@ -8,12 +8,10 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { DirectoryError } from '../args/flags.ts';
 
 export const DEMO_DIRECTORY = '.synod-demo';
 const MARK = 'demo.json';
-
-/** Thrown if the directory cannot be used. */
-export class DirectoryError extends Error {}
 
 export class ScratchDirectory {
   /** The cluster's data directory. */

@@ -4,6 +4,8 @@ import type { Entry as StoreEntry } from '../../../src/client/store/types.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { openNode } from '../../../src/open/open-node.ts';
+// `openNode` imports this on demand, which would otherwise take real time.
+import '../../../src/server/open.ts';
 import { type Call, type Outcome, perform } from './calls.ts';
 import type { History } from './history.ts';
 import { Disk, type Entry, ROOT } from './system/disk.ts';

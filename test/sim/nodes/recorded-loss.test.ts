@@ -85,7 +85,7 @@ test('a loss is reported until the peers have repaired it', async () => {
     const [damaged, ...others] = hosts;
     deleteSegment(damaged, 0);
     await start(operator, [damaged]);
-    assert.match(await summaryAt(operator, damaged), /^The log of node 1 has lost records\. .* 2 more nodes are/);
+    assert.match(await summaryAt(operator, damaged), /^The log of node 1 has lost records\. .* node 2 and node 3/);
     assert.equal(await damaged.execute(() => damaged.node?.status().withLostRecords), [0]);
     await start(operator, others);
     await damaged.execute(() => damaged.node?.ready());

@@ -3,8 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ERROR_CODES, type ErrorCode, SynodError } from '../../../../src/base/errors.ts';
 import { describeError, EXIT_CODES, exitCodeOf } from '../../../../src/cli/args/exit-codes.ts';
-import { FlagError } from '../../../../src/cli/args/flags.ts';
-import { DirectoryError } from '../../../../src/cli/load/scratch-directory.ts';
+import { DirectoryError, FlagError } from '../../../../src/cli/args/flags.ts';
 
 const test = suite('cli/args/exit-codes');
 
