@@ -126,4 +126,12 @@ test('calls that wait for a majority are in flight, and do not count once they h
   assert.equal(countsOf([nodes[0]]), [writes, reads, 0]);
 });
 
+test('keys leaves out the records of ids, also after a delete', async () => {
+  await using cluster = await openTestCluster({ shards: 1 });
+  const keys = (): number => cluster.status().shards[0].replicas[0].keys;
+  await load(32, (key) => kv(cluster).put(key, 'value', { id: key }));
+  await kv(cluster).delete('key-0', { id: 'delete' });
+  await until(() => keys() === CALLS - 1);
+});
+
 test.run();

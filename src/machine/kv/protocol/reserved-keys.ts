@@ -82,3 +82,9 @@ export function readRoutedKey(key: Uint8Array): { route: Uint8Array; name: Uint8
   const nameAt = routeAt + 256 * key[routeAt - 2] + key[routeAt - 1];
   return nameAt <= key.length ? { route: key.subarray(routeAt, nameAt), name: key.subarray(nameAt) } : undefined;
 }
+
+const [RECORD_LOW, RECORD_HIGH] = new Int32Array(reservedKey(0, 0).buffer);
+
+/** True if the key at `words[at]` is one of the engine's records. The kinds from 0x20 on hold users' data. */
+export const isRecordKey = (words: Int32Array, at: number, length: number): boolean =>
+  words[at] === RECORD_LOW && length >= RESERVED_BYTES && (words[at + 1] & 0xe0ffffff) === RECORD_HIGH;
