@@ -171,7 +171,6 @@ export interface Overview extends Verdict, CallRates {
   canBreak: boolean;
   device: string;
   durable: boolean;
-  /** Absent if the reporting node runs an earlier release. */
   memory?: MemoryOverview;
   /** Present if the machine is store-backed. */
   messages?: MessagesOverview;
