@@ -6,9 +6,9 @@
 
 import { EventEmitter } from 'node:events';
 import { SynodError } from '../base/errors.ts';
-import type { Host } from '../client/store/kv-calls.ts';
-import { kv } from '../client/store/open.ts';
-import type { Store } from '../client/store/types.ts';
+import type { Host } from '../store/kv-calls.ts';
+import { kv } from '../store/open.ts';
+import type { Store } from '../store/types.ts';
 import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
 
 export type { AdapterOptions } from './options.ts';

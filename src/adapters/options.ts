@@ -4,9 +4,9 @@ import { checkOptionNames } from '../api/option-names.ts';
 import type { Consistency } from '../api/options.ts';
 import { SynodError } from '../base/errors.ts';
 import { isUndefinedIn, undefinedOption } from '../base/undefined-option.ts';
-import type { StoreOptions } from '../client/store/open.ts';
-import { TTL_MS_MAX } from '../client/store/operations.ts';
-import type { PutOptions } from '../client/store/types.ts';
+import type { StoreOptions } from '../store/open.ts';
+import { TTL_MS_MAX } from '../store/operations.ts';
+import type { PutOptions } from '../store/types.ts';
 
 /** The options that the adapters for Keyv, unstorage and web sessions share. */
 export interface AdapterOptions {

@@ -6,9 +6,9 @@
 
 import { bytes } from '../api/codecs/codecs.ts';
 import type { SynodError } from '../base/errors.ts';
-import type { Host } from '../client/store/kv-calls.ts';
-import { kv } from '../client/store/open.ts';
-import type { Store } from '../client/store/types.ts';
+import type { Host } from '../store/kv-calls.ts';
+import { kv } from '../store/open.ts';
+import type { Store } from '../store/types.ts';
 import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
 
 /** The options of `synodDriver`. */

@@ -3,7 +3,7 @@
  * knows that without asking a node, so one timer looks for all of them while any waits.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { inHandleContext } from './store/handle-context.ts';
+import { inHandleContext } from '../store/handle-context.ts';
 
 export interface DeployedHost {
   /** A number that changes when a node may have restarted, or another version of the machine has become active. */

@@ -1,8 +1,6 @@
 /** Lists, retries and removes the messages and timers that a store-backed machine keeps as failed (machine/messages/failed). */
 import { type Codec, json } from '../api/codecs/codecs.ts';
-import { SynodError } from '../base/errors.ts';
-import { readUtf8 } from '../base/utf8.ts';
-import { RANGE_AFTER, RANGE_KEYS, RANGE_REVERSE, RESERVED_BYTES } from '../machine/kv/protocol/layout.ts';
+import { RANGE_AFTER, RANGE_KEYS, RANGE_REVERSE, RESERVED_BYTES } from '../api/wire/kv/layout.ts';
 import {
   DONE,
   encodeOperation,
@@ -10,7 +8,7 @@ import {
   OP_RETRY,
   readOutcome,
   UNSUPPORTED,
-} from '../machine/kv/protocol/message-commands.ts';
+} from '../api/wire/kv/message-commands.ts';
 import {
   FAILED_ID_BYTES,
   FAILED_TIMER_ID_BYTE,
@@ -20,10 +18,12 @@ import {
   RESERVED_FAILED,
   rangeOfKind,
   readMessage,
-} from '../machine/kv/protocol/message-format.ts';
-import { invalid } from './store/check-options.ts';
-import { type Host, KvCalls, keysOfShards } from './store/kv-calls.ts';
-import { isRerouted } from './store/rerouting.ts';
+} from '../api/wire/kv/message-format.ts';
+import { SynodError } from '../base/errors.ts';
+import { readUtf8 } from '../base/utf8.ts';
+import { invalid } from '../store/check-options.ts';
+import { type Host, KvCalls, keysOfShards } from '../store/kv-calls.ts';
+import { isRerouted } from '../store/rerouting.ts';
 
 /** A message that its receiver refused, and that `onReturn` did not take back. */
 export interface FailedMessage<Command> {

@@ -6,7 +6,7 @@ import type { CallOptions, ReadOptions } from '../api/options.ts';
 import { TYPED_INDEX_PENDING } from '../api/wire/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { readUtf8, SHORT_LENGTH } from '../base/utf8.ts';
-import { type ByteHost, KvCalls } from './store/kv-calls.ts';
+import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
 
 const POLL_MS_MAX = 50;
 

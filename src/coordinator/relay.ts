@@ -6,9 +6,7 @@
  *
  *   parcel ─ DELIVER ─▶ target ─ cursor ─▶ TRIM ─▶ source ─▶ 'relayed', after a pause if something has to wait
  */
-import { PLEASE_REPORT } from '../base/errors.ts';
-import { GROUPS_MAX } from '../base/limits.ts';
-import { PARCELS_MS } from '../base/queueing.ts';
+
 import {
   DELIVER_HEADER_BYTES,
   DONE,
@@ -17,7 +15,10 @@ import {
   MALFORMED,
   readOutcome,
   WAITING,
-} from '../machine/kv/protocol/message-commands.ts';
+} from '../api/wire/kv/message-commands.ts';
+import { PLEASE_REPORT } from '../base/errors.ts';
+import { GROUPS_MAX } from '../base/limits.ts';
+import { PARCELS_MS } from '../base/queueing.ts';
 import type { ControlMessage, Parcel, Receipt } from '../replica/worker/protocol.ts';
 
 /** The pause after an attempt that did not get through. It doubles with each further one. */

@@ -6,11 +6,11 @@ import { limitsOf, optionsWithin } from '../api/deadline.ts';
 import type { CallOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
-import { checkReroute, kvPart } from '../client/store/rerouting.ts';
-import { KvWriteQueue } from '../client/store/write-queue.ts';
 import type { EngineConfig } from '../config/types.ts';
 import { resolveTimeout, validateCallOptions, validatePayload } from '../coordinator/calls/validate.ts';
 import { LANE_WRITES } from '../rings/layout.ts';
+import { checkReroute, kvPart } from '../store/rerouting.ts';
+import { KvWriteQueue } from '../store/write-queue.ts';
 
 export type Send = <C>(
   kind: number,

@@ -6,14 +6,15 @@
  *   due    the kv machine renames the expired parked key to the due key, which sorts by due time
  *   fire   the first due key and its timer key are deleted, and the machine handles the timer
  */
+
+import { readRange } from '../api/wire/kv/decode.ts';
+import { calendar, encodeRange } from '../api/wire/kv/encode.ts';
+import { ITEM_CLOCK, ITEM_DELETE, ITEM_PUT, PARKED_TIMER, RESERVED_BYTES } from '../api/wire/kv/layout.ts';
+import { DUE_RANGE, dueKey, parkedKey, readRoutedKey, timerKey } from '../api/wire/kv/reserved-keys.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../api/wire/kv/single-key.ts';
 import { highWord } from '../base/bits.ts';
 import { crc32c } from '../base/crc32c.ts';
 import { KEY_BYTES_MAX } from '../base/limits.ts';
-import { readRange } from './kv/protocol/decode.ts';
-import { calendar, encodeRange } from './kv/protocol/encode.ts';
-import { ITEM_CLOCK, ITEM_DELETE, ITEM_PUT, PARKED_TIMER, RESERVED_BYTES } from './kv/protocol/layout.ts';
-import { DUE_RANGE, dueKey, parkedKey, readRoutedKey, timerKey } from './kv/protocol/reserved-keys.ts';
-import { KV_OK, KV_REPLY_BYTES } from './kv/protocol/single-key.ts';
 import { KeyBuffer, type KvPort, writeBytes } from './kv-port.ts';
 
 /** The most bytes that a timer's routing key and name may have together. The rest of a kv key is their prefix. */

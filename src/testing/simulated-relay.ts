@@ -2,8 +2,9 @@
  * Carries a machine's messages in a simulation, in place of coordinator/relay. It delays each step by a random number
  * of ticks, so that callers' commands overtake messages, reorders them, and repeats some deliveries.
  */
+
+import { encodeTrim, readOutcome } from '../api/wire/kv/message-commands.ts';
 import type { Prng } from '../base/prng.ts';
-import { encodeTrim, readOutcome } from '../machine/kv/protocol/message-commands.ts';
 import type { Parcel } from '../replica/worker/protocol.ts';
 import { MessageOrder } from './message-order.ts';
 

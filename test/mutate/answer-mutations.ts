@@ -34,14 +34,14 @@ export const ANSWER_MUTATIONS: readonly Mutation[] = [
     ANSWERS,
   ),
   m(
-    'client/store/change-feed',
+    'store/change-feed',
     'inHandleContext(this.#calls.host, () => this.#run())',
     'this.#run()',
     "a feed keeps its first watch's context",
     ANSWERS,
   ),
   m(
-    'client/store/tag-changes',
+    'store/tag-changes',
     'encodeKeyChanges(after, skip, ranges)',
     'encodeKeyChanges(after, skip, ranges).fill(8, 1, 2)',
     'large values wake idle subscriptions',

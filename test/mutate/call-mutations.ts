@@ -10,7 +10,7 @@ const RULES = [`unit/${NESTED}`];
 const TREES = ['property/nested-calls'];
 const QUERIES = [`unit/${INDEXES}`];
 const LIVE = ['integration/machines/calls.test'];
-const BANK = ['sim/nodes/call-bank'];
+const BANK = ['sim/nodes/transactions/call-bank'];
 
 export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   m(NESTED, 'table.rollBack(writes);', '', 'nested call: a throw keeps its writes', RULES, BANK),
@@ -76,7 +76,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
     'nested call: unread keys wake a subscription',
     LIVE,
   ),
-  m('client/store/tag-changes', 'lastBelow[i] = at', ';', "nested call: the changes of an index's kind are dropped", [
-    'unit/client/store/tag-changes',
+  m('store/tag-changes', 'lastBelow[i] = at', ';', "nested call: the changes of an index's kind are dropped", [
+    'unit/store/tag-changes',
   ]),
 ];

@@ -4,7 +4,7 @@ import { type Mutation, m } from './mutation.ts';
 const [WINDOW, SLICE] = ['client/remote/request-window', 'replica/apply/time-slice'];
 const REMOTE = ['unit/client/remote/overload.test'];
 const EMBEDDED = ['unit/coordinator/calls/lane-load'];
-const READERS = ['sim/nodes/unequal-hosts'];
+const READERS = ['sim/nodes/load/unequal-hosts'];
 
 export const CAPACITY_MUTATIONS: readonly Mutation[] = [
   m(WINDOW, 'now - this.#overloadedAtMs >', 'now - this.#lateAtMs >', 'capacity: refusals renew a guess', REMOTE),

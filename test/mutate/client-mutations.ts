@@ -5,35 +5,27 @@
 import { type Mutation, m } from './mutation.ts';
 
 export const CLIENT_MUTATIONS: readonly Mutation[] = [
-  m(
-    'client/store/transaction',
-    'this.#failure !== undefined',
-    'false',
-    'a transaction commits without its late writes',
-    ['client/store/transaction'],
-  ),
-  m('client/store/listing', 'merged.hasUsedUp(share)', 'false', 'a short list reads a shard twice', [
-    'client/store/listing',
+  m('store/transaction', 'this.#failure !== undefined', 'false', 'a transaction commits without its late writes', [
+    'store/transaction',
   ]),
-  m('client/store/update-chain', 'this.#window >> 1', 'this.#window', 'a broken chain resends everything', [
-    'client/store/update',
-  ]),
+  m('store/listing', 'merged.hasUsedUp(share)', 'false', 'a short list reads a shard twice', ['store/listing']),
+  m('store/update-chain', 'this.#window >> 1', 'this.#window', 'a broken chain resends everything', ['store/update']),
   m('client/remote/cluster-guard', 'found.name !== own.name', 'false', 'a client follows a renamed copy', [
     'cluster-guard',
   ]),
   m(
-    'client/store/update',
+    'store/update',
     'base.sentAt > this.#startedAt',
     'true',
     'an update throws for a value that was replaced before it began',
-    ['client/store/update'],
+    ['store/update'],
   ),
   m(
-    'client/store/update',
+    'store/update',
     'itemOf(CHECK_EQUALS, name, base.value)',
     'itemOf(17, name)',
     'a chained update overwrites that of another handle',
-    ['client/store/contention'],
+    ['store/contention'],
   ),
   m(
     'server/http/server',

@@ -6,7 +6,7 @@ const IMAGES = ['unit/engine/resharding/build/message-repartition'];
 const CHANGES = ['property/reshard-changes'];
 const IDS = ['unit/engine/resharding/build/placement'];
 const RELAY = ['resharding/stopped-relay'];
-const SIM = ['sim/nodes/message-copies'];
+const SIM = ['sim/nodes/shards/message-copies'];
 
 export const COPY_MUTATIONS: readonly Mutation[] = [
   m('engine/backup/live-source', 'keys.length > 1', 'false', 'copies: a backup does not hold the messages (B1)', SIM),
@@ -81,7 +81,7 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     '&& this.#ports.pause?.isOverdue !== true',
     '',
     'copies: a refusal holds the pause beyond its deadline',
-    ['sim/nodes/rolling'],
+    ['sim/nodes/shards/rolling'],
   ),
   m(
     'engine/resharding/build/time-shift',

@@ -93,18 +93,18 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/group/history-guard.test'],
   ),
   simulator(
-    'nodes/episodes',
+    'nodes/episodes/episodes',
     'accepted.failure !== undefined && namesNoPeer',
     'false',
     'found: the simulated operator keeps settings that name no peer',
-    ['sim/nodes/after-accept'],
+    ['sim/nodes/recovery/after-accept'],
   ),
   simulator(
-    'nodes/history',
+    'nodes/harness/history',
     'this.#values.clear();',
     '',
     'found: the checker reports a revision that accept issues again as a fork',
-    ['sim/nodes/after-accept'],
+    ['sim/nodes/recovery/after-accept'],
   ),
   m(
     'storage/datadir/node-directory',
@@ -125,7 +125,7 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     'PROBE_MS_MAX = 1500',
     'PROBE_MS_MAX = 1000',
     'found: a probe ends before a distant node can answer',
-    ['sim/nodes/zones'],
+    ['sim/nodes/membership/zones'],
   ),
   m(
     'cli/commands/node',

@@ -5,7 +5,7 @@ const INDEXES = 'machine/indexes/indexes';
 const READER = 'machine/indexes/range-reader';
 const TREE = 'machine/indexes/entry-tree';
 const STORE = 'machine/store-backed/store-machine';
-const REQUEST = 'machine/kv/protocol/index-request';
+const REQUEST = 'api/wire/kv/index-request';
 const CLIENT = ['unit/client/index-reader'];
 const BUILDER = 'replica/worker/index-builder';
 const UNIT = ['unit/machine/indexes/'];
@@ -36,13 +36,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(REQUEST, 'present.length === 0', 'true', 'index: a bound of the wrong type is accepted', CLIENT),
   m(READER, 'if (total <= 0)', 'if (false)', 'index: a part of the wrong type is accepted', CLIENT),
   m('client/index-reader', 'absentTypes &= ', 'absentTypes |= ', 'index: one shard decides the types', CLIENT),
-  m(
-    'client/store/listing',
-    'this.skipped += skipped',
-    'this.skipped += offset',
-    'index: 0.10 ignores an offset',
-    CLIENT,
-  ),
+  m('store/listing', 'this.skipped += skipped', 'this.skipped += offset', 'index: 0.10 ignores an offset', CLIENT),
   m(INDEXES, 'this.#changes?.add(stored.words, 0, stored.length)', '', 'index: a migration goes unnoticed', UNIT),
   m(INDEXES, '.bytes > MIGRATED_BYTES_MAX', '.bytes < 0', 'index: a migration queues keys without a limit', UNIT),
   m(STORE, 'this.indexes?.beginMigration();', '', 'index: a migration queues the keys of other values', UNIT),
@@ -65,7 +59,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
     WORKERS,
   ),
   m(BUILDER, 'other.pending - one.pending ||', '', 'index: a new one displaces a recorded one', WORKERS),
-  m('replica/worker/index-meter', 'sizes.get(name) ?? 0', '0', 'index: a restart frees its memory', WORKERS),
+  m('replica/status/index-meter', 'sizes.get(name) ?? 0', '0', 'index: a restart frees its memory', WORKERS),
   m(INDEXES, 'this.#changes?.addTouched(bytes, from, to);', '', 'index: a count misses a touched expiry', UNIT),
   m(
     READER,
@@ -107,9 +101,9 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(TOURNAMENT, '? entryLength(words, at) : 0', '? 0 : 0', 'index build: trailing zeros do not sort', BUILDS),
   m(TOURNAMENT, 'LENGTH_OFFSET + 1 -', 'LENGTH_OFFSET + 2 -', 'index build: a tie skips a word', BUILDS),
   m(BUILDER, 'lacksRoom ? 1', 'lacksRoom ? SLACK', 'index: a further attempt exceeds the limit', WORKERS),
-  m('replica/worker/index-meter', 'gauge.fitsPending', 'true', 'index: a new one fills the state', WORKERS),
+  m('replica/status/index-meter', 'gauge.fitsPending', 'true', 'index: a new one fills the state', WORKERS),
   m(
-    'replica/worker/index-meter',
+    'replica/status/index-meter',
     ' && gauge.hasBuiltIndex(i)',
     '',
     'index: one counts before every shard has it',

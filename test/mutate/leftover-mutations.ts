@@ -2,7 +2,7 @@
 import { type Mutation, m } from './mutation.ts';
 
 const UNIT = ['unit/storage/wal/leftovers'];
-const COPIES = ['sim/nodes/copied-files'];
+const COPIES = ['sim/nodes/recovery/copied-files'];
 const RESTORED = ['unit/storage/datadir/restored-directory'];
 const EXPECTED = ['unit/storage/datadir/expected-log'];
 const LEFTOVERS = 'storage/wal/leftovers';

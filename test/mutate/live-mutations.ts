@@ -5,9 +5,9 @@ const QUERY = 'machine/indexes/query-indexes';
 const INDEXES = 'machine/indexes/indexes';
 const HISTORY = 'machine/indexes/entry-history';
 const TREE = 'machine/indexes/entry-tree';
-const CHANGES = 'client/store/entry-changes';
+const CHANGES = 'store/entry-changes';
 const RUNS = 'client/query-runs';
-const NODES = ['sim/nodes/live-queries'];
+const NODES = ['sim/nodes/queries/live-queries'];
 const UNIT = ['unit/machine/indexes/entry-history'];
 const QUEUE = ['unit/client/query-runs'];
 
@@ -57,7 +57,7 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
   m(HISTORY, '< this.#changes.floor', '< 0', 'live: a gap in the history is ignored', UNIT),
   m(HISTORY, 'this.#changes.floor > this.usedAt', 'false', 'live: an unused history goes on', UNIT),
   m(HISTORY, 'this.#changes.forgetThrough(this.#periodRevision);', '', 'live: a quiet history grows', UNIT),
-  m('replica/worker/store-meter', 'user?.indexes?.historyBytes ?? 0', '0', 'live: the history is not counted', UNIT),
+  m('replica/status/store-meter', 'user?.indexes?.historyBytes ?? 0', '0', 'live: the history is not counted', UNIT),
   m(
     CHANGES,
     'const pages = [await read(place)];',
@@ -65,8 +65,8 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     'live: a cursor from one history is used in the other',
     NODES,
   ),
-  m('client/store/entry-filter', 'lengths[i] <= keyLength', 'lengths[i] < keyLength', 'live: an entry is dropped', [
-    'unit/client/store/tag-changes',
+  m('store/entry-filter', 'lengths[i] <= keyLength', 'lengths[i] < keyLength', 'live: an entry is dropped', [
+    'unit/store/tag-changes',
   ]),
   m(CHANGES, 'if (isPassing(error))', 'if (error !== UNKNOWN)', 'live: a node of 0.11 ends a subscription', NODES),
   m(RUNS, 'this.#waiting.get(id) ?? this.#add(id, read)', 'this.#add({}, read)', 'live: no run is shared', NODES),

@@ -77,14 +77,14 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     HOST,
   ),
   m(
-    'replica/worker/wal-health',
+    'replica/status/wal-health',
     'this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_HEALTHY);',
     'this.#become(isSlow ? LOG_SLOW : LOG_HEALTHY);',
     'a leader with a full disk keeps leading',
     HOST,
   ),
-  m('replica/worker/wal-health', '&& this.#isOutrun()', '', 'every slow fsync transfers the leadership', [
-    'unit/replica/worker/wal-health',
+  m('replica/status/wal-health', '&& this.#isOutrun()', '', 'every slow fsync transfers the leadership', [
+    'unit/replica/status/wal-health',
   ]),
   m(
     'paxos/leader-heartbeat',

@@ -2,7 +2,7 @@
 import { type Mutation, m } from './mutation.ts';
 
 const START = ['unit/storage/wal/log-start'];
-const LOSS = ['sim/nodes/recorded-loss'];
+const LOSS = ['sim/nodes/recovery/recorded-loss'];
 const NAMES = ['unit/storage/snapshot/file-store'];
 
 export const LOG_START_MUTATIONS: readonly Mutation[] = [
@@ -64,7 +64,7 @@ export const LOG_START_MUTATIONS: readonly Mutation[] = [
     ': findMissingSegment(reader, identity, closedAt)',
     ': undefined',
     'a cluster records the loss of an oldest segment that could be put back',
-    ['sim/nodes/missing-files'],
+    ['sim/nodes/recovery/missing-files'],
   ),
   m('coordinator/peers', 'ready?.withoutVotes ?? []', '[]', 'the status omits a recorded loss', LOSS),
   m(

@@ -6,7 +6,7 @@ const WAITING = ['unit/machine/messages/backlog', 'sim/backlog'];
 const SIDECAR = 'machine/hosting/sidecar';
 const CLUSTER = ['integration/machines/messages'];
 const [RELAY, RELAY_TEST] = ['coordinator/relay', ['unit/coordinator/relay']];
-const NODES = ['sim/nodes/messages'];
+const NODES = ['sim/nodes/handlers/messages'];
 const [DRAFTS, INBOX, OUTBOX, BACKLOG] = ['drafts', 'inbox', 'outbox', 'backlog'].map(
   (name) => `machine/messages/${name}`,
 );
@@ -93,7 +93,7 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     '...this.#deferred, ',
     '',
     'messages: resharding drops the deferred ones (U10)',
-    ['sim/nodes/backlog'],
+    ['sim/nodes/handlers/backlog'],
   ),
   m('replica/worker/courier', 'this.#takeOver();', ';', 'messages: only the leader relays', NODES),
   m(

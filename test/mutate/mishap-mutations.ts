@@ -3,21 +3,21 @@ import { type Mutation, m } from './mutation.ts';
 
 export const MISHAP_MUTATIONS: readonly Mutation[] = [
   m(
-    'client/recipes/queue-workers',
+    'store/recipes/queue-workers',
     'attempt: claim.attempt - 1',
     'attempt: claim.attempt',
     'mishaps: a job that waits for a suspect loses an attempt',
-    ['unit/client/recipes/bad-jobs.test'],
+    ['unit/store/recipes/bad-jobs.test'],
   ),
   m(
-    'client/recipes/queue-workers',
+    'store/recipes/queue-workers',
     'await this.#catchUp(claims.slice(at));',
     '',
     'mishaps: blocking jobs start without renewals between them',
-    ['unit/client/recipes/bad-jobs.test'],
+    ['unit/store/recipes/bad-jobs.test'],
   ),
-  m('client/recipes/queue-workers', ' || mayBeApplied;', ';', 'mishaps: a repeated result counts as a lost claim', [
-    'unit/client/recipes/bad-jobs.test',
+  m('store/recipes/queue-workers', ' || mayBeApplied;', ';', 'mishaps: a repeated result counts as a lost claim', [
+    'unit/store/recipes/bad-jobs.test',
   ]),
   m('server/target', 'return isUnconfirmed;', 'return false;', 'mishaps: a restore without a majority draws clients', [
     'integration/client/remote/cluster-identity.test',

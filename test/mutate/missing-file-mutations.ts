@@ -2,7 +2,7 @@
 import { type Mutation, m } from './mutation.ts';
 
 const EXTENT = ['unit/storage/wal/extent'];
-const FILES = ['sim/nodes/missing-files'];
+const FILES = ['sim/nodes/recovery/missing-files'];
 
 export const MISSING_FILE_MUTATIONS: readonly Mutation[] = [
   m(

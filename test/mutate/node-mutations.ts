@@ -158,13 +158,13 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     'if (!isHeard)',
     'if (false)',
     'the health summary counts a member that has not reported as a spare voter',
-    ['sim/nodes/spares'],
+    ['sim/nodes/membership/spares'],
   ),
   m(
     'server/monitor/peer-status',
     "votes: message['votes'] !== false",
     'votes: true',
     'the health summary counts a member that reports no vote as a spare voter',
-    ['sim/nodes/spares'],
+    ['sim/nodes/membership/spares'],
   ),
 ];

@@ -6,7 +6,7 @@ const MODEL = ['model/exhaustive/notices.test'];
 const DRIVER = ['unit/replica/group/vote-notices.test'];
 const QUEUE = ['unit/replica/requests/read-queue.test'];
 const INDEX = ['unit/paxos/read-index.test'];
-const NODES = ['sim/nodes/vote-notices.test'];
+const NODES = ['sim/nodes/membership/vote-notices.test'];
 
 const notices = (find: string, replace: string, why: string, killers = CORE, searches: readonly string[] = []) =>
   m('paxos/vote-notices', find, replace, `notices: ${why}`, killers, searches);

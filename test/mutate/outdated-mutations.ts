@@ -2,9 +2,9 @@
 import { type Mutation, m } from './mutation.ts';
 
 const CASES = ['sim/nodes/cases.test'];
-const FORKS = ['sim/nodes/forks.test'];
+const FORKS = ['sim/nodes/recovery/forks.test'];
 
-const DIVERGENCE = ['sim/nodes/divergence.test'];
+const DIVERGENCE = ['sim/nodes/handlers/divergence.test'];
 
 export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   m(

@@ -125,17 +125,17 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     CALLS,
   ),
   m(
-    'client/store/keep-alive',
+    'store/keep-alive',
     'urgent({ timeout: this.ttlMs })',
     '{ timeout: this.ttlMs }',
     'overload: a renewal is not urgent',
-    ['unit/client/store/keep-alive'],
+    ['unit/store/keep-alive'],
   ),
   m('coordinator/calls/dispatcher', '!usual.isCongested', 'true', 'overload: renewals share a congested lane', [
     'integration/calls/renewal-lane',
   ]),
-  m('replica/worker/group-latencies', '2 * this.flushTimes', 'this.flushTimes', 'overload: a write never waits', [
-    'unit/replica/worker/group-latencies',
+  m('replica/status/group-latencies', '2 * this.flushTimes', 'this.flushTimes', 'overload: a write never waits', [
+    'unit/replica/status/group-latencies',
   ]),
   m('replica/worker/courier', ', limit, this.#messagesMax)', ', limit)', 'overload: a parcel has no window', COURIER),
   m(

@@ -1,8 +1,8 @@
 /** Mutations of time slices and windows that whole simulated nodes must notice. */
 import { type Mutation, m } from './mutation.ts';
 
-const LOAD = ['sim/nodes/overload.test'];
-const PAUSES = ['sim/nodes/paused-slots.test'];
+const LOAD = ['sim/nodes/load/overload.test'];
+const PAUSES = ['sim/nodes/load/paused-slots.test'];
 const WINDOW = 'replica/requests/lane-window';
 
 export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
@@ -27,7 +27,7 @@ export const OVERLOAD_SIM_MUTATIONS: readonly Mutation[] = [
   m(WINDOW, 'FIRST_CALLS = 256', 'FIRST_CALLS = 32', 'a first simulated burst takes several round trips', LOAD),
   m(WINDOW, 'this.#targetMs() / ms', 'LOG_QUEUE_MS / ms', 'a slow simulated disk shrinks the windows', LOAD),
   m('coordinator/calls/dispatcher', 'bypasses ?', 'false ?', 'simulated messages wait behind calls', [
-    'sim/nodes/below-capacity',
+    'sim/nodes/load/below-capacity',
   ]),
   m(
     'coordinator/calls/lane-load',

@@ -6,7 +6,7 @@ const VOTER = 'replica/pacing/voter-pace';
 const START = 'replica/pacing/first-catch-up';
 const UNIT = ['unit/replica/pacing'];
 const NODE = ['unit/engine/node.test'];
-const HOSTS = ['sim/nodes/unequal-hosts'];
+const HOSTS = ['sim/nodes/load/unequal-hosts'];
 
 export const PACING_MUTATIONS: readonly Mutation[] = [
   m('replica/worker/group-runner', 'isPaced || ', '', 'pacing: the leader ignores its followers', HOSTS),

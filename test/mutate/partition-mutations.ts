@@ -5,7 +5,7 @@ const KEYS = 'api/partitions';
 const ATOMIC = 'client/atomic-calls';
 const QUERY = 'machine/indexes/query-indexes';
 const MACHINE = 'machine/store-backed/store-machine';
-const STORIES = ['sim/nodes/tenants'];
+const STORIES = ['sim/nodes/tenants/tenants'];
 
 const mutation = (file: string, find: string, replace: string, why: string): Mutation =>
   m(file, find, replace, `tenants: ${why}`, STORIES);

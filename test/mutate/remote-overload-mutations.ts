@@ -21,13 +21,13 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(POOL, 'leftMs > 0', 'false', 'load: a node that shows progress gets copies', PROGRESS),
   m(POOL, 'this.#request.isPersistent && ', '', "load: a user's read outlasts its timeout", PROGRESS),
   m(POOL, 'this.#isExtended = true;', '', 'load: a read is sent again after its deadline', PROGRESS),
-  m('client/store/own-changes', 'persistent(options)', 'options', 'load: a watch abandons a slow page', PROGRESS),
-  m('client/store/watcher', ', persistent()', '', 'load: a watch abandons a slow listing', PROGRESS),
+  m('store/own-changes', 'persistent(options)', 'options', 'load: a watch abandons a slow page', PROGRESS),
+  m('store/watcher', ', persistent()', '', 'load: a watch abandons a slow listing', PROGRESS),
   m('client/subscription', 'persistent()', '{}', 'load: a subscription abandons a slow answer', [
-    'sim/nodes/subscriptions',
+    'sim/nodes/queries/subscriptions',
   ]),
   m('client/remote/client', "batch.delivery === 'persistent'", 'false', 'load: downloads get small reads refused', [
-    'sim/nodes/subscriptions',
+    'sim/nodes/queries/subscriptions',
   ]),
   m(
     'client/remote/read-queue',
@@ -43,14 +43,14 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'load: reads of ended subscriptions pile up',
     ['unit/client/remote/read-queue'],
   ),
-  m('client/store/change-feed', '? persistent()', '? undefined', 'load: a new subscription never gets its turn', [
-    'unit/client/store/change-feed',
+  m('store/change-feed', '? persistent()', '? undefined', 'load: a new subscription never gets its turn', [
+    'unit/store/change-feed',
   ]),
   m(POOL, ' && !this.#isExtended', '', 'load: a long download delays the next failover', PROGRESS),
   m('client/remote/client', ' && !isFollowQuery(bytes)', '', 'load: subscriptions wait for the status', PROGRESS),
   m(LINK, 'reader.partialTag > 0', 'false', 'load: a slow download counts as silence', PROGRESS),
   m(
-    'client/store/own-changes',
+    'store/own-changes',
     'Math.max(READ_MS_MIN, ownMs)',
     'READ_MS_MIN',
     "load: a watch never gets a slow node's change",
@@ -102,7 +102,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m('client/remote/read-queue', 'this.#window.shrink(amount)', '', 'load: late reads are replaced at once', OVERLOAD),
   m(POOL, 'error.overloaded', 'false', 'load: a refused call is sent to the other nodes', OVERLOAD),
   m('client/remote/client', 'isUrgent(options)', 'false', "load: a renewal waits behind its holder's calls", OVERLOAD),
-  m('client/store/keep-alive', 'held.isAwaited', 'false', 'load: a release misses a key whose write waits', OVERLOAD),
+  m('store/keep-alive', 'held.isAwaited', 'false', 'load: a release misses a key whose write waits', OVERLOAD),
   m('client/remote/client', 'this.#renewals < HTTP_RENEWALS_MAX', 'true', 'load: each renewal is an HTTP request', [
     'unit/client/remote/write-queue.test',
   ]),

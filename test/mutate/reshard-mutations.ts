@@ -7,9 +7,9 @@ const SOURCE = 'engine/resharding/nodes/source-node';
 const DIRECTORY = 'storage/datadir/node-generation';
 const UNIT = ['unit/engine/resharding/nodes/agreement'];
 const STATUS = ['unit/engine/resharding/nodes/source-node'];
-const SIM = ['sim/nodes/resharding.test'];
+const SIM = ['sim/nodes/shards/resharding.test'];
 
-const ROLLING = ['sim/nodes/rolling.test'];
+const ROLLING = ['sim/nodes/shards/rolling.test'];
 const HANDLES = ['integration/resharding/rolling'];
 
 export const RESHARD_MUTATIONS: readonly Mutation[] = [

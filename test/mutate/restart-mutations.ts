@@ -1,8 +1,8 @@
 /** Mutations of what bounds the log across brief runs and wide commands, and of early restarts with in-memory logs. */
 import { type Mutation, m } from './mutation.ts';
 
-const BOUNDED = ['sim/nodes/bounded-log'];
-const MEMORY = ['sim/nodes/memory-restarts'];
+const BOUNDED = ['sim/nodes/load/bounded-log'];
+const MEMORY = ['sim/nodes/recovery/memory-restarts'];
 const JOIN = 'coordinator/membership/join';
 
 export const RESTART_MUTATIONS: readonly Mutation[] = [

@@ -4,7 +4,7 @@ import { type Mutation, m } from './mutation.ts';
 const UNIT = ['unit/paxos/retransmitter'];
 const TRANSFER = ['unit/paxos/transfer'];
 const FORWARDER = ['unit/replica/requests/forwarder.test'];
-const NODES = ['sim/nodes/narrow-links'];
+const NODES = ['sim/nodes/load/narrow-links'];
 
 const retransmitter = (find: string, replace: string, why: string, killers = UNIT): Mutation =>
   m('paxos/retransmitter', find, replace, `retries: ${why}`, killers);

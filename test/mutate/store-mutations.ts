@@ -1,26 +1,20 @@
 /** Mutations of the deadlines and the local reads of updates and transactions. */
 import { type Mutation, m } from './mutation.ts';
 
-const DEADLINES = ['unit/client/store/attempts.test'];
-const LAGGING = ['unit/client/store/local-start.test'];
+const DEADLINES = ['unit/store/attempts.test'];
+const LAGGING = ['unit/store/local-start.test'];
 const NODES = ['integration/client/local-start.test'];
-const UPDATE = 'client/store/update';
-const CHAIN = 'client/store/update-chain';
-const READS = 'client/store/transaction-reads';
+const UPDATE = 'store/update';
+const CHAIN = 'store/update-chain';
+const READS = 'store/transaction-reads';
 
 export const STORE_MUTATIONS: readonly Mutation[] = [
   m(CHAIN, 'this.#progress?.noteServed();', '', 'a moving queue of updates times out', DEADLINES),
+  m('store/transaction-turns', 'if (isServed)', 'if (false)', 'a moving queue of transactions times out', DEADLINES),
+  m('store/turn-queue', 'limits.deadline > deadline', 'false', 'a queue ignores a moved deadline', DEADLINES),
+  m('store/attempts', ' && !this.#hasOwnTimeout', '', 'a moving queue extends an explicit timeout', DEADLINES),
   m(
-    'client/store/transaction-turns',
-    'if (isServed)',
-    'if (false)',
-    'a moving queue of transactions times out',
-    DEADLINES,
-  ),
-  m('client/store/turn-queue', 'limits.deadline > deadline', 'false', 'a queue ignores a moved deadline', DEADLINES),
-  m('client/store/attempts', ' && !this.#hasOwnTimeout', '', 'a moving queue extends an explicit timeout', DEADLINES),
-  m(
-    'client/store/queue-progress',
+    'store/queue-progress',
     'this.served <= ROUNDS_MAX * this.length',
     'true',
     'a starving call never leaves its queue',

@@ -31,7 +31,7 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     'lastMs - firstMs >= ABSENT_MS',
     'true',
     'story: `synod accept` excludes a member that is running (T16)',
-    ['sim/nodes/forks.test'],
+    ['sim/nodes/recovery/forks.test'],
   ),
   m(
     'coordinator/rollout/machine-deployment',
@@ -45,7 +45,7 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     'check.next === slot + 1',
     'false',
     'story: an offline backup with changed code succeeds',
-    ['sim/nodes/divergence.test'],
+    ['sim/nodes/handlers/divergence.test'],
   ),
   m(
     'replica/apply/machine-version',

@@ -2,7 +2,7 @@
 import { type Mutation, m } from './mutation.ts';
 
 const mutate = (find: string, replace: string, why: string): Mutation =>
-  m('client/recipes/queue-workers', find, replace, `suspects: ${why}`, ['sim/nodes/suspects.test']);
+  m('store/recipes/queue-workers', find, replace, `suspects: ${why}`, ['sim/nodes/membership/suspects.test']);
 
 export const SUSPECT_MUTATIONS: readonly Mutation[] = [
   mutate('startMs + this.#ttlMs - performance.now()', 'this.#ttlMs', 'a long job is waited for in each turn'),

@@ -4,6 +4,8 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import type { IndexDefinition, IndexPart } from '../../src/api/typed-kinds.ts';
+import { item } from '../../src/api/wire/kv/encode.ts';
+import { FAILING } from '../../src/api/wire/kv/index-format.ts';
 import { encodeUtf8 } from '../../src/base/utf8.ts';
 import { EntryTree } from '../../src/machine/indexes/entry-tree.ts';
 import type { Leaf } from '../../src/machine/indexes/leaf.ts';
@@ -17,8 +19,6 @@ import {
   packRecord,
   setDueTime,
 } from '../../src/machine/indexes/record.ts';
-import { item } from '../../src/machine/kv/protocol/encode.ts';
-import { FAILING } from '../../src/machine/kv/protocol/index-format.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedReplica, kvCommand, type Row, times } from '../support/indexed-replica.ts';

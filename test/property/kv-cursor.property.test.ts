@@ -3,10 +3,6 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { hasShortReply } from '../../src/client/remote/batcher.ts';
-import { recipeKeys, TURN_RECIPE } from '../../src/client/store/keyspace.ts';
-import { canReroute } from '../../src/client/store/rerouting.ts';
-import { isShort } from '../../src/coordinator/calls/local-reads.ts';
 import {
   encodeAtomic,
   encodeOnce,
@@ -15,14 +11,18 @@ import {
   type Item,
   item,
   mayGrow,
-} from '../../src/machine/kv/protocol/encode.ts';
-import { PARKED_TAKEN, RESERVED_TIMER } from '../../src/machine/kv/protocol/layout.ts';
-import { writesProtectedKey } from '../../src/machine/kv/protocol/protected-keys.ts';
-import { leaseKey, parkedKey, reservedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
-import { encodeRun } from '../../src/machine/kv/protocol/run.ts';
-import { kv } from '../../src/machine/kv/protocol/single-key.ts';
-import { nameOfKvCall } from '../../src/machine/kv/protocol/trace-names.ts';
+} from '../../src/api/wire/kv/encode.ts';
+import { PARKED_TAKEN, RESERVED_TIMER } from '../../src/api/wire/kv/layout.ts';
+import { leaseKey, parkedKey, reservedKey } from '../../src/api/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../src/api/wire/kv/run.ts';
+import { kv } from '../../src/api/wire/kv/single-key.ts';
+import { nameOfKvCall } from '../../src/api/wire/kv/trace-names.ts';
+import { hasShortReply } from '../../src/client/remote/batcher.ts';
+import { isShort } from '../../src/coordinator/calls/local-reads.ts';
+import { writesProtectedKey } from '../../src/machine/kv/protected-keys.ts';
 import { WrittenKeys } from '../../src/machine/kv/written-keys.ts';
+import { recipeKeys, TURN_RECIPE } from '../../src/store/keyspace.ts';
+import { canReroute } from '../../src/store/rerouting.ts';
 import { effort } from '../support/effort.ts';
 import { encodeIdempotent } from '../support/encode-idempotent.ts';
 import { encodePuts } from '../support/encode-puts.ts';

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { encodeTrim } from '../../src/api/wire/kv/message-commands.ts';
 import { defineMachine } from '../../src/machine/define-machine.ts';
 import type { StoreContext } from '../../src/machine/definition/machine-definition.ts';
-import { encodeTrim } from '../../src/machine/kv/protocol/message-commands.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { ABE, ANN, BOB, MessageShard, withSmallBacklog } from '../support/message-shards.ts';
 

@@ -3,25 +3,10 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { routeHashOf, shardOf } from '../../src/api/routing.ts';
-import { crc32c } from '../../src/base/crc32c.ts';
-import { RULES_07, RULES_08 } from '../../src/base/rules.ts';
-import { recipeKeys } from '../../src/client/store/keyspace.ts';
-import { Repartition } from '../../src/engine/resharding/build/repartition.ts';
-import { type Clocks, EXACT_RECORDS_MAX, LATE_MS_MAX } from '../../src/engine/resharding/build/time-shift.ts';
-import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
-import { applyChanges } from '../../src/machine/kv/image.ts';
-import { KvMachine } from '../../src/machine/kv/machine.ts';
-import { CommandWriter } from '../../src/machine/kv/protocol/command-writer.ts';
-import { readInspection } from '../../src/machine/kv/protocol/decode.ts';
-import {
-  calendar,
-  encodeAtomic,
-  encodeUpgrade,
-  type Item,
-  item,
-  leased,
-} from '../../src/machine/kv/protocol/encode.ts';
-import { PARKED_TIMER, sidecarPrefix } from '../../src/machine/kv/protocol/layout.ts';
+import { CommandWriter } from '../../src/api/wire/kv/command-writer.ts';
+import { readInspection } from '../../src/api/wire/kv/decode.ts';
+import { calendar, encodeAtomic, encodeUpgrade, type Item, item, leased } from '../../src/api/wire/kv/encode.ts';
+import { PARKED_TIMER, sidecarPrefix } from '../../src/api/wire/kv/layout.ts';
 import {
   channelKey,
   encodeCursor,
@@ -29,11 +14,19 @@ import {
   MESSAGE_COMMAND,
   messageKey,
   RESERVED_DELIVERED,
-} from '../../src/machine/kv/protocol/message-format.ts';
-import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
+} from '../../src/api/wire/kv/message-format.ts';
+import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/api/wire/kv/reserved-keys.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { RULES_07, RULES_08 } from '../../src/base/rules.ts';
+import { Repartition } from '../../src/engine/resharding/build/repartition.ts';
+import { type Clocks, EXACT_RECORDS_MAX, LATE_MS_MAX } from '../../src/engine/resharding/build/time-shift.ts';
+import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
+import { applyChanges } from '../../src/machine/kv/image.ts';
+import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { storeChunks, withoutKeys } from '../../src/replica/apply/preloaded-store.ts';
 import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { applyEdits, decodeEdits } from '../../src/storage/snapshot/edits.ts';
+import { recipeKeys } from '../../src/store/keyspace.ts';
 import { effort } from '../support/effort.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';
 

@@ -7,8 +7,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HASH_RANGE, hashOfAsciiKey, shardOf } from '../../src/api/routing.ts';
-import { byteKeys, recipeKeys, textKeys } from '../../src/client/store/keyspace.ts';
-import { readAtomic, readHistory, readInspection, readRange } from '../../src/machine/kv/protocol/decode.ts';
+import { readAtomic, readHistory, readInspection, readRange } from '../../src/api/wire/kv/decode.ts';
 import {
   calendar,
   encodeAtomic,
@@ -17,11 +16,12 @@ import {
   encodeRange,
   item,
   leased,
-} from '../../src/machine/kv/protocol/encode.ts';
-import { RANGE_KEYS } from '../../src/machine/kv/protocol/layout.ts';
-import { leaseKey, parkedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
-import { encodeRun } from '../../src/machine/kv/protocol/run.ts';
-import { KV_NOT_FOUND, KV_OK } from '../../src/machine/kv/protocol/single-key.ts';
+} from '../../src/api/wire/kv/encode.ts';
+import { RANGE_KEYS } from '../../src/api/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../src/api/wire/kv/run.ts';
+import { KV_NOT_FOUND, KV_OK } from '../../src/api/wire/kv/single-key.ts';
+import { byteKeys, recipeKeys, textKeys } from '../../src/store/keyspace.ts';
 import { effort } from '../support/effort.ts';
 import { ShardSet } from '../support/shard-set.ts';
 

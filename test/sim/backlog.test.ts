@@ -1,14 +1,14 @@
 /**
- * Timers, fan-out and cycles with a backlog that is nearly always full (nodes/cascade.ts), on the appliers of one to four
+ * Timers, fan-out and cycles with a backlog that is nearly always full (nodes/handlers/cascade.ts), on the appliers of one to four
  * shards. A seed delays, drops and repeats the relay's commands, and stops shards for a while. Each shard has a second
  * replica, which is restored from a snapshot again and again and must keep the same digest.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { groupOfKey } from '../../src/api/routing.ts';
+import { encodeOperation, encodeTrim, OP_REMOVE, readOutcome } from '../../src/api/wire/kv/message-commands.ts';
 import { TYPED_BACKLOG } from '../../src/api/wire/typed-protocol.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { encodeOperation, encodeTrim, OP_REMOVE, readOutcome } from '../../src/machine/kv/protocol/message-commands.ts';
 import { effort } from '../support/effort.ts';
 import { BACKLOG_BYTES, MessageShard } from '../support/message-shards.ts';
 import {
@@ -22,7 +22,7 @@ import {
   type Step,
   sumOf,
   type Tally,
-} from './nodes/cascade.ts';
+} from './nodes/handlers/cascade.ts';
 
 const test = suite('sim backlog');
 const ROUNDS_MAX = 50_000;

@@ -28,7 +28,7 @@ test('paused slots survive crashes, failovers and membership changes', () => {
     assert.ok(total[name] > 0, name);
 });
 
-// About one run in ten has this case. `nodes/paused-slots.test.ts` scripts it for CI.
+// About one run in ten has this case. `nodes/load/paused-slots.test.ts` scripts it for CI.
 effort(test.skip, test)("a peer's snapshot replaces a paused slot", () => {
   const faults = { ...NO_FAULTS, costly: 1, costTicks: 20, partition: 0.01, partitionTicks: 300, largeCommand: 0.1 };
   for (let [seed, restores] = [1, 0]; restores < 2; seed++) {

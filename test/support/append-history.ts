@@ -2,7 +2,7 @@
  * Checks that concurrent read-modify-write calls on one key are linearizable. Each call appends a unique item to the
  * value, so every result shows the order of all calls before it, and the check needs no search.
  */
-import type { Store } from '../../src/client/store/types.ts';
+import type { Store } from '../../src/store/types.ts';
 
 /** What a call has stored. A transaction does not report its revision. */
 export interface Result {

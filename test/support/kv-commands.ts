@@ -1,17 +1,10 @@
 /** Generates every command of the kv machine, well-formed and damaged. */
 import fc from 'fast-check';
-import {
-  calendar,
-  encodeAtomic,
-  encodeOnce,
-  encodeUpgrade,
-  item,
-  leased,
-} from '../../src/machine/kv/protocol/encode.ts';
-import { IDEMPOTENT_GUARDED } from '../../src/machine/kv/protocol/layout.ts';
-import { leaseKey, parkedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
-import { encodeRun } from '../../src/machine/kv/protocol/run.ts';
-import { kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { calendar, encodeAtomic, encodeOnce, encodeUpgrade, item, leased } from '../../src/api/wire/kv/encode.ts';
+import { IDEMPOTENT_GUARDED } from '../../src/api/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../src/api/wire/kv/run.ts';
+import { kv } from '../../src/api/wire/kv/single-key.ts';
 import { encodeIdempotent } from './encode-idempotent.ts';
 import { encodePuts } from './encode-puts.ts';
 import { check, operation } from './kv-steps.ts';

@@ -4,10 +4,6 @@
  */
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
-import { Prng } from '../../src/base/prng.ts';
-import { RULES_07 } from '../../src/base/rules.ts';
-import { GatheredCommands, ReplyRun } from '../../src/machine/command-batch.ts';
-import type { HostedMachine, HostedStore } from '../../src/machine/hosted-machine.ts';
 import {
   encodeAtomic,
   encodeChanges,
@@ -16,8 +12,12 @@ import {
   encodeRange,
   encodeUpgrade,
   item,
-} from '../../src/machine/kv/protocol/encode.ts';
-import { kv } from '../../src/machine/kv/protocol/single-key.ts';
+} from '../../src/api/wire/kv/encode.ts';
+import { kv } from '../../src/api/wire/kv/single-key.ts';
+import { Prng } from '../../src/base/prng.ts';
+import { RULES_07 } from '../../src/base/rules.ts';
+import { GatheredCommands, ReplyRun } from '../../src/machine/command-batch.ts';
+import type { HostedMachine, HostedStore } from '../../src/machine/hosted-machine.ts';
 import type { Applier } from '../../src/replica/apply/applier.ts';
 import type { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { COMMAND_HEADER_BYTES, REPLY_HEADER_BYTES } from '../../src/rings/layout.ts';

@@ -1,10 +1,10 @@
 /** A follower's kv machine, which marks each slot when it arrives and applies it later, beside a leader's that is current. */
 
+import { encodeUpgrade } from '../../src/api/wire/kv/encode.ts';
+import { KV_VERSION_LATEST } from '../../src/api/wire/kv/layout.ts';
+import { KV_GET } from '../../src/api/wire/kv/single-key.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
-import { encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
-import { KV_VERSION_LATEST } from '../../src/machine/kv/protocol/layout.ts';
-import { KV_GET } from '../../src/machine/kv/protocol/single-key.ts';
 import { UnappliedSlots } from '../../src/machine/kv/unapplied-slots.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { stampBatch } from '../../src/replica/apply/calendar-stamp.ts';

@@ -5,12 +5,12 @@
 import fc from 'fast-check';
 import { bytes, type Codec, json, text } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';
+import { calendar, encodeAtomic, encodeHistory, item } from '../../src/api/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../src/api/wire/kv/layout.ts';
+import { encodeRequest } from '../../src/api/wire/kv/request.ts';
+import { parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
+import { kv } from '../../src/api/wire/kv/single-key.ts';
 import { typedProtocol } from '../../src/api/wire/typed-protocol.ts';
-import { calendar, encodeAtomic, encodeHistory, item } from '../../src/machine/kv/protocol/encode.ts';
-import { sidecarPrefix } from '../../src/machine/kv/protocol/layout.ts';
-import { encodeRequest } from '../../src/machine/kv/protocol/request.ts';
-import { parkedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
-import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { START_MS } from './applied-machine.ts';
 
 const toBytes = (value: unknown): Uint8Array => new Uint8Array(Buffer.from(JSON.stringify(value)));

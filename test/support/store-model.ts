@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import * as assert from 'uvu/assert';
-import { lock } from '../../src/client/recipes/lock.ts';
-import type { Host } from '../../src/client/store/kv-calls.ts';
-import { kv } from '../../src/client/store/open.ts';
-import type { Change, Expected, Lease, Lock, PutOptions, Store, Watch } from '../../src/client/store/types.ts';
+import type { Host } from '../../src/store/kv-calls.ts';
+import { kv } from '../../src/store/open.ts';
+import { lock } from '../../src/store/recipes/lock.ts';
+import type { Change, Expected, Lease, Lock, PutOptions, Store, Watch } from '../../src/store/types.ts';
 import { codeOf } from './code-of.ts';
 
 const HOUR_MS = 3_600_000;

@@ -4,11 +4,11 @@
  * how much of a command's total cost is spent in applying it.
  */
 
+import { KV_PUT, kv, kvCommandBytes } from '../../../src/api/wire/kv/single-key.ts';
 import { align, highWord } from '../../../src/base/bits.ts';
 import type { HostedMachine } from '../../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
-import { KV_PUT, kv, kvCommandBytes } from '../../../src/machine/kv/protocol/single-key.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';

@@ -1,7 +1,7 @@
 /** A remote client's mixes of two kinds of write, in alternating rounds with each kind alone. */
 import { randomUUID } from 'node:crypto';
 import { openClient } from '../../../src/client/remote/client.ts';
-import { kv } from '../../../src/client/store/open.ts';
+import { kv } from '../../../src/store/open.ts';
 import { middle } from '../../harness/compare.ts';
 import type { Context } from '../../harness/harness.ts';
 import { type Contender, ratiosOf, runRounds, valuesOf } from '../../harness/rounds.ts';

@@ -9,12 +9,13 @@
  *   list-shards     a listing of twice `--keys` (200,000) with 64 shards, compared with 4
  *   memory          the bytes that a kv machine uses per key, including the ordered index
  */
+
+import { encodeUpgrade } from '../../../src/api/wire/kv/encode.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { REPLY_BYTES_MAX } from '../../../src/base/limits.ts';
 import { type Cluster, kv, openCluster, type Store } from '../../../src/index.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
-import { encodeUpgrade } from '../../../src/machine/kv/protocol/encode.ts';
 import type { Settings } from '../../harness/flags.ts';
 import { type BenchCase, type Subject, windowed } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';

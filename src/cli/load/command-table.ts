@@ -14,11 +14,7 @@
  * than a real caller has with a command that it has just built.
  * @hot
  */
-import { assert } from '../../base/assert.ts';
-import { highWord, wordAt } from '../../base/bits.ts';
-import { Prng } from '../../base/prng.ts';
-import { AUDIT_HEADER_BYTES } from '../../machine/kv/audit.ts';
-import { mixDigest } from '../../machine/kv/audit-report.ts';
+
 import {
   KV_CONFLICT,
   KV_HEADER_BYTES,
@@ -31,7 +27,12 @@ import {
   KV_REPLY_REVISION_BYTE,
   KV_SWAP,
   kv,
-} from '../../machine/kv/protocol/single-key.ts';
+} from '../../api/wire/kv/single-key.ts';
+import { assert } from '../../base/assert.ts';
+import { highWord, wordAt } from '../../base/bits.ts';
+import { Prng } from '../../base/prng.ts';
+import { AUDIT_HEADER_BYTES } from '../../machine/kv/audit.ts';
+import { mixDigest } from '../../machine/kv/audit-report.ts';
 import { KEY_BYTES, type KeyTable, makeKeyTables } from './key-table.ts';
 import type { LoadMix } from './load-client.ts';
 

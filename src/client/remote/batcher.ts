@@ -7,8 +7,7 @@
 import type { Receiver } from '../../api/calls.ts';
 import type { Limits } from '../../api/deadline.ts';
 import { SignalUse } from '../../api/signal-timeout.ts';
-import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/wire/resp-runs.ts';
-import { type CommandCursor, commandCursor, isSingleKey } from '../../machine/kv/protocol/cursor.ts';
+import { type CommandCursor, commandCursor, isSingleKey } from '../../api/wire/kv/cursor.ts';
 import {
   ITEM_APPEND,
   ITEM_DELETE,
@@ -19,8 +18,9 @@ import {
   ITEM_TOUCH,
   KV_ATOMIC,
   KV_ONCE,
-} from '../../machine/kv/protocol/layout.ts';
-import { KV_GET } from '../../machine/kv/protocol/single-key.ts';
+} from '../../api/wire/kv/layout.ts';
+import { KV_GET } from '../../api/wire/kv/single-key.ts';
+import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/wire/resp-runs.ts';
 import type { Result, Target } from './transport.ts';
 
 /** The most payload bytes in one batch. A run is a single command, and must fit a `payloadBytesMax` of 64 KiB. */

@@ -2,11 +2,11 @@
  * Recognizes the commands that no caller may send, because they could forge or drop a message, a timer or the record of an
  * id. Every route to the log passes this test: calls, sessions, lanes, and so also the servers.
  */
-import { IDEMPOTENT_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
-import { OP_RETRY, operationOf } from '../../machine/kv/protocol/message-commands.ts';
-import { afterMarks, writesProtectedKey } from '../../machine/kv/protocol/protected-keys.ts';
-import { KV_REQUEST } from '../../machine/kv/protocol/request.ts';
-import type { MachineForm } from '../../machine/kv/protocol/with-key.ts';
+import { IDEMPOTENT_HEADER_BYTES } from '../../api/wire/kv/layout.ts';
+import { OP_RETRY, operationOf } from '../../api/wire/kv/message-commands.ts';
+import { KV_REQUEST } from '../../api/wire/kv/request.ts';
+import type { MachineForm } from '../../api/wire/kv/with-key.ts';
+import { afterMarks, writesProtectedKey } from '../../machine/kv/protected-keys.ts';
 
 /** Tests the payload `bytes[from, end)`. */
 export type ForgeryTest = (bytes: Uint8Array, from: number, end: number) => boolean;

@@ -1,12 +1,13 @@
 /** Decides which commands are rejected while the state is at its memory limit, and words the error. */
+
+import { mayGrow } from '../../api/wire/kv/encode.ts';
+import { SIDECAR_PREFIX_BYTES } from '../../api/wire/kv/layout.ts';
+import { isRequest } from '../../api/wire/kv/request.ts';
+import { startsWithMark } from '../../api/wire/kv/sidecar-mark.ts';
 import { SynodError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format-bytes.ts';
 import type { GroupId } from '../../base/types.ts';
 import { commandMayGrow, type GatedDefinition } from '../../machine/hosting/command-gate.ts';
-import { mayGrow } from '../../machine/kv/protocol/encode.ts';
-import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
-import { isRequest } from '../../machine/kv/protocol/request.ts';
-import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../rings/memory-gauge.ts';
 
 export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';

@@ -13,10 +13,10 @@ import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { isAtomic } from '../../api/wire/atomic-protocol.ts';
+import { withoutId } from '../../api/wire/kv/request.ts';
+import { nameOfKvCall } from '../../api/wire/kv/trace-names.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { Histogram, type StageHistogram } from '../../base/histogram.ts';
-import { withoutId } from '../../machine/kv/protocol/request.ts';
-import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
 
 /**
  * The object that subscribers of the tracing channels receive for each traced call. It contains none of the

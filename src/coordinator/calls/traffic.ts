@@ -5,7 +5,6 @@
  * @hot
  */
 import type { CallStatus } from '../../api/status/status.ts';
-import { wordAt } from '../../base/bits.ts';
 import {
   KV_CHANGES,
   KV_HISTORY,
@@ -16,8 +15,9 @@ import {
   PUTS_MAX,
   RUN_COMMANDS_MAX,
   SIDECAR_PREFIX_BYTES,
-} from '../../machine/kv/protocol/layout.ts';
-import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
+} from '../../api/wire/kv/layout.ts';
+import { startsWithMark } from '../../api/wire/kv/sidecar-mark.ts';
+import { wordAt } from '../../base/bits.ts';
 
 const WRITES = 0;
 const READS = 1;

@@ -5,9 +5,10 @@
  * A hold is in the log and expires by itself, in case the backup's process dies. It is renewed under a new id before the
  * old id is released, because only the reply to a release proves that a hold has lasted.
  */
+
+import { DONE, encodeHold, encodeRelease, readOutcome } from '../../api/wire/kv/message-commands.ts';
+import { encodeNumbers } from '../../api/wire/kv/message-format.ts';
 import { SynodError } from '../../base/errors.ts';
-import { DONE, encodeHold, encodeRelease, readOutcome } from '../../machine/kv/protocol/message-commands.ts';
-import { encodeNumbers } from '../../machine/kv/protocol/message-format.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import { inEachShard } from '../capture/barrier.ts';
 
@@ -17,7 +18,7 @@ const RENEWALS_PER_TTL = 3;
 export interface MessagesPort {
   /** Resolves with true if the shard has sent a message, as of a moment after the call. */
   hasSent(shard: number, timeoutMs: number | undefined): Promise<boolean>;
-  /** Proposes one of machine/kv/protocol/message-commands, and resolves with its reply. */
+  /** Proposes one of api/wire/kv/message-commands, and resolves with its reply. */
   send(shard: number, command: Uint8Array, timeoutMs: number | undefined): Promise<Uint8Array>;
 }
 

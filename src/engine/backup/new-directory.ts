@@ -9,10 +9,10 @@
  */
 import { existsSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { RESERVED_HOLD, viewOf } from '../../api/wire/kv/message-format.ts';
 import { assert } from '../../base/assert.ts';
 import { isKvHead } from '../../coordinator/rollout/detect-machine.ts';
 import { bumpRevisions } from '../../machine/kv/bump-revisions.ts';
-import { RESERVED_HOLD, viewOf } from '../../machine/kv/protocol/message-format.ts';
 import { makeDataDirectory } from '../../platform/private-files.ts';
 import { syncDirectory } from '../../platform/sync-path.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';

@@ -1,5 +1,5 @@
 /**
- * Applies each request (machine/kv/protocol/request) once. The first reply is kept under an idempotency key of the kv
+ * Applies each request (api/wire/kv/request) once. The first reply is kept under an idempotency key of the kv
  * machine, so it expires, and survives snapshots and resharding, like the reply to a write of the store.
  *
  *   record   fingerprint, 8 bytes │ 1 if the reply was kept │ the reply's digested length │ 0 0 │ the machine's reply
@@ -10,10 +10,6 @@
  */
 
 import type { StateMachine } from '../../api/state-machine.ts';
-import { fromWords } from '../../base/bits.ts';
-import { ROUTED_IDS_FROM } from '../../base/rules.ts';
-import { isLength } from '../command-batch.ts';
-import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import {
   FINGERPRINT_BYTES,
   IDEMPOTENT_HEADER_BYTES,
@@ -25,10 +21,14 @@ import {
   ONCE_REPLY_BYTES_MAX,
   RESERVED_BYTES,
   ROUTED_ID,
-} from '../kv/protocol/layout.ts';
-import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../kv/protocol/request.ts';
-import { reservedKey } from '../kv/protocol/reserved-keys.ts';
-import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+} from '../../api/wire/kv/layout.ts';
+import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../api/wire/kv/request.ts';
+import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { fromWords } from '../../base/bits.ts';
+import { ROUTED_IDS_FROM } from '../../base/rules.ts';
+import { isLength } from '../command-batch.ts';
+import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
 
 const ID_AT = ONCE_HEADER_BYTES - ONCE_ID_BYTES;

@@ -3,11 +3,11 @@
  * answers would be wrong. They are kept as entries whose only part is the partition, so any number of them can be repaired.
  */
 import { nameBraceOf } from '../../api/partitions.ts';
+import { storedKeyAt, writeParts } from '../../api/wire/kv/index-format.ts';
+import type { KeyRange } from '../../api/wire/kv/message-format.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { printable } from '../../base/printable.ts';
 import { WarningLimit } from '../../base/warning-limit.ts';
-import { storedKeyAt, writeParts } from '../kv/protocol/index-format.ts';
-import type { KeyRange } from '../kv/protocol/message-format.ts';
 import type { KeyBuffer } from '../kv-port.ts';
 import { EntryTree } from './entry-tree.ts';
 import { placeEntry } from './place-entry.ts';

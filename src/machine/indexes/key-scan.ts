@@ -4,8 +4,8 @@
  * it has only keys, which bounds the copying of values that no index covers.
  * @hot
  */
-import { copyWords } from '../kv/block.ts';
-import { encodeRange } from '../kv/protocol/encode.ts';
+
+import { encodeRange } from '../../api/wire/kv/encode.ts';
 import {
   ENTRY_HEADER_BYTES,
   PAGE_HEADER_BYTES,
@@ -13,9 +13,10 @@ import {
   RANGE_BYTES_MAX,
   RANGE_COUNT,
   RANGE_KEYS,
-} from '../kv/protocol/layout.ts';
-import type { KeyRange } from '../kv/protocol/message-format.ts';
-import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+} from '../../api/wire/kv/layout.ts';
+import type { KeyRange } from '../../api/wire/kv/message-format.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { copyWords } from '../kv/block.ts';
 import type { KeyBuffer, KvPort } from '../kv-port.ts';
 import { COUNT_WORD, HAS_MORE_WORD, KEYS_PER_PAGE } from './key-sources.ts';
 

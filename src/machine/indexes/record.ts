@@ -7,8 +7,9 @@
  * A due time is a log time in units of DUE_UNIT_MS, before which the value does not expire.
  * @hot
  */
+
+import { ENTRY_BYTES_MAX } from '../../api/wire/kv/index-format.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import { ENTRY_BYTES_MAX } from '../kv/protocol/index-format.ts';
 
 export const HASH_WORD = 1;
 export const HEAD_WORDS = 2;

@@ -3,12 +3,13 @@
  * may come from another release than the engine, so a change of these members needs another name for `KvMachine.direct`.
  * @hot
  */
+
+import { ATOMIC_HEADER_BYTES, CHANGE_DELETE, ITEM_HEADER_BYTES, ITEM_PUT } from '../../api/wire/kv/layout.ts';
 import { fromWords } from '../../base/bits.ts';
 import { PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
 import { hashKey } from './block.ts';
 import { LookAhead } from './look-ahead.ts';
 import { prefetchKeys } from './prefetch.ts';
-import { ATOMIC_HEADER_BYTES, CHANGE_DELETE, ITEM_HEADER_BYTES, ITEM_PUT } from './protocol/layout.ts';
 import type { KvRecords } from './records.ts';
 import { copyPadded, Region, regionOf } from './region.ts';
 

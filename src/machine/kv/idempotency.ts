@@ -1,5 +1,5 @@
 /**
- * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in machine/kv/protocol/layout). Each
+ * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in api/wire/kv/layout). Each
  * reply is stored under a reserved key with an expiry. Storing it takes a new revision, because snapshots use revisions
  * to recognize later changes, but it is not added to the change history. The stored values are:
  *
@@ -12,10 +12,6 @@
  */
 
 import type { Command, Reply } from '../../api/state-machine.ts';
-import { fromWords } from '../../base/bits.ts';
-import { ROUTED_IDS_FROM } from '../../base/rules.ts';
-import type { HostedCommand } from '../hosted-machine.ts';
-import { copyWords } from './block.ts';
 import {
   KV_EXPIRED,
   KV_ID_REUSED,
@@ -28,9 +24,13 @@ import {
   RESERVED_RUN,
   ROUTED_ID,
   RUN_CHAINED,
-} from './protocol/layout.ts';
-import { reservedKey } from './protocol/reserved-keys.ts';
-import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from './protocol/single-key.ts';
+} from '../../api/wire/kv/layout.ts';
+import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { fromWords } from '../../base/bits.ts';
+import { ROUTED_IDS_FROM } from '../../base/rules.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
+import { copyWords } from './block.ts';
 import type { KvRecords } from './records.ts';
 
 const ID_WORD = RESERVED_BYTES / 4;

@@ -2,10 +2,10 @@
  * Finds where the kv chunks end in a snapshot that also contains a user machine's chunks.
  */
 
+import { IMAGE_RECORD_BYTES } from '../../api/wire/kv/layout.ts';
 import { assert } from '../../base/assert.ts';
 import { align, fromWords, wordAt } from '../../base/bits.ts';
 import { DUMP_VERSION } from './machine.ts';
-import { IMAGE_RECORD_BYTES } from './protocol/layout.ts';
 
 /**
  * Yields the chunks of the kv machine's snapshot, which come first in `chunks`. It consumes no further chunks, so the

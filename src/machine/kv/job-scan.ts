@@ -1,15 +1,16 @@
 /**
  * Finds and hides the jobs of a queue for the CLAIM operation. A job is available while it has a `wait/` key. To hide
  * (park) the job, that key is renamed to a reserved key with an expiry, and is renamed back when it expires. All keys
- * of a job share the queue's prefix and a suffix that gives the job's position in the queue; client/recipes/queue
+ * of a job share the queue's prefix and a suffix that gives the job's position in the queue; store/recipes/queue
  * describes them.
  * @hot
  */
+
+import { PARKED_DELAYED, PARKED_TAKEN } from '../../api/wire/kv/layout.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { areEqual, byteAt, copyWords, setByte } from './block.ts';
 import { DECIMAL_WORDS, writeDecimal } from './decimal.ts';
 import { keyAt } from './hash-table.ts';
-import { PARKED_DELAYED, PARKED_TAKEN } from './protocol/layout.ts';
 import { type KvRecords, PARKED_PREFIX, PARKED_WORDS } from './records.ts';
 
 const WAIT = 'wait/';

@@ -9,11 +9,11 @@
  */
 import { type BroadcastChannel, receiveMessageOnPort } from 'node:worker_threads';
 import type { Command, Reply } from '../../api/state-machine.ts';
+import { KV_VERSION } from '../../api/wire/kv/layout.ts';
+import { KV_GET } from '../../api/wire/kv/single-key.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { KvHashTable } from './hash-table.ts';
 import { KvMachine } from './machine.ts';
-import { KV_VERSION } from './protocol/layout.ts';
-import { KV_GET } from './protocol/single-key.ts';
 import {
   CALENDAR_OFFSET,
   GENERATION,

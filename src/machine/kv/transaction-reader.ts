@@ -1,14 +1,11 @@
 /**
- * Iterates over the checks and operations of an ATOMIC command (machine/kv/protocol/layout). The reader's fields
+ * Iterates over the checks and operations of an ATOMIC command (api/wire/kv/layout). The reader's fields
  * describe the current item, so that nothing is allocated.
  * @hot
  */
 
 import type { Command } from '../../api/state-machine.ts';
-import { fromWords } from '../../base/bits.ts';
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import { hashKey } from './block.ts';
-import { isReadingKind } from './protocol/encode.ts';
+import { isReadingKind } from '../../api/wire/kv/encode.ts';
 import {
   ATOMIC_HEADER_BYTES,
   CHECK_EMPTY,
@@ -32,7 +29,10 @@ import {
   ITEM_TAKE,
   SEQUENCE_BYTES,
   TTL_KEPT,
-} from './protocol/layout.ts';
+} from '../../api/wire/kv/layout.ts';
+import { fromWords } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { hashKey } from './block.ts';
 
 /** The longest TTL in milliseconds. A longer one could lose precision when it is added to the log time. */
 const TTL_MAX = 2 ** 52;

@@ -3,9 +3,9 @@
  * (machine/messages/backlog). A later message between the same two keys waits too, and lends its rank to the first one.
  * They are keys of the kv machine. This class mirrors only a few figures for each source.
  */
-import { crc32c } from '../../base/crc32c.ts';
-import { item } from '../kv/protocol/encode.ts';
-import { type DeferredReport, NONE_DEFERRED } from '../kv/protocol/message-commands.ts';
+
+import { item } from '../../api/wire/kv/encode.ts';
+import { type DeferredReport, NONE_DEFERRED } from '../../api/wire/kv/message-commands.ts';
 import {
   DEPTH_AT,
   DEPTH_COUNTED,
@@ -22,7 +22,8 @@ import {
   readDeferredKey,
   readNumbers,
   shardOfKey,
-} from '../kv/protocol/message-format.ts';
+} from '../../api/wire/kv/message-format.ts';
+import { crc32c } from '../../base/crc32c.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

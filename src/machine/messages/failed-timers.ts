@@ -3,16 +3,16 @@
  * `setTimer` replaces it and `cancelTimer` removes it, so a retry never runs a timer that the machine has taken back.
  */
 import { json } from '../../api/codecs/codecs.ts';
-import type { HostedCommand } from '../hosted-machine.ts';
 import {
   encodeMessage,
   FAILED_ID_BYTES,
   FAILED_TIMER,
   FAILED_TIMER_ID_BYTE,
   type Message,
-} from '../kv/protocol/message-format.ts';
-import { timerKey } from '../kv/protocol/reserved-keys.ts';
-import { sha256Prefix } from '../kv/protocol/sha256.ts';
+} from '../../api/wire/kv/message-format.ts';
+import { timerKey } from '../../api/wire/kv/reserved-keys.ts';
+import { sha256Prefix } from '../../api/wire/kv/sha256.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
 import type { StoredTimer, Timers, TimerWriter } from '../timers.ts';
 import type { FailedMessages } from './failed.ts';
 

@@ -2,8 +2,8 @@
  * The refused messages that their senders did not take back, and the failed timers (machine/messages/failed-timers). They
  * stay until an operator retries or removes them.
  */
-import { item } from '../kv/protocol/encode.ts';
-import { FAILED_TIMER, KIND_AT, keyWithId, RESERVED_FAILED, rangeOfKind } from '../kv/protocol/message-format.ts';
+import { item } from '../../api/wire/kv/encode.ts';
+import { FAILED_TIMER, KIND_AT, keyWithId, RESERVED_FAILED, rangeOfKind } from '../../api/wire/kv/message-format.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

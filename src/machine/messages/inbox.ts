@@ -7,15 +7,8 @@
  */
 
 import { json } from '../../api/codecs/codecs.ts';
-import { decodeAt } from '../../api/wire/typed-protocol.ts';
-import { align } from '../../base/bits.ts';
-import { SynodError } from '../../base/errors.ts';
-import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
-import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
-import { emptyCommand } from '../command-batch.ts';
-import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
-import { item } from '../kv/protocol/encode.ts';
-import { ONCE_KEY } from '../kv/protocol/layout.ts';
+import { item } from '../../api/wire/kv/encode.ts';
+import { ONCE_KEY } from '../../api/wire/kv/layout.ts';
 import {
   DELIVER_HEADER_BYTES,
   type DeferredReport,
@@ -24,7 +17,7 @@ import {
   MALFORMED,
   OPERATION_BYTES,
   WAITING,
-} from '../kv/protocol/message-commands.ts';
+} from '../../api/wire/kv/message-commands.ts';
 import {
   type Cursor,
   channelKey,
@@ -43,8 +36,15 @@ import {
   rankOf,
   readCursor,
   readNumbers,
-} from '../kv/protocol/message-format.ts';
-import { addJob } from '../kv/protocol/queue-jobs.ts';
+} from '../../api/wire/kv/message-format.ts';
+import { addJob } from '../../api/wire/kv/queue-jobs.ts';
+import { decodeAt } from '../../api/wire/typed-protocol.ts';
+import { align } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
+import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
+import { emptyCommand } from '../command-batch.ts';
+import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
 import type { Backlog } from './backlog.ts';
 import { DeferredMessages } from './deferred.ts';
 import type { Drafts } from './drafts.ts';
@@ -274,7 +274,7 @@ export class Inbox {
   #storeJob({ bytes, toAt, extraAt, bodyAt, end }: RecordReader): void {
     const [id, delayMs] = decodeAt(json, bytes, extraAt, bodyAt) as [string, number];
     const queue = readUtf8(bytes, toAt, extraAt);
-    // These are the keys of `recipeKeys` in client/store/keyspace.
+    // These are the keys of `recipeKeys` in store/keyspace.
     const keyOf = (key: string): Uint8Array => Buffer.concat([RECIPE_PREFIX, encodeUtf8(`queue\0${queue}\0${key}`)]);
     this.#parts.store.write(addJob(keyOf, { id, payload: bytes.subarray(bodyAt, end), delayMs }));
   }

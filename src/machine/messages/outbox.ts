@@ -5,9 +5,9 @@
  *
  *   append ─▶ | trimmed | pending … sent | ─ collect ─▶ DELIVER commands          trim ◀─ the target's cursor
  */
-import { align } from '../../base/bits.ts';
-import { type Item, item } from '../kv/protocol/encode.ts';
-import { ENTRY_HEADER_BYTES, EXPIRIES_MAX, ITEM_PUT, PAGE_HEADER_BYTES } from '../kv/protocol/layout.ts';
+
+import { type Item, item } from '../../api/wire/kv/encode.ts';
+import { ENTRY_HEADER_BYTES, EXPIRIES_MAX, ITEM_PUT, PAGE_HEADER_BYTES } from '../../api/wire/kv/layout.ts';
 import {
   DELIVER_HEADER_BYTES,
   type DeferredReport,
@@ -17,7 +17,7 @@ import {
   NONE_DEFERRED,
   OP_DELIVER,
   readReport,
-} from '../kv/protocol/message-commands.ts';
+} from '../../api/wire/kv/message-commands.ts';
 import {
   channelKey,
   encodeNumbers,
@@ -33,7 +33,8 @@ import {
   readNumbers,
   rewriteMessageKey,
   shardOfKey,
-} from '../kv/protocol/message-format.ts';
+} from '../../api/wire/kv/message-format.ts';
+import { align } from '../../base/bits.ts';
 import { KeyBuffer } from '../kv-port.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

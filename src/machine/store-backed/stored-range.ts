@@ -2,12 +2,13 @@
  * Lists the stored entries of a store-backed machine, without those that a pending write hides. It remembers each run
  * of hidden keys that it has crossed, so a command that alternates `list` and `delete` does not read that run again.
  */
+
+import { encodeRange } from '../../api/wire/kv/encode.ts';
+import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../../api/wire/kv/layout.ts';
+import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { binaryText } from '../../base/binary-text.ts';
 import { align } from '../../base/bits.ts';
 import { readUtf8 } from '../../base/utf8.ts';
-import { encodeRange } from '../kv/protocol/encode.ts';
-import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../kv/protocol/layout.ts';
-import { KV_OK } from '../kv/protocol/single-key.ts';
 import type { KvPort } from '../kv-port.ts';
 
 export interface RangeRequest {

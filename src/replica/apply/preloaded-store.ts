@@ -2,9 +2,10 @@
  * A store that resharding has loaded before its pause. Its shared buffers pass from the builder through the coordinator
  * to a new worker, which adopts them instead of reading the keys of the snapshot that they equal.
  */
+
+import { IMAGE_HEAD_BYTES } from '../../api/wire/kv/layout.ts';
+import { isMark } from '../../api/wire/kv/sidecar-mark.ts';
 import type { StoreParts } from '../../machine/kv/hash-table.ts';
-import { IMAGE_HEAD_BYTES } from '../../machine/kv/protocol/layout.ts';
-import { isMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import type { SnapshotName } from '../../storage/snapshot/format.ts';
 
 /** A new shard's image begins with its head and a table without sessions. */

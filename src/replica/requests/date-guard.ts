@@ -7,7 +7,7 @@
  * The guard only delays or refuses answers, so a wrong clock at this node cannot break linearizability.
  * @hot
  */
-import { isOverdue } from '../../machine/kv/protocol/overdue.ts';
+import { isOverdue } from '../../machine/kv/overdue.ts';
 import { REPLY_NO_CALENDAR, REPLY_NO_SPACE, REPLY_OK } from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';

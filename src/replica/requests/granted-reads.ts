@@ -5,12 +5,13 @@
  * Beside a user's machine, whose commands and timers may write anything, every slot marks all keys.
  * @hot
  */
+
+import { SIDECAR_PREFIX_BYTES } from '../../api/wire/kv/layout.ts';
+import { isMarked } from '../../api/wire/kv/sidecar-mark.ts';
+import { KV_GET } from '../../api/wire/kv/single-key.ts';
 import { align, popcount } from '../../base/bits.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
-import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
-import { isMarked } from '../../machine/kv/protocol/sidecar-mark.ts';
-import { KV_GET } from '../../machine/kv/protocol/single-key.ts';
 import { UnappliedSlots } from '../../machine/kv/unapplied-slots.ts';
 import { commandBytes, M_SLOT, M_VALUE_LENGTH } from '../../paxos/message.ts';
 import type { KeyMarks } from '../../rings/key-marks.ts';

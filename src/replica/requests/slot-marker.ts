@@ -3,13 +3,14 @@
  * state. Whatever it does not understand marks all keys.
  * @hot
  */
+
+import { encodeAtomic, item } from '../../api/wire/kv/encode.ts';
+import { PARKED_DELAYED, PARKED_TAKEN, RESERVED_PARKED } from '../../api/wire/kv/layout.ts';
+import { parkedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { align, fromWords } from '../../base/bits.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
-import { encodeAtomic, item } from '../../machine/kv/protocol/encode.ts';
-import { PARKED_DELAYED, PARKED_TAKEN, RESERVED_PARKED } from '../../machine/kv/protocol/layout.ts';
-import { parkedKey, reservedKey } from '../../machine/kv/protocol/reserved-keys.ts';
-import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { RESERVED_KEY_BYTE, WrittenKeys } from '../../machine/kv/written-keys.ts';
 import {
   type KeyMarks,

@@ -22,6 +22,7 @@ import { LockHeartbeat, type LockOwner } from '../../storage/datadir/lock-heartb
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { RingTransport } from '../../transport/ring-transport.ts';
 import type { PeerLinkData, WakeKind } from '../../transport/transport.ts';
+import { StartProgress } from '../status/status-reporter.ts';
 import { DeferredWork } from './deferred-work.ts';
 import { CLOCK_INDEX, type LoopPorts } from './event-loop.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
@@ -33,7 +34,6 @@ import { ParcelBatch } from './parcel-batch.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
 import { RoundPacer } from './round-pacer.ts';
 import type { Scheduler } from './scheduler.ts';
-import { StartProgress } from './status-reporter.ts';
 
 export interface BuiltWorker {
   host: Scheduler;

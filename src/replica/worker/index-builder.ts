@@ -16,7 +16,7 @@ import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import type { MemoryGauge } from '../../rings/memory-gauge.ts';
 import type { Applier } from '../apply/applier.ts';
 import { SLICE_MS, type SliceClock, TimeSlice } from '../apply/time-slice.ts';
-import { IndexMeter, type MeteredGroup } from './index-meter.ts';
+import { IndexMeter, type MeteredGroup } from '../status/index-meter.ts';
 import type { WorkerMessage } from './protocol.ts';
 
 /** A build delays an idle worker's next command by this long. A busy worker gives it up to half of its time. */

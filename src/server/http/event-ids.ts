@@ -12,10 +12,10 @@
 import { randomBytes } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { bytes, type Codec } from '../../api/codecs/codecs.ts';
-import { BEGIN } from '../../client/store/change-feed.ts';
-import { recipeKeys } from '../../client/store/keyspace.ts';
-import { KvCalls } from '../../client/store/kv-calls.ts';
-import { StoreHandle } from '../../client/store/store.ts';
+import { BEGIN } from '../../store/change-feed.ts';
+import { recipeKeys } from '../../store/keyspace.ts';
+import { KvCalls } from '../../store/kv-calls.ts';
+import { StoreHandle } from '../../store/store.ts';
 import type { ClientTarget } from '../target.ts';
 
 /**

@@ -6,11 +6,11 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { keysOfShards } from '../../api/routing.ts';
+import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { SynodError } from '../../base/errors.ts';
-import { BEGIN, nextRevision } from '../../client/store/change-feed.ts';
-import { KvCalls } from '../../client/store/kv-calls.ts';
-import type { Watcher } from '../../client/store/watcher.ts';
-import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { BEGIN, nextRevision } from '../../store/change-feed.ts';
+import { KvCalls } from '../../store/kv-calls.ts';
+import type { Watcher } from '../../store/watcher.ts';
 import { HttpError } from '../http-error.ts';
 import { type ClientTarget, unreadyShards } from '../target.ts';
 import type { RouteContext } from './context.ts';

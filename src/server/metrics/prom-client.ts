@@ -2,7 +2,7 @@
  * Adds the metrics of a cluster or node to an application's prom-client registry, without depending on that package.
  */
 import { descriptionOf, familiesOf, LATE_METRICS, type Sample, samplesOf } from '../../api/status/prometheus.ts';
-import { invalid } from '../../client/store/check-options.ts';
+import { invalid } from '../../store/check-options.ts';
 
 /** The part of prom-client's `Registry` that is used. */
 export interface MetricsRegistry {

@@ -3,7 +3,7 @@
  * the access rules.
  */
 import type { NodeHello } from '../../api/wire/resp-runs.ts';
-import type { ByteHost } from '../../client/store/kv-calls.ts';
+import type { ByteHost } from '../../store/kv-calls.ts';
 import type { Authorizer } from '../auth.ts';
 import type { AccessRejections } from '../rejections.ts';
 import type { ClientTarget } from '../target.ts';

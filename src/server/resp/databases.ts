@@ -3,11 +3,11 @@
  * of a recipe that is named after the database, so they are hidden from the store, and each is in one shard.
  */
 import type { Routing } from '../../api/routing.ts';
+import type { Item } from '../../api/wire/kv/encode.ts';
+import { ITEM_COPY, ITEM_MOVE } from '../../api/wire/kv/layout.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import { byteKeys, type KeyRange, recipeKeys } from '../../client/store/keyspace.ts';
-import { isMachineKey, visibleRanges } from '../../client/store/machine-values.ts';
-import type { Item } from '../../machine/kv/protocol/encode.ts';
-import { ITEM_COPY, ITEM_MOVE } from '../../machine/kv/protocol/layout.ts';
+import { byteKeys, type KeyRange, recipeKeys } from '../../store/keyspace.ts';
+import { isMachineKey, visibleRanges } from '../../store/machine-values.ts';
 import { checkKey, type Plan } from './command.ts';
 import { MACHINE_KEY } from './key-routing.ts';
 import { reject } from './replies.ts';

@@ -2,15 +2,16 @@
  * Combines consecutive pipelined Redis GET commands into one read-only transaction, called a pack. The engine then
  * handles one call instead of many, and the replies are written in one piece.
  */
-import { align, wordAt } from '../../base/bits.ts';
+
 import {
   ATOMIC_HEADER_BYTES,
   ITEM_GET,
   ITEM_HEADER_BYTES,
   ITEM_RESULT_BYTES,
   KV_ATOMIC,
-} from '../../machine/kv/protocol/layout.ts';
-import { KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
+} from '../../api/wire/kv/layout.ts';
+import { KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { align, wordAt } from '../../base/bits.ts';
 import { bulks, errorLine, REJECTED, type Reply, TEXT_BYTES_MAX } from './replies.ts';
 
 const KEYS_MAX = 256;

@@ -4,8 +4,8 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { type Routing, shardOf } from '../../api/routing.ts';
-import { byteKeys, routeOfStoredKey } from '../../client/store/keyspace.ts';
-import { isMachineKey } from '../../client/store/machine-values.ts';
+import { byteKeys, routeOfStoredKey } from '../../store/keyspace.ts';
+import { isMachineKey } from '../../store/machine-values.ts';
 import { reject } from './replies.ts';
 
 export const CROSS_SHARD =

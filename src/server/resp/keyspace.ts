@@ -7,10 +7,10 @@
  */
 import { randomInt } from 'node:crypto';
 import { keysOfShards } from '../../api/routing.ts';
-import type { KeyRange } from '../../client/store/keyspace.ts';
-import type { KvCalls } from '../../client/store/kv-calls.ts';
-import { item } from '../../machine/kv/protocol/encode.ts';
-import { RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../../machine/kv/protocol/layout.ts';
+import { item } from '../../api/wire/kv/encode.ts';
+import { RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../../api/wire/kv/layout.ts';
+import type { KeyRange } from '../../store/keyspace.ts';
+import type { KvCalls } from '../../store/kv-calls.ts';
 import type { KeyspaceCalls } from './command.ts';
 import { prefixBytes, rangesOf, routeOfDatabase } from './databases.ts';
 import type { Glob } from './glob.ts';

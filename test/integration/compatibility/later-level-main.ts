@@ -1,6 +1,6 @@
 /** Runs simulated nodes of a build with a level 7 (later-level.test.ts), and prints what they have logged and answered. */
-import { expectToPass } from '../../sim/nodes/expect.ts';
-import { code, launch, propose, startVoters } from '../../sim/nodes/scene.ts';
+import { expectToPass } from '../../sim/nodes/harness/expect.ts';
+import { code, launch, propose, startVoters } from '../../sim/nodes/harness/scene.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 
 const urlOf = (transactions: boolean) =>

@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { keysOfShards } from '../../../src/api/routing.ts';
-import { KvCalls } from '../../../src/client/store/kv-calls.ts';
+import { kv as protocol } from '../../../src/api/wire/kv/single-key.ts';
 import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
 import { backupStopped } from '../../../src/engine/backup/offline-source.ts';
 import {
@@ -17,7 +17,7 @@ import {
   openNode,
   restore,
 } from '../../../src/index.ts';
-import { kv as protocol } from '../../../src/machine/kv/protocol/single-key.ts';
+import { KvCalls } from '../../../src/store/kv-calls.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { whenLed } from '../../support/transfer.ts';

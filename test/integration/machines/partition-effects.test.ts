@@ -2,11 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../src/client/index.ts';
-import { queue } from '../../../src/client/recipes/queue.ts';
 import { combineMachines, defineMachine, failedMessages, kv, refusal } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { upgradeTo } from '../../../src/server/resp/upgrade.ts';
+import { queue } from '../../../src/store/recipes/queue.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
 import { until } from '../../support/until.ts';
 

@@ -10,7 +10,7 @@ import * as assert from 'uvu/assert';
 import type { NodeEndpoint } from '../../../src/api/net/endpoints.ts';
 import { signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
 import { openClient } from '../../../src/client/remote/client.ts';
-import { kv } from '../../../src/client/store/open.ts';
+import { kv } from '../../../src/store/open.ts';
 import { makeDial } from '../../../src/transport/connection/dialer.ts';
 import { probeNode } from '../../../src/transport/connection/probe.ts';
 import { AccessStage, BYSTANDER_RULE, type Expiring, makeParties, TOKEN } from '../../support/access-stage.ts';

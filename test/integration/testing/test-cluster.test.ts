@@ -1,8 +1,8 @@
 /** The in-memory test cluster, whose log time a test can advance. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { lock } from '../../../src/client/recipes/lock.ts';
-import { kv } from '../../../src/client/store/open.ts';
+import { kv } from '../../../src/store/open.ts';
+import { lock } from '../../../src/store/recipes/lock.ts';
 import { openTestCluster } from '../../../src/testing/test-cluster.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';

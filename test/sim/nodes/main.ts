@@ -6,12 +6,12 @@ import { integerIn } from '../../../src/cli/args/flags.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { runCommand, whole } from '../arguments.ts';
 import { gitCommit, seedOfCommit } from '../git-commit.ts';
-import { simulateInBatches } from './batches.ts';
-import { runOnProcesses } from './real-world.ts';
-import { shrink } from './shrink.ts';
-import { type NodesResult, simulateNodes } from './simulate.ts';
-import { EPISODES_MAX, isPart, STORY_EPISODES, type StoryOptions } from './story.ts';
-import { Totals } from './totals.ts';
+import { simulateInBatches } from './harness/batches.ts';
+import { runOnProcesses } from './harness/real-world.ts';
+import { shrink } from './harness/shrink.ts';
+import { type NodesResult, simulateNodes } from './harness/simulate.ts';
+import { EPISODES_MAX, isPart, STORY_EPISODES, type StoryOptions } from './harness/story.ts';
+import { Totals } from './harness/totals.ts';
 
 const SEEDS_MAX = 10_000_000;
 const FROM = integerIn(0, Number.MAX_SAFE_INTEGER - SEEDS_MAX);

@@ -2,11 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { freePorts } from '../../support/node-process.ts';
-import { pairOf } from './coverage.ts';
-import { expectToPass } from './expect.ts';
-import { runOnProcesses } from './real-world.ts';
-import { seedsFrom } from './simulate.ts';
-import { FEATURES } from './story.ts';
+import { pairOf } from './harness/coverage.ts';
+import { expectToPass } from './harness/expect.ts';
+import { runOnProcesses } from './harness/real-world.ts';
+import { seedsFrom } from './harness/simulate.ts';
+import { FEATURES } from './harness/story.ts';
 
 const test = suite('sim nodes');
 

@@ -2,15 +2,15 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../src/api/codecs/codecs.ts';
-import { failedMessages } from '../../../src/client/failed-messages.ts';
-import { encodeAtomic, item } from '../../../src/machine/kv/protocol/encode.ts';
+import { encodeAtomic, item } from '../../../src/api/wire/kv/encode.ts';
 import {
   encodeMessage,
   failedId,
   keyWithId,
   MESSAGE_RETURN,
   RESERVED_FAILED,
-} from '../../../src/machine/kv/protocol/message-format.ts';
+} from '../../../src/api/wire/kv/message-format.ts';
+import { failedMessages } from '../../../src/client/failed-messages.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 
 const SENDERS = Array.from({ length: 20 }, (_, number) => `sender-${number}`).sort();

@@ -4,10 +4,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Sender } from '../../../src/api/calls.ts';
 import { routeHashOf } from '../../../src/api/routing.ts';
+import { encodeRequest } from '../../../src/api/wire/kv/request.ts';
 import { type CallerDefinition, TypedReceiver, typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
-import { hashCommandId, IDS_KEPT_MS_DEFAULT } from '../../../src/client/command-ids.ts';
 import { proposeValue } from '../../../src/client/machine-call.ts';
-import { encodeRequest } from '../../../src/machine/kv/protocol/request.ts';
+import { hashCommandId, IDS_KEPT_MS_DEFAULT } from '../../../src/store/command-ids.ts';
 import { codecsOf } from '../../support/random-machines.ts';
 
 const test = suite('client/machine-call');

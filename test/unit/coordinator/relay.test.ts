@@ -1,7 +1,6 @@
 /** When the relay pauses, and what it logs about messages that wait. The test plays the clock and both shards. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Relay, type Sender } from '../../../src/coordinator/relay.ts';
 import {
   DELIVER_HEADER_BYTES,
   DONE,
@@ -9,8 +8,9 @@ import {
   encodeTrim,
   HELD,
   NONE_DEFERRED,
-} from '../../../src/machine/kv/protocol/message-commands.ts';
-import { encodeNumbers } from '../../../src/machine/kv/protocol/message-format.ts';
+} from '../../../src/api/wire/kv/message-commands.ts';
+import { encodeNumbers } from '../../../src/api/wire/kv/message-format.ts';
+import { Relay, type Sender } from '../../../src/coordinator/relay.ts';
 import { VirtualTimers } from '../../support/virtual-timers.ts';
 
 const test = suite('coordinator/relay');

@@ -1,6 +1,7 @@
 /** The records of a new shard as they are written: their buffer, their checksum, and their places in the image. */
+
+import { IMAGE_CHUNK_BYTES } from '../../../api/wire/kv/layout.ts';
 import { doubled } from '../../../base/bits.ts';
-import { IMAGE_CHUNK_BYTES } from '../../../machine/kv/protocol/layout.ts';
 import { RECORD_EXPIRY, RECORD_KEY, RecordList, recordWords, type SourceRecord } from './record-merge.ts';
 
 /** Collects whole records in a buffer that is reused after each `take`. */

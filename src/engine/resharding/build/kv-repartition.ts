@@ -15,6 +15,8 @@
  *
  *   read each ─▶ settle ─▶ image of each [ ─▶ { update ─▶ patch of each } ─▶ update ─▶ settle ─▶ patch of each ]
  */
+
+import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_VERSION, LEASE_ID_MAX } from '../../../api/wire/kv/layout.ts';
 import { assert } from '../../../base/assert.ts';
 import { highWord } from '../../../base/bits.ts';
 import { crc32c } from '../../../base/crc32c.ts';
@@ -22,12 +24,6 @@ import { formatBytes } from '../../../base/format-bytes.ts';
 import { MEMORY_PERCENT_MAX } from '../../../base/limits.ts';
 import { DATED_CALENDAR_FROM } from '../../../base/rules.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../../machine/kv/block.ts';
-import {
-  IMAGE_CHUNK_BYTES,
-  IMAGE_HEAD_BYTES,
-  IMAGE_VERSION,
-  LEASE_ID_MAX,
-} from '../../../machine/kv/protocol/layout.ts';
 import { encodeEdits } from '../../../storage/snapshot/edits.ts';
 import { type MessageEntry, messageEntryAt } from '../../capture/message-channels.ts';
 import { cannotReshard, keyInTwoShards } from '../refusals.ts';

@@ -1,14 +1,15 @@
 /**
  * Reads the kv part of an old shard's snapshot: first its header, and then its keys in chunks
- * (machine/kv/protocol/layout).
+ * (api/wire/kv/layout).
  */
+
+import { encodeUpgrade } from '../../../api/wire/kv/encode.ts';
+import { IMAGE_VERSION, IMAGE_VERSION_LATEST } from '../../../api/wire/kv/layout.ts';
+import { KV_REPLY_BYTES } from '../../../api/wire/kv/single-key.ts';
 import { assert } from '../../../base/assert.ts';
 import { fromWords } from '../../../base/bits.ts';
 import { emptyCommand, emptyReply } from '../../../machine/command-batch.ts';
 import { DUMP_VERSION, KvMachine } from '../../../machine/kv/machine.ts';
-import { encodeUpgrade } from '../../../machine/kv/protocol/encode.ts';
-import { IMAGE_VERSION, IMAGE_VERSION_LATEST } from '../../../machine/kv/protocol/layout.ts';
-import { KV_REPLY_BYTES } from '../../../machine/kv/protocol/single-key.ts';
 
 export interface KvHead {
   version: number;

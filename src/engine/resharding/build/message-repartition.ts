@@ -8,9 +8,7 @@
  */
 
 import { groupOfKey, tagOf } from '../../../api/routing.ts';
-import { align } from '../../../base/bits.ts';
-import { PLEASE_REPORT } from '../../../base/errors.ts';
-import { IMAGE_RECORD_BYTES } from '../../../machine/kv/protocol/layout.ts';
+import { IMAGE_RECORD_BYTES } from '../../../api/wire/kv/layout.ts';
 import {
   channelKey,
   encodeCursor,
@@ -25,7 +23,9 @@ import {
   RESERVED_MESSAGE,
   readMessage,
   shardOfKey,
-} from '../../../machine/kv/protocol/message-format.ts';
+} from '../../../api/wire/kv/message-format.ts';
+import { align } from '../../../base/bits.ts';
+import { PLEASE_REPORT } from '../../../base/errors.ts';
 import { MessageChannels, type MessageEntry } from '../../capture/message-channels.ts';
 import { cannotReshard } from '../refusals.ts';
 import { textOfKey } from './placement.ts';

@@ -4,12 +4,12 @@
  * record only has to be copied to the new shards that match its old shard modulo gcd(N, M).
  */
 import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../../api/routing.ts';
+import { RESERVED_PARKED } from '../../../api/wire/kv/layout.ts';
+import { readRoutedKey } from '../../../api/wire/kv/reserved-keys.ts';
 import { KEY_BYTES_MAX } from '../../../base/limits.ts';
 import { readUtf8 } from '../../../base/utf8.ts';
-import { routeOfStoredKey } from '../../../client/store/keyspace.ts';
-import { PARKED_PREFIX_BYTES, reservedKind } from '../../../client/store/reserved-kind.ts';
-import { RESERVED_PARKED } from '../../../machine/kv/protocol/layout.ts';
-import { readRoutedKey } from '../../../machine/kv/protocol/reserved-keys.ts';
+import { routeOfStoredKey } from '../../../store/keyspace.ts';
+import { PARKED_PREFIX_BYTES, reservedKind } from '../../../store/reserved-kind.ts';
 import { StrayKeys } from '../refusals.ts';
 
 export interface ReshardPlan {

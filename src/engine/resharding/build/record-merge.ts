@@ -4,9 +4,10 @@
  *
  *   record   KEY_LENGTH | VALUE_LENGTH | expiry ×2 | revision ×2 | key | value
  */
+
+import { IMAGE_RECORD_BYTES, ONCE_KEY, ROUTED_ID } from '../../../api/wire/kv/layout.ts';
 import { doubled, fromWords } from '../../../base/bits.ts';
 import { compareKeys } from '../../../machine/kv/block.ts';
-import { IMAGE_RECORD_BYTES, ONCE_KEY, ROUTED_ID } from '../../../machine/kv/protocol/layout.ts';
 
 export const RECORD_EXPIRY = 2;
 export const RECORD_REVISION = 4;

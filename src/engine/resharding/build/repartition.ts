@@ -8,11 +8,11 @@
  */
 
 import { codecConflict, isSameMachine, machineLabel, partitionConflict } from '../../../api/machine-identity.ts';
+import { sidecarPrefix } from '../../../api/wire/kv/layout.ts';
+import { isMark } from '../../../api/wire/kv/sidecar-mark.ts';
 import { crc32c, crc32cPair } from '../../../base/crc32c.ts';
 import { formatBytes } from '../../../base/format-bytes.ts';
 import { uniteRules } from '../../../base/rules.ts';
-import { sidecarPrefix } from '../../../machine/kv/protocol/layout.ts';
-import { isMark } from '../../../machine/kv/protocol/sidecar-mark.ts';
 import {
   encodeHead,
   IMAGE_HEAD_BYTES,

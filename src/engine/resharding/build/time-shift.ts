@@ -5,10 +5,11 @@
  * shift from one earlier reading of the clocks, and err on the late side. Whether the plan is used depends only on that
  * reading and on the final state, so all members arrive at the same records.
  */
+
+import { LEASE_ID_MAX, ONCE_KEY, RESERVED_BYTES, RESERVED_LEASE } from '../../../api/wire/kv/layout.ts';
 import { fromWords } from '../../../base/bits.ts';
-import { parseRecipeKey } from '../../../client/store/keyspace.ts';
-import { reservedKind } from '../../../client/store/reserved-kind.ts';
-import { LEASE_ID_MAX, ONCE_KEY, RESERVED_BYTES, RESERVED_LEASE } from '../../../machine/kv/protocol/layout.ts';
+import { parseRecipeKey } from '../../../store/keyspace.ts';
+import { reservedKind } from '../../../store/reserved-kind.ts';
 import { expiryOf, isIdRecord, keyOfRecord, RECORD_KEY } from './record-merge.ts';
 
 /** Up to this many records with an expiry are all shifted exactly. */

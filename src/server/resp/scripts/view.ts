@@ -2,10 +2,9 @@
  * The keys as the jobs of one task see them: the entries that were read, under the writes made since. It executes the
  * operations to which Redis commands compile, so a command has one implementation inside and outside scripts.
  */
-import { highWord } from '../../../base/bits.ts';
-import { isMachineKey } from '../../../client/store/machine-values.ts';
-import type { ItemResult } from '../../../machine/kv/protocol/decode.ts';
-import type { Item } from '../../../machine/kv/protocol/encode.ts';
+
+import type { ItemResult } from '../../../api/wire/kv/decode.ts';
+import type { Item } from '../../../api/wire/kv/encode.ts';
 import {
   CALENDAR_BASE,
   CHECK_EQUALS,
@@ -29,8 +28,10 @@ import {
   LEASE_ID_MAX,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
-} from '../../../machine/kv/protocol/layout.ts';
-import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../../machine/kv/protocol/single-key.ts';
+} from '../../../api/wire/kv/layout.ts';
+import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../../api/wire/kv/single-key.ts';
+import { highWord } from '../../../base/bits.ts';
+import { isMachineKey } from '../../../store/machine-values.ts';
 import { isInt64, type Plan, parseInt64 } from '../command.ts';
 import { CROSS_SHARD, MACHINE_KEY, shardOfStored } from '../key-routing.ts';
 import { latin1 } from '../replies.ts';

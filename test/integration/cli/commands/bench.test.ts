@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { kv } from '../../../../src/client/store/open.ts';
+import { kv } from '../../../../src/store/open.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 

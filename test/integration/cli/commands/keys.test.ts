@@ -1,9 +1,9 @@
 /** `synod list`, `watch` and `locks` against an endpoint with real kv machines. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { lock } from '../../../../src/client/recipes/lock.ts';
-import { schedule } from '../../../../src/client/recipes/schedule.ts';
-import { kv } from '../../../../src/client/store/open.ts';
+import { kv } from '../../../../src/store/open.ts';
+import { lock } from '../../../../src/store/recipes/lock.ts';
+import { schedule } from '../../../../src/store/recipes/schedule.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { runCli } from '../../../support/run-cli.ts';
 

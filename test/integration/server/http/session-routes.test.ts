@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { encodeUpgrade } from '../../../../src/api/wire/kv/encode.ts';
+import { keyOfKvCommand, kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { openCluster } from '../../../../src/index.ts';
-import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
-import { keyOfKvCommand, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { serve } from '../../../support/kv-endpoint.ts';

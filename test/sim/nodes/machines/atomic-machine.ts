@@ -1,7 +1,7 @@
 /** A bank whose callers book each leg themselves, in a transaction. The query of this module's URL selects the version. */
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
-import { type Booking, book, inspect, migrationsUpTo } from '../atomic-account.ts';
-import type { Account } from '../atomic-history.ts';
+import { type Booking, book, inspect, migrationsUpTo } from '../transactions/atomic-account.ts';
+import type { Account } from '../transactions/atomic-history.ts';
 
 const version = Number(new URL(import.meta.url).searchParams.get('version'));
 

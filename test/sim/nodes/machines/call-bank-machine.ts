@@ -7,9 +7,9 @@
 import type { CommandContext, StoreQueryContext } from '../../../../src/index.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
-import { type Booking, book, inspect, migrationsUpTo } from '../atomic-account.ts';
-import { ACCOUNTS, type Account } from '../atomic-history.ts';
-import { work } from '../work.ts';
+import { work } from '../harness/work.ts';
+import { type Booking, book, inspect, migrationsUpTo } from '../transactions/atomic-account.ts';
+import { ACCOUNTS, type Account } from '../transactions/atomic-history.ts';
 
 export interface Order {
   steps: Step[];

@@ -5,7 +5,7 @@
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { everyStep } from '../../../support/every-step.ts';
-import { work } from '../work.ts';
+import { work } from '../harness/work.ts';
 
 export interface Job {
   /** A job without an id leaves no trace. */

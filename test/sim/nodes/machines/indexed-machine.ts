@@ -2,7 +2,7 @@
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
-import { work } from '../work.ts';
+import { work } from '../harness/work.ts';
 
 /** Sets the first `count` lines of an order, or deletes them if `price` is 0. A message tells a customer the price. */
 export interface Lines {

@@ -21,10 +21,10 @@ import {
   WALLET,
   type Wallet,
   walletOf,
-} from '../bank.ts';
-import { type Account, type LedgerCommand, MIGRATION_FAILURE, releaseOf, VERSIONS } from '../ledger.ts';
-import { tenantKinds } from '../tenant-kinds.ts';
-import { work } from '../work.ts';
+} from '../harness/bank.ts';
+import { type Account, type LedgerCommand, MIGRATION_FAILURE, releaseOf, VERSIONS } from '../harness/ledger.ts';
+import { work } from '../harness/work.ts';
+import { tenantKinds } from '../tenants/tenant-kinds.ts';
 
 const release = releaseOf(import.meta.url);
 export const name = 'ledger';

@@ -9,8 +9,8 @@ import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import type { StoreMachine } from '../../../../src/machine/store-backed/store-machine.ts';
-import { FRESH, probe } from '../live-probe.ts';
-import { work } from '../work.ts';
+import { work } from '../harness/work.ts';
+import { FRESH, probe } from '../queries/live-probe.ts';
 
 export interface Line {
   user: string;

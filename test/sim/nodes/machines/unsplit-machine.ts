@@ -1,7 +1,7 @@
 /** A machine whose state cannot be resharded. The query of its URL names the defect. */
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { readNodeFile } from '../../../../src/storage/datadir/stored-formats.ts';
-import { DIRECTORY } from '../host.ts';
+import { DIRECTORY } from '../harness/host.ts';
 
 const defect = new URL(import.meta.url).search.slice(1);
 

@@ -20,9 +20,9 @@ import { installEnvironment } from '../../../../src/machine/environment/determin
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { collectGarbage } from '../../../../src/platform/memory/gc-pressure.ts';
 import { RING_DATA_BYTES } from '../../../../src/rings/layout.ts';
-import { costHooks } from '../costs.ts';
-import { ReplicaOracle } from '../replicas.ts';
-import { slowDiskHooks } from '../slow-disks.ts';
+import { slowDiskHooks } from '../episodes/slow-disks.ts';
+import { costHooks } from '../harness/costs.ts';
+import { ReplicaOracle } from '../harness/replicas.ts';
 import { noticeHooks } from '../workloads/notice-workload.ts';
 import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';

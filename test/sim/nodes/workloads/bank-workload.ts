@@ -6,12 +6,12 @@
  * loss if the books are wrong, and from then on the books must not change again.
  */
 import type { Prng } from '../../../../src/base/prng.ts';
-import { type Fate, type Payment, RECEIPTS, type Wallet } from '../bank.ts';
-import type { Call } from '../calls.ts';
-import { type Clients, type Endpoint, isAnswered, isRefused } from '../clients.ts';
-import { type Host, KEYS } from '../host.ts';
-import { releaseOf } from '../ledger.ts';
-import type { Loss } from '../timeline.ts';
+import { type Fate, type Payment, RECEIPTS, type Wallet } from '../harness/bank.ts';
+import type { Call } from '../harness/calls.ts';
+import { type Clients, type Endpoint, isAnswered, isRefused } from '../harness/clients.ts';
+import { type Host, KEYS } from '../harness/host.ts';
+import { releaseOf } from '../harness/ledger.ts';
+import type { Loss } from '../harness/timeline.ts';
 import type { Dump, Workload } from './workloads.ts';
 
 const FATES: readonly Fate[] = ['accepted', 'accepted', 'accepted', 'returned', 'returned', 'failed'];

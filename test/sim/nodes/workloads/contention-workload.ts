@@ -1,9 +1,9 @@
 /** Callers at several endpoints append to one key at once, by `update` and by transactions. */
 import type { Prng } from '../../../../src/base/prng.ts';
-import type { Entry } from '../../../../src/client/store/types.ts';
+import type { Entry } from '../../../../src/store/types.ts';
 import { AppendHistory } from '../../../support/append-history.ts';
-import type { Call } from '../calls.ts';
-import { type Clients, isAnswered, isRefused } from '../clients.ts';
+import type { Call } from '../harness/calls.ts';
+import { type Clients, isAnswered, isRefused } from '../harness/clients.ts';
 import type { Dump, Workload } from './workloads.ts';
 
 const APPENDS_MAX = 40;

@@ -1,7 +1,7 @@
 /** Gives the calls of the user machine a cost, and sends bursts of them, so that slots pause during the episodes. */
 import type { Prng } from '../../../../src/base/prng.ts';
-import type { Clients } from '../clients.ts';
-import { KEYS } from '../host.ts';
+import type { Clients } from '../harness/clients.ts';
+import { KEYS } from '../harness/host.ts';
 import type { LedgerWorkload } from './ledger-workload.ts';
 import type { Workload } from './workloads.ts';
 

@@ -1,6 +1,6 @@
 /** Lease gets at every member before a write, which obtain read grants, and right after it. */
-import type { Clients } from '../clients.ts';
-import { type Host, KEYS, Killed } from '../host.ts';
+import type { Clients } from '../harness/clients.ts';
+import { type Host, KEYS, Killed } from '../harness/host.ts';
 import type { Workload } from './workloads.ts';
 
 /** Makes a call that the history checks. A read is a lease get. */

@@ -4,11 +4,11 @@
  * migration step must have run once, and each timer must fire once.
  */
 import type { Prng } from '../../../../src/base/prng.ts';
-import type { Call } from '../calls.ts';
-import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../clients.ts';
-import { type Host, KEYS } from '../host.ts';
-import { type Account, type LedgerCommand, releaseOf } from '../ledger.ts';
-import type { Loss } from '../timeline.ts';
+import type { Call } from '../harness/calls.ts';
+import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../harness/clients.ts';
+import { type Host, KEYS } from '../harness/host.ts';
+import { type Account, type LedgerCommand, releaseOf } from '../harness/ledger.ts';
+import type { Loss } from '../harness/timeline.ts';
 import type { Dump, Workload } from './workloads.ts';
 
 /** The command with this value is the `count`th of its account, as a reply showed at `time`. */

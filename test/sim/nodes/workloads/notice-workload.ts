@@ -2,13 +2,14 @@
  * A write at one member, and then reads of every level at all members, while the leader may not know yet that the write is
  * chosen. The hooks force vote notices by disabling the rules that only protect speed.
  */
-import type { Entry } from '../../../../src/client/store/types.ts';
+
 import { FAR_US } from '../../../../src/paxos/replica-state.ts';
 import { VoteNotices } from '../../../../src/paxos/vote-notices.ts';
+import type { Entry } from '../../../../src/store/types.ts';
 import { RingTransport } from '../../../../src/transport/ring-transport.ts';
-import type { Call } from '../calls.ts';
-import { type Clients, isAnswered } from '../clients.ts';
-import { type Host, KEYS } from '../host.ts';
+import type { Call } from '../harness/calls.ts';
+import { type Clients, isAnswered } from '../harness/clients.ts';
+import { type Host, KEYS } from '../harness/host.ts';
 import type { World } from '../system/world.ts';
 import { checkedCall } from './grant-workload.ts';
 import type { Workload } from './workloads.ts';

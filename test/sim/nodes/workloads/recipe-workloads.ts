@@ -1,13 +1,13 @@
 /** The smaller workloads, each with its model: locks, a queue, keys that expire, and stale reads. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../../src/base/prng.ts';
-import type { Entry } from '../../../../src/client/store/types.ts';
-import { type Call, HOLD_MS } from '../calls.ts';
-import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../clients.ts';
-import { KEYS } from '../host.ts';
-import { releaseOf } from '../ledger.ts';
+import type { Entry } from '../../../../src/store/types.ts';
+import { type Call, HOLD_MS } from '../harness/calls.ts';
+import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../harness/clients.ts';
+import { KEYS } from '../harness/host.ts';
+import { releaseOf } from '../harness/ledger.ts';
+import type { Loss } from '../harness/timeline.ts';
 import type { Process } from '../system/world.ts';
-import type { Loss } from '../timeline.ts';
 import type { LedgerWorkload } from './ledger-workload.ts';
 import type { Dump, Workload } from './workloads.ts';
 

@@ -7,11 +7,11 @@
  */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../../src/base/prng.ts';
-import type { Entry, Expected } from '../../../../src/client/store/types.ts';
-import type { Call, Outcome } from '../calls.ts';
-import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../clients.ts';
-import { StoreModel } from '../store-model.ts';
-import type { Loss } from '../timeline.ts';
+import type { Entry, Expected } from '../../../../src/store/types.ts';
+import type { Call, Outcome } from '../harness/calls.ts';
+import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../harness/clients.ts';
+import { StoreModel } from '../harness/store-model.ts';
+import type { Loss } from '../harness/timeline.ts';
 import type { Dump, Workload } from './workloads.ts';
 
 const NAMES = ['k', 'l', 'm'];

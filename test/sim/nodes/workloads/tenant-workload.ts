@@ -5,15 +5,24 @@
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import type { Prng } from '../../../../src/base/prng.ts';
-import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../clients.ts';
-import { KEYS } from '../host.ts';
-import type { TenantCall, TenantResult } from '../tenant-calls.ts';
-import { TenantFollower } from '../tenant-follower.ts';
-import { type Request, TenantHistory } from '../tenant-history.ts';
-import { targetOf } from '../tenant-model.ts';
-import { drawMistakes, drawPage, drawQuery, drawRequests, drawSome } from '../tenant-requests.ts';
-import { COUNT_MIN, entryOf, eventOf, ITEMS, type Journal, PARTITIONS, type Question, wholeKey } from '../tenants.ts';
-import type { Loss } from '../timeline.ts';
+import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from '../harness/clients.ts';
+import { KEYS } from '../harness/host.ts';
+import type { Loss } from '../harness/timeline.ts';
+import type { TenantCall, TenantResult } from '../tenants/tenant-calls.ts';
+import { TenantFollower } from '../tenants/tenant-follower.ts';
+import { type Request, TenantHistory } from '../tenants/tenant-history.ts';
+import { targetOf } from '../tenants/tenant-model.ts';
+import { drawMistakes, drawPage, drawQuery, drawRequests, drawSome } from '../tenants/tenant-requests.ts';
+import {
+  COUNT_MIN,
+  entryOf,
+  eventOf,
+  ITEMS,
+  type Journal,
+  PARTITIONS,
+  type Question,
+  wholeKey,
+} from '../tenants/tenants.ts';
 import type { Workload } from './workloads.ts';
 
 /** A reply holds the whole journal, and must fit into the simulator's small payloads. */

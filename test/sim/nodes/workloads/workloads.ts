@@ -4,11 +4,11 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../../src/base/prng.ts';
-import type { Entry, KeyedEntry } from '../../../../src/client/store/types.ts';
 import type { Node } from '../../../../src/engine/node.ts';
-import type { Clients } from '../clients.ts';
-import { type Host, Killed } from '../host.ts';
-import type { Loss } from '../timeline.ts';
+import type { Entry, KeyedEntry } from '../../../../src/store/types.ts';
+import type { Clients } from '../harness/clients.ts';
+import { type Host, Killed } from '../harness/host.ts';
+import type { Loss } from '../harness/timeline.ts';
 import { BankWorkload } from './bank-workload.ts';
 import { ContentionWorkload } from './contention-workload.ts';
 import { CostWorkload } from './cost-workload.ts';

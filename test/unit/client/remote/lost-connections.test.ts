@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../../src/client/remote/client.ts';
-import { kv } from '../../../../src/client/store/open.ts';
+import { kv } from '../../../../src/store/open.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 

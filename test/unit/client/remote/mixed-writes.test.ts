@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
-import { kv } from '../../../../src/client/store/open.ts';
+import { kv } from '../../../../src/store/open.ts';
 import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote: mixed writes');

@@ -4,8 +4,8 @@ import * as assert from 'uvu/assert';
 import { isUrgent } from '../../../../src/api/calls.ts';
 import { asOverloaded, SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import { lock } from '../../../../src/client/recipes/lock.ts';
-import { kv } from '../../../../src/client/store/open.ts';
+import { kv } from '../../../../src/store/open.ts';
+import { lock } from '../../../../src/store/recipes/lock.ts';
 import { type Call, plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 import { VirtualSignals } from '../../../support/virtual-signals.ts';
 

@@ -5,8 +5,8 @@ import { persistent } from '../../../../src/api/calls.ts';
 import { toFollowQuery } from '../../../../src/api/wire/subscription-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
-import { kv } from '../../../../src/client/store/open.ts';
-import type { Watcher } from '../../../../src/client/store/watcher.ts';
+import { kv } from '../../../../src/store/open.ts';
+import type { Watcher } from '../../../../src/store/watcher.ts';
 import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote: progress');

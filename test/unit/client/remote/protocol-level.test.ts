@@ -7,8 +7,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeHello } from '../../../../src/api/wire/resp-runs.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
-import { kv } from '../../../../src/client/store/open.ts';
 import { RespServer } from '../../../../src/server/resp/server.ts';
+import { kv } from '../../../../src/store/open.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 
 const test = suite('client/remote, protocol level');

@@ -3,10 +3,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { persistent } from '../../../../src/api/calls.ts';
 import { type ObservedReadOptions, ON_RUNNING } from '../../../../src/api/running-query.ts';
+import { encodeIndexQuery } from '../../../../src/api/wire/kv/index-format.ts';
+import { WAITING } from '../../../../src/api/wire/kv/message-commands.ts';
 import { TYPED_INDEX_PENDING } from '../../../../src/api/wire/typed-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { encodeIndexQuery } from '../../../../src/machine/kv/protocol/index-format.ts';
-import { WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
 import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote/repeatable-batch');

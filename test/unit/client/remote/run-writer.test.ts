@@ -1,13 +1,13 @@
 /** Exactly-once runs against real kv machines, over the pipelined protocol and over plain HTTP. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { encodeUpgrade, mayGrow } from '../../../../src/api/wire/kv/encode.ts';
+import { KV_RUN, RANGE_COUNT } from '../../../../src/api/wire/kv/layout.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
-import { KvCalls, keysOfShards } from '../../../../src/client/store/kv-calls.ts';
-import { kv } from '../../../../src/client/store/open.ts';
-import { encodeUpgrade, mayGrow } from '../../../../src/machine/kv/protocol/encode.ts';
-import { KV_RUN, RANGE_COUNT } from '../../../../src/machine/kv/protocol/layout.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
+import { KvCalls, keysOfShards } from '../../../../src/store/kv-calls.ts';
+import { kv } from '../../../../src/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { openEndpoint } from '../../../support/http-endpoint.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';

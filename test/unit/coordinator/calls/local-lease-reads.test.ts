@@ -1,17 +1,11 @@
 /** When the calling thread may answer a lease get under a read grant (W5, W6). A stand-in replaces the addon's clock. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { calendar, encodeAtomic, encodeRange, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
+import { KV_GET } from '../../../../src/api/wire/kv/single-key.ts';
 import { LocalReads } from '../../../../src/coordinator/calls/local-reads.ts';
 import type { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
-import {
-  calendar,
-  encodeAtomic,
-  encodeRange,
-  encodeUpgrade,
-  item,
-} from '../../../../src/machine/kv/protocol/encode.ts';
-import { KV_GET } from '../../../../src/machine/kv/protocol/single-key.ts';
 import type { NativeBinding } from '../../../../src/platform/addon/binding.ts';
 import { storeNumber } from '../../../../src/rings/counters.ts';
 import { KeyMarks, MARK_ANY, markOfKey, TIMELESS_AT } from '../../../../src/rings/key-marks.ts';

@@ -1,10 +1,10 @@
 /** Lanes go to the replica that leads; a shard that cannot go on says why, with replica and slot. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
+import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { Router } from '../../../../src/coordinator/calls/router.ts';
-import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
-import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import {
   GROUP_ERROR_INVARIANT,
   GROUP_ERROR_LOG,

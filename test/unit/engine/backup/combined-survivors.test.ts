@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { crc32c, softwareChecksum } from '../../../../src/base/crc32c.ts';
 import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
-import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import {
   M_BALLOT,
   M_COMMIT,

@@ -1,7 +1,5 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { MessageHold, type MessagesPort } from '../../../../src/engine/backup/message-hold.ts';
-import { type BackupSource, takeBackup } from '../../../../src/engine/backup/take.ts';
 import {
   ABSENT,
   DONE,
@@ -9,7 +7,9 @@ import {
   OPERATION_BYTES,
   operationOf,
   UNSUPPORTED,
-} from '../../../../src/machine/kv/protocol/message-commands.ts';
+} from '../../../../src/api/wire/kv/message-commands.ts';
+import { MessageHold, type MessagesPort } from '../../../../src/engine/backup/message-hold.ts';
+import { type BackupSource, takeBackup } from '../../../../src/engine/backup/take.ts';
 import { collect, KvShard, sourceOf } from '../../../support/backup-kit.ts';
 
 const test = suite('engine/backup/message-hold');

@@ -1,6 +1,11 @@
 /** The indexes of one replica: what they follow, when they answer, and when they fail. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
+import { FAILING, OP_INDEX } from '../../../../src/api/wire/kv/index-format.ts';
+import { KV_VERSION_REQUIRED } from '../../../../src/api/wire/kv/layout.ts';
+import { ABSENT, encodeOperation, WAITING } from '../../../../src/api/wire/kv/message-commands.ts';
+import { encodeRun } from '../../../../src/api/wire/kv/run.ts';
 import { LATEST_RULES } from '../../../../src/base/rules.ts';
 import { encodeUtf8 } from '../../../../src/base/utf8.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
@@ -10,11 +15,6 @@ import { BorrowedSources } from '../../../../src/machine/environment/determinism
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import type { Leaf } from '../../../../src/machine/indexes/leaf.ts';
 import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
-import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
-import { FAILING, OP_INDEX } from '../../../../src/machine/kv/protocol/index-format.ts';
-import { KV_VERSION_REQUIRED } from '../../../../src/machine/kv/protocol/layout.ts';
-import { ABSENT, encodeOperation, WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
-import { encodeRun } from '../../../../src/machine/kv/protocol/run.ts';
 import { KvPort } from '../../../../src/machine/kv-port.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';

@@ -1,7 +1,6 @@
 /** The kv machine reports the earliest date of the keys that a query has found. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import {
   calendar,
   encodeAtomic,
@@ -9,10 +8,11 @@ import {
   encodeUpgrade,
   item,
   leased,
-} from '../../../../src/machine/kv/protocol/encode.ts';
-import { KV_VERSION_LATEST } from '../../../../src/machine/kv/protocol/layout.ts';
-import { leaseKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
-import { KV_GET } from '../../../../src/machine/kv/protocol/single-key.ts';
+} from '../../../../src/api/wire/kv/encode.ts';
+import { KV_VERSION_LATEST } from '../../../../src/api/wire/kv/layout.ts';
+import { leaseKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
+import { KV_GET } from '../../../../src/api/wire/kv/single-key.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { singleKey } from '../../../support/marked-follower.ts';

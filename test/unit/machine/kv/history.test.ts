@@ -1,9 +1,9 @@
 /** Tests the history of changes, which is searched by revision and bounded in bytes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { type HistoryAnswer, readHistory } from '../../../../src/api/wire/kv/decode.ts';
+import { CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/api/wire/kv/layout.ts';
 import { KvHistory } from '../../../../src/machine/kv/history.ts';
-import { type HistoryAnswer, readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
-import { CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/machine/kv/protocol/layout.ts';
 
 function answer(history: KvHistory, after: number, skip: number, capacity: number): Uint8Array {
   const bytes = new Uint8Array(1 << 20);

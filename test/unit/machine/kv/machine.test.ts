@@ -1,9 +1,9 @@
 /** The key-value machine: each operation, its replies, expiry by log time, snapshots. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KEY_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { createMachine, KvMachine } from '../../../../src/machine/kv/machine.ts';
-import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 

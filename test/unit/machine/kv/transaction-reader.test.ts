@@ -1,8 +1,8 @@
 /** Tests the iteration over a command's items. A malformed command must be detected before anything is applied. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
-import { CHECK_PRESENT, ITEM_CLEAR, ITEM_PUT } from '../../../../src/machine/kv/protocol/layout.ts';
+import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
+import { CHECK_PRESENT, ITEM_CLEAR, ITEM_PUT } from '../../../../src/api/wire/kv/layout.ts';
 import { TransactionReader } from '../../../../src/machine/kv/transaction-reader.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
 

@@ -2,7 +2,6 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import {
   readAtomic,
   readChanges,
@@ -10,7 +9,7 @@ import {
   readInfo,
   readInspection,
   readRange,
-} from '../../../../src/machine/kv/protocol/decode.ts';
+} from '../../../../src/api/wire/kv/decode.ts';
 import {
   calendar,
   encodeAtomic,
@@ -23,7 +22,7 @@ import {
   item,
   leased,
   mayGrow,
-} from '../../../../src/machine/kv/protocol/encode.ts';
+} from '../../../../src/api/wire/kv/encode.ts';
 import {
   KV_EXPIRED,
   KV_ID_REUSED,
@@ -33,11 +32,12 @@ import {
   KV_SKIPPED,
   PARKED_DELAYED,
   RANGE_COUNT,
-} from '../../../../src/machine/kv/protocol/layout.ts';
-import { leaseKey, parkedKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
-import { encodeRun, readRun } from '../../../../src/machine/kv/protocol/run.ts';
-import { KV_CONFLICT, KV_MALFORMED, KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { nameOfKvCall } from '../../../../src/machine/kv/protocol/trace-names.ts';
+} from '../../../../src/api/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
+import { encodeRun, readRun } from '../../../../src/api/wire/kv/run.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_NOT_FOUND, KV_OK, kv } from '../../../../src/api/wire/kv/single-key.ts';
+import { nameOfKvCall } from '../../../../src/api/wire/kv/trace-names.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 

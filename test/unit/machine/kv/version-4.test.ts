@@ -2,9 +2,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { wordAt } from '../../../../src/base/bits.ts';
-import { KvMachine } from '../../../../src/machine/kv/machine.ts';
-import { readInfo } from '../../../../src/machine/kv/protocol/decode.ts';
+import { readInfo } from '../../../../src/api/wire/kv/decode.ts';
 import {
   encodeAtomic,
   encodeInfo,
@@ -12,23 +10,13 @@ import {
   encodeUpgrade,
   type Item,
   item,
-} from '../../../../src/machine/kv/protocol/encode.ts';
-import { IDEMPOTENT_GUARDED, KV_SKIPPED } from '../../../../src/machine/kv/protocol/layout.ts';
-import {
-  DUE_RANGE,
-  dueKey,
-  leaseKey,
-  readRoutedKey,
-  timerKey,
-} from '../../../../src/machine/kv/protocol/reserved-keys.ts';
-import { encodeRun } from '../../../../src/machine/kv/protocol/run.ts';
-import {
-  KV_CONFLICT,
-  KV_MALFORMED,
-  KV_NOT_A_NUMBER,
-  KV_OK,
-  kv,
-} from '../../../../src/machine/kv/protocol/single-key.ts';
+} from '../../../../src/api/wire/kv/encode.ts';
+import { IDEMPOTENT_GUARDED, KV_SKIPPED } from '../../../../src/api/wire/kv/layout.ts';
+import { DUE_RANGE, dueKey, leaseKey, readRoutedKey, timerKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../../../src/api/wire/kv/run.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_NOT_A_NUMBER, KV_OK, kv } from '../../../../src/api/wire/kv/single-key.ts';
+import { wordAt } from '../../../../src/base/bits.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { encodePuts } from '../../../support/encode-puts.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';

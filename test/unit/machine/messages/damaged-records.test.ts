@@ -2,18 +2,18 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { defineMachine } from '../../../../src/machine/define-machine.ts';
-import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
-import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
-import { encodeOperation, OP_RETRY } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
+import { encodeOperation, OP_RETRY } from '../../../../src/api/wire/kv/message-commands.ts';
 import {
   encodeMessage,
   encodeNumbers,
   MESSAGE_JOB,
   messageKey,
   RESERVED_FAILED,
-} from '../../../../src/machine/kv/protocol/message-format.ts';
-import { dueKey, reservedKey, timerKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
+} from '../../../../src/api/wire/kv/message-format.ts';
+import { dueKey, reservedKey, timerKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { createStatusBlock, StatusWriter } from '../../../../src/rings/status-block.ts';
 import { ABE, ANN, MessageShard } from '../../../support/message-shards.ts';
 

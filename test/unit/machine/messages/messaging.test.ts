@@ -3,12 +3,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Schema } from '../../../../src/api/codecs/codecs.ts';
 import { groupOfKey } from '../../../../src/api/routing.ts';
-import type { SynodError } from '../../../../src/base/errors.ts';
-import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
-import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
-import { readRange } from '../../../../src/machine/kv/protocol/decode.ts';
-import { encodeRange } from '../../../../src/machine/kv/protocol/encode.ts';
-import { RESERVED_BYTES, sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
+import { readRange } from '../../../../src/api/wire/kv/decode.ts';
+import { encodeRange } from '../../../../src/api/wire/kv/encode.ts';
+import { RESERVED_BYTES, sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
 import {
   ABSENT,
   DONE,
@@ -22,9 +19,12 @@ import {
   OP_RETRY,
   UNSUPPORTED,
   WAITING,
-} from '../../../../src/machine/kv/protocol/message-commands.ts';
-import { RESERVED_FAILED, rangeOfKind } from '../../../../src/machine/kv/protocol/message-format.ts';
-import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/machine/kv/protocol/request.ts';
+} from '../../../../src/api/wire/kv/message-commands.ts';
+import { RESERVED_FAILED, rangeOfKind } from '../../../../src/api/wire/kv/message-format.ts';
+import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/api/wire/kv/request.ts';
+import type { SynodError } from '../../../../src/base/errors.ts';
+import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { ABE, ANN, BOB, MessageShard, SHARDS } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/messaging');

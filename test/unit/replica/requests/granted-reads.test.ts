@@ -1,8 +1,8 @@
 /** What a follower's readers see of its read grant, on the real driver (W5, W6). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
-import { KV_GET } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
+import { KV_GET } from '../../../../src/api/wire/kv/single-key.ts';
 import { makeBallot } from '../../../../src/paxos/ballot.ts';
 import * as M from '../../../../src/paxos/message.ts';
 import { READ_BY_LEASE } from '../../../../src/paxos/read-index.ts';

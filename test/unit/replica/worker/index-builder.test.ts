@@ -1,8 +1,8 @@
 /** Two workers of one process build indexes under a virtual clock and a shared memory limit. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { NO_ROOM } from '../../../../src/machine/kv/protocol/index-format.ts';
-import { WAITING } from '../../../../src/machine/kv/protocol/message-commands.ts';
+import { NO_ROOM } from '../../../../src/api/wire/kv/index-format.ts';
+import { WAITING } from '../../../../src/api/wire/kv/message-commands.ts';
 import { IndexBuilder, STALLED_MS } from '../../../../src/replica/worker/index-builder.ts';
 import type { WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
 import { DOORBELL_WORDS, STATUS_WORDS } from '../../../../src/rings/layout.ts';

@@ -16,9 +16,9 @@ import {
 } from '../../../../src/api/wire/resp-runs.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { RespLink } from '../../../../src/client/remote/link.ts';
-import { kv } from '../../../../src/client/store/open.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { RespServer } from '../../../../src/server/resp/server.ts';
+import { kv } from '../../../../src/store/open.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { until } from '../../../support/until.ts';
 

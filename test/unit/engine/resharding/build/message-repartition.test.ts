@@ -1,16 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../../../src/api/routing.ts';
-import { Prng } from '../../../../../src/base/prng.ts';
-import { rewriteImageForRestore } from '../../../../../src/engine/backup/new-directory.ts';
-import {
-  describeMessageLosses,
-  MessageChannels,
-  visitMessageEntries,
-} from '../../../../../src/engine/capture/message-channels.ts';
-import { Repartition } from '../../../../../src/engine/resharding/build/repartition.ts';
-import { item } from '../../../../../src/machine/kv/protocol/encode.ts';
-import { sidecarPrefix } from '../../../../../src/machine/kv/protocol/layout.ts';
+import { item } from '../../../../../src/api/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../../../../src/api/wire/kv/layout.ts';
 import {
   channelKey,
   encodeCursor,
@@ -31,7 +23,15 @@ import {
   readMessage,
   shardOfKey,
   viewOf,
-} from '../../../../../src/machine/kv/protocol/message-format.ts';
+} from '../../../../../src/api/wire/kv/message-format.ts';
+import { Prng } from '../../../../../src/base/prng.ts';
+import { rewriteImageForRestore } from '../../../../../src/engine/backup/new-directory.ts';
+import {
+  describeMessageLosses,
+  MessageChannels,
+  visitMessageEntries,
+} from '../../../../../src/engine/capture/message-channels.ts';
+import { Repartition } from '../../../../../src/engine/resharding/build/repartition.ts';
 import { copyChunks, finish, imageOf, lent, ShardSet, TestShard } from '../../../../support/shard-set.ts';
 
 const test = suite('engine/resharding/build/message-repartition');

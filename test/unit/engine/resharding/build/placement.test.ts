@@ -2,15 +2,15 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { routeHashOf, shardOf } from '../../../../../src/api/routing.ts';
+import { encodeUpgrade } from '../../../../../src/api/wire/kv/encode.ts';
+import { KV_ID_REUSED, sidecarPrefix } from '../../../../../src/api/wire/kv/layout.ts';
+import { encodeRequest } from '../../../../../src/api/wire/kv/request.ts';
+import { kv } from '../../../../../src/api/wire/kv/single-key.ts';
 import { RULES_07 } from '../../../../../src/base/rules.ts';
-import { hashCommandId } from '../../../../../src/client/command-ids.ts';
-import { withId } from '../../../../../src/client/store/idempotency.ts';
 import { Repartition } from '../../../../../src/engine/resharding/build/repartition.ts';
 import { defineMachine } from '../../../../../src/machine/define-machine.ts';
-import { encodeUpgrade } from '../../../../../src/machine/kv/protocol/encode.ts';
-import { KV_ID_REUSED, sidecarPrefix } from '../../../../../src/machine/kv/protocol/layout.ts';
-import { encodeRequest } from '../../../../../src/machine/kv/protocol/request.ts';
-import { kv } from '../../../../../src/machine/kv/protocol/single-key.ts';
+import { hashCommandId } from '../../../../../src/store/command-ids.ts';
+import { withId } from '../../../../../src/store/idempotency.ts';
 import { AppliedMachine } from '../../../../support/applied-machine.ts';
 import { copyChunks, finish } from '../../../../support/shard-set.ts';
 

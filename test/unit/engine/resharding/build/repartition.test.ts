@@ -3,14 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { keysOfShards, shardOf } from '../../../../../src/api/routing.ts';
 import type { StateMachine } from '../../../../../src/api/state-machine.ts';
-import { crc32c } from '../../../../../src/base/crc32c.ts';
-import type { SynodError } from '../../../../../src/base/errors.ts';
-import { RULES_07, RULES_08 } from '../../../../../src/base/rules.ts';
-import { type ImageOwner, keyedMachine } from '../../../../../src/engine/resharding/build/keyed-machine.ts';
-import { Placement } from '../../../../../src/engine/resharding/build/placement.ts';
-import { Repartition } from '../../../../../src/engine/resharding/build/repartition.ts';
-import { defineMachine } from '../../../../../src/machine/define-machine.ts';
-import { readInfo, readInspection } from '../../../../../src/machine/kv/protocol/decode.ts';
+import { readInfo, readInspection } from '../../../../../src/api/wire/kv/decode.ts';
 import {
   calendar,
   encodeInfo,
@@ -18,10 +11,17 @@ import {
   encodeUpgrade,
   item,
   leased,
-} from '../../../../../src/machine/kv/protocol/encode.ts';
-import { ONCE_KEY, sidecarPrefix } from '../../../../../src/machine/kv/protocol/layout.ts';
-import { leaseKey } from '../../../../../src/machine/kv/protocol/reserved-keys.ts';
-import { KV_NOT_FOUND, kv } from '../../../../../src/machine/kv/protocol/single-key.ts';
+} from '../../../../../src/api/wire/kv/encode.ts';
+import { ONCE_KEY, sidecarPrefix } from '../../../../../src/api/wire/kv/layout.ts';
+import { leaseKey } from '../../../../../src/api/wire/kv/reserved-keys.ts';
+import { KV_NOT_FOUND, kv } from '../../../../../src/api/wire/kv/single-key.ts';
+import { crc32c } from '../../../../../src/base/crc32c.ts';
+import type { SynodError } from '../../../../../src/base/errors.ts';
+import { RULES_07, RULES_08 } from '../../../../../src/base/rules.ts';
+import { type ImageOwner, keyedMachine } from '../../../../../src/engine/resharding/build/keyed-machine.ts';
+import { Placement } from '../../../../../src/engine/resharding/build/placement.ts';
+import { Repartition } from '../../../../../src/engine/resharding/build/repartition.ts';
+import { defineMachine } from '../../../../../src/machine/define-machine.ts';
 import type { PlainMachine } from '../../../../../src/machine/plain-state/plain-machine.ts';
 import { loadNative } from '../../../../../src/platform/addon/binding.ts';
 import { rulesRecord } from '../../../../../src/replica/apply/rules-record.ts';

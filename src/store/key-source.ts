@@ -1,0 +1,78 @@
+/** Some keys of a store, as the source of a listing or a count (listing). */
+import { text } from '../api/codecs/codecs.ts';
+import type { Routing } from '../api/routing.ts';
+import type { RangePage } from '../api/wire/kv/decode.ts';
+import { RANGE_COUNT, RANGE_KEYS } from '../api/wire/kv/layout.ts';
+import type { StoreContext } from './context.ts';
+import type { AnyKey, KeyRange } from './keyspace.ts';
+import { type KvCalls, keysOfShards } from './kv-calls.ts';
+import { isEmpty, type RangeSource, rest, type ShardReader } from './listing.ts';
+import { visibleRanges } from './machine-values.ts';
+import { decodeValue } from './operations.ts';
+import type { Keys } from './types.ts';
+
+export type Listed = { key: AnyKey; value?: unknown; revision: number };
+
+interface Selection {
+  after?: AnyKey | undefined;
+  isReverse?: boolean;
+  isKeysOnly?: boolean;
+}
+
+/** Returns one routing key for each shard that may hold some of `keys`. */
+export function routesOf(store: StoreContext, keys: Keys<AnyKey>, routing: Routing): string[] {
+  const only = store.keys.onlyRoute(keys, routing);
+  return only === undefined ? keysOfShards(routing) : [only];
+}
+
+export class KeySource implements RangeSource<Listed> {
+  readonly calls: KvCalls;
+  readonly #store: StoreContext;
+  readonly #keys: Keys<AnyKey>;
+  readonly #selection: Selection;
+
+  constructor(store: StoreContext, keys: Keys<AnyKey>, selection: Selection = {}) {
+    this.calls = store.calls;
+    this.#store = store;
+    this.#keys = keys;
+    this.#selection = selection;
+  }
+
+  /** It throws for an invalid key, which a listing reports when it is read. */
+  get ranges(): KeyRange[] {
+    const { keys } = this.#store;
+    const { after, isReverse = false } = this.#selection;
+    const all = keys.ranges(this.#keys);
+    const remaining = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), isReverse));
+    return remaining.filter((range) => !isEmpty(range));
+  }
+
+  visible(ranges: readonly KeyRange[], routing: Routing): readonly KeyRange[] {
+    return visibleRanges(this.#store, ranges, routing);
+  }
+
+  shards(routing: Routing): ShardReader[] {
+    const { calls } = this;
+    const keysFlag = this.#selection.isKeysOnly === true ? RANGE_KEYS : 0;
+    return routesOf(this.#store, this.#keys, routing).map((route) => ({
+      page: async ({ from, to, limit = 0, flags = 0 }, options) => ({
+        page: await calls.page(route, { from, to, limit, flags: flags | keysFlag }, options),
+        skipped: 0,
+      }),
+      count: async (range, options) => (await calls.range(route, { ...range, flags: RANGE_COUNT }, options)).count,
+    }));
+  }
+
+  read(page: RangePage): Listed {
+    const store = this.#store;
+    const { keys } = store;
+    const key = keys.ofText === undefined ? keys.decode(page.key) : keys.ofText(page.keyText);
+    const { revision } = page;
+    if (this.#selection.isKeysOnly === true) return { key, revision };
+    return { key, value: store.codecOf(key) === text ? page.valueText : decodeValue(store, key, page.value), revision };
+  }
+
+  keyOf({ key }: Listed): Uint8Array {
+    return this.#store.keys.encode(key);
+  }
+}
