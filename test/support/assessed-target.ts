@@ -4,12 +4,13 @@ import { Monitor } from '../../src/server/monitor/monitor.ts';
 import { observeNode } from '../../src/server/monitor/observe.ts';
 import { FakeTarget } from '../unit/engine/fake-target.ts';
 
+const MEMORY = { usedBytes: 0, limitBytes: 0, isFull: false };
 const FIGURES = { p50: null, p99: null, lost: null, free: null };
 
 /** Its overview follows from its status alone, as if no peer had reported. */
 export class AssessedTarget extends FakeTarget {
   readonly assess = async (): Promise<object> => {
-    const status = this.state as unknown as NodeStatus;
+    const status = { memory: MEMORY, ...this.state } as unknown as NodeStatus;
     const ids = [status.id, ...status.links.map(({ node }) => node)].sort();
     const observe = () => observeNode(status, ids, [], { address: '' }, FIGURES);
     return new Monitor({ cluster: '', kind: 'node', self: ids.indexOf(status.id), canBreak: false, observe }).look(

@@ -15,6 +15,8 @@ const part = (changes: object): object => ({
   ...changes,
 });
 
+const memory = { usedBytes: 0, limitBytes: 0, isFull: false };
+
 const test = suite('server/monitor/observe');
 
 test('a cluster has a row per replica: its workers together, and how far it lags', () => {
@@ -29,6 +31,7 @@ test('a cluster has a row per replica: its workers together, and how far it lags
       worker({ worker: 1, log: 'full', flushMs: 9, restarts: 2 }),
       worker({ replica: 1, isUp: false }),
     ],
+    memory,
   } as unknown as ClusterStatus;
   const { nodes, leaders, commands, device, durable, calls } = observeCluster(status, EXTRAS);
   assert.equal([leaders, commands, device, durable, calls], ['1-', 10, 'direct', true, EXTRAS.calls]);
@@ -46,7 +49,8 @@ test('stage latencies combine the leading workers: the mean of their medians and
     worker({ ...timed(80, 90), replica: 1 }),
   ];
   const stagesOf = (leader: number) =>
-    observeCluster({ shards: [{ leader, replicas: [part({})] }], workers } as unknown as ClusterStatus, EXTRAS).stages;
+    observeCluster({ shards: [{ leader, replicas: [part({})] }], workers, memory } as unknown as ClusterStatus, EXTRAS)
+      .stages;
   assert.equal([stagesOf(0), stagesOf(1), stagesOf(-1)], [[[2, 9]], [[80, 90]], null]);
 });
 
@@ -61,6 +65,7 @@ const NODE = {
     { node: 2, state: 'up' },
     { node: 9, state: 'down' },
   ],
+  memory,
 } as unknown as NodeStatus;
 
 test('a node reports its own state and the peers that it has no link to', () => {
