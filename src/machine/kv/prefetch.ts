@@ -34,6 +34,7 @@ export function prefetchAhead(store: KvHashTable, hashes: Int32Array, from: numb
   const { regions } = store;
   const { table, address } = store.slots;
   const mask = table.length - 2;
+  const hasExpiries = store.expiries.count > 0;
   let count = 0;
   for (let i = from; i < to; i++) {
     let at = (hashes[i] << 1) & mask;
@@ -43,6 +44,8 @@ export function prefetchAhead(store: KvHashTable, hashes: Int32Array, from: numb
     const start = regions[block >>> ARENA_PAGE_BITS].address + 4 * (block & ARENA_PAGE_MASK);
     prefetchList[++count] = start;
     prefetchList[++count] = start + 4 * LINE_WORDS;
+    // An expiry is at the end of its block, which for a short value is often in a third line.
+    if (hasExpiries) prefetchList[++count] = start + 7 * LINE_WORDS - 4;
   }
   for (let i = to; i < end; i++) prefetchList[++count] = address + 4 * ((hashes[i] << 1) & mask);
   prefetchList[0] = count;
