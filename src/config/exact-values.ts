@@ -8,8 +8,8 @@ export const ROUNDED = 'would be rounded; put it in quotes to pass it as text, o
 const DECIMAL = /^[-+]?(\d*)(?:\.(\d*))?(?:e[-+]?\d+)?$/i;
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|[[\]{}]/g;
 const NUMBER_SHOWN_MAX = 40;
-/** A leading `~`, `${NAME}` and `$(NAME)`, and a folder named `$NAME` or `%NAME%`. */
-const UNEXPANDED = /^~|\$[{(]|(?:^|[\\/])(?:\$[A-Z_][A-Z\d_]*|%[A-Za-z_]\w*%)(?:[\\/]|$)/;
+/** A leading `~` or `$name`, `${NAME}` and `$(NAME)`, and a folder named `$NAME` or `%NAME%`. */
+const UNEXPANDED = /^~|^\$[A-Za-z_]|\$[{(]|(?:^|[\\/])(?:\$[A-Z_][A-Z\d_]*|%[A-Za-z_]\w*%)(?:[\\/]|$)/;
 
 /** True if `value`, which was read from `text`, has lost digits or is an integer that not every reader keeps. */
 export function isRounded(text: string, value: number): boolean {

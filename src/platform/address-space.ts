@@ -1,7 +1,6 @@
 /** The limit of the process's virtual address space (`ulimit -v`), and reservations within it. */
 import { readFileSync } from 'node:fs';
 import { SynodError } from '../base/errors.ts';
-import { formatBytes } from '../base/format-bytes.ts';
 import { readSoftLimit } from './process-limits.ts';
 
 /** Under a limit, a thread reserves this much for compiled code. V8's default is up to 512 MiB. */
@@ -70,7 +69,7 @@ export function explainAllocation(error: unknown, limit = addressSpaceLimit()): 
 }
 
 function cannotReserve(limit: number, cause?: unknown): SynodError {
-  const now = Number.isFinite(limit) ? `, which is ${formatBytes(limit)}` : '';
+  const now = Number.isFinite(limit) ? `, which is ${Math.round(limit / 2 ** 20)} MiB` : '';
   return new SynodError(
     'ERR_SYNOD_CONFIG',
     `Synod cannot reserve memory. Raise the limit of the address space (ulimit -v${now}), or lower shards, replicas, workers ` +

@@ -182,6 +182,11 @@ test('a number that would be rounded is rejected with its key, and is kept in qu
   });
 });
 
+test('a code in machineOptions does not lose its leading zeros, and a second document is named', async () => {
+  assert.match(await refusal('zip.yaml', 'id: 01\nmachineOptions: { zip: 007123 }'), /^zip.yaml:2: .*leading zeros/);
+  assert.match(await refusal('two.yaml', 'id: 1\n---\nid: 2\n'), /^two.yaml:2: a second document/);
+});
+
 test('deep nesting is rejected in every notation', async () => {
   const nested = (depth: number): string => `machineOptions: { a: ${'['.repeat(depth)}1${']'.repeat(depth)} }`;
   assert.is((await read('deep.yaml', nested(98))).size, 1);

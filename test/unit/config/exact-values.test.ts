@@ -46,7 +46,18 @@ test('a flag or variable with a number that would be rounded is refused', async 
 test('a path with ~ or a variable is refused in every setting that takes a path', async () => {
   const braced = ['$', '{DATA_DIR}/synod'].join('');
   for (const name of ['directory', 'machine', 'tls.ca', 'tls.cert', 'tls.key', 'tls.revoked', 'client.access'])
-    for (const path of ['~', '~/a', '~ann/a', braced, `/srv/a${braced}`, '$HOME/a', '/srv/$(POD)', '%APPDATA%\\a'])
+    for (const path of [
+      '~',
+      '$data/x',
+      '$HOME.d/x',
+      '~/a',
+      '~ann/a',
+      braced,
+      `/srv/a${braced}`,
+      '$HOME/a',
+      '/srv/$(POD)',
+      '%APPDATA%\\a',
+    ])
       assert.match(
         await outcomeOf({ flags: { [name]: path } }),
         /expands neither ~ nor variables .* write the full path/,
