@@ -21,6 +21,8 @@ export const KV_MUTATIONS: readonly Mutation[] = [
   m('machine/kv/slot-table', ' && home <= next && next - home <= oldMask', '', 'kv: a wrapped probe moves twice', [
     'unit/machine/kv/slot-table',
   ]),
+  m('machine/kv/expiry-index', 'member) < 0', 'member) > 0', 'kv: a crowd and the tree expire out of order', ORDER),
+  m('machine/kv/crowd', 'gap = slot;', '', 'kv: a removal loses a member of a crowd', ORDER),
   m('machine/kv/slot-table', 'gap = at;', '', 'kv: a removal breaks a probe', HISTORIES),
   m('machine/kv/put-group', ' || !store.isUnwatched', '', 'kv: a bulk put bypasses a snapshot', HISTORIES),
   m(
