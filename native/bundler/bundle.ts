@@ -15,6 +15,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { inBlockScope } from './block-scope.ts';
+import { inlineCommander } from './commander-package.ts';
 import { withoutDocComments } from './comments.ts';
 import { inlineConstants } from './constants.ts';
 import { findUsedDeclarations } from './declarations.ts';
@@ -50,7 +51,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
     inject: ['./src/platform/real-timers.js'],
     define: { 'process.nextTick': 'nextTick' },
     alias: { 'node:timers/promises': './src/platform/real-timer-promises.js' },
-    plugins: [shipLua(joined), constants],
+    plugins: [shipLua(joined), inlineCommander(joined), constants],
     logLevel: 'warning',
     metafile: true,
   });

@@ -1,8 +1,8 @@
 /** Runs the command that a command line names. Only that command's module is loaded. */
-import type { Command as Parser } from 'commander';
+import { CommanderError, type Command as Parser } from 'commander';
 import { EXIT_CODES, EXIT_OK, EXIT_USAGE } from './exit-codes.ts';
 import type { Call, Syntax } from './flags.ts';
-import { bindBareFlags, createParser, declareSyntax, isParserError, toFlagError } from './parser.ts';
+import { bindBareFlags, createParser, declareSyntax, toFlagError } from './parser.ts';
 
 export interface Command extends Syntax {
   summary: string;
@@ -54,7 +54,7 @@ export async function dispatch(table: CommandTable, args: readonly string[]): Pr
     await program.parseAsync(parsed, { from: 'user' });
     return exitCode;
   } catch (error) {
-    const isHelp = isParserError(error) && error.code.startsWith('commander.help');
+    const isHelp = error instanceof CommanderError && error.code.startsWith('commander.help');
     if (isHelp) return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE;
     throw toFlagError(error);
   }

@@ -1,19 +1,15 @@
 /** Declares a table of flags to commander, and reports commander's errors as `FlagError`. */
-import { createRequire } from 'node:module';
-import type * as Commander from 'commander';
+import { Command, CommanderError, Option } from 'commander';
 import { type Call, FlagError, type FlagSetting, type FlagValue, kebabCase, type Syntax } from './flags.ts';
 
-// An import would first scan the package for its exports, which delays every command.
-const { Command, CommanderError, Option } = createRequire(import.meta.url)('commander') as typeof Commander;
-
 /** Returns a parser that throws instead of exiting. Its subcommands inherit that. */
-export function createParser(name: string): Commander.Command {
+export function createParser(name: string): Command {
   const print = (text: string): void => console.log(text.trimEnd());
   return new Command(name).exitOverride().configureOutput({ writeOut: print, writeErr: print, outputError() {} });
 }
 
 /** Declares the arguments and flags, and returns a function that reads them once `parser` has run. */
-export function declareSyntax(parser: Commander.Command, { words, flags }: Syntax): () => Call {
+export function declareSyntax(parser: Command, { words, flags }: Syntax): () => Call {
   if (words !== undefined) parser.arguments(words);
   const options = flags.map(optionOf);
   for (const option of options) parser.addOption(option);
@@ -27,7 +23,7 @@ export function declareSyntax(parser: Commander.Command, { words, flags }: Synta
   };
 }
 
-function optionOf(setting: FlagSetting): Commander.Option {
+function optionOf(setting: FlagSetting): Option {
   const { name, parse, bare, allowed, isList } = setting;
   const flag = `--${kebabCase(name)}`;
   if (parse === undefined) return new Option(flag, describeFlag(setting));
@@ -54,11 +50,9 @@ export function bindBareFlags({ words, flags }: Syntax, args: readonly string[])
   });
 }
 
-export const isParserError = (error: unknown): error is Commander.CommanderError => error instanceof CommanderError;
-
 /** Returns a `FlagError` for an invalid command line, and any other error unchanged. */
 export function toFlagError(error: unknown): unknown {
-  if (!isParserError(error)) return error;
+  if (!(error instanceof CommanderError)) return error;
   const advice = /unknown option '-[^-]/.test(error.message)
     ? 'put -- before an argument that begins with a dash; '
     : '';
