@@ -165,7 +165,7 @@ class Player {
     assert.is(status === 'ok', this.#expiries.delete(key));
   }
 
-  /** Sends incomplete commands, whose keys the native machine prefetches before it rejects them. */
+  /** Sends incomplete commands, whose keys the machine prefetches before it rejects them. */
   #truncate(key: string, seed: number): void {
     const atomic = encodeAtomic([item.present(bytesOf(key))], [item.put(bytesOf(key), bytesOf(key))]);
     for (const command of [atomic, encodeIdempotent(new Uint8Array(16), new Uint8Array(8), 1, atomic)])
