@@ -1,4 +1,4 @@
-/** What version 3 of the kv machine answers. A property test checks that the native machine answers the same. */
+/** What version 3 of the kv machine answers. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
