@@ -67,7 +67,7 @@ export class GroupReporter {
   #heap: HeapMeter | undefined;
   readonly #storeBytes = (): number => {
     let bytes = 0;
-    for (const store of this.#stores.values()) bytes += store.bytes;
+    for (const store of this.#stores.values()) bytes += store.privateBytes;
     return bytes;
   };
   /**

@@ -51,7 +51,7 @@ export class HeapMeter {
   readonly #gauge: MemoryGauge;
   /** What the thread used before it loaded any state. */
   readonly #idleBytes: number;
-  /** The most that the kv stores have used. A store written in TypeScript keeps that much in buffers. */
+  /** The most that the kv stores have had in this thread's buffers. */
   #storeBytes = 0;
   /** True if slots were applied since the last measurement. */
   #isChanged = true;
@@ -72,7 +72,7 @@ export class HeapMeter {
     this.#collectionsLeft = COLLECTIONS;
   }
 
-  /** Call it once per tick. `storeBytes` returns the size of the worker's kv stores, which are counted separately. */
+  /** Call it once per tick. `storeBytes` returns the kv stores' part of the buffers, which is counted separately. */
   measure(storeBytes: () => number): void {
     if (this.#isChanged) {
       this.#storeBytes = Math.max(this.#storeBytes, storeBytes());

@@ -33,6 +33,8 @@ const SETTLED_TICKS = 25;
 const LANE_BYTES_MAX = 1 << 22;
 /** A store merges its free blocks once this share of its memory has been freed. */
 const MERGED_SHARE = 1 / 8;
+/** A store's larger buffers are shared (machine/kv/region). */
+const PRIVATE_BYTES_MAX = 1 << 20;
 const BYTES = 0;
 const PEAK = 1;
 const SETTLING = 2;
@@ -115,5 +117,10 @@ export class StoreMeter {
 
   get bytes(): number {
     return this.#sizes[BYTES];
+  }
+
+  /** Estimates the part of the store that V8 counts among a thread's buffers. It does not count shared ones. */
+  get privateBytes(): number {
+    return Math.min(this.#sizes[BYTES], PRIVATE_BYTES_MAX);
   }
 }
