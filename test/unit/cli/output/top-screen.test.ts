@@ -28,6 +28,20 @@ test('the first line is the health summary, and every line fits the terminal', (
   }
 });
 
+test('the summary and the advice are wrapped, and lose no word', () => {
+  for (const name of ['no-quorum', 'node-down', 'disk-full']) {
+    const { text, problems } = watchScene(SCENES[name], Date.now()).overview as Overview;
+    const shown = draw(name).join('').replaceAll('  ', ' ');
+    for (const words of [text, ...problems.map(({ why }) => why)]) assert.ok(shown.includes(words), words);
+  }
+});
+
+test("a removed node's figures are not labelled as another node's", () => {
+  const { overview, past } = watchScene({}, Date.now());
+  assert.match(screenOf(overview as Overview, past, SIZE), /^at node 1$/m);
+  assert.match(screenOf({ ...(overview as Overview), isRemoved: true }, past, SIZE), /^at this node$/m);
+});
+
 test('the suggested command has its own line', () => {
   assert.ok(draw('node-down').some((line) => /^ {4}on 10.0.0.3: nc -vz 10.0.0.3 \d+$/.test(line)));
 });
