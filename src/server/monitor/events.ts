@@ -15,6 +15,9 @@ export interface Seen {
 type Change = [HappenedEvent['level'], string];
 
 export function changesBetween(before: Seen, after: Seen): HappenedEvent[] {
+  // Resharding replaces all links and leaders, which is no further news.
+  if (after.leaders.length !== before.leaders.length)
+    return [{ at: after.at, text: `the cluster now has ${plural(after.leaders.length, 'shard')}`, level: 'ok' }];
   const removed = before.nodes.filter(({ name }) => rowOf(after, name) === undefined);
   const changes: Change[] = [
     ...removed.map(({ name }): Change => ['ok', `${name} was removed`]),
@@ -75,7 +78,6 @@ function linkChanges(before: Seen, after: Seen): Change[] {
 
 function leaderChanges(before: Seen, after: Seen): Change[] {
   const shards = after.leaders.length;
-  if (shards !== before.leaders.length) return [['ok', `the cluster now has ${plural(shards, 'shard')}`]];
   const leaderOf = ({ leaders, nodes }: Seen, shard: number): string | undefined =>
     nodes[Number.parseInt(leaders[shard], 36)]?.name;
   const changed = [...Array(shards).keys()].filter((shard) => leaderOf(before, shard) !== leaderOf(after, shard));

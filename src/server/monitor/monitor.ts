@@ -153,6 +153,9 @@ export class Monitor {
       logRate: logRates.get(node.name) ?? 0,
     }));
     const leaderless = countOf(leaders, '-');
+    const isRecent = before !== undefined && at - before.at <= EVENT_GAP_MS_MAX;
+    // Resharding ends like a start, with new links and elections.
+    if (isRecent && before.leaders.length !== leaders.length) [this.#startedAt, this.#hasServed] = [at, false];
     this.#startedAt ??= at;
     if (before === undefined)
       this.#note([
@@ -168,7 +171,7 @@ export class Monitor {
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
     const reach = { ...(health.level === 'bad' && isCutOff(kind, nodes) && { isCutOff: true }) };
     // The first links and leaders of a start are not news.
-    if (before !== undefined && before.level !== 'wait' && !isRemoved && at - before.at <= EVENT_GAP_MS_MAX)
+    if (isRecent && before.level !== 'wait' && !isRemoved)
       this.#note(changesBetween(before, { at, leaders, nodes, ...reach }));
     this.#indexesSince = indexProblem(indexes) !== undefined ? (this.#indexesSince ?? at) : undefined;
     const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);

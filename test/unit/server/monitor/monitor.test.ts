@@ -72,6 +72,25 @@ test("a log's rate follows its node, and an extra look does not change it", () =
     );
 });
 
+test('the new links and elections after resharding are a start, unless the peers stay away', () => {
+  const nodes = observation().nodes.map((node, at) => (at === 0 ? node : { ...node, state: 'down' as const }));
+  const resumed = () => {
+    const { see } = watching();
+    see(0);
+    see(100_000, { isPaused: true });
+    assert.is(see(101_000, { leaders: '----', nodes }).title, 'Starting');
+    return see;
+  };
+  const see = resumed();
+  assert.is(see(102_000, { leaders: '----' }).title, 'Starting');
+  const { title, events } = see(103_000, { leaders: '0120' });
+  assert.equal(
+    [title, ...events.map(({ text }) => text)],
+    ['Serving', 'node 1 started', 'the cluster now has 4 shards'],
+  );
+  assert.is(resumed()(111_000, { leaders: '----', nodes }).title, 'No majority in reach');
+});
+
 test('without a majority, only a durable log promises that no write is lost', () => {
   const nodes = observation()
     .nodes.map((node, index) => (index > 0 ? { ...node, state: 'down' as const } : node))
