@@ -158,6 +158,9 @@ export function copyBytes(bytes: Uint8Array, offset: number, length: number): Ui
 /** A receiver that resolves a call's promise with a copy of the reply bytes. */
 export const BYTES_RECEIVER = new PromiseReceiver(copyBytes);
 
+/** Receives the replies to the engine's own commands and queries, which stand for no call. */
+export const INTERNAL_RECEIVER = Object.assign(new PromiseReceiver(copyBytes), { callsOf: () => 0 });
+
 /**
  * Caches a `Buffer` view of each shared-memory ring in which replies arrive, so that decoding a string does not
  * allocate a view.

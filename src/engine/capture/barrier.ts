@@ -1,6 +1,6 @@
 /** Finds the slot that a snapshot must reach to hold every acknowledged command, for backups and resharding. */
 
-import { BYTES_RECEIVER, urgent } from '../../api/calls.ts';
+import { INTERNAL_RECEIVER, urgent } from '../../api/calls.ts';
 import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
@@ -31,7 +31,7 @@ export function barrierOf(coordinator: Coordinator): BarrierPort {
     statusesOf: (shard) => coordinator.statusesOf(shard),
     failureOf: (shard) => calls.failureOf(shard),
     read: (key, query, options) =>
-      new Promise((resolve) => calls.send(LANE_READS, key, query, BYTES_RECEIVER, resolve, urgent(options))),
+      new Promise((resolve) => calls.send(LANE_READS, key, query, INTERNAL_RECEIVER, resolve, urgent(options))),
     session: (options) => calls.session(options),
   };
 }

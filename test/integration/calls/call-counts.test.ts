@@ -1,4 +1,5 @@
 /** `status().calls` counts calls as their callers made them, however they are packed and wherever they come from. */
+import { PassThrough } from 'node:stream';
 import { Redis } from 'ioredis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -98,6 +99,10 @@ test('the calls of a port count, and stay counted when it has closed', async () 
   const thread = await openPort(nodes[0].port());
   await checkCounts([nodes[0]], kv(thread));
   assert.equal(await growthOf([nodes[0]], () => thread.close()), [0, 0, 0]);
+});
+
+test('a backup is no call', async () => {
+  assert.equal(await growthOf(nodes, () => nodes[0].backup(new PassThrough().resume())), [0, 0, 0]);
 });
 
 test('the delivery of messages is no call', async () => {
