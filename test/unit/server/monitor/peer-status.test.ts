@@ -96,6 +96,20 @@ test('a node is connecting while it lacks a link and all its other links are new
   assert.equal([connecting(), connecting(), connecting()], [[3], [3], []]);
 });
 
+test('a link is new as soon as the status shows it, which may be before its event', () => {
+  const { clock, nodes, ask, down } = trio([1, 1, 1]);
+  const isConnecting = (): boolean => {
+    clock.ms += 2000;
+    ask(0);
+    return nodes[0].isConnecting(3);
+  };
+  for (const links of [down[0], down[1]]) links.add(3);
+  nodes[0].onLink(2, 3);
+  assert.equal([isConnecting(), isConnecting()], [false, false]);
+  down[0].clear();
+  assert.equal([isConnecting(), isConnecting(), isConnecting()], [true, true, false]);
+});
+
 test('an old report is ignored', () => {
   const { clock, nodes, ask } = trio([1, 1, 1]);
   ask(0);
