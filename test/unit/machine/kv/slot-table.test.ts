@@ -13,19 +13,25 @@ const KEYS = 5000;
 
 const test = suite('machine/kv/slot-table');
 
-test('keys whose probes wrap around the end of the table are found throughout its growth', () => {
-  const table = new KvHashTable();
-  const wrapping: Uint8Array[] = [];
-  for (const word = Int32Array.of(0); wrapping.length < 8; word[0] += 1)
-    if ((table.hash(word, 0, 4) & (SLOTS - 1)) === SLOTS - 1) wrapping.push(new Uint8Array(word.slice().buffer));
-  const calls = new MachineCalls(new KvMachine());
-  const isMissing = (key: Uint8Array) => kv.decodeReply(calls.query(kv.get(key), 1)).status !== 'ok';
-  calls.apply(encodeUpgrade(4), 1);
-  for (const key of wrapping) calls.apply(kv.put(key, 'v'), 1);
-  for (let count = 0; count < KEYS; count++) {
-    calls.apply(kv.put(`other/${count}`, 'v'), 1);
-    assert.not(wrapping.some(isMissing), `after ${count} other keys`);
-  }
-});
+// With `isTidied`, one step moves the whole first table.
+for (const isTidied of [false, true])
+  test(`keys whose probes wrap around the end of the table move once as it grows (tidied: ${isTidied})`, () => {
+    const table = new KvHashTable();
+    const wrapping: Uint8Array[] = [];
+    for (const word = Int32Array.of(0); wrapping.length < 8; word[0] += 1)
+      if ((table.hash(word, 0, 4) & (SLOTS - 1)) === SLOTS - 1) wrapping.push(new Uint8Array(word.slice().buffer));
+    const machine = new KvMachine();
+    const calls = new MachineCalls(machine);
+    const isMissing = (key: Uint8Array) => kv.decodeReply(calls.query(kv.get(key), 1)).status !== 'ok';
+    calls.apply(encodeUpgrade(4), 1);
+    for (const key of wrapping) calls.apply(kv.put(key, 'v'), 1);
+    for (let count = 0; count < KEYS; count++) {
+      calls.apply(kv.put(`other/${count}`, 'v'), 1);
+      if (isTidied) machine.elapse(1);
+      assert.not(wrapping.some(isMissing), `after ${count} other keys`);
+    }
+    for (const key of wrapping) calls.apply(kv.delete(key), 1);
+    assert.ok(wrapping.every(isMissing));
+  });
 
 test.run();
