@@ -59,17 +59,17 @@ export const LONG_STORIES = paths({
   native: ['bad-blocks', 'crash-points', 'faults', 'isolate'],
   property: ['session-table.property', 'store-model.property'],
   'sim/nodes': [
-    'atomic-bank',
-    'call-bank',
-    'indexes',
-    'missing-files',
-    'unequal-hosts',
-    'directory-states',
-    'divergence',
-    'forks',
-    'message-copies',
-    'resharding',
-    'rolling',
+    'transactions/atomic-bank',
+    'transactions/call-bank',
+    'queries/indexes',
+    'recovery/missing-files',
+    'load/unequal-hosts',
+    'recovery/directory-states',
+    'handlers/divergence',
+    'recovery/forks',
+    'shards/message-copies',
+    'shards/resharding',
+    'shards/rolling',
   ],
 });
 
@@ -127,7 +127,7 @@ export const NOT_IN_CI = paths({
   'integration/transport': ['transport-faults'],
   property: ['session-table.property', 'store-model.property'],
   sim: ['grown-clusters.long', 'lease.long', 'partial-meshes.long', 'stopped-groups.long', 'vetoes.long'],
-  'sim/nodes': ['directory-states', 'nodes.long'],
+  'sim/nodes': ['recovery/directory-states', 'nodes.long'],
 });
 
 /** Files that `.ci/run` runs with long effort, because their further cases detect mutations or open stored data. */

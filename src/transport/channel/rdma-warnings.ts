@@ -4,11 +4,11 @@
  */
 import { constants } from 'node:os';
 import { getSystemErrorName } from 'node:util';
-import { formatBytes } from '../../base/format-bytes.ts';
 import type { FabricStatus } from '../../platform/addon/binding.ts';
 import type { UpgradeFailure } from './mailbox-session.ts';
 
 const { ENOMEM, EPERM } = constants.errno;
+const MIB = 2 ** 20;
 const OPT_OUT = "set transport to 'tcp'";
 
 export interface RdmaWarningsOptions {
@@ -70,7 +70,7 @@ export class RdmaWarnings {
     this.#once(
       'limit',
       `RDMA cannot register its memory, so sockets are used: the locked-memory limit is ${Math.floor(limit / 1024)} ` +
-        `KiB, and each peer needs ${formatBytes(lockedBytes)}. Raise the limit (ulimit -l, LimitMEMLOCK, or ` +
+        `KiB, and each peer needs ${Math.ceil(lockedBytes / MIB)} MiB. Raise the limit (ulimit -l, LimitMEMLOCK, or ` +
         `that of the container runtime), or ${OPT_OUT}.`,
     );
     return true;

@@ -12,7 +12,7 @@ import { until } from '../../support/until.ts';
 import wallets from '../../support/wallets-machine.ts';
 
 const CALLS = 512;
-const SMALL = { shards: 2, workers: 1 } as const;
+const SMALL = { shards: 2, workers: 1, spinUs: 0 } as const;
 
 type Counted = { status(): { calls?: CallStatus } };
 

@@ -81,7 +81,7 @@ snapshotInspectTest.after.each(() => rmSync(root, { recursive: true }));
 snapshotInspectTest('intact snapshots give exit code 0 and one line each, or one line of JSON', async () => {
   const { code, stdout } = await runCli(['snapshot', 'inspect', root]);
   assert.is(code, 0);
-  assert.match(stdout, /^shard 3 +slot +16 +5\.0 KiB +\d s +published +\/.*0000000000000010\.snap\n$/);
+  assert.match(stdout, /^shard 3 +slot +16 +5\.0\d KiB +\d s +published +\/.*0000000000000010\.snap\n$/);
   assert.match((await runCli(['snapshot', 'verify', root])).stdout, /healthy, 1 chunk\b/);
   const { ok, snapshots } = JSON.parse((await runCli(['snapshot', 'verify', root, '--json'])).stdout);
   assert.is(ok, true);

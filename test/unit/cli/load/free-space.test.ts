@@ -38,7 +38,7 @@ test('no command fits if the preallocated segments do not fit', () => {
 
 test('the message about missing space names both sizes and the directory', () => {
   assert.is(missingSpace(100, 100, './x'), undefined);
-  assert.match(missingSpace(2e9, 1e9, './x') as string, /2\.00 GB, \.\/x has 1\.00 GB free/);
+  assert.match(missingSpace(2e9, 1e9, './x') as string, /1\.86 GiB, \.\/x has 954 MiB free/);
 });
 
 test('free space is found for a folder that does not exist yet', () => {

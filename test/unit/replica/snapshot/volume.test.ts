@@ -29,7 +29,7 @@ test('a full volume does not cause continuous snapshots', () => {
 test('the start warns of a volume that cannot hold the logs, or a raised setting that does not fit', () => {
   assert.match(volumeWarning(CLUSTER, '/data', empty(100)) ?? '', /\/data is too small: it has 100 MiB.* 258 MiB/);
   const raised = { ...CLUSTER, everyBytes: 1024 * MIB };
-  assert.match(volumeWarning(raised, '/data', empty(720)) ?? '', /snapshotLogBytes of 1,024 MiB.* after 20 MiB/);
+  assert.match(volumeWarning(raised, '/data', empty(720)) ?? '', /snapshotLogBytes of 1 GiB.* after 20 MiB/);
   assert.is(volumeWarning(raised, '/data', empty(100_000)), undefined);
   assert.match(volumeWarning(CLUSTER, '/data', empty(250)) ?? '', 'too small');
   assert.is(volumeWarning(CLUSTER, '/data', empty(300)), undefined);

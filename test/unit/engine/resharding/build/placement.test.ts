@@ -58,7 +58,7 @@ for (const copies of [1, SHARDS]) {
       repartition.check({ replicas: 1, storeBytesMax });
       return repartition;
     };
-    assert.throws(() => check(5000), /the store's limit would be 1 MB\. Raise memoryBytesMax/);
+    assert.throws(() => check(5000), /the store's limit would be 4\.88 KiB\. Raise memoryBytesMax/);
     if (copies > 1) assert.throws(() => check(35_000), /the store's limit.*must be copied to 7 shards/);
     const repartition = check(copies * 35_000);
     const shards = Array.from({ length: SHARDS }, (_, shard) => {
