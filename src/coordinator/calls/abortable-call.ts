@@ -34,6 +34,8 @@ export class AbortableCall implements Receiver<unknown> {
    */
   readonly onAbort: (call: AbortableCall) => void;
   readonly use: SignalUse;
+  /** The request number under which the call last entered the lane. */
+  number = 0;
   readonly #receiver: Receiver<unknown>;
   readonly #context: unknown;
   readonly #signal: AbortSignal;
@@ -65,6 +67,10 @@ export class AbortableCall implements Receiver<unknown> {
 
   callsOf(): number {
     return this.#receiver.callsOf?.(this.#context) ?? 1;
+  }
+
+  get isSettled(): boolean {
+    return !this.#subscription.calls.has(this);
   }
 
   isGone(): boolean {

@@ -107,6 +107,14 @@ export class PendingCalls {
     return call;
   }
 
+  /** Stops counting a request whose caller has left, if `receiver` still holds `number`. The request stays pending. */
+  uncount(number: number, receiver: Receiver<unknown>): void {
+    const index = number & this.#mask;
+    if (this.#slots[2 * index] !== receiver) return;
+    this.calls -= this.#callCounts[index];
+    this.#callCounts[index] = 0;
+  }
+
   /** False if the call has been answered or has failed. */
   has(number: number): boolean {
     return this.#slots[2 * (number & this.#mask)] !== undefined;

@@ -126,8 +126,10 @@ test('calls that wait for a majority are in flight, and do not count once they h
     await until(() => countsOf([nodes[0]])[2] === callers);
     end.abort();
     await Promise.allSettled(puts);
-    await until(() => countsOf([nodes[0]])[2] === 0);
+    assert.is(countsOf([nodes[0]])[2], 0);
   }
+  // A timeout takes the aborted commands back from the lane.
+  await Promise.allSettled(Array.from({ length: 32 }, (_, n) => kv(nodes[0]).put(`key-${n}`, 'late', { timeout: 50 })));
   assert.equal(countsOf([nodes[0]]), [writes, reads, 0]);
 });
 
