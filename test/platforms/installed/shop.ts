@@ -357,6 +357,8 @@ async function checkErrorPage(page: Page): Promise<void> {
   await page.route('**/orders/*', (route) => route.fulfill({ status: 429, contentType: 'text/html', body: '<h1>429' }));
   await orderButton(page, 'lamp').click();
   await expectNotice(page, 'lamp: Error 429. Trying again…');
+  await page.route('**/orders/*', (route) => route.fulfill({ status: 500, json: { message: 'Upstream reset' } }));
+  await expectNotice(page, 'lamp: Error 500. Trying again…');
   await page.unrouteAll();
   await expectNotice(page, 'lamp: Reserved for you.');
   await expectRow(page, 'lamp 18 1 1');

@@ -14,7 +14,7 @@ function start(id: number): void {
     SYNOD_DIRECTORY: `data/node-${id}`,
     SYNOD_MEMBERS: IDS.map((member) => `${member}@127.0.0.1:${portOf(member, 6)}`).join(),
     SYNOD_MONITOR_LISTEN: `127.0.0.1:${portOf(id, 3)}`,
-    // A node that was killed before it wrote its directory needs this again. With data, it has no effect.
+    // A node that was killed before it wrote its directory needs this again. In production, set it only once.
     SYNOD_BOOTSTRAP: 'true',
   };
   const node = spawn(process.execPath, ['dist/server.js'], { env, stdio: ['ignore', 'inherit', 'inherit'] });

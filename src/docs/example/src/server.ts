@@ -18,6 +18,8 @@ const orderPath = z.object({ id: z.string().regex(/^[\w-]{1,64}$/) });
 const orderBody = z.object({ sku: z.string().max(64), units: z.int().positive() });
 const file = (name: string) => readFileSync(new URL(`../${name}`, import.meta.url));
 
+// A proxy's error can look like the shop's, but says nothing about the order. This header tells them apart.
+app.addHook('onRequest', async (_request, reply) => void reply.header('x-shop', '1'));
 app.get('/', (_request, reply) => reply.type('text/html').send(file('index.html')));
 app.get('/stream.js', (_request, reply) => reply.type('text/javascript').send(file('stream.js')));
 app.get('/orders', () => shop.index('byStatus').list(['open'], { limit: 100 }).toArray());
