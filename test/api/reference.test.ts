@@ -49,7 +49,7 @@ test('each error code has one heading, with its causes, its effect and its remed
 test('every route and command is listed, and no flag that does not exist', async () => {
   for (const [path, { method }] of ROUTES) assert.ok(readPage('routes').includes(`| \`${method} ${path}\``), path);
   const page = readPage('command-line');
-  for (const name of Object.keys(COMMANDS)) assert.ok(page.includes(`[\`${name}`), name);
+  for (const name of Object.keys(COMMANDS)) assert.ok(page.includes(` \`${name}`), name);
   const all = (await listCommands()).flatMap(({ command }) => command?.flags ?? []);
   const flags = new Set(['--version', '--help', ...all.map(({ name }) => `--${kebabCase(name)}`)]);
   for (const flag of page.match(/--[a-z][a-z-]*/g) ?? ['no flag']) assert.ok(flags.has(flag), flag);

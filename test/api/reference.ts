@@ -7,15 +7,13 @@ import { fileURLToPath } from 'node:url';
 import { DESCRIPTIONS, nameOf } from '../../src/api/status/prometheus.ts';
 import { ERROR_CODES, type ErrorCode } from '../../src/base/errors.ts';
 import { CLIENT_FLAGS, JSON_FLAG } from '../../src/cli/args/client-flags.ts';
-import type { Command } from '../../src/cli/args/dispatch.ts';
 import { EXIT_CODES } from '../../src/cli/args/exit-codes.ts';
 import { type FlagSetting, kebabCase } from '../../src/cli/args/flags.ts';
 import { describeFlag } from '../../src/cli/args/parser.ts';
-import { flagOf, SETTINGS, type Setting } from '../../src/config/settings.ts';
+import { SETTINGS, type Setting } from '../../src/config/settings.ts';
 import { WITH_UNIT } from '../../src/config/sizes.ts';
 import { OPENAPI } from '../../src/server/http/openapi.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
-import { listCommands } from './commands.ts';
 
 /** Returns the new text of a part, given its old text. */
 type Part = (old: string) => string;
@@ -26,15 +24,11 @@ export const readPage = (name: string): string => readFileSync(pagePath(name), '
 
 /** Returns the text of each page by its path. */
 export async function generateReference(): Promise<Map<string, string>> {
-  const commands = (await listCommands()).flatMap(({ name, command }) =>
-    command ? [commandSection(name, command)] : [],
-  );
   const pages: Record<string, Record<string, Part>> = {
     settings: { common: () => settingsTable(true), other: () => settingsTable(false) },
     'command-line': {
       connection: () => flagTable(CONNECTION_FLAGS),
       'exit codes': () => table(['Exit code', 'Meaning'], Object.entries(EXIT_CODES).map(exitRow)),
-      commands: () => commands.join('\n\n'),
     },
     routes: { routes: routesTable },
     status: { metrics: metricsTable },
@@ -101,33 +95,11 @@ function withUnit(bytes: string): string {
 }
 
 const CONNECTION_FLAGS = CLIENT_FLAGS.filter((flag) => flag !== JSON_FLAG);
-const SETTING_FLAGS = new Set(SETTINGS.map(({ name }) => flagOf(name).slice(2)));
 
 function flagTable(flags: readonly FlagSetting[]): string {
   const rows = flags.map((flag) => [code(`--${kebabCase(flag.name)}`), prose(describeFlag(flag))]);
   return table(['Flag', 'Meaning'], rows);
 }
-
-function commandSection(name: string, { words, summary, details = [], examples, flags }: Command): string {
-  const connects = CONNECTION_FLAGS.every((flag) => flags.includes(flag));
-  const takesSettings = flags.some((flag) => flag.name === 'window-slots');
-  const own = flags
-    .filter((flag) => flag !== JSON_FLAG && !(connects && CONNECTION_FLAGS.includes(flag)))
-    .filter((flag) => !(takesSettings && SETTING_FLAGS.has(flag.name)));
-  return [
-    `### ${name}`,
-    code([name, words ?? [], flags.length === 0 ? [] : '[flags]'].flat().join(' ')),
-    [sentence(summary), ...details.filter((line) => line !== '')].map(prose).join('\n'),
-    ['```sh', ...examples, '```'].join('\n'),
-    own.length > 0 && flagTable(own),
-    connects && 'The command also takes the [connection flags](#connecting-to-a-node).',
-    takesSettings && 'The command also takes each [setting](settings.md) as a flag.',
-  ]
-    .filter((block) => block !== false)
-    .join('\n\n');
-}
-
-const sentence = (text: string): string => `${text[0].toUpperCase()}${text.slice(1)}${/[.,]$/.test(text) ? '' : '.'}`;
 
 interface Operation {
   summary: string;
