@@ -1,0 +1,239 @@
+/**
+ * Drops the keys of a partition at one point of the log, and frees them in steps. A drop stores the machine's revision in
+ * a SWEEP record (api/wire/kv/partition-format). While that exists, the partition's values, timers and ids with no higher
+ * revision count as expired. Snapshots, restores and resharding keep the revisions of keys, and so continue the sweep.
+ *
+ *   begin ─▶ hidden ─ sweep, before each batch: values ─▶ earlier ids ─▶ timers ─▶ ids ─▶ the record is removed
+ */
+import { routeHashOf } from '../../api/routing.ts';
+import {
+  CHANGE_DELETE,
+  PARKED_TIMER,
+  RESERVED_BYTES,
+  RESERVED_DUE,
+  RESERVED_LEASE,
+  RESERVED_PARKED,
+  RESERVED_TIMER,
+  ROUTED_ID,
+} from '../../api/wire/kv/layout.ts';
+import { writeNumbers } from '../../api/wire/kv/message-format.ts';
+import {
+  hasPrefix,
+  partitionKey,
+  RESERVED_PARTITION_ID,
+  RESERVED_SWEEP,
+  TAG_BYTES_MAX,
+} from '../../api/wire/kv/partition-format.ts';
+import { dueKey, isRecordKey, parkedKey, readRoutedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { readUtf8 } from '../../base/utf8.ts';
+import { type KvHashTable, keyAt } from './hash-table.ts';
+import type { KvHistory } from './history.ts';
+import { blockHasPrefix, blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
+
+/** The keys that one step examines, which takes about a millisecond. A replayed log must take the same steps. */
+export const SWEPT_PER_STEP = 2000;
+const OPENING_BRACE = 0x7b;
+const CLOSING_BRACE = 0x7d;
+const DOUBLE_BYTES = 8;
+const NOTHING = new Uint8Array(0);
+const SWEEPS = reservedKey(RESERVED_SWEEP, 0);
+/** Before RULES_13, the record of an id has only the hash of its partition. */
+const EARLIER_IDS = reservedKey(0, 0);
+const TIMERS = reservedKey(RESERVED_TIMER, 0);
+const PARKED_TIMERS = parkedKey(PARKED_TIMER, NOTHING);
+/** The offsets of the routing key in the keys of a timer (api/wire/kv/reserved-keys). */
+const TIMER_ROUTE_AT = RESERVED_BYTES + 2;
+const DUE_ROUTE_AT = dueKey(0, NOTHING, NOTHING).length;
+
+const sweepKey = reservedKey(RESERVED_SWEEP, KEY_BYTES_MAX);
+const sweepWords = new Int32Array(sweepKey.buffer);
+
+/** The part of `KvRecords` that a drop uses. */
+interface Records {
+  readonly store: KvHashTable;
+  readonly revision: Float64Array;
+  readonly history: KvHistory | undefined;
+  prepare(words: Int32Array, at: number, length: number, hash: number, valueLength: number): number;
+  remove(block: number, hash: number, kind: number): void;
+  forget(block: number, hash: number, kind: number): void;
+  hashOf(block: number): number;
+}
+
+export class DroppedPartitions {
+  /** The number of sweeps that are under way. */
+  count = 0;
+  readonly #records: Records;
+  readonly #store: KvHashTable;
+
+  constructor(records: Records) {
+    this.#records = records;
+    this.#store = records.store;
+  }
+
+  /** Must be called when the store has been restored. */
+  rebuild(): void {
+    this.count = this.tags.length;
+  }
+
+  /** The partitions that are being swept, in braces. */
+  get tags(): Uint8Array[] {
+    return Array.from(blocksWith(this.#store, SWEEPS), (block) => this.#tagOf(block));
+  }
+
+  #tagOf(record: number): Uint8Array {
+    return keyOfBlock(this.#store, record).subarray(RESERVED_BYTES);
+  }
+
+  /** Returns the address of the sweep's record for the tag at `bytes[from]`, or 0. */
+  find(bytes: Uint8Array, from: number, end: number): number {
+    if (this.count === 0 || bytes[from] !== OPENING_BRACE) return 0;
+    let length = RESERVED_BYTES;
+    for (let at = from; at < end && at - from < TAG_BYTES_MAX; at++) {
+      sweepKey[length++] = bytes[at];
+      if (bytes[at] !== CLOSING_BRACE) continue;
+      for (let padded = length; (padded & 3) > 0; padded++) sweepKey[padded] = 0;
+      return this.#store.find(sweepWords, 0, length, this.#store.hash(sweepWords, 0, length));
+    }
+    return 0;
+  }
+
+  /** True if the entry belongs to a partition that has been dropped since it was written. */
+  hides(block: number): boolean {
+    const store = this.#store;
+    const { bytes, words } = store.region(block);
+    const length = store.keyLength(block);
+    const from = 4 * keyAt(block);
+    const tagAt = isRecordKey(words, from >> 2, length) ? tagOffsetOfRecord(bytes, from) : 0;
+    const record = this.find(bytes, from + tagAt, from + length);
+    return record !== 0 && store.revision(block) <= this.#firstDouble(record);
+  }
+
+  /**
+   * Must precede the removal of any entry during a sweep, and returns whether it is hidden. A timer's name takes its other
+   * keys with it, because nothing else leads to them.
+   */
+  release(block: number): boolean {
+    if (!this.hides(block)) return false;
+    if (!blockHasPrefix(this.#store, block, TIMERS)) return true;
+    const timer = readRoutedKey(keyOfBlock(this.#store, block));
+    if (timer === undefined) return true;
+    const due = dueKey(this.#firstDouble(block), timer.route, timer.name);
+    for (const key of [parkedKey(PARKED_TIMER, due), due]) {
+      const words = wordsOfKey(key);
+      const hash = this.#store.hash(words, 0, key.length);
+      const found = this.#store.find(words, 0, key.length, hash);
+      if (found !== 0) this.#records.forget(found, hash, CHANGE_DELETE);
+    }
+    return true;
+  }
+
+  #firstDouble(block: number): number {
+    return this.#store.region(block).view.getFloat64(4 * this.#store.valueAt(block), true);
+  }
+
+  /** Drops a partition, and takes the first step of its sweep. Returns the drop's revision, which no other drop has. */
+  begin(tag: Uint8Array): number {
+    const { revision, history } = this.#records;
+    const dropped = ++revision[0];
+    history?.redact((key) => hasPrefix(key, tag) || mayHoldMachineData(key));
+    const isNew = this.find(tag, 0, tag.length) === 0;
+    const record = this.#save(tag, dropped, tag);
+    if (isNew) this.count += 1;
+    this.#advance(record, SWEPT_PER_STEP);
+    return dropped;
+  }
+
+  /** Takes one step. */
+  sweep(): void {
+    for (let left = SWEPT_PER_STEP; left > 0 && this.count > 0; ) {
+      const [record] = blocksWith(this.#store, SWEEPS);
+      left = this.#advance(record, left - 1);
+    }
+  }
+
+  #save(tag: Uint8Array, dropped: number, next: Uint8Array): number {
+    const store = this.#store;
+    const key = partitionKey(RESERVED_SWEEP, tag);
+    const words = wordsOfKey(key);
+    const length = DOUBLE_BYTES + next.length;
+    this.#records.revision[0] += 1;
+    const record = this.#records.prepare(words, 0, key.length, store.hash(words, 0, key.length), length);
+    const region = store.region(record);
+    const at = store.valueAt(record);
+    region.words[at + ((length - 1) >> 2)] = 0;
+    writeNumbers(region.bytes, 4 * at, [dropped]);
+    region.bytes.set(next, 4 * at + DOUBLE_BYTES);
+    return record;
+  }
+
+  /** Examines up to `budget` keys for the sweep with this record, and returns what is left of the budget. */
+  #advance(record: number, budget: number): number {
+    const store = this.#store;
+    const [tag, dropped, valueAt] = [this.#tagOf(record), this.#firstDouble(record), 4 * store.valueAt(record)];
+    const route = routeHashOf(readUtf8(tag));
+    const doomed: number[] = [];
+    let left = budget;
+    const first = store.region(record).bytes.subarray(valueAt + DOUBLE_BYTES, valueAt + store.valueLength(record));
+    let next: Uint8Array | undefined = new Uint8Array(first);
+    for (; next !== undefined && left > 0; left--) {
+      const prefix = prefixFrom(next, tag);
+      if (prefix === undefined) {
+        next = undefined;
+        break;
+      }
+      let rest = 0;
+      for (const block of blocksWith(store, prefix, hasPrefix(next, prefix) ? next : prefix)) {
+        if (left-- <= 0) {
+          rest = block;
+          break;
+        }
+        if (prefix === EARLIER_IDS ? this.#isRequestOf(block, route) : store.revision(block) <= dropped)
+          doomed.push(block);
+      }
+      rest ||= store.keys.block;
+      next = rest === 0 ? undefined : keyOfBlock(store, rest);
+    }
+    for (const block of doomed) this.#records.remove(block, this.#records.hashOf(block), CHANGE_DELETE);
+    if (next !== undefined) this.#save(tag, dropped, next);
+    else {
+      store.remove(record, this.#records.hashOf(record));
+      this.count -= 1;
+    }
+    return left;
+  }
+
+  /** Tells the record of a machine's command (machine/hosting/request-records) from that of a write to the store. */
+  #isRequestOf(block: number, route: number): boolean {
+    const [page, at] = [this.#store.page(block), this.#store.valueAt(block)];
+    const isRequest = this.#store.valueLength(block) >= 12 && (page[at + 2] & 0xffff00fe) === 1 << 16;
+    return isRequest && page[at] === ROUTED_ID && page[at + 1] === route;
+  }
+}
+
+/** Returns the offset of the partition's tag in the reserved key at `bytes[at]`, or 0 if no drop hides such a key. */
+function tagOffsetOfRecord(bytes: Uint8Array, at: number): number {
+  const kind = bytes[at + RESERVED_BYTES - 1];
+  if (kind === RESERVED_PARTITION_ID) return RESERVED_BYTES;
+  if (kind === RESERVED_TIMER) return TIMER_ROUTE_AT;
+  if (kind === RESERVED_DUE) return DUE_ROUTE_AT;
+  return hasPrefix(bytes, PARKED_TIMERS, at) ? PARKED_TIMERS.length + DUE_ROUTE_AT : 0;
+}
+
+/** True for the keys of ids, timers and messages. No watch reads them, so their history need not be told apart by owner. */
+function mayHoldMachineData(key: Uint8Array): boolean {
+  if (key[0] !== EARLIER_IDS[0] || !isRecordKey(wordsOfKey(key), 0, key.length)) return false;
+  const kind = key[RESERVED_BYTES - 1];
+  return kind === RESERVED_PARKED ? hasPrefix(key, PARKED_TIMERS) : kind !== RESERVED_LEASE;
+}
+
+/**
+ * Returns the first prefix at or after `key` under which the partition may have keys. Timers sort by the length of their
+ * routing key first, so each length that occurs has a prefix of its own.
+ */
+function prefixFrom(key: Uint8Array, tag: Uint8Array): Uint8Array | undefined {
+  const length = hasPrefix(key, TIMERS) ? 256 * key[RESERVED_BYTES] + key[RESERVED_BYTES + 1] : 0;
+  const timers = [length, length + 1].map((bytes) => Uint8Array.of(...TIMERS, bytes >> 8, bytes, ...tag));
+  const prefixes = [tag, EARLIER_IDS, ...timers, partitionKey(RESERVED_PARTITION_ID, tag)];
+  return prefixes.find((prefix) => hasPrefix(key, prefix) || Buffer.compare(key, prefix) < 0);
+}

@@ -1,0 +1,56 @@
+/** Walks a store's keys as bytes, for the work on whole partitions. It allocates, and moves the cursor of the key index. */
+import { hasPrefix } from '../../api/wire/kv/partition-format.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { type KvHashTable, keyAt } from './hash-table.ts';
+
+/** The keys that one query measures, which takes about half a millisecond. */
+const MEASURED_KEYS_MAX = 8192;
+const FETCHED_BLOCKS = 16;
+const scratch = new Int32Array(KEY_BYTES_MAX / 4 + 1);
+const scratchBytes = new Uint8Array(scratch.buffer);
+
+/** Returns a key as padded words, which are valid until the next call. */
+export function wordsOfKey(key: Uint8Array): Int32Array {
+  scratch[key.length >> 2] = 0;
+  scratchBytes.set(key);
+  return scratch;
+}
+
+export function keyOfBlock(store: KvHashTable, block: number): Uint8Array {
+  const at = 4 * keyAt(block);
+  return new Uint8Array(store.region(block).bytes.subarray(at, at + store.keyLength(block)));
+}
+
+export function blockHasPrefix(store: KvHashTable, block: number, prefix: Uint8Array): boolean {
+  const at = 4 * keyAt(block);
+  return hasPrefix(store.region(block).bytes, prefix, at, at + store.keyLength(block));
+}
+
+/** Yields the addresses of the entries with this prefix, from the key `first` on. The store must not change meanwhile. */
+export function* blocksWith(store: KvHashTable, prefix: Uint8Array, first = prefix): Generator<number> {
+  const { keys } = store;
+  store.seekKey(wordsOfKey(first), 0, first.length);
+  for (let block = keys.block; block !== 0 && blockHasPrefix(store, block, prefix); block = keys.block) {
+    keys.fetch(FETCHED_BLOCKS);
+    keys.next();
+    yield block;
+  }
+}
+
+/** Counts some of the live keys with this prefix, and the bytes of the keys and values. `next` is the first one left. */
+export function measureKeys(
+  records: { store: KvHashTable; isExpired(block: number, logTimeMs: number): boolean },
+  prefix: Uint8Array,
+  first: Uint8Array,
+  logTimeMs: number,
+): { count: number; bytes: number; next?: Uint8Array } {
+  const { store } = records;
+  let [seen, count, bytes] = [0, 0, 0];
+  for (const block of blocksWith(store, prefix, first)) {
+    if (seen++ === MEASURED_KEYS_MAX) return { count, bytes, next: keyOfBlock(store, block) };
+    if (records.isExpired(block, logTimeMs)) continue;
+    count += 1;
+    bytes += store.keyLength(block) + store.valueLength(block);
+  }
+  return { count, bytes };
+}
