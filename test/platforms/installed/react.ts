@@ -1,5 +1,5 @@
 /**
- * `npm run verify -- react`: follows the guide to a live React page with its own commands and files, and the packed
+ * `npm run verify -- react`: follows the guide to a live React page with its own commands, and the packed
  * package. It uses the page in real browsers, also behind a proxy, and while the server restarts, crashes and hangs.
  */
 import assert from 'node:assert/strict';
@@ -14,7 +14,7 @@ import type { Page } from 'playwright-core';
 import { sendMalformedHandshakes, sendMalformedRequests } from '../../support/malformed-requests.ts';
 import { launchChromium } from './browser.ts';
 import { behindHttps } from './https-proxy.ts';
-import { pack, ROOT, run } from './kit.ts';
+import { install, pack, ROOT, run } from './kit.ts';
 
 const PORT = 19_320;
 const ORIGIN = `http://127.0.0.1:${PORT}`;
@@ -23,9 +23,8 @@ const ROOMS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 const MARKUP = '<img src=x onerror=alert(1)> & "ü"';
 
 const guide = readFileSync(join(ROOT, 'src/docs/react.md'), 'utf8');
-const [setup, start] = Array.from(guide.matchAll(/```sh\n(.*?)```/gs), ([, commands]) => commands);
-const [build, serve] = start.trim().split('\n');
-const files = new Map(Array.from(guide.matchAll(/```\w+\n(\/\/ (\S+)\n.*?)```/gs), ([, text, name]) => [name, text]));
+const commands = (/```sh\n(.*?)\n```/s.exec(guide) as string[])[1].split('\n');
+const serve = commands.pop() as string;
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-react-'));
 const project = join(folder, 'rooms');
@@ -113,7 +112,7 @@ async function handshake(more: Record<string, string>, path = BOB): Promise<numb
 }
 
 function checkTypes(): void {
-  const machine = files.get('rooms.ts') as string;
+  const machine = readFileSync(join(project, 'rooms.ts'), 'utf8');
   const changed = machine.replace(
     "state.get<Booking>('booking') ?? null",
     "state.get<{ by: string }>('booking') ?? null",
@@ -343,10 +342,9 @@ async function checkEndedSession(page: Page): Promise<void> {
 }
 
 try {
-  run(folder, 'sh', '-ec', setup.replace('/path/to/synod-*.tgz', `'${pack(folder)}'`));
-  assert.equal(files.size, 8);
-  for (const [name, text] of files) writeFileSync(join(project, name), text);
-  run(project, 'sh', '-ec', build);
+  const tarball = pack(folder);
+  install(join(folder, 'app'), tarball);
+  run(join(folder, 'app'), 'sh', '-ec', commands.join('\n').replace('/path/to/synod-*.tgz', `'${tarball}'`));
   checkTypes();
 
   await startServer();

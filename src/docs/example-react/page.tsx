@@ -1,0 +1,67 @@
+import { QueryClientProvider, useMutation } from '@tanstack/react-query';
+import { useSubscription } from '@trpc/tanstack-react-query';
+import { useEffect, useState } from 'react';
+import { createRoot } from 'react-dom/client';
+import { client, queryClient, trpc } from './client.ts';
+
+const ROOMS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
+const user = new URLSearchParams(document.body.dataset.user);
+// Browsers offer `crypto.randomUUID` only over HTTPS and on the loopback address.
+const newId = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
+
+function Room({ room }: { room: number }) {
+  const live = useSubscription(trpc.room.subscriptionOptions(room));
+  const action = useMutation({ mutationFn: (send: (id: string) => Promise<unknown>) => send(newId()) });
+  const [topic, setTopic] = useState('');
+  const book = () => action.mutate((id) => client.book.mutate({ id, room, topic }));
+  const release = () => action.mutate((id) => client.release.mutate({ id, room }));
+  // A refusal concerns a booking, so it goes when the room becomes free.
+  // biome-ignore lint/correctness/useExhaustiveDependencies: only a change of the room may clear the refusal
+  useEffect(() => {
+    if (live.data === null && action.isError) action.reset();
+  }, [live.data]);
+
+  if (live.status === 'error')
+    return (
+      <p>
+        Room {room}: {live.error.message}
+      </p>
+    );
+  return (
+    <form
+      onSubmit={(event) => {
+        event.preventDefault();
+        book();
+      }}
+    >
+      <fieldset style={{ overflowWrap: 'anywhere' }}>
+        <legend>Room {room}</legend>
+        <p role="status">
+          {live.data ? `${live.data.by}: ${live.data.topic}` : live.data === null && 'Free'}
+          {live.status === 'connecting' && ' (connecting…)'}
+        </p>
+        <label>
+          Topic <input maxLength={100} value={topic} onChange={(event) => setTopic(event.target.value)} />
+        </label>
+        <button type="submit" disabled={action.isPending || !topic.trim()}>
+          Book
+        </button>
+        <button type="button" disabled={action.isPending} onClick={release}>
+          Release
+        </button>
+        {action.isPending && ' Waiting…'}
+        <p role="alert">{action.error?.message}</p>
+      </fieldset>
+    </form>
+  );
+}
+
+createRoot(document.getElementById('root')!).render(
+  <QueryClientProvider client={queryClient}>
+    <h1>Rooms of {user.get('team')}</h1>
+    <p>You are signed in as {user.get('name')}.</p>
+    {ROOMS.map((room) => (
+      <Room key={room} room={room} />
+    ))}
+  </QueryClientProvider>,
+);
