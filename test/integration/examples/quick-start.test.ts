@@ -1,4 +1,4 @@
-/** Runs the manual's three-node and TLS examples exactly as written. */
+/** Runs the README's and the manual's three-node and TLS examples exactly as written. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
@@ -19,6 +19,33 @@ test('with three processes, a value survives stopping a node, and the node rejoi
   assert.match(out, /^hello$/m);
   assert.is(out.match(/^node 1 is open/gm)?.length, 2);
   assert.match(out, /^node [123] · 4 shards[\s\S]*node 1 · 4 shards/m, out);
+});
+
+test("the README's three nodes keep counting after one is killed, and that one catches up", async () => {
+  const program = /```js\n(\/\/ counter\.mjs.*?)```/s.exec(readFileSync(`${ROOT}README.md`, 'utf8'))?.[1];
+  const out = await paste(`set -e
+    trap 'kill $(jobs -p); wait' EXIT
+    ln -s '${ROOT}' node_modules/synod
+    cat > counter.mjs <<'END'\n${program}END
+    start() { '${process.execPath}' counter.mjs $1 >> counts & }
+    counted() { grep -c "^node $1: [0-9]" counts || true; }
+    # Waits until the node has printed this many more numbers.
+    follow() { goal=$(($(counted $1) + $2)); until [ $(counted $1) -ge $goal ]; do sleep 0.1; done; }
+    touch counts
+    start 2; start 3; start 1
+    follow 1 1
+    kill -9 $!; wait $! || true
+    echo killed >> counts
+    follow 2 2; follow 3 1
+    echo restarted >> counts
+    start 1; follow 1 1
+    cat counts`);
+  const countsOf = (text: string, id = '\\d'): number[] =>
+    Array.from(text.matchAll(RegExp(`^node ${id}: (\\d+)$`, 'gm')), ([, count]) => Number(count));
+  const [before, during, after] = out.split(/^(?:killed|restarted)$/m);
+  assert.is(new Set(countsOf(out)).size, countsOf(out).length, out);
+  for (const id of ['2', '3']) assert.ok(Math.max(...countsOf(during, id)) > Math.max(...countsOf(before, '1')), out);
+  assert.ok(countsOf(after, '1')[0] > Math.max(...countsOf(before + during)), out);
 });
 
 more('three processes connect with TLS certificates', async () => {

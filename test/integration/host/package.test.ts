@@ -23,14 +23,6 @@ socket.end('*3\\r\\n$4\\r\\nEVAL\\r\\n$10\\r\\nreturn 6*7\\r\\n$1\\r\\n0\\r\\n')
 for await (const reply of socket) process.stdout.write(reply);
 await node.close();`;
 
-/** The annuity formula gives this monthly rate for 360 payments of 1,200 on a loan of 200,000. */
-const LOAN_RATE = '0.005006';
-const LOAN_EXAMPLE = `
-import { openCluster } from 'synod';
-const loans = await openCluster({ machine: './loans.mjs', replicas: 1, shards: 1, durability: 'memory' });
-console.log((await loans.propose('loan-1', { payment: 1200 })).toFixed(6));
-await loans.close();`;
-
 const test = suite('integration/host/package');
 
 test("the README's programs and a Redis script run from the packed tarball", () => {
@@ -41,7 +33,8 @@ test("the README's programs and a Redis script run from the packed tarball", () 
     const page = readFileSync(join(installed, 'README.md'), 'utf8');
     const files = [...page.matchAll(/```(?:js|yaml)\n((?:\/\/|#) (\S+)\n.*?)```/gs)];
     for (const [, text, name] of files) writeFileSync(join(home, name), text);
-    const programs = files.filter(([, text]) => text.includes('console.log'));
+    // quick-start.test.ts runs the program of the three nodes.
+    const programs = files.filter(([, text]) => text.includes('console.log') && !text.includes('openNode'));
     assert.is(programs.length, 3);
     const options = { cwd: home, encoding: 'utf8', timeout: EXAMPLE_MS } as const;
     // The first program also runs over its own directory.
@@ -50,11 +43,13 @@ test("the README's programs and a Redis script run from the packed tarball", () 
         execFileSync(process.execPath, [name], options),
         [...text.matchAll(/console\.log\(.*\/\/ (.*\n)/g)].map(([, line]) => line).join(''),
       );
-    const settings = join(home, 'synod.yaml');
-    writeFileSync(settings, readFileSync(settings, 'utf8').replace('shards: 4', 'shards: 8'));
-    assert.is(execFileSync(process.execPath, ['tuned.mjs'], options), '8\n', 'a new count reshards the directory');
-    writeFileSync(join(home, 'loan.mjs'), LOAN_EXAMPLE);
-    assert.is(execFileSync(process.execPath, ['loan.mjs'], options), `${LOAN_RATE}\n`);
+    const env = { ...process.env, SYNOD_SHARDS: '4' };
+    assert.is(
+      execFileSync(process.execPath, ['tuned.mjs'], { ...options, env }),
+      '4\n',
+      'the variable overrides the file',
+    );
+    assert.is(execFileSync(process.execPath, ['sell.mjs'], options), '{ seat: 2 }\n2\n', 'resharding keeps the data');
     writeFileSync(join(home, 'script.mjs'), SCRIPT_EXAMPLE);
     assert.is(execFileSync(process.execPath, ['script.mjs'], options), ':42\r\n');
   } finally {

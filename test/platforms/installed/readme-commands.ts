@@ -1,4 +1,4 @@
-/** Runs the README's commands for installing Synod, as written, on each supported major release of npm. */
+/** Runs the README's and the manual's commands for installing Synod, as written, on each supported major release of npm. */
 import * as assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,11 +14,12 @@ const GIT_PLACEHOLDER = 'git+file:///path/to/synod';
 /** Runs shell commands that must all succeed, and returns their output. */
 type Shell = (directory: string, commands: string, env?: NodeJS.ProcessEnv) => string;
 
-/** Returns the block of shell commands in the README's section on installing that contains `text`. */
-function commandsWith(text: string): string {
-  const section = /^## Installing\n(.*?)^## /ms.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1] ?? '';
-  const blocks = [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, commands]) => commands as string);
-  return blocks.find((commands) => commands.includes(text)) ?? assert.fail(`The README has no command with ${text}.`);
+/** Returns the page's block of shell commands that contains `text`. */
+function commandsWith(page: string, text: string): string {
+  const blocks = [...readFileSync(join(ROOT, page), 'utf8').matchAll(/```sh\n(.*?)```/gs)].map(
+    ([, commands]) => commands as string,
+  );
+  return blocks.find((commands) => commands.includes(text)) ?? assert.fail(`${page} has no command with ${text}.`);
 }
 
 /** Installs the newest npm of a major release into `folder`, and returns a shell in which `npm` is that one. */
@@ -52,7 +53,7 @@ export function checkInstallation(project: string, add: () => void): void {
 export function installFromGit(folder: string, release: string, url: string): void {
   const shell = shellWithNpm(join(folder, 'npm'), release);
   const project = join(folder, 'project');
-  const commands = commandsWith(GIT_PLACEHOLDER).replace(GIT_PLACEHOLDER, '"$SYNOD_URL"');
+  const commands = commandsWith('src/docs/deployment.md', GIT_PLACEHOLDER).replace(GIT_PLACEHOLDER, '"$SYNOD_URL"');
   checkInstallation(project, () => shell(project, commands, { SYNOD_URL: url }));
 }
 
@@ -61,7 +62,7 @@ export function useTarballCommands(steps: Steps, folder: string): void {
     steps.check(`npm ${release} packs and installs it with the README's commands`, () => {
       const home = join(folder, `tarball-npm${release}`);
       const shell = shellWithNpm(join(home, 'npm'), release);
-      const [inClone = '', ...inProject] = commandsWith('npm pack').split('\n');
+      const [inClone = '', ...inProject] = commandsWith('README.md', 'npm pack').split('\n');
       // The tarball goes where the README expects the clone, so that it does not stay in this checkout.
       const clone = join(home, 'synod');
       mkdirSync(clone);
