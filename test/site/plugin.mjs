@@ -152,7 +152,7 @@ export function load(app) {
     order = groups.flatMap(({ children }) => children);
     guides = groups.filter(({ text }) => text !== 'Reference').flatMap(({ children }) => children);
     // The index links to the pages of the reference directly, and not to their own list.
-    for (const name of readdirSync(MANUAL).filter((name) => /(?<!^README|^reference)\.md$/.test(name)))
+    for (const name of readdirSync(MANUAL).filter((name) => /(?<!^README)\.md$/.test(name)))
       if (!order.some(({ path }) => path === router.getFullUrl(documents.get(`${MANUAL}/${name}`))))
         app.logger.warn(`${name} is not in the navigation. Give it a row in src/docs/README.md.`);
     const documentUrls = new Set([...documents.values()].map((document) => router.getFullUrl(document)));
