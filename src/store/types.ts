@@ -214,8 +214,8 @@ export interface Named {
 /** The options of a write that can give its key a lifetime. */
 export interface WriteOptions extends GuardOptions {
   /**
-   * Milliseconds until the key expires, measured by the shard's replicated clock (log time). The key never expires
-   * early. Log time stops while the cluster is down.
+   * Milliseconds until the key expires. The time during which the cluster is down counts too, so use `lock` or `lease`
+   * for anything that must outlast an outage.
    */
   ttlMs?: number;
 }
@@ -224,7 +224,7 @@ export interface WriteOptions extends GuardOptions {
 export interface PutOptions extends WriteOptions {
   /**
    * The wall-clock time at which the key expires, as a Date or a Unix time in milliseconds. It is compared with the
-   * clock of the shard's leader. Unlike with `ttlMs`, time during which the cluster is down counts toward the expiry.
+   * clock of the shard's leader.
    */
   expiresAt?: Date | number;
   /** The key is deleted when the lease ends, unless it has been put again without the lease. */

@@ -19,7 +19,7 @@ export interface StoreView {
     /** A copy of the stored value. */
     value: Value;
   }[];
-  /** Returns the milliseconds of log time until `name` expires, or undefined if it is absent or permanent. */
+  /** Returns the milliseconds until `name` expires, or undefined if it is absent or permanent. */
   ttlMs(name: string): number | undefined;
 }
 
@@ -41,7 +41,7 @@ export interface ListOptions {
  * @inline
  */
 export interface PutOptions {
-  /** The key expires after this many milliseconds on the shard's replicated clock (log time). */
+  /** The key expires once this many milliseconds have passed, even while the cluster is down. */
   ttlMs?: number | undefined;
   /** Keeps the key's expiry. The default is true in `migrate`. Elsewhere it is false, and the key becomes permanent. */
   keepTtl?: boolean;

@@ -196,7 +196,7 @@ export class RangeReader {
   #mayHaveExpired(first: number, count: number, logTimeMs: number): boolean {
     const hasExpired = (this.#store.kv.dueMs?.() as number) <= logTimeMs;
     if (!hasExpired) return false;
-    const now = toDueTime(logTimeMs);
+    const now = toDueTime(logTimeMs + this.#store.downMs);
     const [longFirst, longEnd] = [this.#longBefore(first), this.#longBefore(first + count)];
     for (let position = longFirst; position < longEnd; position++) if (this.#long[position].due <= now) return true;
     return this.#entries.hasDue(first - longFirst, first + count - longEnd, now);

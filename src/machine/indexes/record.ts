@@ -4,7 +4,7 @@
  *   record   length in bytes + (offset of the stored key << 16) + EXPIRES │ hash of the stored key │ the zero-padded entry │
  *            with EXPIRES, the due time
  *
- * A due time is a log time in units of DUE_UNIT_MS, before which the value does not expire.
+ * A due time is a log time plus the `downMs` of the store, in units of DUE_UNIT_MS, before which the value does not expire.
  * @hot
  */
 

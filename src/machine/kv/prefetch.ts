@@ -34,7 +34,7 @@ export function prefetchAhead(store: KvHashTable, hashes: Int32Array, from: numb
   const { regions } = store;
   const { table, address } = store.slots;
   const mask = table.length - 2;
-  const hasExpiries = store.expiries.count > 0;
+  const hasExpiries = store.expiries.count + store.reservedExpiries.count > 0;
   let count = 0;
   for (let i = from; i < to; i++) {
     let at = (hashes[i] << 1) & mask;

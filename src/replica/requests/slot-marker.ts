@@ -39,7 +39,7 @@ import {
   TYPE_RESUME_SESSION,
 } from '../../rings/layout.ts';
 import type { Applier } from '../apply/applier.ts';
-import { readStamp } from '../apply/calendar-stamp.ts';
+import { readDowntime, readStamp } from '../apply/calendar-stamp.ts';
 
 /** The range of the parked jobs with this tag. A job returns to a reserved key, which no get under a grant relies on. */
 const firstJob = (tag: number): Uint8Array => parkedKey(tag, Uint8Array.of(RESERVED_KEY_BYTE));
@@ -78,7 +78,9 @@ export class SlotMarker {
   markKeys(slot: Slot, bytes: Uint8Array, words: Int32Array, offset: number, length: number): void {
     const marks = this.#marks;
     this.#mark = slot + 1;
-    if (length < BATCH_HEADER_BYTES || !this.#markRecords(bytes, words, offset + BATCH_HEADER_BYTES, offset + length)) {
+    // Downtime changes the expiry of every key.
+    const mayChangeAll = length < BATCH_HEADER_BYTES || readDowntime(words, offset, length) > 0;
+    if (mayChangeAll || !this.#markRecords(bytes, words, offset + BATCH_HEADER_BYTES, offset + length)) {
       this.markAll(slot);
       return;
     }

@@ -85,6 +85,10 @@ export function readRoutedKey(key: Uint8Array): { route: Uint8Array; name: Uint8
 
 const [RECORD_LOW, RECORD_HIGH] = new Int32Array(reservedKey(0, 0).buffer);
 
+/** True if the key at `words[at]` is reserved: one of the engine's records, or a key of a recipe. */
+export const isReservedKey = (words: Int32Array, at: number, length: number): boolean =>
+  words[at] === RECORD_LOW && length >= RESERVED_BYTES && (words[at + 1] & 0xffffff) === RECORD_HIGH;
+
 /** True if the key at `words[at]` is one of the engine's records. The kinds from 0x20 on hold users' data. */
 export const isRecordKey = (words: Int32Array, at: number, length: number): boolean =>
   words[at] === RECORD_LOW && length >= RESERVED_BYTES && (words[at + 1] & 0xe0ffffff) === RECORD_HIGH;

@@ -1,7 +1,7 @@
 /** The terms, log times and calendars that a leader gives its batches (S19). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
+import { RULES_07, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
 import { fakeStore } from '../../../support/fake-store.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
@@ -15,6 +15,8 @@ class DatedMachine extends ListMachine {
   due = NEVER;
   offset = Number.NaN;
   calendars = 0;
+  /** The limits of downtime that calendars have named. */
+  readonly downtimes: number[] = [];
   readonly dates: number[] = [];
   keys = 0;
   readonly store = fakeStore({ storeBytes: () => this.keys });
@@ -28,7 +30,8 @@ class DatedMachine extends ListMachine {
     if (logTimeMs >= this.due && this.keys > 0 && --this.keys === 0) this.due = NEVER;
   }
 
-  setCalendar(unixMs: number, logTimeMs: number): void {
+  setCalendar(unixMs: number, logTimeMs: number, downMsMax = 0): void {
+    if (downMsMax > 0) this.downtimes.push(downMsMax);
     this.offset = unixMs - logTimeMs;
     this.calendars += 1;
   }
@@ -318,6 +321,34 @@ test('quiesced followers replace a silent leader after one missed checkpoint', (
   const down = new Set([0]);
   scene.cluster.ticks(160, down);
   assert.ok(scene.cluster.leader(down) > 0);
+});
+
+test('only the first calendar of a leader counts downtime, and only from RULES_13 on', () => {
+  for (const rules of [RULES_08, RULES_13]) {
+    const scene = new Scene(rules);
+    scene.setDue(HOUR_MS);
+    scene.cluster.ticks(150);
+    scene.stepMs = HOUR_MS;
+    scene.cluster.ticks(150);
+    for (const { downtimes } of scene.machines) assert.equal(downtimes, rules === RULES_13 ? [NEVER] : []);
+  }
+});
+
+test('a leader that saw the shard run limits the downtime to what it has measured, whatever its wall clock says', () => {
+  const scene = new Scene(RULES_13);
+  scene.setDue(HOUR_MS);
+  scene.cluster.ticks(600);
+  scene.drivers[1].wallMs = () => scene.wallMs + HOUR_MS;
+  for (const successor of [1, 0, 1, 0]) {
+    scene.drivers[1 - successor].transfer(successor);
+    scene.cluster.ticks(100);
+    assert.is(scene.cluster.leader(), successor);
+  }
+  assert.equal(scene.machines[2].downtimes.slice(1), []);
+  scene.cluster.ticks(2000, new Set([0, 2]));
+  scene.cluster.ticks(300, new Set([0]));
+  const [, downMs, ...later] = scene.machines[2].downtimes;
+  assert.ok(downMs >= 20_000 && downMs <= 24_000 && later.length === 0, `${scene.machines[2].downtimes}`);
 });
 
 test.run();
