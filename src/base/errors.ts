@@ -21,6 +21,8 @@ export const ERROR_CODES = {
   ERR_SYNOD_PAYLOAD_TOO_LARGE: FINAL,
   /** The key is empty or longer than KEY_BYTES_MAX. */
   ERR_SYNOD_KEY: FINAL,
+  /** A message was returned to its sender, because its receiver's partition has been dropped. */
+  ERR_SYNOD_DROPPED: FINAL,
   /**
    * The shared-memory queue that carries this client's requests to the shard is full. Poll for the replies to earlier
    * requests, then retry.

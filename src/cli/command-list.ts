@@ -36,6 +36,14 @@ export const COMMANDS: CommandTable = {
     summary: 'send a raw query to the state machine',
     load: async () => (await import('./commands/propose.ts')).READ,
   },
+  show: {
+    summary: 'print the values, timers and messages of a routing key',
+    load: async () => (await import('./commands/entities.ts')).SHOW,
+  },
+  partition: {
+    summary: 'drop a partition',
+    load: async () => (await import('./commands/entities.ts')).PARTITION,
+  },
   transfer: {
     summary: 'transfer the leadership of a shard to another node',
     load: async () => (await import('./commands/transfer.ts')).TRANSFER,

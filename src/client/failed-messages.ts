@@ -99,6 +99,40 @@ const FIRST_TIMER = keyWithId(RESERVED_FAILED, Uint8Array.of(FAILED_TIMER_ID_BYT
 const textOf = (bytes: Uint8Array): string => readUtf8(bytes, 0, bytes.length);
 const errorOf = ({ extra }: Message): { code: string | number } => ({ code: json.decode(extra) as string | number });
 
+/** Returns the public id of the record under `key`. */
+export const failedIdOf = (key: Uint8Array, { to }: Message): string =>
+  `${Buffer.from(key.subarray(RESERVED_BYTES)).toString('hex')}:${textOf(to)}`;
+
+export const decodeTimerValue = <Value>(codec: Codec<Value>, stored: Uint8Array): Value =>
+  (stored.length === 0 ? undefined : codec.decode(stored.slice(1))) as Value;
+
+export function failedMessageOf<Command>(id: string, returned: Message, codec: Codec<Command>): FailedMessage<Command> {
+  return {
+    id,
+    from: textOf(returned.to),
+    to: textOf(returned.from),
+    // A command that cannot be decoded must not hide the others.
+    get command() {
+      return codec.decode(returned.body);
+    },
+    error: errorOf(returned),
+    refusedAt: new Date(returned.atMs),
+  };
+}
+
+export function failedTimerOf<Value>(id: string, timer: Message, codec: Codec<Value>): FailedTimer<Value> {
+  return {
+    id,
+    key: textOf(timer.to),
+    name: textOf(timer.from),
+    get value() {
+      return decodeTimerValue(codec, timer.body);
+    },
+    error: errorOf(timer),
+    failedAt: new Date(timer.atMs),
+  };
+}
+
 /**
  * Gives access to the messages that a store-backed machine keeps as failed.
  *
@@ -115,17 +149,7 @@ export function failedMessages<Command = any>(
   return open(host, codec, {
     noun: 'message',
     range: { from: FAILED.from, to: FIRST_TIMER },
-    entryOf: (id, returned) => ({
-      id,
-      from: textOf(returned.to),
-      to: textOf(returned.from),
-      // A command that cannot be decoded must not hide the others.
-      get command() {
-        return codec.decode(returned.body);
-      },
-      error: errorOf(returned),
-      refusedAt: new Date(returned.atMs),
-    }),
+    entryOf: (id, returned) => failedMessageOf(id, returned, codec),
   });
 }
 
@@ -142,16 +166,7 @@ export function failedTimers<Value = any>(host: Host, codec: Codec<Value> = json
   return open(host, codec, {
     noun: 'timer',
     range: { from: FIRST_TIMER, to: FAILED.to },
-    entryOf: (id, timer) => ({
-      id,
-      key: textOf(timer.to),
-      name: textOf(timer.from),
-      get value() {
-        return (timer.body.length === 0 ? undefined : codec.decode(timer.body.slice(1))) as Value;
-      },
-      error: errorOf(timer),
-      failedAt: new Date(timer.atMs),
-    }),
+    entryOf: (id, timer) => failedTimerOf(id, timer, codec),
   });
 }
 
@@ -203,7 +218,7 @@ async function* listShard<Entry>(calls: KvCalls, route: string, source: Source<E
     for (const { key, value, revision } of entries) {
       const record = readMessage(value);
       if (record === undefined || revision > start.revision) continue;
-      yield source.entryOf(`${Buffer.from(key.subarray(RESERVED_BYTES)).toString('hex')}:${textOf(record.to)}`, record);
+      yield source.entryOf(failedIdOf(key, record), record);
     }
   }
 }

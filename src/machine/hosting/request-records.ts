@@ -7,9 +7,13 @@
  * From RULES_07 on, the record of a request that has a routing hash keeps it, so that resharding need not copy it:
  *
  *   record   ROUTED_ID │ hash │ 1 if the reply was kept │ its digested length │ 1 0 │ fingerprint │ the machine's reply
+ *
+ * From RULES_13 on, a partition's records have the first form, under keys with its name (api/wire/kv/partition-format).
  */
 
+import { partitionEnd } from '../../api/partitions.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
+import { FIRST_ENTRY_AT, isAtomic, LENGTH_BYTES } from '../../api/wire/atomic-protocol.ts';
 import {
   FINGERPRINT_BYTES,
   IDEMPOTENT_HEADER_BYTES,
@@ -22,11 +26,13 @@ import {
   RESERVED_BYTES,
   ROUTED_ID,
 } from '../../api/wire/kv/layout.ts';
+import { RESERVED_PARTITION_ID, TAG_BYTES_MAX } from '../../api/wire/kv/partition-format.ts';
 import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../api/wire/kv/request.ts';
 import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../api/wire/typed-protocol.ts';
 import { fromWords } from '../../base/bits.ts';
-import { ROUTED_IDS_FROM } from '../../base/rules.ts';
+import { ROUTED_IDS_FROM, RULES_13 } from '../../base/rules.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
@@ -43,7 +49,32 @@ const ROUTED_REPLY_AT = REPLY_AT + FINGERPRINT_BYTES;
 const LOOP_BYTES_MAX = 64;
 
 /** The key of the current request's record. */
-const key = new KeyBuffer(reservedKey(0, ONCE_ID_BYTES));
+const sharedKey = new KeyBuffer(reservedKey(0, ONCE_ID_BYTES));
+const partitionKey = new KeyBuffer(reservedKey(RESERVED_PARTITION_ID, 0));
+
+/** Writes the request's partition and id to `partitionKey`. Returns false if it has no partition that fits there. */
+function setPartitionKey({ bytes, offset, length }: HostedCommand): boolean {
+  const end = offset + length;
+  const first = offset + IDEMPOTENT_HEADER_BYTES;
+  const entryAt = isAtomic(bytes, first, end - first) ? first + FIRST_ENTRY_AT + LENGTH_BYTES : first;
+  const at = entryAt + extensionBytes(bytes, entryAt, end - entryAt, true);
+  const from = at + KEYED_HEADER_BYTES;
+  const to = keyEnd(bytes, at, end);
+  const tagBytes = to < 0 ? -1 : partitionEnd(bytes, from, to) - from;
+  if (tagBytes < 0 || tagBytes > TAG_BYTES_MAX) return false;
+  const target = partitionKey.bytes;
+  partitionKey.length = RESERVED_BYTES + tagBytes + ONCE_ID_BYTES;
+  partitionKey.words[partitionKey.length >> 2] = 0;
+  for (let i = 0; i < tagBytes; i++) target[RESERVED_BYTES + i] = bytes[from + i];
+  for (let i = 0; i < ONCE_ID_BYTES; i++) target[RESERVED_BYTES + tagBytes + i] = bytes[offset + ID_AT + i];
+  return true;
+}
+
+/** Reads the record that a partition has from before RULES_13, unless a drop has yet to remove it. */
+function readEarlier(port: KvPort, logTimeMs: number): number {
+  const sweep = port.direct?.records.drops.find(partitionKey.bytes, RESERVED_BYTES, partitionKey.length) ?? 0;
+  return sweep === 0 ? port.read(sharedKey, logTimeMs) : -1;
+}
 
 function keptMsOf({ words, offset }: HostedCommand): number {
   return fromWords(words[(offset >> 2) + KEPT_MS_WORD], words[(offset >> 2) + KEPT_MS_WORD + 1]);
@@ -58,16 +89,19 @@ export function holdsRequest(command: HostedCommand): boolean {
 /** Passes the request's command to `machine` if its id is new, and otherwise repeats the first reply. */
 export function applyRequest(
   port: KvPort,
-  machine: Pick<StateMachine, 'apply'>,
+  machine: Pick<StateMachine, 'apply'> & { readonly isPartitioned?: boolean },
   command: HostedCommand,
   reply: HostedReply,
 ): void {
   const { words, offset, logTimeMs, rules = 0 } = command;
   const keptMs = keptMsOf(command);
   const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
-  const keyWords = key.words;
+  const keyWords = sharedKey.words;
   for (let i = 0; i < ONCE_ID_BYTES / 4; i++) keyWords[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
-  const foundLength = port.read(key, logTimeMs);
+  const hasPartition = rules >= RULES_13 && machine.isPartitioned === true && setPartitionKey(command);
+  const key = hasPartition ? partitionKey : sharedKey;
+  let foundLength = port.read(key, logTimeMs);
+  if (foundLength < 0 && hasPartition) foundLength = readEarlier(port, logTimeMs);
   if (foundLength >= 0) {
     const found = port.buffers.reply.bytes.subarray(KV_REPLY_BYTES, KV_REPLY_BYTES + foundLength);
     repeat(found, command.bytes.subarray(4 * fingerprintWord, 4 * fingerprintWord + FINGERPRINT_BYTES), reply);
@@ -92,7 +126,7 @@ export function applyRequest(
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
   const keptLength = isKept ? length : 0;
   port.begin(logTimeMs, true);
-  const route = rules >= ROUTED_IDS_FROM ? words[(offset >> 2) + 1] : 0;
+  const route = rules >= ROUTED_IDS_FROM && !hasPartition ? words[(offset >> 2) + 1] : 0;
   const headBytes = route === 0 ? REPLY_AT : ROUTED_REPLY_AT;
   const recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
   const record = port.buffers.request.words;

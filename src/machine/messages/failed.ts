@@ -3,7 +3,16 @@
  * stay until an operator retries or removes them.
  */
 import { item } from '../../api/wire/kv/encode.ts';
-import { FAILED_TIMER, KIND_AT, keyWithId, RESERVED_FAILED, rangeOfKind } from '../../api/wire/kv/message-format.ts';
+import { RESERVED_BYTES } from '../../api/wire/kv/layout.ts';
+import {
+  FAILED_TIMER,
+  KIND_AT,
+  keyWithId,
+  RESERVED_FAILED,
+  rangeOfKind,
+  readMessage,
+} from '../../api/wire/kv/message-format.ts';
+import { hasPrefix } from '../../api/wire/kv/partition-format.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 
@@ -37,6 +46,15 @@ export class FailedMessages {
     this.#store.write([item.delete(key)]);
     this.#note(record, -1);
     return record;
+  }
+
+  /** Removes those of the routing keys that begin with `prefix`. Each record is a step. */
+  *removeAll(prefix: Uint8Array): Generator<void> {
+    for (const { key, value } of this.#store.list(rangeOfKind(RESERVED_FAILED))) {
+      const owner = readMessage(value)?.to;
+      if (owner !== undefined && hasPrefix(owner, prefix)) this.take(key.subarray(RESERVED_BYTES));
+      yield;
+    }
   }
 
   #note(record: Uint8Array, sign: 1 | -1): void {

@@ -49,6 +49,7 @@ import type { Backlog } from './backlog.ts';
 import { DeferredMessages } from './deferred.ts';
 import type { Drafts } from './drafts.ts';
 import type { FailedMessages } from './failed.ts';
+import { type Generations, readStamp, senderGeneration } from './generations.ts';
 import { MalformedWrite, type ReservedStore } from './reserved-store.ts';
 
 /** The user's machine, as the inbox calls it. */
@@ -65,6 +66,7 @@ export interface InboxParts {
   backlog: Backlog;
   drafts: Drafts;
   failed: FailedMessages;
+  generations: Generations;
   recipient: Recipient;
   shard: number;
 }
@@ -170,15 +172,32 @@ export class Inbox {
       const { message, position } = taken;
       this.#prepareCall(batch, turn.source);
       this.#call.number = position.number;
-      const code = this.#attempt(message);
       const effects =
-        code === undefined
-          ? this.#finish(message, turn.source, position, turn.depth, admission)
-          : this.#refuse(message, turn.source, position, turn.depth, code);
+        this.#turnAway(message, turn.source, position, turn.depth) ??
+        this.#runDeferred(message, turn.source, position, turn.depth, admission);
       digest = Math.imul(digest ^ count, 0x9e3779b1) ^ effects;
       yield;
     }
     return digest;
+  }
+
+  #runDeferred(
+    message: RecordReader,
+    source: number,
+    position: Position,
+    depth: number,
+    admission: SendPermit,
+  ): number {
+    const code = this.#attempt(message);
+    if (code === undefined) return this.#finish(message, source, position, depth, admission);
+    return this.#refuse(message, source, position, depth, code);
+  }
+
+  /** Returns or discards a message for a dropped partition. Returns undefined for any other message. */
+  #turnAway(message: RecordReader, source: number, position: Position, depth: number): number | undefined {
+    const verdict = this.#parts.generations.judge(message);
+    if (verdict === 'return') return this.#refuse(message, source, position, depth, 'ERR_SYNOD_DROPPED');
+    return verdict === 'discard' ? 4 : undefined;
   }
 
   /** Counts what a recovery has done to a channel whose next message has this unexpected number. */
@@ -200,6 +219,8 @@ export class Inbox {
     const { recipient, drafts, backlog } = this.#parts;
     const { kind, depth, atMs } = message;
     if (kind === MESSAGE_JOB) return this.#addJob(message);
+    const turnedAway = this.#turnAway(message, source, position, depth);
+    if (turnedAway !== undefined) return turnedAway;
     if (kind === MESSAGE_FAILURE) return this.#keep(message, source, position, OVERFLOWED);
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
@@ -213,6 +234,7 @@ export class Inbox {
 
   #attempt(message: RecordReader): string | number | undefined {
     this.handled += 1;
+    this.#parts.drafts.replyGeneration = senderGeneration(message);
     return this.#parts.recipient.attempt(message, this.#call);
   }
 
@@ -244,7 +266,8 @@ export class Inbox {
     if (message.kind === MESSAGE_RETURN)
       return this.#keep(message, source, position, kind === MESSAGE_RETURN ? NOT_TAKEN : OVERFLOWED);
     const { from, to, body, version } = message.message;
-    drafts.add(source, { kind, version, from: to, to: from, extra: json.encode(code), body });
+    const stamp = this.#parts.generations.stamp(to, 0, to.length, senderGeneration(message) || undefined);
+    drafts.add(source, { kind, version, from: to, to: from, extra: Buffer.concat([json.encode(code), stamp]), body });
     if ((this.#call.rules ?? 0) >= DEFERRED_MESSAGES_FROM) drafts.deepen(message, depth);
     return drafts.commit(this.#call);
   }
@@ -252,7 +275,8 @@ export class Inbox {
   #keep(message: RecordReader, source: number, position: Position, reason: string): number {
     const { recipient, failed, shard } = this.#parts;
     // A failed message is stored as a plain return.
-    failed.add(failedId(source, shard, position), encodeMessage({ ...message.message, kind: MESSAGE_RETURN }));
+    const extra = message.bytes.subarray(message.extraAt, readStamp(message).at);
+    failed.add(failedId(source, shard, position), encodeMessage({ ...message.message, kind: MESSAGE_RETURN, extra }));
     this.lastFailure = `${describeFailure(message)}, and ${reason}.`;
     const remedy = 'It is kept as failed, like any further ones. Retry or remove them with failedMessages.';
     recipient.warn(reason, () => `${this.lastFailure} ${remedy}`);
@@ -284,5 +308,5 @@ function describeFailure({ bytes, fromAt, toAt, extraAt, bodyAt }: RecordReader)
   const [receiver, sender] = [readUtf8(bytes, fromAt, toAt), readUtf8(bytes, toAt, extraAt)].map((key) =>
     JSON.stringify(key),
   );
-  return `a message from ${sender} to ${receiver} was refused with the code ${readUtf8(bytes, extraAt, bodyAt)}`;
+  return `a message from ${sender} to ${receiver} was refused with the code ${readUtf8(bytes, extraAt, bodyAt).trimEnd()}`;
 }

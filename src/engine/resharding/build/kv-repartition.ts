@@ -38,6 +38,7 @@ import {
   expiryOf,
   isIdRecord,
   isLive,
+  keepsReply,
   keyOfRecord,
   RECORD_EXPIRY,
   RECORD_KEY,
@@ -598,7 +599,7 @@ export class KvRepartition {
       output.words[to + RECORD_EXPIRY] = moved;
       output.words[to + RECORD_EXPIRY + 1] = highWord(moved);
     }
-    return hashRecord(output.words, to, this.#hashesReplies || !isIdRecord(words, at));
+    return hashRecord(output.words, to, this.#hashesReplies || !keepsReply(words, at));
   }
 }
 

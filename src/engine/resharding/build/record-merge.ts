@@ -6,6 +6,8 @@
  */
 
 import { IMAGE_RECORD_BYTES, ONCE_KEY, ROUTED_ID } from '../../../api/wire/kv/layout.ts';
+import { RESERVED_PARTITION_ID } from '../../../api/wire/kv/partition-format.ts';
+import { reservedKey } from '../../../api/wire/kv/reserved-keys.ts';
 import { doubled, fromWords } from '../../../base/bits.ts';
 import { compareKeys } from '../../../machine/kv/block.ts';
 
@@ -40,6 +42,15 @@ const ID_PREFIX = new Int32Array(Uint8Array.from(ONCE_KEY).buffer);
 /** True for the record that keeps the reply to a command with an id. */
 export const isIdRecord = (words: Int32Array, at: number): boolean =>
   words[at] > ONCE_KEY.length && words[at + RECORD_KEY] === ID_PREFIX[0] && words[at + RECORD_KEY + 1] === ID_PREFIX[1];
+
+const PARTITION_ID_PREFIX = new Int32Array(reservedKey(RESERVED_PARTITION_ID, 0).buffer);
+
+/** Like `isIdRecord`, but also true for the ids of a partition, whose keys name their route. */
+export const keepsReply = (words: Int32Array, at: number): boolean =>
+  isIdRecord(words, at) ||
+  (words[at] > ONCE_KEY.length &&
+    words[at + RECORD_KEY] === PARTITION_ID_PREFIX[0] &&
+    words[at + RECORD_KEY + 1] === PARTITION_ID_PREFIX[1]);
 
 /**
  * Returns the routing hash in the record of an id, or -1 if it has none. A request's record without one begins with a

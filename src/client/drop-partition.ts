@@ -1,0 +1,79 @@
+/** `dropPartition`, embedded or remote. One command drops the partition, and the call then waits for its sweep. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { show } from '../api/invalid.ts';
+import { checkOptionNames } from '../api/option-names.ts';
+import { type CallOptions, OPTION_NAMES } from '../api/options.ts';
+import { isPartitionName } from '../api/partitions.ts';
+import { RANGE_KEYS } from '../api/wire/kv/layout.ts';
+import { DONE, encodeOperation } from '../api/wire/kv/message-commands.ts';
+import { afterPrefix, OP_DROP, partitionKey, RESERVED_SWEEP, TAG_BYTES_MAX } from '../api/wire/kv/partition-format.ts';
+import { SynodError } from '../base/errors.ts';
+import { RULES_13, releaseOf } from '../base/rules.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
+import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
+import { abortedIf, retry } from '../store/retrying.ts';
+
+/** The first pause also dates every later message after the drop (machine/messages/generations). */
+const POLL_MS_MIN = 2;
+const POLL_MS_MAX = 50;
+
+/** The route of the client endpoint that logs a drop. */
+export const DROP_PATH = '/partition/drop';
+
+function checkedTag(name: string): string {
+  if (isPartitionName(name) && Buffer.byteLength(name) + 2 <= TAG_BYTES_MAX) return `{${name}}`;
+  throw new SynodError(
+    'ERR_SYNOD_KEY',
+    `Invalid partition ${show(name)}: expected its name without braces, of at most ${TAG_BYTES_MAX - 2} bytes, as in 'acme'.`,
+  );
+}
+
+/** Logs the drop through a handle in the node's process, and resolves once it has taken effect. */
+export async function logDrop(host: ByteHost, name: string, options?: CallOptions): Promise<void> {
+  const tag = checkedTag(name);
+  const calls = KvCalls.of(host);
+  const step = calls.steps(options);
+  // A known routing is not awaited, so that the drop keeps its place among the caller's commands.
+  const routing = calls.routing(step());
+  if ((routing instanceof Promise ? await routing : routing).isPartitioned !== true)
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      "dropPartition needs a machine with transactions: 'partitioned'. To delete keys of the store, call clear.",
+    );
+  const reply = await host.propose(tag, encodeOperation(OP_DROP, [], encodeUtf8(tag)), step());
+  if (reply[0] === DONE) return;
+  throw new SynodError(
+    'ERR_SYNOD_UPGRADING',
+    `dropPartition needs release ${releaseOf(RULES_13)} on every member, and in the machine's own package. Nothing was done.`,
+  );
+}
+
+/** `log` replaces `logDrop` for a caller in another process. */
+export async function dropPartition(
+  host: ByteHost,
+  name: string,
+  options: CallOptions | undefined,
+  log = (): Promise<unknown> => logDrop(host, name, options),
+): Promise<void> {
+  checkOptionNames('dropPartition', options, OPTION_NAMES.call);
+  const tag = checkedTag(name);
+  await log();
+  try {
+    await awaitSweep(KvCalls.of(host), tag, options?.signal ?? undefined);
+  } catch (cause) {
+    const text = `The partition ${show(name)} is dropped, but the call ended before all its data was freed. That goes on by itself.`;
+    throw new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', text, { cause });
+  }
+}
+
+/** The time of a sweep grows with the partition, so only each look has a timeout. */
+async function awaitSweep(calls: KvCalls, tag: string, signal: AbortSignal | undefined): Promise<void> {
+  const from = partitionKey(RESERVED_SWEEP, encodeUtf8(tag));
+  const range = { from, to: afterPrefix(from), limit: 1, flags: RANGE_KEYS };
+  const look = () => calls.range(tag, range, signal && { signal });
+  const limits = { signal: abortedIf(() => signal?.aborted === true || calls.host.closeSignal?.aborted === true) };
+  for (let pollMs = POLL_MS_MIN; ; pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
+    await sleep(pollMs);
+    if ((await retry(calls, look, limits)).entries.length === 0) return;
+  }
+}

@@ -1,0 +1,33 @@
+/** The calls on a whole routing key or partition, which typed handles and clients have. */
+import type { CallOptions } from '../api/options.ts';
+import type { KeyDescription, PartitionDescription } from './describe.ts';
+
+/** @category Unpromised */
+export interface EntityCalls {
+  /**
+   * Gives the shard and the size of a partition. Pass its name in braces.
+   *
+   * @example
+   * const { shard, size } = await db.describe('{acme}');
+   */
+  describe(partition: `{${string}}`, options?: CallOptions): Promise<PartitionDescription>;
+  /**
+   * Gives the shard, values, timers and messages of a routing key. It makes several reads, and so does not show one moment.
+   *
+   * @example
+   * const { values, timers, failedMessages } = await db.describe('{acme}user:1');
+   */
+  describe(key: string, options?: CallOptions): Promise<KeyDescription>;
+  /**
+   * Deletes a partition with its values, index entries, timers, ids and failed messages, at one point of the log. It
+   * resolves once their memory is freed. A remote client needs the role `operate`.
+   *
+   * @param name The partition's name, without braces.
+   * @param options `timeout` limits the wait for the drop itself. Only `signal` ends the wait for the memory.
+   * @throws {SynodError} `ERR_SYNOD_CONFIG`: the machine has no partitions.
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the partition may have been dropped. Call again before you reuse its name.
+   * @example
+   * await db.dropPartition('acme');
+   */
+  dropPartition(name: string, options?: CallOptions): Promise<void>;
+}

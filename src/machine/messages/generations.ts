@@ -1,0 +1,93 @@
+/**
+ * Keeps the messages for a dropped partition away from the next one with its name. A partition's *generation* is the
+ * revision of its last drop, or 0. A message within a partition, a reply and a return name the generation that they are
+ * for, so they need no clock. Any other message is for the old partition if it is dated no later than the drop.
+ *
+ * The generations follow a record's `extra` as JSON white space, in binary, so 0 takes no room:
+ *
+ *   extra │ the sender's generation [ │ newline │ the receiver's generation ]
+ */
+import { item } from '../../api/wire/kv/encode.ts';
+import {
+  encodeNumbers,
+  MESSAGE_COMMAND,
+  type RecordReader,
+  rangeOfKind,
+  readNumbers,
+} from '../../api/wire/kv/message-format.ts';
+import { hasPrefix, partitionKey, RESERVED_GENERATION, TAG_BYTES_MAX } from '../../api/wire/kv/partition-format.ts';
+import type { ReservedStore } from './reserved-store.ts';
+
+/** The log time for which a drop is remembered. A message that waits even longer reaches the new partition. */
+export const GENERATION_KEPT_MS = 86_400_000;
+const [ZERO, ONE, NEWLINE] = [0x20, 0x09, 0x0a];
+const CLOSING_BRACE = 0x7d;
+const NOTHING = new Uint8Array(0);
+const REPLY_TO_FIRST = Uint8Array.of(NEWLINE);
+
+const digitsOf = (generation: number): number[] =>
+  generation === 0 ? [] : Array.from(generation.toString(2), (digit) => (digit === '1' ? ONE : ZERO));
+
+/** `at` is the offset at which the generations begin. */
+export function readStamp({ bytes, extraAt, bodyAt }: RecordReader): { at: number; sender: number; receiver?: number } {
+  let at = bodyAt;
+  while (at > extraAt && bytes[at - 1] <= ZERO) at--;
+  const numbers = [0];
+  for (let i = at; i < bodyAt; i++)
+    if (bytes[i] === NEWLINE) numbers.push(0);
+    else numbers[numbers.length - 1] = 2 * numbers[numbers.length - 1] + Number(bytes[i] === ONE);
+  return { at, sender: numbers[0], receiver: numbers[1] };
+}
+
+/** Returns the generation of a message's sender. */
+export const senderGeneration = (message: RecordReader): number =>
+  message.extraAt === message.bodyAt ? 0 : readStamp(message).sender;
+
+export class Generations {
+  readonly #store: ReservedStore;
+  /** False if no drop is remembered, which spares the lookups. */
+  #hasDrops = false;
+
+  constructor(store: ReservedStore) {
+    this.#store = store;
+  }
+
+  rebuild(): void {
+    this.#hasDrops = this.#store.first(rangeOfKind(RESERVED_GENERATION)) !== undefined;
+  }
+
+  begin(tag: Uint8Array, generation: number, calendarMs: number): void {
+    const key = partitionKey(RESERVED_GENERATION, tag);
+    this.#store.write([item.put(key, encodeNumbers(generation, calendarMs), GENERATION_KEPT_MS)]);
+    this.#hasDrops = true;
+  }
+
+  /** Returns the last drop of the partition of the whole key `bytes[from, to)`. */
+  #dropOf(bytes: Uint8Array, from: number, to: number) {
+    if (!this.#hasDrops) return undefined;
+    const key = bytes.subarray(from, Math.min(to, from + TAG_BYTES_MAX));
+    const tag = key.subarray(0, key.indexOf(CLOSING_BRACE) + 1);
+    const value = this.#store.get(partitionKey(RESERVED_GENERATION, tag));
+    if (value === undefined) return undefined;
+    const [generation, atMs] = readNumbers(value, 2);
+    return { tag, generation, atMs };
+  }
+
+  /** Returns what follows `extra` in a message from the key `bytes[from, to)`. */
+  stamp(bytes: Uint8Array, from: number, to: number, receiver?: number): Uint8Array {
+    const sender = this.#dropOf(bytes, from, to)?.generation ?? 0;
+    if (sender === 0 && !receiver) return receiver === undefined ? NOTHING : REPLY_TO_FIRST;
+    return Uint8Array.from([...digitsOf(sender), ...(receiver === undefined ? [] : [NEWLINE, ...digitsOf(receiver)])]);
+  }
+
+  /** Decides on a message for a partition that has been dropped since. It is returned if its sender still waits for that. */
+  judge(message: RecordReader): 'discard' | 'return' | undefined {
+    const { bytes, kind, fromAt, toAt, extraAt, atMs } = message;
+    const drop = this.#dropOf(bytes, toAt, extraAt);
+    if (drop === undefined) return undefined;
+    const { sender, receiver } = readStamp(message);
+    if (kind !== MESSAGE_COMMAND) return (receiver ?? 0) === drop.generation ? undefined : 'discard';
+    if (hasPrefix(bytes, drop.tag, fromAt, toAt)) return sender === drop.generation ? undefined : 'discard';
+    return (receiver === undefined ? atMs <= drop.atMs : receiver !== drop.generation) ? 'return' : undefined;
+  }
+}
