@@ -8,12 +8,13 @@ import { ATOMIC_HEADER_BYTES, CHANGE_DELETE, ITEM_HEADER_BYTES, ITEM_PUT } from 
 import { fromWords } from '../../base/bits.ts';
 import { PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
 import { hashKey } from './block.ts';
-import { LookAhead } from './look-ahead.ts';
+import { LookAhead, UNREAD } from './look-ahead.ts';
 import { prefetchKeys } from './prefetch.ts';
 import type { KvRecords } from './records.ts';
 import { copyPadded, Region, regionOf } from './region.ts';
 
 const NOWHERE = new Region(new Int32Array(0));
+const NO_CELLS = new Int32Array(0);
 const hashes = new Int32Array(PREFETCH_COMMANDS_MAX);
 
 export class DirectAccess {
@@ -30,18 +31,21 @@ export class DirectAccess {
 
   /** Returns the length of a key's value, or -1 if the key is absent or has expired. */
   find(words: Int32Array, at: number, length: number, logTimeMs: number): number {
-    return this.#find(words, at, length, hashKey(words, at, length), logTimeMs);
+    return this.#point(this.records.store.find(words, at, length, hashKey(words, at, length)), logTimeMs);
   }
 
   /** The same for the key in a cell of `ahead`. */
   findCell(cell: number, logTimeMs: number): number {
     const { ahead } = this;
-    return this.#find(ahead.keys, ahead.keyAts[cell], ahead.keyLengths[cell], ahead.hashes[cell], logTimeMs);
+    const block = this.records.store.find(ahead.keys, ahead.keyAts[cell], ahead.keyLengths[cell], ahead.hashes[cell]);
+    const length = this.#point(block, logTimeMs);
+    // An entry that has expired or is hidden has yet to be removed.
+    if (length >= 0 || block === 0) ahead.blocks[cell] = block;
+    return length;
   }
 
-  #find(words: Int32Array, at: number, length: number, hash: number, logTimeMs: number): number {
+  #point(block: number, logTimeMs: number): number {
     const { store } = this.records;
-    const block = store.find(words, at, length, hash);
     if (block === 0 || this.records.isExpired(block, logTimeMs)) return -1;
     this.region = store.region(block);
     this.at = 4 * store.valueAt(block);
@@ -62,19 +66,22 @@ export class DirectAccess {
   /**
    * Applies the transaction at the start of `words`, which must be well-formed and hold only puts and deletes without
    * leases or dates. Returns false, and changes nothing, if a key is due: `apply` then decides the order of the expiries.
+   * `cells` may name a cell of `ahead` for each of the first writes. The store must not have changed since it was read.
    */
-  applyWrites(words: Int32Array, logTimeMs: number): boolean {
-    const { records } = this;
+  applyWrites(words: Int32Array, logTimeMs: number, cells: Int32Array = NO_CELLS): boolean {
+    const { records, ahead } = this;
     if (records.history === undefined || records.dueMs() <= logTimeMs) return false;
     const source = regionOf(words);
     let hasChanged = false;
-    for (let left = words[2], at = ATOMIC_HEADER_BYTES / 4; left > 0; left--) {
+    for (let i = 0, count = words[2], at = ATOMIC_HEADER_BYTES / 4; i < count; i++) {
       const key = at + ITEM_HEADER_BYTES / 4;
       const keyLength = words[at] >>> 8;
       const value = key + ((keyLength + 3) >> 2);
       const length = words[at + 1];
-      const hash = hashKey(words, key, keyLength);
-      const found = records.live(words, key, keyLength, hash, logTimeMs);
+      const cell = i < cells.length ? cells[i] : 0;
+      const hash = cell === 0 ? hashKey(words, key, keyLength) : ahead.hashes[cell];
+      const read = cell === 0 ? UNREAD : ahead.blocks[cell];
+      const found = read === UNREAD ? records.live(words, key, keyLength, hash, logTimeMs) : read;
       const isPut = (words[at] & 0xff) === ITEM_PUT;
       const ttl = fromWords(words[at + 4], words[at + 5]);
       if (!hasChanged && (isPut || found !== 0)) records.revision[0] += 1;

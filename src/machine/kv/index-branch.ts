@@ -48,39 +48,62 @@ export function findChild(
     const own = page[at + PREFIX + i];
     if (word !== own) return (swapBytes(word) ^ SIGN) < (swapBytes(own) ^ SIGN) ? 0 : last;
   }
-  // The heads after the last child are the highest number, so the search needs no bound, and no branch to mispredict.
   const head = rankAt(words, key, length, skip);
-  let low = 0;
-  for (let step = CHILDREN >> 1; step > 0; step >>= 1) low += step & -Number(page[at + HEADS + low + step] < head);
+  const low = countBelow(page, at + HEADS, head);
   if (low >= last || page[at + HEADS + low + 1] !== head) return low;
-  for (let high = last; low < high; ) {
-    const middle = (low + high + 1) >> 1;
-    if (page[at + HEADS + middle] !== head || isBefore(nodes, page, at, middle, words, key, length)) high = middle - 1;
-    else low = middle;
+  return findAmongTies(nodes, page, at, low, words, key, length);
+}
+
+/**
+ * Returns the number of heads after the first that are below `head`. Those after the last child are the highest number, so
+ * the search needs no bound, and no branch to mispredict. The three loads of a step overlap.
+ */
+function countBelow(page: Int32Array, heads: number, head: number): number {
+  let at = heads;
+  for (let step = CHILDREN >> 2; step > 0; step >>= 2) {
+    const below = Number(page[at + step] < head) + Number(page[at + 2 * step] < head);
+    at += Math.imul(step, below + Number(page[at + 3 * step] < head));
+  }
+  return at - heads;
+}
+
+/** Continues `findChild` if the separator after the child `first` has the head of the key, as all ids have. */
+function findAmongTies(
+  nodes: readonly Int32Array[],
+  page: Int32Array,
+  at: number,
+  first: number,
+  words: Int32Array,
+  key: number,
+  length: number,
+): number {
+  const skip = page[at + SKIP] & 0xff;
+  const head = page[at + HEADS + first + 1];
+  const one = rankAt(words, key, length, skip + 4);
+  const two = rankAt(words, key, length, skip + 8);
+  const three = rankAt(words, key, length, skip + 12);
+  let low = first;
+  for (let count = ((page[at + SIZE] - 1) & (CHILDREN - 1)) - first + 1; count > 1; count -= count >> 1) {
+    const middle = low + (count >> 1);
+    const tail = at + TAILS + TAIL_WORDS * middle;
+    // The sign is that of the first comparison that differs.
+    let order =
+      (compareRanks(one, page[tail]) << 2) +
+      (compareRanks(two, page[tail + 1]) << 1) +
+      compareRanks(three, page[tail + 2]) -
+      (Number(page[at + HEADS + middle] !== head) << 3);
+    if (order === 0) {
+      const separator = page[at + SEPARATORS + middle];
+      const own = nodes[separator >>> ARENA_PAGE_BITS];
+      const start = separator & ARENA_PAGE_MASK;
+      order = compareKeys(words, key, length, own, start + 1, own[start]);
+    }
+    low += (count >> 1) & ~(order >> 31);
   }
   return low;
 }
 
-/** True if a sort key comes before the separator of `child`, whose head it shares. */
-function isBefore(
-  nodes: readonly Int32Array[],
-  page: Int32Array,
-  at: number,
-  child: number,
-  words: Int32Array,
-  key: number,
-  length: number,
-): boolean {
-  for (let i = 0; i < TAIL_WORDS; i++) {
-    const rank = rankAt(words, key, length, page[at + SKIP] + 4 * i + 4);
-    const own = page[at + TAILS + TAIL_WORDS * child + i];
-    if (rank !== own) return rank < own;
-  }
-  const separator = page[at + SEPARATORS + child];
-  const own = nodes[separator >>> ARENA_PAGE_BITS];
-  const start = separator & ARENA_PAGE_MASK;
-  return compareKeys(words, key, length, own, start + 1, own[start]) < 0;
-}
+const compareRanks = (one: number, other: number): number => Number(one > other) - Number(one < other);
 
 export function setChild(
   page: Int32Array,
