@@ -185,6 +185,12 @@ export const OPENAPI = {
       202: json('The snapshots were requested.', object({ shards: INTEGERS })),
     }),
     '/backup': post('backup', 'Back up all shards', [TIMEOUT], { 200: bytes('The input of synod restore.') }),
+    '/partition/drop': post(
+      'dropPartition',
+      'Delete a partition with all its data',
+      [text('name', "The partition's name, without braces.", true), TIMEOUT],
+      { 200: json('The drop has taken effect. Its memory is freed in steps.', object({ done: { type: 'boolean' } })) },
+    ),
     '/members': post(
       'changeMembers',
       'Change the members',
