@@ -3,11 +3,15 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Overview, PastOverview } from '../../api/status/overview.ts';
+import { TOP_KEYS_DEFAULT } from '../../api/top-keys.ts';
+import { OWNERS_MAX } from '../../api/wire/kv/usage-protocol.ts';
+import { remoteTopKeys } from '../../client/remote/top-keys.ts';
 import { addToHistory, emptyHistory } from '../../server/monitor/history.ts';
 import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
-import type { Call, FlagSetting } from '../args/flags.ts';
+import { type Call, FlagError, type FlagSetting, integerIn } from '../args/flags.ts';
+import { keyTables } from '../output/key-tables.ts';
 import { jsonOf } from '../output/node-view.ts';
 import { screenOf } from '../output/top-screen.ts';
 
@@ -25,18 +29,37 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     allowed: '',
     doc: 'measure for a second, print one screen and exit; the default if the output is not a terminal',
   },
+  {
+    name: 'keys',
+    default: false,
+    allowed: '',
+    doc: 'list the busiest and the largest keys or partitions, and exit; only the reads at the nodes of --url count',
+  },
+  {
+    name: 'limit',
+    default: undefined,
+    ...integerIn(1, OWNERS_MAX),
+    doc: `with --keys: the length of each list, by default ${TOP_KEYS_DEFAULT}`,
+  },
 ];
 
 export const TOP: Command = {
   summary: "Shows a live view of a cluster's health, throughput, latency and leaders. Press q or Ctrl-C to quit.",
-  examples: ['synod top --url http://10.0.0.1:7201,http://10.0.0.2:7201'],
+  examples: ['synod top --url http://10.0.0.1:7201,http://10.0.0.2:7201', 'synod top --keys'],
   flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
   run: runTop,
 };
 
 async function runTop({ values }: Call): Promise<number> {
+  const limit = values['limit'] as number | undefined;
+  if (limit !== undefined && values['keys'] !== true) throw new FlagError('--limit', 'needs --keys');
   const client = await clientOf(values);
+  if (values['keys'] === true) {
+    const lists = await remoteTopKeys(client, { limit: limit ?? TOP_KEYS_DEFAULT }, true);
+    console.log(values['json'] === true ? JSON.stringify(lists) : keyTables(lists));
+    return EXIT_OK;
+  }
   const past = emptyHistory();
   const refresh = async (): Promise<Overview> => {
     const overview = await jsonOf<Overview>(client, '/overview');

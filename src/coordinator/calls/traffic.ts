@@ -17,6 +17,7 @@ import {
   SIDECAR_PREFIX_BYTES,
 } from '../../api/wire/kv/layout.ts';
 import { startsWithMark } from '../../api/wire/kv/sidecar-mark.ts';
+import { KV_USAGE } from '../../api/wire/kv/usage-protocol.ts';
 import { wordAt } from '../../base/bits.ts';
 
 const WRITES = 0;
@@ -42,11 +43,12 @@ export class Traffic {
   }
 
   /**
-   * Returns the number of calls that `payload` carries, or `otherwise` if its bytes do not tell. Version checks and the
-   * polls of watches carry none.
+   * Returns the number of calls that `payload` carries, or `otherwise` if its bytes do not tell. Version checks, the
+   * polls of watches and the queries of `topKeys` carry none.
    */
   callsIn(payload: Uint8Array, otherwise: number): number {
     const at = this.#opAt;
+    if (payload[SIDECAR_PREFIX_BYTES] === KV_USAGE && startsWithMark(payload)) return 0;
     if (at < 0 || payload.length < at + 8) return otherwise;
     const op = payload[at];
     const isPacked = op === KV_RUN || op === KV_PUTS;

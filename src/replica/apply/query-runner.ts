@@ -2,11 +2,13 @@
  * Runs queries on a group's state machine, and holds the last answer.
  * @hot
  */
+import { isUsageQuery } from '../../api/wire/kv/usage-protocol.ts';
 import { assert } from '../../base/assert.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { emptyCommand, emptyReply, isLength, type ReplyMemory } from '../../machine/command-batch.ts';
 import type { HostedCommand, HostedMachine, HostedReply } from '../../machine/hosted-machine.ts';
 import { REPLY_OK, REPLY_QUERY_FAILED, REPLY_TOO_LARGE } from '../../rings/layout.ts';
+import { KeyUsage } from './key-usage.ts';
 import type { MachineVersion } from './machine-version.ts';
 import type { ApplyPhase } from './phase.ts';
 import { encodeMessage } from './query-error.ts';
@@ -25,6 +27,7 @@ export class QueryRunner {
   status = REPLY_OK;
   /** True if queries may run a user's code, which can take any time or end the thread. */
   readonly hasUserCode: boolean;
+  readonly usage: KeyUsage;
   readonly #machine: HostedMachine;
   readonly #state: QueriedState;
   readonly #logTime: Float64Array;
@@ -34,6 +37,7 @@ export class QueryRunner {
   /** `logTime[0]` is the group's current log time. */
   constructor(machine: HostedMachine, state: QueriedState, logTime: Float64Array, memory: ReplyMemory) {
     this.hasUserCode = machine.user !== undefined;
+    this.usage = new KeyUsage(machine);
     this.#machine = machine;
     this.#state = state;
     this.#logTime = logTime;
@@ -68,7 +72,8 @@ export class QueryRunner {
     try {
       if (phase === 'migrating') throw new Error('The replica is migrating its state.');
       if (phase === 'paused') throw new Error('The replica has stopped in the middle of a slot.');
-      this.#machine.query(query, reply);
+      if (isUsageQuery(query)) this.usage.answer(query, reply);
+      else this.#machine.query(query, reply);
       const fits = isLength(reply.length, reply.capacity);
       this.status = fits ? REPLY_OK : REPLY_TOO_LARGE;
       this.length = fits ? reply.length : 0;

@@ -5,6 +5,7 @@
  *   reset ─▶ begin ─▶ call, charge ─▶ call, charge ─▶ isOver: the slot or the batch of queries pauses
  * @hot
  */
+import { SLOW_CALL_MS, slowCalls } from '../../machine/environment/slow-calls.ts';
 
 /** The length of a slice. It is a small part of the election timeout, and long enough to make a pause cheap. */
 export const SLICE_MS = 10;
@@ -94,6 +95,7 @@ export class TimeSlice {
     this.#clock.read();
     this.isOver = false;
     this.stride = 1;
+    slowCalls.clear();
     ms[MARK] = this.#clock.ms[0];
     if (ms[END] === 0) ms[END] = ms[MARK] + this.#lengthMs;
   }
@@ -106,6 +108,8 @@ export class TimeSlice {
     ms[MARK] = this.#clock.ms[0];
     this.usedMs[0] += elapsedMs;
     if (workMs !== undefined) workMs[0] += elapsedMs;
+    if (elapsedMs > SLOW_CALL_MS) slowCalls.report(elapsedMs);
+    slowCalls.clear();
     if (elapsedMs >= LONG_MS) this.#waryCalls = WARY_CALLS;
     else if (this.#waryCalls > 0) this.#waryCalls -= 1;
     this.stride = elapsedMs < CHEAP_MS && this.#waryCalls === 0 ? CHEAP_CALLS : 1;

@@ -1,8 +1,8 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { BYTES_RECEIVER, forward, newPromise, takeResolve } from '../../../../src/api/calls.ts';
-import { type Callee, type CallTrace, CallTracer } from '../../../../src/coordinator/calls/tracing.ts';
+import { BYTES_RECEIVER, forward, newPromise, takeResolve } from '../../../src/api/calls.ts';
+import { type Callee, type CallTrace, CallTracer } from '../../../src/api/tracing.ts';
 
 const REPLY = new Uint8Array(1);
 const calling = (shard: number, answer: () => Promise<Uint8Array> = () => Promise.resolve(REPLY)): Callee => ({
@@ -16,7 +16,7 @@ function send(tracer: CallTracer, operation: 'propose' | 'read', to: Callee, byt
   return promise;
 }
 
-const test = suite('coordinator/calls/tracing');
+const test = suite('api/tracing');
 
 test("a subscriber receives each call's duration or error, without its key or value", async () => {
   const heard: string[] = [];

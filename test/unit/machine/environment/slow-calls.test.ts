@@ -1,0 +1,75 @@
+/** A handler that holds its worker is named in a warning. Handlers advance the time slice's clock themselves. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { combineMachines } from '../../../../src/machine/combine-machines.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
+import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
+import { AppliedMachine } from '../../../support/applied-machine.ts';
+
+const test = suite('machine/environment/slow-calls');
+
+function open() {
+  const clock = { ms: new Float64Array(1), read() {} };
+  const spend = (ms: number): void => {
+    clock.ms[0] += ms;
+  };
+  const order = defineMachine({
+    state: 'store',
+    apply: {
+      recount: (_state, { ms }: { ms: number }) => spend(ms),
+      touch: () => {},
+      remind: (_state, _command: object, context) => context.setTimer('due', 10),
+    },
+    onTimer: () => spend(300),
+    query: () => null,
+  });
+  const machine = combineMachines({ name: 'shop', version: 1, kinds: { 'order:': order } });
+  const warnings: string[] = [];
+  const sources = new BorrowedSources(undefined, (text) => void warnings.push(text.split('. ')[0]));
+  const replica = sources.lendTo(() => new AppliedMachine(machine as never, {}, {}, new TimeSlice(clock)));
+  const send = (...calls: [string, object][]) =>
+    replica.apply(...calls.map(([key, command]) => replica.protocol.encodeCommand(key, command)));
+  return { replica, warnings, send };
+}
+
+test('a command of over 100 ms is logged with its handler, kind, duration and key', () => {
+  const { warnings, send } = open();
+  send(['order:1', { type: 'recount', ms: 100 }]);
+  assert.equal(warnings, []);
+  send(['order:\n2', { type: 'recount', ms: 101 }]);
+  assert.equal(warnings, [
+    'In shard 0, the handler apply.recount of the kind "order:" held its worker for 101 ms at the key "order:\\n2"',
+  ]);
+});
+
+test('a handler is reported again only if it has become far slower', () => {
+  const { warnings, send } = open();
+  for (const ms of [200, 300, 2000, 3000]) send([`order:${ms}`, { type: 'recount', ms }]);
+  assert.equal(
+    warnings.map((text) => /(\d+) ms/.exec(text)?.[1]),
+    ['200', '2000'],
+  );
+});
+
+test('among cheap commands the first warning names the candidates, and the next one the handler and its key', () => {
+  const { warnings, send } = open();
+  const cheap = (): [string, object][] => Array.from({ length: 9 }, () => ['order:1', { type: 'touch' }]);
+  for (let round = 0; round < 2; round++) send(...cheap(), ['order:2', { type: 'recount', ms: 500 }], ...cheap());
+  assert.equal(warnings, [
+    'In shard 0, one of the handlers apply.recount of the kind "order:", apply.touch of the kind "order:" held its worker for 500 ms',
+    'In shard 0, the handler apply.recount of the kind "order:" held its worker for 500 ms at the key "order:2"',
+  ]);
+});
+
+test('a slow timer is named', () => {
+  const { replica, warnings, send } = open();
+  send(['order:7', { type: 'remind' }]);
+  replica.logTimeMs += 20;
+  send(['order:1', { type: 'touch' }]);
+  assert.equal(warnings, [
+    'In shard 0, the handler onTimer of the kind "order:" held its worker for 300 ms at the key "order:7"',
+  ]);
+});
+
+test.run();
