@@ -56,7 +56,7 @@ export const CALL_OPTIONS = {
   liveConfig: ['defaults', 'codec'],
   'liveConfig.update': ['held'],
   queue: ['codec', 'attemptsMax', 'idsKeptMs'],
-  'queue.add': ['id', 'delayMs', 'held'],
+  'queue.add': ['id', 'delayMs', 'group', 'held'],
   'queue.process': ['ttlMs', 'concurrency', 'onError'],
   schedule: ['everyMs', 'offsetMs', 'cron', 'timeZone', 'retryMs', 'ttlMs', 'onError'],
   rateLimiter: ['limit', 'perMs'],

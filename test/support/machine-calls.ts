@@ -10,6 +10,8 @@ export class MachineCalls {
   readonly #machine: StateMachine;
   readonly #reply = new Uint8Array(REPLY_BYTES);
   #number = 0;
+  /** The rules that the shard has logged. */
+  rules = 0;
 
   constructor(machine: StateMachine) {
     this.#machine = machine;
@@ -37,6 +39,7 @@ export class MachineCalls {
       number: this.#number,
       logTimeMs,
       slot: 0,
+      rules: this.rules,
     };
     const reply = {
       bytes: this.#reply,

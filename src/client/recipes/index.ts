@@ -13,4 +13,5 @@ export { type Queue, type QueueOptions, queue } from '../../store/recipes/queue.
 export type { TakenJob } from '../../store/recipes/queue-workers.ts';
 export { type RateLimiter, rateLimiter } from '../../store/recipes/rate-limiter.ts';
 export { type ScheduledRun, type ScheduleOptions, schedule } from '../../store/recipes/schedule.ts';
+export type { WaitingJob } from '../../store/recipes/waiting-jobs.ts';
 export type { Held, HoldOptions, Lock } from '../../store/types.ts';

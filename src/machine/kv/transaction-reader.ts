@@ -4,15 +4,14 @@
  * @hot
  */
 
-import type { Command } from '../../api/state-machine.ts';
 import { isReadingKind } from '../../api/wire/kv/encode.ts';
 import {
   ATOMIC_HEADER_BYTES,
   CHECK_EMPTY,
   CHECK_EQUALS,
+  CHECK_GROUPS,
   CHECK_NOT,
   CHECK_REVISION,
-  CHECK_UNIFORM,
   ITEM_APPEND,
   ITEM_CLAIM,
   ITEM_CLEAR,
@@ -32,6 +31,8 @@ import {
 } from '../../api/wire/kv/layout.ts';
 import { fromWords } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { JOB_GROUPS_FROM } from '../../base/rules.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
 import { hashKey } from './block.ts';
 
 /** The longest TTL in milliseconds. A longer one could lose precision when it is added to the log time. */
@@ -77,7 +78,7 @@ export class TransactionReader {
    * Starts reading a transaction, and returns false if any part of it is malformed. `hasVersion3` allows the checks and
    * operations of kv protocol version 3, and `isQuery` forbids operations that write.
    */
-  open(command: Command, hasVersion3 = false, isQuery = false): boolean {
+  open(command: HostedCommand, hasVersion3 = false, isQuery = false): boolean {
     this.#hasVersion3 = hasVersion3;
     if (command.length < ATOMIC_HEADER_BYTES) return false;
     const word = command.offset >> 2;
@@ -93,6 +94,7 @@ export class TransactionReader {
     this.rewind();
     for (let i = 0; i < this.checks + this.operations + this.others; i++) {
       if (!this.next() || (isQuery && !isReadingKind(this.kind))) return false;
+      if (this.kind === CHECK_GROUPS && (command.rules ?? 0) < JOB_GROUPS_FROM) return false;
       if ((this.#isCheck && !this.isGuard) !== i < this.checks) return false;
     }
     return this.#next === this.#end;
@@ -144,7 +146,7 @@ export class TransactionReader {
   }
 
   get #isCheck(): boolean {
-    return this.kind >= CHECK_REVISION && this.kind <= CHECK_UNIFORM;
+    return this.kind >= CHECK_REVISION && this.kind <= CHECK_GROUPS;
   }
 
   #isKnown(): boolean {
