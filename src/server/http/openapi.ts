@@ -1,5 +1,5 @@
 /** The OpenAPI 3.1 description of the HTTP API for clients. A test checks that it matches what the server does. */
-import { BOOLEAN, INTEGER, INTEGERS, object, ref, SCHEMAS, STRING } from './schemas.ts';
+import { arrayOf, BOOLEAN, INTEGER, INTEGERS, object, ref, SCHEMAS, STRING } from './schemas.ts';
 
 const text = (name: string, description: string, isRequired = false) => ({
   name,
@@ -29,6 +29,7 @@ const NONE_MATCH = header('If-None-Match', 'Entity tags that the key must not ha
 
 const BINARY = { type: 'string', format: 'binary' };
 const ANY_OBJECT = { type: 'object', additionalProperties: true };
+const TOP_KEY = { type: STRING, key: STRING, shard: INTEGER };
 const READINESS = ref('Readiness');
 
 const content = (description: string, type: string, schema: object) => ({
@@ -133,6 +134,23 @@ export const OPENAPI = {
       200: json('Health, problems and figures.', ref('Overview')),
       404: failure('The node is still opening.'),
     }),
+    '/keys': get(
+      'getTopKeys',
+      'List the busiest and the largest keys',
+      [number('limit', 'The length of each list.'), TIMEOUT],
+      {
+        200: json(
+          'The writes of the cluster and the reads of this node, measured for a second, and the sizes.',
+          object(
+            {
+              busiest: arrayOf(object({ ...TOP_KEY, writesPerSecond: INTEGER, readsPerSecond: INTEGER })),
+              largest: arrayOf(object({ ...TOP_KEY, bytes: INTEGER, values: INTEGER })),
+            },
+            { node: INTEGER },
+          ),
+        ),
+      },
+    ),
     '/metrics': get('getMetrics', 'Read the metrics', [], { 200: content('Prometheus text.', 'text/plain', STRING) }),
     '/routing': get('getRouting', 'Read how keys map to shards', [], {
       200: json(
