@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type SchemaIssue, SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
+import { copyPlainJson, isSameJson } from './json-copy.ts';
 import { hasPrivateFields, isInstance, JSON_DEPTH_MAX, refuseJsonLoss, refuseUnrestored } from './json-loss.ts';
 import { jsonRules } from './json-rules.ts';
 
@@ -203,6 +204,16 @@ function stableRoundTrip(schema: Schema<unknown>, output: unknown): RoundTrip | 
   }
 }
 
+/** True if `output` is plain data that its schema leaves unchanged, as nearly all is. That needs no text to prove. */
+function isPlainAndStable(schema: Schema<unknown>, output: unknown): boolean {
+  try {
+    const copy = copyPlainJson(output);
+    return copy !== undefined && isSameJson(output, parse(schema, copy));
+  } catch {
+    return false;
+  }
+}
+
 /** Returns the objects in `value` that JSON writes by their public fields although they are not plain data. */
 function instancesIn(value: unknown, found: object[] = []): object[] {
   if (typeof value !== 'object' || value === null || 'toJSON' in value) return found;
@@ -228,6 +239,7 @@ function dropsContent(value: unknown): boolean {
  */
 function stringifyWith(schema: Schema<unknown>, input: unknown): string {
   const output = parse(schema, input);
+  if (isPlainAndStable(schema, output)) return JSON.stringify(output);
   const stable = stableRoundTrip(schema, output);
   const isExact =
     stable !== undefined && isDeepStrictEqual(stable.read, output) && !instancesIn(output).some(mayHideState);

@@ -1,6 +1,6 @@
 /** Copies ordinary data with the result that encoding and decoding it as JSON would have, but without the text. */
 import { knownName } from './json-names.ts';
-import { setProperty } from './small-json.ts';
+import { addProperty, setProperty } from './small-json.ts';
 
 /** A deeper value may be circular, which the codec reports. */
 const DEPTH_MAX = 16;
@@ -35,7 +35,25 @@ function copyObject(object: Record<string, unknown>, depth: number): unknown {
     // Whether a name is known differs between replicas, so it must not decide between this copy and the codec.
     const name = knownName(text);
     if (name !== undefined) setProperty(copy, name.site, name.text, value);
-    else Object.defineProperty(copy, text, { value, writable: true, enumerable: true, configurable: true });
+    else addProperty(copy, text, value);
   }
   return copy;
+}
+
+/** True if `value` equals `plain`, which `copyPlainJson` accepts, in its prototypes and the order of its members too. */
+export function isSameJson(plain: unknown, value: unknown): boolean {
+  if (typeof plain !== 'object' || plain === null) return Object.is(plain, value);
+  if (typeof value !== 'object' || value === null || 'toJSON' in value) return false;
+  if (Array.isArray(plain)) {
+    if (!Array.isArray(value) || value.constructor !== plain.constructor || value.length !== plain.length) return false;
+    for (let i = 0; i < plain.length; i++) if (!isSameJson(plain[i], value[i])) return false;
+    return true;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  const names = Object.keys(value);
+  const members = Object.values(value);
+  let count = 0;
+  for (const name in plain)
+    if (names[count] !== name || !isSameJson(plain[name as keyof object], members[count++])) return false;
+  return count === names.length;
 }

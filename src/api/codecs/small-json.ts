@@ -111,6 +111,13 @@ export function setProperty(object: Record<string, unknown>, site: number, name:
   }
 }
 
+/** Adds a property with any name. An assignment is faster, but would run a setter of `Object.prototype`, such as __proto__. */
+export function addProperty(object: Record<string, unknown>, name: string, value: unknown): void {
+  if (name in Object.prototype)
+    Object.defineProperty(object, name, { value, writable: true, enumerable: true, configurable: true });
+  else object[name] = value;
+}
+
 /** Only memory as large as a log or a ring gets a view, because creating one costs as much as parsing a text. */
 const views = new WeakMap<Uint8Array, DataView>();
 /** A text in any other memory is copied here. */

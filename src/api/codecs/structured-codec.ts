@@ -10,7 +10,7 @@ import { SynodError } from '../../base/errors.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 import { copyBytes } from '../calls.ts';
 import { type Codec, notInFormat, noValue } from './codecs.ts';
-import { SHORT_STRING_LENGTH, setProperty, shortString } from './small-json.ts';
+import { addProperty, SHORT_STRING_LENGTH, setProperty, shortString } from './small-json.ts';
 
 const DEPTH_MAX = 1000;
 const NAN_BITS = 0x7ff8_0000_0000_0000n;
@@ -20,6 +20,8 @@ const CACHED_VIEW_BYTES = 1024;
 /** For ASCII strings up to this length, a loop is faster than `encodeInto`. */
 const LOOP_LENGTH_MAX = 64;
 const CACHED_NAMES = 256;
+/** Objects that serve as maps have ever new names, so only one miss in this many replaces a cached name. */
+const REPLACED_EVERY = 61;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -184,6 +186,7 @@ function inThisRealm(value: object, prototype: object): object {
 const double = new DataView(new ArrayBuffer(8));
 /** Recently read property names, indexed by their hash. V8 has interned them already. */
 const names = new Array<string>(CACHED_NAMES).fill('');
+let misses = 0;
 
 class Reader {
   readonly #bytes: Uint8Array;
@@ -258,11 +261,12 @@ class Reader {
         continue;
       }
       const name = this.read(depth) as string;
-      // An assignment could run a setter of Object.prototype, such as __proto__, so such names are never cached.
-      if (typeof name === 'string' && /^[ -~]{1,64}$/.test(name) && !(name in Object.prototype))
+      misses = (misses + 1) % REPLACED_EVERY;
+      const isDue = misses === 0 || names[slot] === '';
+      // A cached name is assigned, so it must not be one of Object.prototype.
+      if (isDue && typeof name === 'string' && /^[ -~]{1,64}$/.test(name) && !(name in Object.prototype))
         [names[slot]] = Object.keys({ [name]: 0 });
-      const value = this.read(depth);
-      Object.defineProperty(object, name, { value, writable: true, enumerable: true, configurable: true });
+      addProperty(object, name, this.read(depth));
     }
     return object;
   }

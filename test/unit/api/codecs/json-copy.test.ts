@@ -2,7 +2,7 @@ import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { copyPlainJson } from '../../../../src/api/codecs/json-copy.ts';
+import { copyPlainJson, isSameJson } from '../../../../src/api/codecs/json-copy.ts';
 
 const test = suite('api/codecs/json-copy');
 
@@ -29,6 +29,22 @@ test('a copy shares nothing, and a circular value is left to the codec', () => {
   const circle: unknown[] = [];
   circle.push(circle, circle);
   assert.is(copyPlainJson(circle), undefined);
+});
+
+test('isSameJson sees values, prototypes and the order of names', () => {
+  const plain = { a: [0, { b: 'x' }], c: null };
+  assert.ok(isSameJson(plain, structuredClone(plain)));
+  for (const other of [
+    { c: null, a: [0, { b: 'x' }] },
+    { a: [-0, { b: 'x' }], c: null },
+    { a: [0, { b: 'x' }, 1], c: null },
+    { a: [0, { b: 'x', d: undefined }], c: null },
+    { a: [0, {}], c: null },
+    { a: { 0: 0, 1: { b: 'x' }, length: 2 }, c: null },
+    Object.assign(Object.create(null), plain),
+    null,
+  ])
+    assert.not.ok(isSameJson(plain, other), JSON.stringify(other));
 });
 
 test.run();
