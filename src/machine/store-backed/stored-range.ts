@@ -3,12 +3,12 @@
  * of hidden keys that it has crossed, so a command that alternates `list` and `delete` does not read that run again.
  */
 
+import { readShortUtf8 } from '../../api/codecs/small-json.ts';
 import { encodeRange } from '../../api/wire/kv/encode.ts';
 import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../../api/wire/kv/layout.ts';
 import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { binaryText } from '../../base/binary-text.ts';
 import { align } from '../../base/bits.ts';
-import { readUtf8 } from '../../base/utf8.ts';
 import type { KvPort } from '../kv-port.ts';
 
 export interface RangeRequest {
@@ -17,8 +17,12 @@ export interface RangeRequest {
   after: Uint8Array | undefined;
   nameAt: number;
   reverse: boolean;
+  /** A whole number, or Infinity. */
   limit: number;
 }
+
+/** Gets an entry whose value is `bytes[from, to)`, which is valid only during the call. */
+export type VisitEntry = (name: string, bytes: Uint8Array, from: number, to: number) => void;
 
 const PAGE_ENTRIES_MAX = 1 << 20;
 
@@ -35,20 +39,20 @@ export class StoredRange {
   }
 
   /**
-   * Returns the first `limit` visible entries by name. The result is empty if the kv machine was
-   * never upgraded, because it then rejects range queries.
+   * Visits the first `limit` visible entries in order. There are none if the kv machine was never upgraded, because it
+   * then rejects range queries.
    */
-  list({ prefix, after, nameAt, reverse, limit }: RangeRequest): Map<string, Uint8Array> {
+  list({ prefix, after, nameAt, reverse, limit }: RangeRequest, visit: VisitEntry): void {
     const { words, bytes } = this.#port.buffers.reply;
-    const found = new Map<string, Uint8Array>();
+    let found = 0;
     const end = prefix.slice();
     end[end.length - 1] += 1;
     const isInside =
       after !== undefined && (reverse ? Buffer.compare(after, end) < 0 : Buffer.compare(after, prefix) >= 0);
     /** The hidden keys since the last visible one. */
     const run: Uint8Array[] = [];
-    for (let last = isInside ? after : undefined, count = 0; found.size < limit; ) {
-      count = Math.min(Math.max(Math.ceil(limit - found.size), run.length > 0 ? 2 * count : 0), PAGE_ENTRIES_MAX);
+    for (let last = isInside ? after : undefined, count = 0; found < limit; ) {
+      count = Math.min(Math.max(limit - found, run.length > 0 ? 2 * count : 0), PAGE_ENTRIES_MAX);
       this.#port.call(
         'query',
         reverse
@@ -56,17 +60,20 @@ export class StoredRange {
           : encodeRange(last ?? prefix, end, count, last === undefined ? 0 : RANGE_AFTER),
       );
       if (words[0] !== KV_OK) break;
-      for (let i = 0, at = PAGE_HEADER_BYTES; i < words[1] && found.size < limit; i++) {
-        const [keyLength, valueLength] = [words[at >> 2], words[(at >> 2) + 1]];
-        const valueAt = at + ENTRY_HEADER_BYTES + align(keyLength, 4);
-        last = bytes.slice(at + ENTRY_HEADER_BYTES, at + ENTRY_HEADER_BYTES + keyLength);
-        const name = readUtf8(last.subarray(nameAt));
-        if (this.#isHidden(name)) run.push(last);
+      for (let i = 0, at = PAGE_HEADER_BYTES; i < words[1] && found < limit; i++) {
+        const keyAt = at + ENTRY_HEADER_BYTES;
+        const keyEnd = keyAt + words[at >> 2];
+        const valueAt = align(keyEnd, 4);
+        const valueEnd = valueAt + words[(at >> 2) + 1];
+        if (i === words[1] - 1 && words[4] !== 0) last = bytes.slice(keyAt, keyEnd);
+        const name = readShortUtf8(bytes, keyAt + nameAt, keyEnd);
+        if (this.#isHidden(name)) run.push(bytes.slice(keyAt, keyEnd));
         else {
           this.#endRun(run, reverse);
-          found.set(name, bytes.slice(valueAt, valueAt + valueLength));
+          found += 1;
+          visit(name, bytes, valueAt, valueEnd);
         }
-        at = valueAt + align(valueLength, 4);
+        at = align(valueEnd, 4);
       }
       if (words[4] === 0) break;
       if (run.length === 0) continue;
@@ -75,7 +82,6 @@ export class StoredRange {
       if (reverse ? Buffer.compare(last, prefix) <= 0 : Buffer.compare(last, end) >= 0) break;
     }
     this.#endRun(run, reverse);
-    return found;
   }
 
   /** Extends a run as far as it is known to be hidden, and returns its last key. */
