@@ -52,7 +52,9 @@ type Steps = () => ReadOptions | undefined;
 
 /** The largest value that fits in the `limit` field of a range query, in which 0 means no limit. */
 const LIMIT_MAX = 2 ** 31 - 1;
-const SHARE_DEVIATIONS = 2;
+/** A loop without a limit may end early, so it first asks each shard for its part of these entries, or for the minimum. */
+const FIRST_LOOP_ENTRIES = 128;
+const FIRST_LOOP_SHARE_MIN = 32;
 
 const later = (a: Uint8Array, b: Uint8Array): Uint8Array => (Buffer.compare(a, b) < 0 ? b : a);
 const earlier = (a: Uint8Array, b: Uint8Array): Uint8Array => (a.length > 0 && Buffer.compare(a, b) < 0 ? a : b);
@@ -71,7 +73,9 @@ export const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buf
  */
 function firstPageLimit(limit: number, shards: number): number {
   const share = limit / shards;
-  return Math.min(limit, Math.ceil(share + SHARE_DEVIATIONS * Math.sqrt(share)) + 1);
+  // The fullest of more shards deviates further. The last term matters for small shares, whose distribution is skewed.
+  const deviations = Math.sqrt(2 * Math.log(2 * shards));
+  return Math.min(limit, Math.ceil(share + deviations * Math.sqrt(share) + deviations ** 2 / 6));
 }
 
 /** Reads the entries of one shard for a listing, one page at a time. */
@@ -122,6 +126,15 @@ class Pages {
     this.taken += 1;
     if (page.isLast) this.#leave(page);
     else page.next();
+  }
+
+  /** Drops a page that does not complete its range, so that the next one begins with the same entry. */
+  dropPartialPage(): void {
+    const page = this.#page;
+    if (page?.hasMore !== true) return;
+    const { from, to } = this.#ranges[0];
+    this.#ranges = this.#ranges.with(0, this.#isReverse ? { from, to: keyAfter(page.key) } : { from: page.key, to });
+    this.#page = undefined;
   }
 
   #leave(page: RangePage): void {
@@ -193,10 +206,22 @@ class Merged<Entry> {
     return this.#shards.length;
   }
 
+  /** True if the shard whose entry was taken last needs another page. */
+  get isDue(): boolean {
+    return this.#shards[this.#tree[1]].isDue;
+  }
+
   /** True if the shard whose entry was taken last has delivered exactly `share` entries, and may have more. */
   hasUsedUp(share: number): boolean {
     const pages = this.#shards[this.#tree[1]];
     return pages.isDue && pages.taken === share;
+  }
+
+  /** Replaces the small first pages of all shards in one round trip, instead of one after the other. */
+  widen(): void {
+    for (const pages of this.#shards) pages.dropPartialPage();
+    this.#tree.length = 0;
+    this.#isStarted = false;
   }
 
   /** Plays all matches at first, and later only those of the shard whose entry was taken last. */
@@ -247,8 +272,17 @@ export class MergedListing<Entry> implements AsyncIterable<Entry> {
     const { host } = this.#source.calls;
     let merged = await this.#open(undefined, next);
     let last: Entry | undefined;
-    for (let left = this.#options.limit; left > 0; left--) {
-      for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {
+    const { offset, limit } = this.#options;
+    const mayEndEarly = offset === 0 && limit === Number.POSITIVE_INFINITY;
+    let share = mayEndEarly
+      ? Math.max(FIRST_LOOP_SHARE_MIN, Math.ceil(FIRST_LOOP_ENTRIES / merged.shardCount))
+      : undefined;
+    for (let left = limit; left > 0; left--) {
+      if (share !== undefined && last !== undefined && merged.isDue) {
+        share = undefined;
+        merged.widen();
+      }
+      for (let pages = merged.fill(left, next, share); pages !== undefined; pages = merged.fill(left, next)) {
         await pages;
         if (isRerouted(host, merged.routing)) merged = await this.#open(last, next);
       }

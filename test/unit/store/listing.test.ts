@@ -58,6 +58,28 @@ test('a listing with a limit copies less than twice as many values, also if one 
   }
 });
 
+test('a loop first fetches little, and then needs one more round of queries for a list that fits a page', async () => {
+  const keys = Array.from({ length: 3000 }, (_, n) => name(n));
+  for (const [shards, reverse] of [1, 4, 16].flatMap((count) => [[count, false] as const, [count, true] as const])) {
+    const host = new KvCluster(shards).process();
+    const store = kv(host);
+    await store.putMany(keys.map((key) => [key, '']));
+    const read = host.read.bind(host);
+    const replies: number[] = [];
+    host.read = async (...query) => {
+      const reply = await read(...query);
+      replies.push(reply.length);
+      return reply;
+    };
+    const listed: string[] = [];
+    for await (const { key } of store.list('k/', { reverse })) listed.push(key);
+    assert.equal(listed, reverse ? keys.toReversed() : keys);
+    assert.is(replies.length, 2 * shards);
+    const bytesOf = (some: number[]): number => some.reduce((sum, bytes) => sum + bytes, 0);
+    assert.ok(3 * bytesOf(replies.slice(0, shards)) < bytesOf(replies.slice(shards)));
+  }
+});
+
 test('a list that fits one page sees each shard at one moment', async () => {
   const host = new KvCluster(4).process();
   const store = kv(host);
