@@ -27,7 +27,7 @@ export const ANSWER_MUTATIONS: readonly Mutation[] = [
     REFUSALS,
   ),
   m(
-    'client/subscription',
+    'client/query-follower',
     'Buffer.compare(reply, last) !== 0',
     'true',
     'a subscription repeats equal answers',

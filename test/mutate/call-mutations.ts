@@ -49,7 +49,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   ),
   m(MACHINE, '!isDisabled(failure.error)', 'true', 'nested call: an early timer is lost', RULES),
   m(
-    'client/subscription',
+    'client/query-follower',
     'answer[0] === TYPED_INDEX_PENDING',
     'false',
     'nested call: a build ends a subscription',
@@ -70,7 +70,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   ),
   m(INDEXES, 'readSet?.addRange(', 'void (', 'nested call: a subscription misses an index', QUERIES, BANK),
   m(
-    'client/subscription',
+    'client/query-follower',
     'keys.map(rangeOfTag)',
     "[rangeOfTagPrefix('')]",
     'nested call: unread keys wake a subscription',

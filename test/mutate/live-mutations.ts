@@ -6,6 +6,7 @@ const INDEXES = 'machine/indexes/indexes';
 const HISTORY = 'machine/indexes/entry-history';
 const TREE = 'machine/indexes/entry-tree';
 const CHANGES = 'store/entry-changes';
+const FOLLOWER = 'client/query-follower';
 const RUNS = 'client/query-runs';
 const NODES = ['sim/nodes/queries/live-queries'];
 const UNIT = ['unit/machine/indexes/entry-history'];
@@ -69,18 +70,14 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     'unit/store/tag-changes',
   ]),
   m(CHANGES, 'if (isPassing(error))', 'if (error !== UNKNOWN)', 'live: a node of 0.11 ends a subscription', NODES),
-  m(RUNS, 'this.#waiting.get(id) ?? this.#add(id, read)', 'this.#add({}, read)', 'live: no run is shared', NODES),
   m(
-    RUNS,
-    'const run = this.#waiting.get(id) ?? this.#add(id, read);',
-    `const known = (this.open ??= new Map()).get(id);
-     const run = known?.callers > 0 ? known : this.#add(id, read);
-     const close = () => this.open.get(id) === run && this.open.delete(id);
-     this.open.set(id, run);
-     run.answer.then(close, close);`,
-    'live: a query joins a run that was sent',
+    FOLLOWER,
+    'return active.join(waiter)',
+    'return this.#active.delete(this.#id), this.join(waiter)',
+    'live: no run is shared',
     NODES,
   ),
+  m(FOLLOWER, 'number > this.#served || ', '', 'live: a query joins a run that was sent', ['unit/client/subscription']),
   m(RUNS, 'isRemote ? Number', 'true ? Number', 'live: subscriptions starve at a node', NODES),
   m(RUNS, 'isRemote ? Number', 'false ? Number', 'live: a distant client waits for its window', NODES),
   m(RUNS, 'run.askedAt < this.#answered', 'false', 'live: each window costs a round trip between nodes', NODES),

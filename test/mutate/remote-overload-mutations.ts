@@ -23,7 +23,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(POOL, 'this.#isExtended = true;', '', 'load: a read is sent again after its deadline', PROGRESS),
   m('store/own-changes', 'persistent(options)', 'options', 'load: a watch abandons a slow page', PROGRESS),
   m('store/watcher', ', persistent()', '', 'load: a watch abandons a slow listing', PROGRESS),
-  m('client/subscription', 'persistent()', '{}', 'load: a subscription abandons a slow answer', [
+  m('client/query-follower', 'persistent()', '{}', 'load: a subscription abandons a slow answer', [
     'sim/nodes/queries/subscriptions',
   ]),
   m('client/remote/client', "batch.delivery === 'persistent'", 'false', 'load: downloads get small reads refused', [

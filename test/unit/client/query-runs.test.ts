@@ -14,7 +14,6 @@ function open(isRemote = false) {
   const sent: { id: string; isConfirmed: boolean; resolve(answer: unknown): void; reject(error: Error): void }[] = [];
   const ask = (id: string, signal = OPEN) =>
     runs.ask(
-      id,
       (isConfirmed) => new Promise((resolve, reject) => sent.push({ id, isConfirmed, resolve, reject })),
       signal,
     );
@@ -24,16 +23,6 @@ function open(isRemote = false) {
 
 /** The queue sends in the turn after an answer has arrived. */
 const settle = () => turn().then(() => turn());
-
-test('equal queries share a run that waits, and never one that was sent', async () => {
-  const { sent, ask } = open();
-  const early = [ask('a'), ask('a')];
-  await settle();
-  const late = ask('a');
-  await settle();
-  for (const [i, { resolve }] of sent.entries()) resolve(i);
-  assert.equal(await Promise.all([...early, late]), [0, 0, 1]);
-});
 
 test('runs beyond the window wait in order, and a failed one is not repeated', async () => {
   const { sent, ask, fill } = open();
@@ -59,7 +48,7 @@ test('a run that overload refuses keeps its turn while others are answered, and 
   const [, unlucky, hopeless, left] = [ask('a'), ask('unlucky'), ask('hopeless'), ask('left', stop.signal)];
   await settle();
   stop.abort();
-  await rejects(left);
+  const refused = rejects(left, { overloaded: true });
   sent[0].resolve(1);
   refuse(1, 2, 3);
   void ask('a');
@@ -73,7 +62,7 @@ test('a run that overload refuses keeps its turn while others are answered, and 
   refuse(6);
   await settle();
   assert.equal(sentSince(7), ['a']);
-  await failed;
+  await Promise.all([failed, refused]);
 });
 
 test('a remote client has no window here', async () => {
@@ -83,24 +72,22 @@ test('a remote client has no window here', async () => {
   assert.is(sent.length, 1000);
 });
 
-test('a run is dropped only if all its callers have left', async () => {
+test('a run is dropped if its caller leaves before its turn', async () => {
   const { sent, ask } = open();
   const stop = new AbortController();
-  const left = [ask('alone', stop.signal), ask('shared', stop.signal)];
-  const kept = ask('shared');
+  const [left, kept] = [ask('left', stop.signal), ask('kept')];
   stop.abort();
-  await Promise.all(left.map((one) => rejects(one, { code: 'ERR_SYNOD_ABORTED' })));
+  await rejects(left, { code: 'ERR_SYNOD_ABORTED' });
   await settle();
   for (const { id, resolve } of sent) resolve(id);
-  assert.equal([sent.length, await kept], [1, 'shared']);
+  assert.equal([sent.length, await kept], [1, 'kept']);
 });
 
-test('only the answer to a linearizable run that was sent after the last caller came confirms a run', async () => {
+test('only the answer to a linearizable run that was sent after the caller came confirms a run', async () => {
   const { sent, ask, fill } = open();
   const [first] = fill();
-  for (const id of ['after a failure', 'early', 'joined', 'early too']) void ask(id);
+  for (const id of ['after a failure', 'early', 'early too']) void ask(id);
   await settle();
-  void ask('joined');
   sent[0].reject(new Error('failed'));
   await rejects(first);
   await settle();
@@ -109,11 +96,11 @@ test('only the answer to a linearizable run that was sent after the last caller 
   await settle();
   // This run was confirmed, so its answer may be older than the call of 'late'.
   sent[RUNS_IN_FLIGHT_MAX + 1].resolve(1);
-  for (const at of [2, 3]) sent[at].resolve(1);
+  sent[2].resolve(1);
   await settle();
   assert.equal(
     sent.slice(RUNS_IN_FLIGHT_MAX).map(({ id, isConfirmed }) => `${id} ${isConfirmed}`),
-    ['after a failure false', 'early true', 'joined false', 'early too true', 'late false'],
+    ['after a failure false', 'early true', 'early too true', 'late false'],
   );
 });
 
