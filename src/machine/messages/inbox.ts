@@ -296,11 +296,11 @@ export class Inbox {
   }
 
   #storeJob({ bytes, toAt, extraAt, bodyAt, end }: RecordReader): void {
-    const [id, delayMs] = decodeAt(json, bytes, extraAt, bodyAt) as [string, number];
+    const [id, delayMs, group] = decodeAt(json, bytes, extraAt, bodyAt) as [string, number, string?];
     const queue = readUtf8(bytes, toAt, extraAt);
     // These are the keys of `recipeKeys` in store/keyspace.
     const keyOf = (key: string): Uint8Array => Buffer.concat([RECIPE_PREFIX, encodeUtf8(`queue\0${queue}\0${key}`)]);
-    this.#parts.store.write(addJob(keyOf, { id, payload: bytes.subarray(bodyAt, end), delayMs }));
+    this.#parts.store.write(addJob(keyOf, { id, payload: bytes.subarray(bodyAt, end), delayMs, group }));
   }
 }
 
