@@ -66,8 +66,8 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'client/remote/typed-client',
-    'new Encoded(CANDIDATES, method, key, value, hasId)',
-    'value',
+    '? keepValue(value) : value',
+    '? value : value',
     'found: a client without a machine sends its first command as the caller changed it after the call',
     ['unit/client/remote/typed-arguments.test'],
   ),

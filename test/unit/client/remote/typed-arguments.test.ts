@@ -2,20 +2,23 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Receiver } from '../../../../src/api/calls.ts';
+import { json } from '../../../../src/api/codecs/codecs.ts';
+import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { TYPED_OK, typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { ValueCalls } from '../../../../src/client/remote/typed-client.ts';
 
 const test = suite('client/remote/typed-arguments');
+const CODECS = { json, structured };
 
 /** Returns calls to a cluster that answers each of them with null, and the payloads that it has received. */
-function open(hasMachine: boolean) {
+function open(hasMachine: boolean, codec: 'json' | 'structured' = 'json') {
   const sent: number[][] = [];
-  const reply = Buffer.from(`${String.fromCharCode(TYPED_OK)}null`);
+  const reply = Buffer.from([TYPED_OK, ...CODECS[codec].encode(null)]);
   const send = (_key: string, bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown) => {
     sent.push([...bytes]);
     receiver.reply(context, reply, 0, reply.length);
   };
-  const machineStatus = async () => ({ kind: 'plain', codec: 'json' });
+  const machineStatus = async () => ({ kind: 'plain', codec });
   const client = { sendCommand: send, sendQuery: send, machineStatus };
   return { calls: new ValueCalls(client as never, hasMachine ? {} : undefined), sent };
 }
@@ -42,6 +45,25 @@ test('a first call with a value that cannot be encoded is rejected, and sends no
   const { calls, sent } = open(false);
   assert.instance(await calls.propose('k', { n: 1n }).catch((error) => error), Error);
   assert.equal(sent, []);
+});
+
+test('a first call sends what its codec makes of a value on which the codecs differ', async () => {
+  const values = {
+    json: () => [{ n: -0 }, { n: 1, none: undefined }, Object.assign(Object.create(null), { n: 1 })],
+    structured: () => [{ n: -0 }, { n: 1, none: undefined }, { n: new Date(5) }, { n: [Number.NaN, 1n] }],
+  };
+  for (const name of ['json', 'structured'] as const) {
+    const { calls, sent } = open(false, name);
+    const given = values[name]();
+    const pending = given.map((value) => calls.propose('k', value));
+    for (const value of given) value.n = 2;
+    await Promise.all(pending);
+    const { encodeCommand } = typedProtocol({ codec: CODECS[name] });
+    assert.equal(
+      sent,
+      values[name]().map((value) => [...encodeCommand('k', value)]),
+    );
+  }
 });
 
 test.run();
