@@ -23,6 +23,8 @@ import {
   SNAPSHOT_INSTALLED_COUNT,
   SNAPSHOT_KEPT_BYTES,
   SNAPSHOT_PUBLISHED_COUNT,
+  SNAPSHOT_REWIND_BYTES,
+  SNAPSHOT_REWIND_MS,
   SNAPSHOT_SENT_BYTES,
   SNAPSHOT_WATERMARK,
 } from '../rings/layout.ts';
@@ -80,6 +82,7 @@ export function describeNode(
     durability,
     listen,
     memory: describeMemory(router),
+    ...describeRewind(parts),
     shards: Array.from({ length: shards }, (_, shard) => {
       const { replica: _replica, error: _error, ...status } = describeReplica(parts, shard, 0);
       return {
@@ -95,6 +98,14 @@ export function describeNode(
     }),
     workers: describeWorkers(parts, shards),
   };
+}
+
+function describeRewind({ topology, router }: StatusParts): Pick<NodeStatus, 'rewind'> {
+  const logs = Array.from({ length: topology.logs }, (_, log) => router.statusOf(log, 0));
+  const times = logs.map((status) => status.snapshot(SNAPSHOT_REWIND_MS) - 1);
+  if (times.includes(-1)) return {};
+  const bytes = logs.reduce((sum, status) => sum + status.snapshot(SNAPSHOT_REWIND_BYTES), 0);
+  return { rewind: { earliestAt: Math.max(...times), bytes } };
 }
 
 function mismatchesOf(

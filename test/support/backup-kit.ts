@@ -8,6 +8,7 @@ import { encodeImage } from '../../src/engine/capture/snapshot-file.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import type { OpenImage } from '../../src/storage/snapshot/reader.ts';
 import { hosted } from './hosted.ts';
 import { MachineCalls } from './machine-calls.ts';
 
@@ -53,6 +54,11 @@ export function snapshotOf(shard: KvShard, group: number, watermark = SLOT, clus
   return Buffer.concat(blocks);
 }
 
+export function openImageOf(bytes: Uint8Array, slot = SLOT): OpenImage {
+  const read = (at: number, target: Uint8Array, size: number): void => target.set(bytes.subarray(at, at + size));
+  return { slot, source: { size: bytes.length, read }, close: async () => {} };
+}
+
 export function sourceOf(shards: readonly KvShard[], changes: Partial<BackupSource> = {}): BackupSource {
   return {
     ...{ clusterId: CLUSTER, shards: shards.length, routesByTag: true, machine: 'kv' },
@@ -63,7 +69,7 @@ export function sourceOf(shards: readonly KvShard[], changes: Partial<BackupSour
       async function* parts(): AsyncGenerator<Uint8Array> {
         for (let at = 0; at < bytes.length; at += 10_000) yield bytes.subarray(at, at + 10_000);
       }
-      return { slot: SLOT, bytes: bytes.length, parts, close: async () => {} };
+      return { slot: SLOT, measure: async () => bytes.length, parts, close: async () => {} };
     },
     ...changes,
   };

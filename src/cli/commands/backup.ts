@@ -27,15 +27,23 @@ export const BACKUP: Command = {
     '- The cluster keeps accepting writes, so the shards are captured at different moments.',
     '- The file gets its final name only when it is complete. To create a new cluster from it, run synod restore.',
     '- To back up a stopped node, pass --directory.',
-    "- To get an earlier state of a stopped node, add --until with a position (slot) in a shard's log. " +
-      'The log must still hold that slot. Run synod log inspect to see which slots it holds.',
+    '- To get an earlier state of a stopped node, add --until with a time. synod log inspect shows the earliest one.',
   ],
-  examples: ['synod backup nightly.synod', "synod backup - | ssh store 'cat > nightly.synod'"],
+  examples: [
+    'synod backup nightly.synod',
+    "synod backup - | ssh store 'cat > nightly.synod'",
+    'synod backup earlier.synod --directory node-1 --until 2027-01-04T21:40:00Z',
+  ],
   flags: [
     { name: 'directory', default: undefined, ...anyText('a path'), doc: 'the data directory of a stopped node' },
     {
-      ...{ name: 'until', default: undefined, isList: true, ...anyText('shard:slot, comma-separated') },
-      doc: "with --directory: end each listed shard's backup before this slot",
+      ...{
+        name: 'until',
+        default: undefined,
+        isList: true,
+        ...anyText('a time such as 2027-01-04T21:40:00Z, or shard:slot, comma-separated'),
+      },
+      doc: 'with --directory: back up the state at this time, or before this slot of each listed shard',
     },
     MACHINE_FLAG,
     ...CLIENT_FLAGS,
@@ -79,7 +87,11 @@ async function partsOf(
 ): Promise<AsyncIterable<Uint8Array>> {
   const { directory, until, machine } = values as { directory?: string; until?: string; machine?: string };
   if (directory !== undefined)
-    return backupStopped(directory, { machine, until: slotsOf(until ?? ''), onMessageLosses });
+    return backupStopped(directory, {
+      machine,
+      until: until === undefined ? undefined : (timeOf(until) ?? slotsOf(until)),
+      onMessageLosses,
+    });
   if (until !== undefined) throw new FlagError('--until', 'requires --directory');
   const client = await clientOf(values);
   return explained(client, await client.stream('/backup', { timeout: client.timeoutMs }));
@@ -103,12 +115,26 @@ async function* explained(client: HttpClient, parts: AsyncIterable<Uint8Array>):
   }
 }
 
+/** Returns undefined unless `text` begins with a date. A time without a zone would differ from host to host. */
+function timeOf(text: string): number | undefined {
+  if (!/^\d{4}-/.test(text)) return undefined;
+  const [, day] = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/.exec(text) ?? [];
+  const timeMs = Date.parse(text);
+  // `Date.parse` takes February 30 for a day in March.
+  if (day !== undefined && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day)) return timeMs;
+  throw new FlagError(
+    '--until',
+    `expected a time with its zone, such as 2027-01-04T21:40:00Z, got '${text.slice(0, 100)}'`,
+  );
+}
+
 function slotsOf(text: string): Map<number, Slot> {
   const pairs = text.split(',').filter((pair) => pair !== '');
   return new Map(
     pairs.map((pair) => {
       const [, shard, slot] = /^(\d{1,5}):([1-9]\d{0,14})$/.exec(pair.trim()) ?? [];
-      if (slot === undefined) throw new FlagError('--until', `expected shard:slot, got '${pair.slice(0, 100)}'`);
+      if (slot === undefined)
+        throw new FlagError('--until', `expected a time or shard:slot, got '${pair.slice(0, 100)}'`);
       return [Number(shard), Number(slot) as Slot];
     }),
   );

@@ -4,6 +4,7 @@
  */
 
 import { plural } from '../../base/plural.ts';
+import { inspectRewind, listSlots } from '../../engine/backup/node-history.ts';
 import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
 import { COPY_AGAIN, damageText } from '../../storage/wal/recovery.ts';
@@ -12,6 +13,7 @@ import type { Command, CommandTable } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { type Call, type FlagSetting, type FlagValues, integerIn } from '../args/flags.ts';
 import { Progress } from '../output/progress.ts';
+import { describeEarliest } from '../output/status-table.ts';
 
 const DUMP_FLAGS: readonly FlagSetting[] = [
   { ...JSON_FLAG, doc: 'print one line of JSON per record' },
@@ -50,7 +52,7 @@ const entry = (
 
 export const LOG: CommandTable = {
   inspect: entry(
-    "list a log's files, the positions (slots) that it holds for each shard, and any damage",
+    "list a log's files, the positions (slots) that it holds for each shard, any damage, and how far back a node can go",
     'inspect node-1',
     [JSON_FLAG],
     runInspect,
@@ -108,9 +110,14 @@ function inspectAll(command: string, { values, words }: Call, show: (log: LogIns
   // Like a start, a verification fails if it cannot read what the directory knows about a WAL.
   if (command === 'verify') for (const { directory } of logs) readExpectedLog(directory);
   const ok = logs.every((log) => findFault(log) === undefined);
+  const rewind = command === 'inspect' && ok ? inspectRewind(words[0] as string) : undefined;
   if (values['json'] === true)
-    console.log(JSON.stringify({ ok, logs: logs.map((log) => ({ ...log, damage: log.damage ?? null })) }));
-  else for (const log of logs) show(log);
+    console.log(JSON.stringify({ ok, rewind, logs: logs.map((log) => ({ ...log, damage: log.damage ?? null })) }));
+  else {
+    for (const log of logs) show(log);
+    if (rewind !== undefined)
+      console.log(`${describeEarliest(rewind.earliestAt)}\nearliest slots: ${listSlots(rewind.earliestSlots)}`);
+  }
   return ok ? EXIT_OK : EXIT_NO;
 }
 

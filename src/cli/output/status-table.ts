@@ -6,6 +6,7 @@ import { plural } from '../../base/plural.ts';
 export interface ShownStatus {
   id?: number;
   durability?: string;
+  rewind?: { earliestAt: number };
   shards: readonly (ShownReplica & {
     shard: number;
     leader: number;
@@ -34,6 +35,7 @@ export function statusTable(status: ShownStatus): string {
   const who = status.id === undefined ? 'cluster in one process' : `node ${status.id}`;
   const parts = [
     `${who} · ${plural(status.shards.length, 'shard')} · durability ${status.durability ?? '?'}`,
+    ...(status.rewind === undefined ? [] : [describeEarliest(status.rewind.earliestAt)]),
     '',
     table(shardRows(status)),
   ];
@@ -41,6 +43,10 @@ export function statusTable(status: ShownStatus): string {
   if (status.links !== undefined && status.links.length > 0) parts.push('', table(linkRows(status.links)));
   return parts.join('\n');
 }
+
+/** Says how far back a node can go. 0 stands for its whole history. */
+export const describeEarliest = (timeMs: number): string =>
+  `synod backup --until can go back to ${timeMs === 0 ? 'the first write' : new Date(timeMs).toISOString()}`;
 
 function shardRows({ shards }: ShownStatus): string[][] {
   const rows = [['shard', 'leader', 'replica', 'role', 'chosen', 'applied', 'commands', '']];

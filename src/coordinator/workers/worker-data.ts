@@ -2,7 +2,7 @@
 
 import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
-import type { CommonConfig } from '../../config/index.ts';
+import type { CommonConfig, NodeConfig } from '../../config/index.ts';
 import type { GroupData, HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
 import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
@@ -76,6 +76,7 @@ export class WorkerDataFactory {
         logs: hosted.length * this.topology.logs,
         sendBytesPerSecond: config.snapshotSendBytesPerSecond,
         turn: { block: this.memory.snapshotTurn, worker: replica * workers + worker },
+        rewind: rewindOf(config),
       },
       peers: this.memory.peersOf(replica, worker),
       lock: this.directories.lock,
@@ -162,4 +163,12 @@ export class WorkerDataFactory {
     this.spares?.stores.delete(groupId);
     return store;
   }
+}
+
+/** Only a node has these settings. */
+function rewindOf({
+  rewindMs,
+  rewindBytesMax = 0,
+}: CommonConfig & Partial<NodeConfig>): WorkerData['snapshots']['rewind'] {
+  return rewindMs === undefined ? undefined : { windowMs: rewindMs, bytesMax: rewindBytesMax };
 }

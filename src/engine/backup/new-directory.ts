@@ -115,13 +115,25 @@ export function takeBackMove(directory: string): void {
  * would otherwise continue as if nothing were missing. `machine` is the name of the built-in state machine, or '' for a
  * user machine.
  */
-export function* rewriteImageForRestore(
+export function rewriteImageForRestore(
   image: Iterator<Uint8Array>,
   machine: string,
   leastRevision: number,
   onSwitched?: () => void,
 ): Generator<Uint8Array> {
-  const chunks = visitMessageEntries(image, expireHold);
+  return withoutPast(visitMessageEntries(image, expireHold), machine, leastRevision, onSwitched);
+}
+
+/**
+ * Yields an image without the sessions' replies and the history for watches. Both hold deleted values, and no restore
+ * uses them. Without `leastRevision`, the revisions stay as they are.
+ */
+export function* withoutPast(
+  chunks: Iterator<Uint8Array>,
+  machine: string,
+  leastRevision?: number,
+  onSwitched?: () => void,
+): Generator<Uint8Array> {
   const head = nextOf(chunks);
   const isNamed = machineOfImage(head) !== undefined;
   yield head;

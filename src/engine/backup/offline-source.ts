@@ -1,29 +1,31 @@
 /**
  * Takes a backup of a stopped node. Each shard is replayed from its snapshots and log (offline-replica.ts), to its end
- * or to an earlier slot.
+ * or to an earlier state (earlier-state.ts).
  */
 
-import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
+import type { Applier } from '../../replica/apply/applier.ts';
 import { lockOfflineDirectory } from '../../storage/datadir/offline-directory.ts';
-import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
-import type { OpenImage } from '../../storage/snapshot/reader.ts';
+import { type Crc, type SnapshotName, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { COPY_AGAIN } from '../../storage/wal/recovery.ts';
 import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
-import { encodeImage } from '../capture/snapshot-file.ts';
+import { type BackupImage, encodeParts } from './backup-image.ts';
+import { type StoredState, stateAtSlots, stateAtTime } from './earlier-state.ts';
+import { withoutPast } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
+import { runReplay } from './shard-replay.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 
 export interface StoppedBackupOptions {
   /** Overrides the state machine that the directory records. */
   machine?: string | undefined;
   /**
-   * Maps a shard to the slot at which its replay stops; that slot is not applied. Shards that are not listed are
-   * replayed to the end of their log.
+   * A time in milliseconds since 1970, or a map from a shard to the slot at which its replay stops; that slot is not
+   * applied. Shards that are not listed are replayed to the end of their log.
    */
-  until?: ReadonlyMap<number, Slot>;
+  until?: number | ReadonlyMap<number, Slot> | undefined;
   onProgress?(progress: BackupProgress): void;
   /** Is called after the last shard if the shards disagree about messages. */
   onMessageLosses?(losses: MessageLoss[]): void;
@@ -46,7 +48,14 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
         `${damage}. ${COPY_AGAIN} Use the directory of another node, or an intact copy of this one. If neither exists, run synod recover to salvage the undamaged data.`,
       );
     const channels = new MessageChannels();
-    yield* takeBackup(stoppedSource(member, options.until ?? new Map(), channels), options);
+    const { until = new Map() } = options;
+    const state =
+      typeof until === 'number'
+        ? await stateAtTime(member, until)
+        : until.size > 0
+          ? stateAtSlots(member, until)
+          : presentOf(member);
+    yield* takeBackup(stoppedSource(member, state, channels), options);
     const { losses } = channels;
     if (losses.length > 0) options.onMessageLosses?.(losses);
   } finally {
@@ -55,64 +64,42 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
   }
 }
 
-function stoppedSource(
-  member: OfflineReplica,
-  until: ReadonlyMap<number, Slot>,
-  channels: MessageChannels,
-): BackupSource {
-  const { machine, home: dataDir } = member;
-  const { clusterId, lineage, shards, routesByTag } = dataDir;
-  const unknown = [...until.keys()].find((shard) => shard >= shards);
-  if (unknown !== undefined) {
-    throw new SynodError(
-      'ERR_SYNOD_CONFIG',
-      `${dataDir.directory} has no shard ${unknown}: its last shard is ${shards - 1}. Name each limit as shard:slot.`,
-    );
-  }
-  const reach = member.reach();
+/** Returns the state at the end of each shard's log. */
+function presentOf(member: OfflineReplica): StoredState {
+  const ends = member.reach().map(({ held }) => Math.max(1, held));
+  return { generation: member.home, ends, replay: (shard) => member.replay(shard, ends[shard]) };
+}
+
+function stoppedSource({ machine, home }: OfflineReplica, state: StoredState, channels: MessageChannels): BackupSource {
+  const { clusterId, shards } = state.generation;
+  const { lineage, routesByTag, directory } = home;
   const crc = snapshotChecksum(undefined);
   return {
-    ...{ clusterId, lineage, shards, routesByTag, machine, timeZone: timeZoneOf(dataDir.directory) },
-    settle: async (shard) => {
-      const held = reach[shard]?.held ?? 0;
-      const end = until.get(shard) ?? Math.max(1, held);
-      if (end <= Math.max(1, held)) return end as Slot;
-      throw new SynodError(
-        'ERR_SYNOD_CONFIG',
-        `Shard ${shard} ends at slot ${held} in this directory, before ${end}. Choose an earlier slot.`,
-      );
-    },
+    ...{ clusterId, lineage, shards, routesByTag, machine, timeZone: timeZoneOf(directory) },
+    settle: async (shard) => Math.max(1, state.ends[shard]),
     requestSnapshot: () => {},
-    image: (shard, end) => imageOf(member, shard, end, crc, channels),
+    image: async (group, watermark) =>
+      imageOf(await runReplay(state.replay(group)), { clusterId, group, watermark }, machine, crc, channels),
   };
 }
 
 /**
- * Replays a shard up to `watermark` and returns its snapshot. A backup states a snapshot's size before its bytes, so
- * the state is serialized twice: once to measure it and once to write it.
+ * Returns the snapshot of a replayed shard. A backup states a snapshot's size before its bytes, so the state is
+ * serialized twice: once to measure it and once to write it.
  */
-async function imageOf(
-  member: OfflineReplica,
-  group: number,
-  watermark: Slot,
+function imageOf(
+  applier: Applier,
+  name: SnapshotName,
+  machine: string,
   crc: Crc,
   channels: MessageChannels,
-): Promise<OpenImage> {
-  const steps = member.replay(group, watermark);
-  let step = steps.next();
-  // The callbacks that a machine's logger defers would otherwise pile up.
-  for (; step.done !== true; step = steps.next()) await turn();
-  const applier = step.value;
-  const name = { clusterId: member.home.clusterId, group, watermark };
-  const chunks = (): Iterable<Uint8Array> => ({ [Symbol.iterator]: () => applier.image() });
-  async function* parts(): AsyncGenerator<Uint8Array> {
-    let blocks: Uint8Array[] = [];
-    const steps = encodeImage(name, crc, chunks(), (block) => blocks.push(block.slice()));
-    for (let step = steps.next(); ; step = steps.next()) {
-      yield* blocks;
-      blocks = [];
-      if (step.done === true) return;
-    }
-  }
-  return { slot: watermark, bytes: snapshotBytes(channels.read(group, applier.image())), parts, close: async () => {} };
+): BackupImage {
+  const chunks = (): Generator<Uint8Array> => withoutPast(applier.image(), machine);
+  const bytes = snapshotBytes(channels.read(name.group, chunks()));
+  return {
+    slot: name.watermark,
+    measure: async () => bytes,
+    parts: () => encodeParts(name, crc, chunks()),
+    close: async () => {},
+  };
 }

@@ -8,8 +8,8 @@
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { mintId } from '../../storage/datadir/files.ts';
-import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { inEachShard } from '../capture/barrier.ts';
+import type { BackupImage } from './backup-image.ts';
 import { BACKUP_FORMAT, type BackupHead, lineOf } from './format.ts';
 import { MessageHold, type MessagesPort } from './message-hold.ts';
 
@@ -31,7 +31,7 @@ export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'lineage' |
   /** Asks every local replica of the shard to take a snapshot. */
   requestSnapshot(shard: number): void;
   /** Waits for a requested snapshot that reaches `from`, and opens it. Rejects if it fails, or `signal` is aborted. */
-  image(shard: number, from: Slot, signal?: AbortSignal): Promise<OpenImage>;
+  image(shard: number, from: Slot, signal?: AbortSignal): Promise<BackupImage>;
   /** Present if messages may move between the shards during the backup. */
   messages?: MessagesPort | undefined;
 }
@@ -76,7 +76,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
   let shard = 0;
   for await (const image of images) {
     try {
-      yield pass(lineOf({ shard, slot: image.slot, bytes: image.bytes }), shard);
+      yield pass(lineOf({ shard, slot: image.slot, bytes: await image.measure() }), shard);
       for await (const part of image.parts()) {
         refuseAborted(signal);
         yield pass(part, shard);
@@ -102,9 +102,9 @@ function requestImages(
   source: BackupSource,
   slots: Slot[],
   signal: AbortSignal | undefined,
-): AsyncGenerator<OpenImage> {
+): AsyncGenerator<BackupImage> {
   for (let shard = 0; shard < Math.min(slots.length, REQUESTED_AHEAD); shard++) source.requestSnapshot(shard);
-  async function* images(): AsyncGenerator<OpenImage> {
+  async function* images(): AsyncGenerator<BackupImage> {
     for (const [shard, slot] of slots.entries()) {
       const image = await source.image(shard, slot, signal);
       if (shard + REQUESTED_AHEAD < slots.length) source.requestSnapshot(shard + REQUESTED_AHEAD);
@@ -122,7 +122,7 @@ async function* pinnedImages(
   source: BackupSource,
   port: MessagesPort,
   options: BackupOptions,
-): AsyncGenerator<OpenImage> {
+): AsyncGenerator<BackupImage> {
   const { shards } = source;
   const { signal, timeout } = options;
   const hasSent = async (): Promise<boolean> =>
@@ -131,7 +131,7 @@ async function* pinnedImages(
     const hold = (await hasSent())
       ? new MessageHold(port, { shards, timeout, ttlMs: ttlMs + HOLD_MS_PER_SHARD * shards })
       : undefined;
-    const images: OpenImage[] = [];
+    const images: BackupImage[] = [];
     try {
       let wasHeld: boolean | undefined;
       try {
@@ -142,7 +142,7 @@ async function* pinnedImages(
       }
       const isConsistent = wasHeld ?? !(await hasSent());
       if (!isConsistent) continue;
-      while (images.length > 0) yield images.shift() as OpenImage;
+      while (images.length > 0) yield images.shift() as BackupImage;
       return;
     } finally {
       await Promise.all(images.map((image) => image.close()));

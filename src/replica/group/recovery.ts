@@ -30,6 +30,10 @@ export interface Checkpoint {
   stateHash?: number | undefined;
 }
 
+export function checkpointOf({ slot, valueCrc, ballot }: RecoveredRecord): Checkpoint {
+  return { watermark: slot, digest: valueCrc, stateHash: ballot === 0 ? undefined : (ballot - 1) | 0 };
+}
+
 /**
  * The object into which a group's WAL records are recovered: a group driver, or an offline tool that inspects a
  * replica's state.
@@ -52,8 +56,7 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
     // This record is a checkpoint of the reply digest. When it was written, the replica had applied all slots below the
     // record's watermark, so those slots are known to be chosen.
     if (record.epoch === state.configuration.epoch) recovery.commit(record.commitWatermark);
-    const stateHash = record.ballot === 0 ? undefined : (record.ballot - 1) | 0;
-    driver.checkpoints?.push({ watermark: record.slot, digest: record.valueCrc, stateHash });
+    driver.checkpoints?.push(checkpointOf(record));
     return;
   }
   if (record.epoch > state.configuration.epoch) beginEpoch(driver, record);

@@ -83,6 +83,8 @@ export interface GroupSnapshotsOptions {
   writtenBytes?(): number;
   /** True while the disk has no space for the WAL's next segment. The group then frees as much as it can. */
   isDiskFull?(): boolean;
+  /** Called before a peer's snapshot replaces the log from `slot` on. */
+  onGap?(slot: Slot): void;
   /** An absolute limit on the WAL bytes kept for a lagging member. */
   heldBytesMax?: number;
   /**
@@ -123,6 +125,10 @@ export class SnapshotManager {
    * The snapshot statistics for the status report, indexed by the SNAPSHOT_* constants of rings/layout.ts.
    */
   readonly figures = new Float64Array(SNAPSHOT_FIGURES);
+  /** The earliest time that the group's snapshots and log can reach, or 0 if the log is complete. */
+  reachMs = 0;
+  /** The watermark of the oldest stored snapshot. */
+  #oldest: Slot = Number.POSITIVE_INFINITY;
   readonly #options: GroupSnapshotsOptions;
   readonly #schedule: SnapshotSchedule;
   #isAsked = false;
@@ -175,7 +181,10 @@ export class SnapshotManager {
       clusterId,
       crc,
       sendFetch: (to, watermark, offset, wish) => this.sender.sendFetch(to, watermark, offset, wish),
-      onInstall: () => this.writer.abandon(),
+      onInstall: () => {
+        this.writer.abandon();
+        options.onGap?.(driver.replica.commitWatermark);
+      },
       onDamaged: () => this.writer.withdraw(),
     });
     driver.onSnapshotFrame = (message, bytes, offset) => this.#onFrame(message, bytes, offset);
@@ -469,7 +478,10 @@ export class SnapshotManager {
       : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
     const needed = Math.min(lacked, this.sender.servedFrom);
     const point = isHeld && !isDiskFull ? Math.min(this.writer.releasable, needed) : this.writer.releasable;
-    if (point > truncationPoint) replica.snapshotPublished(snapshotWatermark, snapshotBytes, point);
+    if (point > truncationPoint) {
+      replica.snapshotPublished(snapshotWatermark, snapshotBytes, point);
+      this.#measureReach();
+    }
     if (point === this.writer.releasable) this.#heldFrom = -1;
   }
 
@@ -525,6 +537,34 @@ export class SnapshotManager {
     } catch {
       this.figures[SNAPSHOT_AT_MS] = 0;
     }
+    this.#measureReach();
+  }
+
+  #measureReach(): void {
+    const { store } = this.#options;
+    const { index, replica } = this.driver;
+    const { truncationPoint } = replica.state;
+    try {
+      const stored = store.list();
+      const base = stored.find((watermark) => watermark >= truncationPoint);
+      this.#oldest = stored[0] ?? Number.POSITIVE_INFINITY;
+      if (base !== undefined) this.reachMs = truncationPoint === 0 && index.get(0) > 0 ? 0 : store.publishedAt(base);
+    } catch {
+      // reason: the next real read or write reports the error.
+    }
+  }
+
+  /** Retires the snapshots from which the log no longer continues. An idle group takes none that would replace them. */
+  retireUnused(): void {
+    const { truncationPoint, snapshotWatermark, lacksImage } = this.driver.replica.state;
+    const end = Math.min(truncationPoint, snapshotWatermark);
+    if (this.#oldest >= end || lacksImage || this.isBusy) return;
+    try {
+      if (this.#options.store.list().includes(snapshotWatermark)) this.writer.retireBelow(end);
+    } catch {
+      // reason: the next call tries again.
+    }
+    this.#describe();
   }
 
   /**

@@ -406,7 +406,7 @@ export class SnapshotReceiver {
    */
   #open(watermark: Slot): Iterator<void> {
     const { store, driver, clusterId, crc } = this.#options;
-    for (const older of store.list()) if (older < watermark) store.remove(older);
+    for (const older of store.list()) if (older < watermark) (store.retire ?? store.remove).call(store, older);
     return restoreSnapshot(store, clusterId, watermark, driver, crc);
   }
 

@@ -264,7 +264,13 @@ export class SnapshotWriter {
     assert(kept.includes(target.watermark), 'a published snapshot must be listed');
     replica.snapshotPublished(target.watermark, target.size, truncationPoint);
     if (kept.length === this.#snapshotsKept) this.releasable = kept[0] as Slot;
-    for (const watermark of this.#store.list()) if (watermark < (kept[0] as Slot)) this.#store.remove(watermark);
+    this.retireBelow(kept[0] as Slot);
+  }
+
+  /** Takes the snapshots before `end` out of use. */
+  retireBelow(end: Slot): void {
+    const store = this.#store;
+    for (const watermark of store.list()) if (watermark < end) (store.retire ?? store.remove).call(store, watermark);
   }
 
   #fail(error: unknown): void {

@@ -11,8 +11,10 @@ import type { GroupId } from '../../base/types.ts';
 import type { ReplicaView } from '../../paxos/replica-view.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { measureVolume } from '../../platform/free-space.ts';
+import { SNAPSHOT_REWIND_BYTES, SNAPSHOT_REWIND_MS } from '../../rings/layout.ts';
 import { WakeupBitmap } from '../../rings/wakeup-bitmap.ts';
 import { checkFirstSnapshot } from '../../storage/datadir/missing-files.ts';
+import type { RewindKeeper } from '../../storage/rewind/keeper.ts';
 import { ExtentFile } from '../../storage/wal/extent.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { MemoryChunks } from '../../storage/wal/memory-chunks.ts';
@@ -30,6 +32,8 @@ import type { GroupDriver } from '../group/driver.ts';
 import { recoverLoss, recoverRecord } from '../group/recovery.ts';
 import { volumeWarning } from '../snapshot/volume.ts';
 import type { GroupBuilder } from './group-builder.ts';
+import type { GroupRunner } from './group-runner.ts';
+import { OldFiles } from './old-files.ts';
 import type { HostedLog, WorkerData, WorkerMessage } from './protocol.ts';
 import { GroupScheduler } from './scheduler.ts';
 
@@ -78,7 +82,13 @@ export function* openHostedLog(
   if (binding !== undefined) useHugePages(binding, chunks);
   const drivers = new Map<GroupId, GroupDriver>();
   for (const group of hosted.groups) drivers.set(group.groupId, builder.makeDriver(group));
-  const log = recover(data, hosted, opened, binding, builder, drivers);
+  let groups: GroupRunner[] = [];
+  const rewind = builder.makeRewind(hosted.log, {
+    reachMs: () => groups.reduce((latest, { snapshots }) => Math.max(latest, snapshots?.reachMs ?? 0), 0),
+    isRetired: (base): boolean => base < log.log.firstPosition,
+    recycle: (base) => opened.device.retireSegment(base),
+  });
+  const log = recover(data, hosted, opened, binding, builder, drivers, rewind);
   const { isUnverified, isRolledBack = false, expected } = hosted.log;
   const isShort = log.damage === undefined && log.endPosition < (expected?.end ?? 0);
   if (isUnverified || isShort) for (const { replica } of drivers.values()) replica.recovery.unverified(isRolledBack);
@@ -90,7 +100,7 @@ export function* openHostedLog(
       `Put missing files back before a node starts, because a start records the loss, as this one has. ${COPY_AGAIN}`;
     post({ kind: 'warning', message });
   }
-  const groups = yield* builder.makeHosts(hosted, drivers, log.log);
+  groups = yield* builder.makeHosts(hosted, drivers, log.log);
   const groupsWhere = (holds: (state: ReplicaView) => boolean): GroupId[] =>
     [...drivers.values()].filter(({ replica }) => holds(replica.state)).map(({ groupId }) => groupId);
   if (hosted.log.beginsWithSnapshots === true) {
@@ -113,7 +123,29 @@ export function* openHostedLog(
     new WakeupBitmap(data.block),
     data.shards,
   );
+  if (directory !== '') {
+    const onRewind = (earliestMs: number, bytes: number): void => publishRewind(builder, groups[0], earliestMs, bytes);
+    const { everyMs } = data.snapshots;
+    host.oldFiles = new OldFiles({
+      log: log.log,
+      directory,
+      groups,
+      everyMs,
+      clockMs: builder.clockMs,
+      rewind,
+      onRewind,
+    });
+  }
   return { host, opened, log, isShort, withoutImage, withoutVotes, owingSnapshot, close: () => opened.device.close() };
+}
+
+/** The figures of a WAL are stored in the status of its first group. */
+function publishRewind(builder: GroupBuilder, first: GroupRunner, earliestMs: number, bytes: number): void {
+  const figures = first.snapshots?.figures;
+  if (figures === undefined) return;
+  figures[SNAPSHOT_REWIND_MS] = earliestMs + 1;
+  figures[SNAPSHOT_REWIND_BYTES] = bytes;
+  builder.reporter.statusOf(first.groupId).setSnapshots(figures);
 }
 
 function recover(
@@ -123,10 +155,12 @@ function recover(
   binding: NativeBinding | undefined,
   builder: GroupBuilder,
   drivers: ReadonlyMap<GroupId, GroupDriver>,
+  rewind: RewindKeeper | undefined,
 ): WorkerLog {
   return openWorkerLog(
     {
       device,
+      rewind,
       directory: log.directory,
       chunks: log.chunks,
       volatileControl: log.volatileControl,
@@ -204,6 +238,7 @@ export interface WorkerLogOptions {
   expected?: Expected | undefined;
   /** True if the caller treats a WAL that ends before `expected.end` as a copy. Otherwise it is damaged (rule T18). */
   mayBeShort?: boolean;
+  rewind?: RewindKeeper | undefined;
 }
 
 export interface WorkerLog {
@@ -275,6 +310,7 @@ function openDurable(
   if (options.hasLostState) extent.clear();
   const { log, recovery, retireLeftovers } = openWal({
     extent,
+    rewind: options.rewind,
     expected: { groups: options.groupIds, ...options.expected, ...(mayBeShort && { end: 0 }) },
     device: options.device,
     reader: new FileSegmentReader(options.directory),

@@ -76,6 +76,11 @@ export class WalTruncator {
     return this.#isDue && this.#pauseTicks === 0 ? moved + this.#plan() : moved;
   }
 
+  /** Plans a truncation although no truncation point has moved. */
+  request(): void {
+    this.#isDue = true;
+  }
+
   tick(): void {
     if (this.#pauseTicks > 0) this.#pauseTicks -= 1;
   }

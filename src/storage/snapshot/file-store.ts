@@ -149,6 +149,15 @@ function readAll(file: number, path: string, offset: number, target: Uint8Array,
 type Part = Pick<PublishTask, 'step' | 'file' | 'from' | 'end' | 'isUrgent' | 'watermark'>;
 type RequestTask = (part: Part, settled: (failure: string) => void) => void;
 
+/** The rewind files of a node (storage/rewind), as a group's snapshots see them. */
+export interface SnapshotRewind {
+  /** May move a retired snapshot away. */
+  keep(path: string, watermark: Slot): void;
+  /** Deletes them, and returns true if that has freed space. */
+  giveUp(): boolean;
+  bytes(): number;
+}
+
 export class FileSnapshotStore implements SnapshotStore {
   readonly #directory: string;
   readonly #clusterId: number;
@@ -156,6 +165,7 @@ export class FileSnapshotStore implements SnapshotStore {
   readonly #publish: (task: PublishTask) => void;
   readonly #asked = new Map<number, (failure: string) => void>();
   readonly #nextId: () => number;
+  rewind: SnapshotRewind | undefined;
 
   /** `nextId` returns ids that are unique among all groups of the worker. */
   constructor(
@@ -183,9 +193,11 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   create(watermark: Slot): SnapshotTarget {
-    makeDataDirectory(this.#directory);
     const temporary = `${this.#path(watermark)}.${this.#nextId()}.tmp`;
-    return new FileTarget(watermark, temporary, (part, settled) => this.#request(part, settled));
+    return withRoom(this.rewind, () => {
+      makeDataDirectory(this.#directory);
+      return new FileTarget(watermark, temporary, (part, settled) => this.#request(part, settled), this.rewind);
+    });
   }
 
   #path(watermark: Slot): string {
@@ -232,6 +244,11 @@ export class FileSnapshotStore implements SnapshotStore {
     for (const path of pathsOf(this.#directory, watermark)) rmSync(path, { force: true });
   }
 
+  retire(watermark: Slot): void {
+    this.rewind?.keep(this.#path(watermark), watermark);
+    this.remove(watermark);
+  }
+
   bytes(): number {
     let bytes = 0;
     for (const name of namesIn(this.#directory))
@@ -240,11 +257,23 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   freeBytes(): number | undefined {
-    return measureFutureVolume(this.#directory)?.freeBytes;
+    const space = measureFutureVolume(this.#directory);
+    return space && space.freeBytes + (this.rewind?.bytes() ?? 0);
   }
 
   publishedAt(watermark: Slot): number {
     return statSync(this.#path(watermark), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  }
+}
+
+/** Runs `write`, and once more if the disk was full and the rewind files have made room. */
+function withRoom<Result>(rewind: SnapshotRewind | undefined, write: (isRetry: boolean) => Result): Result {
+  try {
+    return write(false);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if ((code !== 'ENOSPC' && code !== 'EDQUOT') || rewind?.giveUp() !== true) throw error;
+    return write(true);
   }
 }
 
@@ -258,6 +287,7 @@ class FileTarget implements SnapshotTarget {
   failure = '';
   readonly #temporary: string;
   readonly #request: RequestTask;
+  readonly #rewind: SnapshotRewind | undefined;
   #file: number;
   #state = SNAPSHOT_WRITING;
   /**
@@ -268,7 +298,8 @@ class FileTarget implements SnapshotTarget {
   #asked = 0;
   #flushes = 0;
 
-  constructor(watermark: Slot, temporary: string, request: RequestTask) {
+  constructor(watermark: Slot, temporary: string, request: RequestTask, rewind: SnapshotRewind | undefined) {
+    this.#rewind = rewind;
     this.watermark = watermark;
     this.#temporary = temporary;
     this.#request = request;
@@ -277,7 +308,9 @@ class FileTarget implements SnapshotTarget {
 
   append(bytes: Uint8Array): void {
     assert(this.#file >= 0, 'a snapshot file must be open to be appended to');
-    writeWhole(this.#file, bytes);
+    withRoom(this.#rewind, (isRetry) =>
+      writeWhole(this.#file, isRetry ? bytes.subarray(fstatSync(this.#file).size - this.size) : bytes),
+    );
     this.size += bytes.length;
     if (this.size - this.#asked >= FLUSH_BYTES && this.#flushes < FLUSHES_MAX) this.#flush();
   }

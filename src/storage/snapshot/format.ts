@@ -223,7 +223,7 @@ export class SnapshotEncoder {
 }
 
 /** Returns the encoded size of a snapshot with these chunks, assuming that it has no member list and no log hash. */
-export function snapshotBytes(chunks: Iterable<Uint8Array>): number {
+export function snapshotBytes(chunks: Iterable<{ length: number }>): number {
   const blockOf = (length: number): number => align(SNAPSHOT_BLOCK_HEADER_BYTES + length, 8);
   let bytes = 2 * blockOf(SMALL_PAYLOAD_BYTES);
   for (const { length } of chunks) {

@@ -1,22 +1,9 @@
 /** Reads a shard's snapshots from outside its worker, either from files or from the memory that the worker shares. */
-import { readSync } from 'node:fs';
-import { open as openFile } from 'node:fs/promises';
 import { setImmediate as turn } from 'node:timers/promises';
-import { crc32c } from '../../base/crc32c.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { ImageMemory } from '../../platform/memory/volatile-memory.ts';
-import { listSnapshots, snapshotPath } from './file-store.ts';
-import {
-  type Crc,
-  isEdited,
-  readSnapshot,
-  readSnapshotMembers,
-  readSnapshotName,
-  SnapshotEncoder,
-  type SnapshotName,
-  type SnapshotSource,
-  SnapshotVerifier,
-} from './format.ts';
+import { listSnapshots, openSnapshotFile, snapshotPath } from './file-store.ts';
+import { type Crc, type SnapshotSource, SnapshotVerifier } from './format.ts';
 import { MemorySnapshotStore } from './memory-store.ts';
 
 /** The size of the parts in which a snapshot is read. */
@@ -24,9 +11,7 @@ const PART_BYTES = 1 << 20;
 
 export interface OpenImage {
   readonly slot: Slot;
-  readonly bytes: number;
-  /** Yields the snapshot's bytes in consecutive parts. Call it only once. The caller owns the yielded buffers. */
-  parts(): AsyncGenerator<Uint8Array>;
+  readonly source: SnapshotSource;
   close(): Promise<void>;
 }
 
@@ -44,52 +29,14 @@ export function fileSnapshotReader(directory: string): SnapshotReader {
     async open(from) {
       const slot = listSnapshots(directory).at(-1) ?? 0;
       if (slot === 0 || slot < from) return undefined;
-      const file = await openFile(snapshotPath(directory, slot)).catch(gone);
-      if (file === undefined) return undefined;
-      const { size: bytes } = await file.stat();
-      async function* parts(): AsyncGenerator<Uint8Array> {
-        for (let at = 0; at < bytes; ) {
-          const part = new Uint8Array(Math.min(PART_BYTES, bytes - at));
-          const { bytesRead } = await (file as NonNullable<typeof file>).read(part, 0, part.length, at);
-          if (bytesRead === 0) throw new Error('a published snapshot became shorter');
-          at += bytesRead;
-          yield part.subarray(0, bytesRead);
-        }
-      }
-      const close = (): Promise<void> => file.close();
-      const source: SnapshotSource = {
-        size: bytes,
-        read: (at, target, size) => void readSync(file.fd, target, 0, size, at),
-      };
       try {
-        if (!isEdited(source)) return { slot, bytes, parts, close };
-        let plainBytes = 0;
-        for await (const { length } of withoutEdits(source)) plainBytes += length;
-        return { slot, bytes: plainBytes, parts: () => withoutEdits(source), close };
+        const source = openSnapshotFile(snapshotPath(directory, slot));
+        return { slot, source, close: async () => source.close() };
       } catch (error) {
-        await close();
-        throw error;
+        return gone(error);
       }
     },
   };
-}
-
-/** Encodes an edited snapshot as a plain one, because a backup is restored from a stream. */
-async function* withoutEdits(source: SnapshotSource): AsyncGenerator<Uint8Array> {
-  const name = readSnapshotName(source) as SnapshotName;
-  const blocks: Uint8Array[] = [];
-  const encoder = new SnapshotEncoder(name, crc32c, (block) => blocks.push(block.slice()), readSnapshotMembers(source));
-  try {
-    for (const chunk of readSnapshot(source, name, crc32c, true)) {
-      encoder.putWhole(chunk);
-      yield* blocks.splice(0);
-      await turn();
-    }
-    encoder.end();
-    yield* blocks;
-  } finally {
-    encoder.close();
-  }
 }
 
 /**
@@ -112,10 +59,8 @@ export function memorySnapshotReader(memory: ImageMemory, clusterId: number, gro
       if (slot === 0 || slot < from) return undefined;
       const copy = await copyImage(images, { clusterId, group, watermark: slot }, crc).catch(() => undefined);
       if (copy === undefined) return undefined;
-      async function* parts(): AsyncGenerator<Uint8Array> {
-        yield copy as Uint8Array;
-      }
-      return { slot, bytes: copy.length, parts, close: async () => {} };
+      const read: SnapshotSource['read'] = (at, target, size) => target.set(copy.subarray(at, at + size));
+      return { slot, source: { size: copy.length, read }, close: async () => {} };
     },
   };
 }

@@ -42,6 +42,8 @@ export interface SnapshotStore {
   open(watermark: Slot): OpenSnapshot;
   create(watermark: Slot): SnapshotTarget;
   remove(watermark: Slot): void;
+  /** Like `remove`, but the store may keep the snapshot as a rewind file (storage/rewind). */
+  retire?(watermark: Slot): void;
   /**
    * Removes a damaged snapshot from the published ones. The file-based store keeps the most recent damaged file for
    * inspection.

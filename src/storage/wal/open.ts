@@ -25,13 +25,14 @@ import type { RecordVisitor } from './segment-scan.ts';
 import type { StartReserve } from './start-reserve.ts';
 import { TailCache } from './tail-cache.ts';
 import type { WalDevice } from './wal.ts';
-import { WalWriter } from './writer.ts';
+import { type LogStart, WalWriter } from './writer.ts';
 
 export interface OpenLogOptions {
   device: WalDevice;
   reader: SegmentReader;
   reserve?: Pick<StartReserve, 'keep' | 'release'>;
   extent?: ExtentFile;
+  rewind?: LogStart['rewind'];
   expected?: Expected;
   /**
    * The memory buffers, of LOG_SEGMENT_BYTES each, in which the newest segments are built and from which the device
@@ -101,6 +102,8 @@ export function openWal(options: OpenLogOptions): OpenedLog {
     cut: recovery.endPosition,
     hasLostState,
     extent: options.extent,
+    rewind: options.rewind,
+    trim: (base, usedBytes) => reader.trim?.(base, usedBytes),
   });
   options.reserve?.release();
   log.open();

@@ -38,6 +38,8 @@ export interface Incarnation {
   hasLostState: boolean;
   /** Called with the durable extent of the segment files, before anything is written to a new part of them. */
   extent?: { raise(end: LogPosition): void } | undefined;
+  /** Takes the retired segments (storage/rewind). `giveUp` returns true if it has freed space. */
+  rewind?: { keepSegment(base: LogPosition): void; giveUp(): boolean } | undefined;
 }
 
 /**
@@ -171,6 +173,7 @@ export class SegmentOpener {
       return this.#device.openAhead(base, this.#block);
     } catch (error) {
       if (!(error instanceof SynodError)) throw error;
+      if (this.#device.error() === 0 && this.#incarnation.rewind?.giveUp() === true) return this.#attempt(base);
       this.#isFull = this.#device.error() === 0;
       this.#waitTicks = SPACE_RETRY_TICKS;
       return false;

@@ -38,7 +38,8 @@ export type FileCalls = Pick<
  * The space of an existing file is reused.
  */
 export const FILL_NAME = 'fill.tmp';
-const NAME = /^spare-.*\.tmp$/;
+
+export const isSpareName = (name: string): boolean => /^spare-.*\.tmp$/.test(name);
 
 export class SegmentPool {
   readonly #directory: string;
@@ -117,7 +118,7 @@ export class SegmentPool {
    */
   #adopt(): void {
     for (const name of this.#fs.readdirSync(this.#directory)) {
-      if (!NAME.test(name)) continue;
+      if (!isSpareName(name)) continue;
       const path = join(this.#directory, name);
       const isWhole = this.#fs.statSync(path).size === LOG_SEGMENT_BYTES;
       if (isWhole && this.#hasRoom()) this.#paths.push(path);

@@ -5,7 +5,7 @@
  *   <directory>/<16 hex digits of base / LOG_SEGMENT_BYTES>.seg
  */
 import { readdirSync, truncateSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
@@ -49,6 +49,8 @@ export function segmentFileName(base: LogPosition): string {
 /** Reads the segments in a directory and ignores all other files. */
 export class FileSegmentReader implements SegmentReader {
   readonly #directory: string;
+  /** False if reads may go through the page cache. */
+  protected readonly isDirect: boolean = true;
   /** The most recently read file stays open, because recovery reads segments in sequence. */
   #openBase = -1;
   #file: SegmentFile | undefined;
@@ -107,7 +109,7 @@ export class FileSegmentReader implements SegmentReader {
   #open(base: LogPosition): SegmentFile {
     if (this.#file !== undefined && this.#openBase === base) return this.#file;
     this.close();
-    this.#buffer ??= SegmentFile.makeBuffer();
+    if (this.isDirect) this.#buffer ??= SegmentFile.makeBuffer();
     this.#file = new SegmentFile(this.nameOf(base), this.#buffer);
     this.#openBase = base;
     return this.#file;
@@ -120,5 +122,28 @@ export class FileSegmentReader implements SegmentReader {
       const text = `Cannot ${what} the log in ${this.#directory}. Check that the directory exists and is readable.`;
       throw new SynodError('ERR_SYNOD_DIRECTORY', text, { cause: error });
     }
+  }
+}
+
+/** Reads the segments at the given paths. A replay reads them in small parts, so it uses the page cache. */
+export class ListedSegmentReader extends FileSegmentReader {
+  protected override readonly isDirect = false;
+  readonly #paths: ReadonlyMap<LogPosition, string>;
+
+  constructor(paths: ReadonlyMap<LogPosition, string>) {
+    super(dirname([...paths.values()][0] ?? ''));
+    this.#paths = paths;
+  }
+
+  override list(): LogPosition[] {
+    return [...this.#paths.keys()].sort((a, b) => a - b);
+  }
+
+  override extent(): LogPosition {
+    return 0;
+  }
+
+  override nameOf(base: LogPosition): string {
+    return this.#paths.get(base) ?? super.nameOf(base);
   }
 }

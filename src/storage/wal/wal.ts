@@ -167,6 +167,11 @@ export interface Wal {
    * records can no longer be read. A durable WAL releases only segments below a start whose announcement is durable.
    */
   retire(position: LogPosition): number;
+  /**
+   * Continues in the next segment although this one is not full. Returns false if the caller must try again later. A WAL
+   * in memory lacks this method.
+   */
+  endSegment?(): boolean;
 }
 
 /**

@@ -55,6 +55,8 @@ export interface LogStart extends Incarnation {
    * serves as a reserve if the disk turns out to be full (rule S14).
    */
   aheadOffset: number;
+  /** Shortens the file of a segment that has ended early. */
+  trim?: ((base: LogPosition, usedBytes: number) => void) | undefined;
 }
 
 /** Indices into `#numbers`, the Float64Array that holds the writer's WAL positions and large counters. */
@@ -132,12 +134,16 @@ export class WalWriter implements Wal {
    * records are durable.
    */
   #owesFloor = false;
+  readonly #start: LogStart;
+  /** The segment that has ended early, until its file is shortened. */
+  #ended: { base: LogPosition; usedBytes: number } | undefined = undefined;
 
   constructor(device: WalDevice, store: TailCache, checksum: Checksum, start: LogStart) {
     assert(start.incarnation > 0, 'a log incarnation must be at least 1');
     assert(start.cut <= start.base, 'the cut must precede the first segment of the incarnation');
     this.device = device;
     this.incarnation = start.incarnation;
+    this.#start = start;
     this.#store = store;
     this.#checksum = checksum;
     this.#deviceCount = device.durableCount();
@@ -169,6 +175,33 @@ export class WalWriter implements Wal {
 
   tick(): void {
     this.#opener.tick();
+    this.#trimEnded();
+  }
+
+  endSegment(): boolean {
+    const base = this.#numbers[SEGMENT_BASE];
+    if (this.#ended !== undefined || this.#opener.isFull || this.device.error() !== 0) return false;
+    // Segments are opened in order, and recovery requires a write in each.
+    if (this.#opener.openedSegment < this.#segment) return false;
+    if (this.appendedPosition === base + LOG_BLOCK_BYTES) this.append(this.#floorHeader);
+    const next = base + LOG_SEGMENT_BYTES;
+    const isReady = this.#opener.ensure(next) && this.#store.canEnter(next, this.#numbers[DURABLE]);
+    if (isReady) {
+      this.#close();
+      this.#ended = { base, usedBytes: this.#offset }; // reason: a segment ends early about once an hour
+      this.#enterNext();
+      this.append(this.#floorHeader);
+    }
+    this.submit(false);
+    return isReady;
+  }
+
+  /** Recovery accepts a shortened segment only if a later one has a write. */
+  #trimEnded(): void {
+    const ended = this.#ended;
+    if (ended === undefined || this.#numbers[DURABLE] <= ended.base + LOG_SEGMENT_BYTES) return;
+    this.#ended = undefined;
+    this.#start.trim?.(ended.base, ended.usedBytes);
   }
 
   /**
@@ -316,7 +349,9 @@ export class WalWriter implements Wal {
     if (this.#numbers[DURABLE] <= this.#numbers[STATED_AT]) return 0;
     const limit = Math.min(position, (this.#place[PLACE_START] - 1) * LOG_SEGMENT_BYTES);
     let retired = 0;
+    this.#trimEnded();
     while (this.#numbers[FIRST] + LOG_SEGMENT_BYTES <= limit) {
+      this.#start.rewind?.keepSegment(this.#numbers[FIRST]);
       this.device.retireSegment(this.#numbers[FIRST]);
       this.#numbers[FIRST] += LOG_SEGMENT_BYTES;
       retired += 1;

@@ -1,9 +1,8 @@
 /** Tests that a backup uses snapshots taken after the call, or reports why there are none. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Slot } from '../../../src/base/types.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_FIGURES } from '../../../src/rings/layout.ts';
-import { collect } from '../../support/backup-kit.ts';
+import { collect, KvShard, openImageOf, snapshotOf } from '../../support/backup-kit.ts';
 import { codeOf } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
@@ -14,14 +13,11 @@ test('a backup requests a snapshot of every shard from every replica, and uses t
     fake.openImage = async (replica, shard, from) => {
       assert.ok(from >= 1, 'a shard that nobody used is used now');
       if (replica === 0) return undefined;
-      async function* parts(): AsyncGenerator<Uint8Array> {
-        yield Buffer.from(`image ${shard} of ${replica}`);
-      }
-      return { slot: 5 as Slot, bytes: 12, parts, close: async () => {} };
+      return openImageOf(snapshotOf(new KvShard({ key: `image ${shard} of ${replica}` }), shard, 5, 7), 5);
     };
     const text = Buffer.from(await collect(fake.cluster.backupParts())).toString();
     assert.match(text, /^\{"synod":"backup".*"clusterId":7,"shards":2,"routesByTag":true,"machine":"kv"/);
-    assert.match(text, /image 0 of 1\n\{"shard":1,"slot":5,"bytes":12\} \w+\nimage 1 of 1/);
+    assert.match(text, /image 0 of 1.*\n\{"shard":1,"slot":5,"bytes":\d+\} \w+\n.*image 1 of 1/s);
     const asked = fake.posted.filter(({ message }) => message.kind === 'snapshot');
     assert.is(asked.length, 6);
   }, 2));

@@ -418,7 +418,7 @@ export class NodeResharding {
       }
     }
     this.#progress.begin('switch');
-    await this.#write(() => commitGeneration(directory, cluster));
+    await this.#write(() => commitGeneration(directory, cluster, this.#config.rewindMs > 0));
     this.#publish({ step: 'committed' });
     // Otherwise a member that is a poll behind would learn of the commit only after this node has deleted its old
     // data and loaded its shards. One that stays behind may wait for disk space, and must not hold up this node.

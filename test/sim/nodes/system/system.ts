@@ -200,7 +200,9 @@ export class System {
     });
     this.#replace(process, { cpuUsage: () => ({ user: 0, system: 0 }) });
     this.#replace(performance, { now: () => this.#run.world.now });
-    this.#replace(Date, { now: () => Math.floor(START_MS + this.#run.world.now + this.#run.world.wallStepMs) });
+    const wallMs = ({ now, wallStepMs, skewsMs, current }: World): number =>
+      Math.floor(START_MS + now + wallStepMs + (skewsMs.get(current.process.host) ?? 0));
+    this.#replace(Date, { now: () => wallMs(this.#run.world) });
   }
 
   #replaceRandomness(): void {

@@ -89,6 +89,8 @@ export class World {
   now = 0;
   /** How far the wall clock of all hosts has been set ahead. */
   wallStepMs = 0;
+  /** How far the wall clock of single hosts is ahead of that, by their ids. */
+  readonly skewsMs = new Map<number, number>();
   events = 0;
   /** The thread that is running. */
   current: Thread;

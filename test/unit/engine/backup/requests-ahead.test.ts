@@ -18,7 +18,7 @@ test('each snapshot is requested once before it is read, and few are pending at 
     },
     async image(shard, slot) {
       assert.ok(pending.delete(shard));
-      return { slot, bytes: 0, async *parts() {}, close: async () => {} };
+      return { slot, measure: async () => 0, async *parts() {}, close: async () => {} };
     },
   };
   for await (const _part of takeBackup(source));

@@ -10,7 +10,7 @@ import { makeImageMemory } from '../../../../src/platform/memory/volatile-memory
 import { snapshotFileName } from '../../../../src/storage/snapshot/file-store.ts';
 import { MemorySnapshotStore } from '../../../../src/storage/snapshot/memory-store.ts';
 import { fileSnapshotReader, memorySnapshotReader, type OpenImage } from '../../../../src/storage/snapshot/reader.ts';
-import { CLUSTER, collect, KvShard, snapshotOf } from '../../../support/backup-kit.ts';
+import { CLUSTER, KvShard, snapshotOf } from '../../../support/backup-kit.ts';
 
 const test = suite<{ root: string }>('storage/snapshot/reader');
 
@@ -23,7 +23,9 @@ const at = (slot: number): Slot => slot as Slot;
 
 async function bytesOf(image: OpenImage | undefined): Promise<Uint8Array> {
   assert.ok(image);
-  return await collect((image as OpenImage).parts());
+  const bytes = new Uint8Array(image.source.size);
+  image.source.read(0, bytes, bytes.length);
+  return bytes;
 }
 
 test('a file is opened once it covers the requested slot, and stays readable after it is removed', async ({ root }) => {
@@ -36,7 +38,7 @@ test('a file is opened once it covers the requested slot, and stays readable aft
   assert.is(await shelf.open(at(6)), undefined);
   const image = await shelf.open(at(5));
   rmSync(directory, { recursive: true });
-  assert.equal([image?.slot, image?.bytes], [5, content.length]);
+  assert.equal([image?.slot, image?.source.size], [5, content.length]);
   assert.equal(Buffer.compare(await bytesOf(image), content), 0);
   await image?.close();
 });

@@ -1,0 +1,237 @@
+/**
+ * Keeps the segments and snapshots that one WAL of a node has retired, as rewind files (files.ts), and deletes them
+ * again (retention.ts). The WALs of a node share nothing but the folders: each lists them before it has added more than
+ * its allowance, and leaves room for the allowances of all.
+ *
+ * No error of a rewind file reaches the caller, which then deletes the retired file as it otherwise would.
+ */
+import { existsSync, renameSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
+import { LOG_BYTES_MIN } from '../../base/log-space.ts';
+import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
+import { measureVolume } from '../../platform/free-space.ts';
+import { segmentFileName } from '../wal/segment-reader.ts';
+import {
+  addRewindFile,
+  deleteRewindFiles,
+  holdsData,
+  listRewindFiles,
+  type RewindFile,
+  type RewindName,
+  sumBytes,
+} from './files.ts';
+import { earliestTime, selectSurplus, type Viewer } from './retention.ts';
+
+/** The window and the bytes are divided into about this many periods. */
+const PERIODS_BY_TIME = 4;
+const PERIODS_BY_SIZE = 16;
+/** Snapshots may need this many further copies of the state on the disk. */
+const STATE_COPIES = 4;
+
+export interface RewindOptions {
+  dataDir: string;
+  clusterId: number;
+  log: number;
+  /** The number of the node's WALs. */
+  logs: number;
+  /** The settings `rewindMs` and `rewindBytesMax`. */
+  windowMs: number;
+  bytesMax: number;
+  wallMs(): number;
+  /** See `Viewer.reachMs`. */
+  reachMs(): number;
+  /** Returns the size of the worker's newest snapshots. */
+  stateBytes(): number;
+  /** True if the WAL in use begins after this segment. */
+  isRetired(base: LogPosition): boolean;
+  /** Hands a segment file in the WAL's folder to the device, for reuse. */
+  recycle(base: LogPosition): void;
+}
+
+/** Returns the bytes that rewind files may take of a volume on which they now have `usedBytes`. */
+function roomOn(directory: string, usedBytes: number, reserveBytes: number): number {
+  const space = measureVolume(directory);
+  return space === undefined ? Number.POSITIVE_INFINITY : Math.max(0, (space.freeBytes + usedBytes - reserveBytes) / 2);
+}
+
+/** Deletes the rewind files if a node could otherwise lack the space to start. */
+export function makeRoomToStart(dataDir: string): void {
+  if (roomOn(dataDir, 0, LOG_SEGMENT_BYTES) === 0) deleteRewindFiles(dataDir);
+}
+
+export class RewindKeeper {
+  /** See `earliestTime`. It is -1 until the first review. */
+  earliestMs = -1;
+  /** The size of this WAL's files. WAL 0 also counts those of earlier generations. */
+  bytes = 0;
+  readonly #options: RewindOptions;
+  /** All files of the node, as of the last review. */
+  #files: RewindFile[] = [];
+  /** The period that takes new files, or -1 until the next review, and the size of its segments. */
+  #periodMs = -1;
+  #periodBytes = 0;
+  /** A file of this WAL's oldest period. Another WAL may delete that period. */
+  #oldest: string | undefined;
+  /** What this WAL has added since the last review, and what it may add until the next. */
+  #addedBytes = 0;
+  #allowedBytes = 0;
+  #reviewedMs = 0;
+  #isChanged = true;
+
+  constructor(options: RewindOptions) {
+    this.#options = options;
+  }
+
+  /** Takes a retired segment out of the WAL's folder, if it is worth keeping. */
+  keepSegment(base: LogPosition): void {
+    const { dataDir, log } = this.#options;
+    this.#keep(join(dataDir, `log-${log}`, segmentFileName(base)), 'seg', 0, base / LOG_SEGMENT_BYTES, 0);
+  }
+
+  /** Takes a retired snapshot out of its shard's folder, if it is worth keeping. */
+  keepSnapshot(path: string, shard: GroupId, watermark: Slot, readVersion: () => number): void {
+    if (this.#isOn) this.#try(() => this.#keep(path, 'snapshot', shard, watermark, readVersion()));
+  }
+
+  /** Records that a peer's snapshot replaces the slots from `slot` on. The votes for them may never have been chosen. */
+  noteGap(shard: GroupId, slot: Slot): void {
+    const { dataDir, clusterId, log, wallMs } = this.#options;
+    this.#isChanged = true;
+    if (!this.#isOn) return;
+    this.#try(() =>
+      addRewindFile(dataDir, { kind: 'gap', clusterId, log, timeMs: wallMs(), shard, at: slot, version: 0 }),
+    );
+  }
+
+  /** Deletes all rewind files of the node, because the disk is full. Returns true if that has freed space. */
+  giveUp(): boolean {
+    let hasFreed = false;
+    this.#periodMs = -1;
+    this.#isChanged = true;
+    this.#try(() => {
+      hasFreed = deleteRewindFiles(this.#options.dataDir);
+    });
+    return hasFreed;
+  }
+
+  /** Applies the limits. Call it about once a second. */
+  work(): void {
+    const { wallMs, windowMs } = this.#options;
+    this.#try(() => {
+      const isOld = Math.abs(wallMs() - this.#reviewedMs) >= windowMs / PERIODS_BY_TIME / PERIODS_BY_SIZE;
+      const keptBytes = sumBytes(this.#files);
+      if (this.#isChanged || (keptBytes > 0 && (isOld || this.#hasLostOldest() || keptBytes > this.#limit())))
+        this.#review(0);
+      else if (!this.#isOn) this.earliestMs = Math.ceil(this.#options.reachMs());
+    });
+  }
+
+  get #isOn(): boolean {
+    return this.#options.windowMs > 0 && this.#options.bytesMax > 0;
+  }
+
+  #keep(path: string, kind: RewindName['kind'], shard: GroupId, at: number, version: number): void {
+    const { dataDir, clusterId, log, logs, windowMs, bytesMax, reachMs, stateBytes } = this.#options;
+    if (!this.#isOn) return;
+    this.#try(() => {
+      const { size } = statSync(path);
+      if (this.#periodMs < 0 || this.#addedBytes + size > this.#allowedBytes || this.#hasLostOldest())
+        this.#review(size);
+      this.#isChanged = true;
+      if (size > this.#allowedBytes) return this.#skip();
+      // A period begins before the file is added, because the present reach may still depend on it.
+      const isLarge = this.#periodBytes >= Math.max(bytesMax / PERIODS_BY_SIZE / logs, stateBytes());
+      const nextMs = Math.ceil(reachMs());
+      const isLong = nextMs - this.#periodMs >= windowMs / PERIODS_BY_TIME;
+      if (this.#oldest !== undefined && nextMs > this.#periodMs && (isLarge || isLong)) this.#beginPeriod(nextMs);
+      const kept = addRewindFile(dataDir, { kind, clusterId, log, timeMs: this.#periodMs, shard, at, version }, path);
+      this.#oldest ??= kept;
+      this.#addedBytes += size;
+      if (kind === 'seg') this.#periodBytes += size;
+    });
+  }
+
+  /** Gives up this WAL's periods, which are incomplete without a file that does not fit. */
+  #skip(): void {
+    for (const file of this.#own()) this.#delete(file);
+    this.#files = this.#files.filter((file) => !this.#isOwn(file));
+    this.#oldest = undefined;
+    this.#periodMs = -1;
+  }
+
+  #beginPeriod(timeMs: number): void {
+    this.#periodMs = Math.ceil(timeMs);
+    this.#periodBytes = 0;
+  }
+
+  #hasLostOldest(): boolean {
+    return this.#oldest !== undefined && !existsSync(this.#oldest);
+  }
+
+  #isOwn(file: RewindFile): boolean {
+    return holdsData(file) && file.clusterId === this.#options.clusterId && file.log === this.#options.log;
+  }
+
+  /** Returns this WAL's files, oldest period first. */
+  #own(): RewindFile[] {
+    return this.#files.filter((file) => this.#isOwn(file)).sort((one, other) => one.timeMs - other.timeMs);
+  }
+
+  /** Returns the bytes that all rewind files of the node may have now. */
+  #limit(): number {
+    const { dataDir, log, logs, bytesMax, stateBytes } = this.#options;
+    if (!this.#isOn) return 0;
+    const reserveBytes = logs * (2 * LOG_BYTES_MIN + STATE_COPIES * stateBytes());
+    const usedBytes = sumBytes(this.#files);
+    const rooms = [`log-${log}`, 'snapshots'].map((folder) => roomOn(join(dataDir, folder), usedBytes, reserveBytes));
+    return Math.min(bytesMax, ...rooms);
+  }
+
+  /** Deletes what exceeds the limits, and makes room for a further file of `nextBytes`. */
+  #review(nextBytes: number): void {
+    const { dataDir, clusterId, log, logs, windowMs, wallMs, reachMs } = this.#options;
+    const hadFiles = this.#oldest !== undefined;
+    this.#files = listRewindFiles(dataDir, this.#files);
+    this.#reviewedMs = wallMs();
+    const limit = this.#limit();
+    const share = limit / PERIODS_BY_SIZE / logs;
+    const othersBytes = (logs - 1) * share;
+    this.#allowedBytes = nextBytes + othersBytes > limit ? share : Math.max(share, nextBytes);
+    const viewer: Viewer = { clusterId, log, reachMs: reachMs() };
+    const bytesMax = limit - othersBytes - this.#allowedBytes;
+    const fromMs = this.#isOn ? this.#reviewedMs - windowMs : Number.POSITIVE_INFINITY;
+    const surplus = new Set(selectSurplus(this.#files, viewer, { fromMs, bytesMax }));
+    const hasExpiredOnly = sumBytes(this.#files) <= bytesMax;
+    for (const file of surplus) this.#delete(file, this.#isOn && !hasExpiredOnly);
+    this.#files = this.#files.filter((file) => !surplus.has(file));
+    const own = this.#own();
+    this.#oldest = own[0]?.path;
+    if (this.#periodMs < 0 || !this.#isOn || (hadFiles && own.length === 0))
+      this.#beginPeriod(own.at(-1)?.timeMs ?? viewer.reachMs);
+    this.#addedBytes = 0;
+    this.#isChanged = false;
+    this.earliestMs = earliestTime(this.#files, { ...viewer, reachMs: this.#periodMs });
+    this.bytes = sumBytes(own) + (log === 0 ? sumBytes(this.#files.filter((file) => file.clusterId !== clusterId)) : 0);
+  }
+
+  /** A busy WAL reuses the file, because writes to a new one are slower. */
+  #delete(file: RewindFile, mayRecycle = false): void {
+    const { dataDir, log, recycle } = this.#options;
+    const base = file.at * LOG_SEGMENT_BYTES;
+    const former = join(dataDir, `log-${log}`, segmentFileName(base));
+    const isReusable = mayRecycle && file.kind === 'seg' && this.#isOwn(file) && this.#options.isRetired(base);
+    if (isReusable && this.#try(() => renameSync(file.path, former))) recycle(base);
+    else rmSync(file.path, { force: true });
+  }
+
+  #try(action: () => unknown): boolean {
+    try {
+      action();
+      return true;
+    } catch (error) {
+      if (typeof (error as NodeJS.ErrnoException).code !== 'string') throw error;
+      return false;
+    }
+  }
+}
