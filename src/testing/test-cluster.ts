@@ -36,7 +36,7 @@ export interface TimeMachine {
 /**
  * Opens an in-memory cluster whose log time a test can advance. It reports a query that changes a plain state.
  * A result of `defineMachine` runs on the calling thread, so it may be defined anywhere, and mocks, breakpoints and
- * coverage reach it. A machine that is passed as a path runs on worker threads.
+ * coverage reach it. Only a machine that is passed as a path runs on worker threads.
  *
  * @param options Those of `openCluster`. The default is one replica and one shard, and `durability` is always 'memory'.
  * @example
@@ -48,7 +48,8 @@ export async function openTestCluster<M = unknown>(
   options: WithMachine<ClusterOptions, M> = {},
 ): Promise<Opened<Cluster, M> & TimeMachine> {
   // A caller that spins would only delay a machine on its own thread.
-  const defaults = { replicas: 1, shards: 1, ...(machineValueOf(options) && { spinUs: 0 }) };
+  const isOnThisThread = (options.machine ?? 'kv') === 'kv' || machineValueOf(options) !== undefined;
+  const defaults = { replicas: 1, shards: 1, ...(isOnThisThread && { spinUs: 0 }) };
   const cluster = await openClusterWith<M>({ ...defaults, ...options, durability: 'memory' }, true);
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
   const { coordinator } = inBytes as Cluster;

@@ -87,7 +87,7 @@ export async function buildWorker(
     ringClient();
   };
   const clock = makeClock(binding, data.block);
-  if (borrowed !== undefined) clock.wallMs = realWallClock();
+  if (data.isOnTestThread === true) clock.wallMs = realWallClock();
   const readClock = guarded(clock, data.lock);
   readClock();
   const parcels = new ParcelBatch(post);
@@ -163,7 +163,8 @@ async function loadInEnvironment(
     return { createMachine: (options) => borrowed.lendTo(() => create(options)), borrowed };
   }
   // Tests and simulators build workers in the main thread, whose globals are not ours.
-  if (environment !== undefined && !isMainThread) installEnvironment(environment.timeZone, warn);
+  if (environment !== undefined && !isMainThread && data.isOnTestThread !== true)
+    installEnvironment(environment.timeZone, warn);
   if (hostsUserCode(data)) watchLoggerThreads();
   return { createMachine: await loadHostedMachine(machine, machineSetup) };
 }

@@ -52,7 +52,7 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     if (message.kind === 'progress') data.onProgress?.();
   };
   // The thread of a test has many workers. Their supervisor runs on it too, so it never sees one within an iteration.
-  if (data.given === undefined) showProgressIn(words);
+  if (data.isOnTestThread !== true) showProgressIn(words);
   const isGuarded = hostsUserCode(data);
   if (isGuarded) {
     guardThread((message) => post({ kind: 'warning', message }));

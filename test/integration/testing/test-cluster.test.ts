@@ -25,6 +25,23 @@ test('advancing time expires TTLs and leases without sleeping', async () => {
   assert.is(await codeOf(cluster.advance(-1)), 'ERR_SYNOD_CONFIG');
 });
 
+test("the store keeps the real time if a test fakes its thread's date", async () => {
+  const { now } = Date;
+  const expiresAt = now() + 3_600_000;
+  await using cluster = await openTestCluster();
+  const store = kv(cluster);
+  await store.put('key', 'x', { expiresAt });
+  try {
+    for (const faked of [0, expiresAt + 3_600_000]) {
+      Date.now = () => faked;
+      await store.put('other', 'x', { ttlMs: 60_000 });
+      assert.is(await store.count(''), 2);
+    }
+  } finally {
+    Date.now = now;
+  }
+});
+
 test('advancing time also works with a user machine', async () => {
   await using cluster = await openTestCluster({
     machine: new URL('../examples/ledger.js', import.meta.url),
