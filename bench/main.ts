@@ -15,6 +15,7 @@ import { medianLines, repeat } from './harness/repeat.ts';
 import { type Row, toJson, toText } from './harness/row.ts';
 import { durationText, type Step, secondsOf } from './harness/step.ts';
 import { listLines, planOf } from './plan.ts';
+import { breadthTable } from './report/breadth-table.ts';
 import { countsTable } from './report/counts-table.ts';
 import { distanceTable } from './report/distance-table.ts';
 import { headlineTable } from './report/headline-table.ts';
@@ -30,8 +31,9 @@ import { sweepTable } from './suites/shards/sweep-table.ts';
 
 const EXIT_USAGE = 2;
 /** These suites end with a table, in place of a line per case. */
-const TABULATED = ['service', 'replicated', 'workloads', 'distance', 'counts', 'tenants'];
+const TABULATED = ['service', 'replicated', 'workloads', 'distance', 'counts', 'tenants', 'breadth'];
 const TABLES = [
+  breadthTable,
   sweepTable,
   peersTable,
   countsTable,

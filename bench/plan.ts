@@ -9,7 +9,7 @@ import { SUITE_LIST } from './suites/list.ts';
 
 /** A smoke run skips these cases, because each differs little from another case. */
 const VARIANTS = [
-  ...['put-many-64', 'put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'],
+  ...['put-many-64', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'],
   ...['catch-up-slow-reads', 'catch-up-one-process', 'written-10m', 'client-4096', 'lane-rdma-shm'],
   ...['pipeline-60ms', 'costly-queries'],
 ];

@@ -19,6 +19,7 @@ export const SUITES = [
   'overload',
   'transfers',
   'tenants',
+  'breadth',
   ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'counts'] as const),
   ...([
     'nodes',

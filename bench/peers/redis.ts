@@ -39,7 +39,7 @@ export async function withRedis<T>(directory: string, use: (port: string) => Pro
 }
 
 /** Starts a Redis server that fsyncs every write. */
-export async function startRedis(directory: string): Promise<{ port: string; stop(): Promise<unknown> }> {
+export async function startRedis(directory: string): Promise<{ port: string; pid: number; stop(): Promise<unknown> }> {
   mkdirSync(directory, { recursive: true });
   const [port] = (await freePorts(1)).map(String) as [string];
   const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
@@ -56,7 +56,7 @@ export async function startRedis(directory: string): Promise<{ port: string; sto
     await stop();
     throw error;
   }
-  return { port, stop };
+  return { port, pid: Number(server.pid), stop };
 }
 
 /** Runs `redis-benchmark` for about `seconds`, after a trial that also warms the server up. */

@@ -49,8 +49,12 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'a machine with partitions and a load like TPC-C, by shards and workers, beside SQLite',
     steps: async (...args) => (await import('./tenants/tenants.bench.ts')).tenantsSteps(...args),
   },
+  breadth: {
+    about: 'CPU time of each feature through each interface, on small and large inputs, with the worst ratios first',
+    steps: async (...args) => (await import('./breadth/breadth.bench.ts')).breadthSteps(...args),
+  },
   calls: {
-    about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
+    about: 'more calls of the store: large values, an HTTP server, latency under load, and a start',
     cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),
   },
   ring: {
@@ -110,7 +114,7 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     cases: async () => (await import('./growth/growth.bench.ts')).growthCases(),
   },
   store: {
-    about: 'the store beside raw promises, ranges, 10,000 watches and memory per key',
+    about: '10,000 watches, a listing over 64 shards, and memory per key',
     cases: async () => (await import('./store/store.bench.ts')).storeCases(),
   },
   recipes: {

@@ -8,7 +8,7 @@ import type { BenchCase } from '../../harness/harness.ts';
 import { fourShards, starts } from './everyday.ts';
 import { moderateLoad } from './moderate-load.ts';
 import { closing } from './setup.ts';
-import { CALLERS, type CallsCase, get, increment, latency, put, putMany, singlePut } from './store-cases.ts';
+import { CALLERS, type CallsCase, get, latency, put, putMany, singlePut } from './store-cases.ts';
 import { httpPut, lanes, threeNodes } from './system-cases.ts';
 
 /** Large values are measured this many times as long, so that every window includes snapshots. */
@@ -16,8 +16,6 @@ const SNAPSHOT_WINDOWS = 10;
 
 const CASES: Readonly<Record<string, CallsCase>> = {
   'put-small': put(CALLERS),
-  'put-ttl': put(CALLERS, undefined, { ttlMs: 3_600_000 }),
-  increment,
   'put-many': putMany(),
   'put-many-64': putMany(64),
   'put-1k': put(2048, 1024),

@@ -36,16 +36,16 @@ function floorP({ settings }: Context, bytes = settings.payload, callers = CALLE
   return { floorP: looping(promiseFloor(keysOf(settings.keys).at, textOf(bytes)), callers) };
 }
 
-function putsOf({ settings }: Context, bytes: number, options?: { ttlMs: number }): (store: Store) => Call {
+function putsOf({ settings }: Context, bytes: number): (store: Store) => Call {
   const { at } = keysOf(Math.min(settings.keys, Math.ceil(STATE_BYTES / bytes)));
   const value = textOf(bytes);
-  return (store) => (n) => store.put(at(n), value, options);
+  return (store) => (n) => store.put(at(n), value);
 }
 
-export function put(callers: number, bytes?: number, options?: { ttlMs: number }): CallsCase {
+export function put(callers: number, bytes?: number): CallsCase {
   return async (context, stack) => {
     const payloadBytes = bytes ?? context.settings.payload;
-    const calls = (await storesOf(context, stack)).map(putsOf(context, payloadBytes, options));
+    const calls = (await storesOf(context, stack)).map(putsOf(context, payloadBytes));
     const others = { ...floorP(context, payloadBytes, callers), ...(bytes && (await floorD(context, stack, bytes))) };
     const figures = await inRounds(
       context.settings,
@@ -67,12 +67,6 @@ async function floorD({ settings, scratch }: Context, stack: Closers, bytes: num
   stack.push(() => disk.close());
   return { floorD: async (ms) => (disk.write(ms) * SUBMISSION_BYTES_MAX * 1000) / (ms * bytes * settings.replicas) };
 }
-
-export const increment: CallsCase = async (context, stack) => {
-  const { at } = keysOf(context.settings.keys, 'counter-');
-  const loops = (await storesOf(context, stack)).map((store) => looping((n) => store.increment(at(n)), CALLERS));
-  return { inFlight: CALLERS, ...(await inRounds(context.settings, loops, floorP(context))) };
-};
 
 export const putMany =
   (callers = CALLERS / BATCH): CallsCase =>

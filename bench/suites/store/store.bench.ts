@@ -1,8 +1,6 @@
 /**
  * Measures the kv store API on three in-memory replicas, so that disk time does not hide its cost.
  *
- *   put, get        `store.put` and `store.get`, compared with sending the same commands by `propose` and `read`
- *   range-1000      a listing of 1,000 keys of one shard
  *   watch-10000     the time from a put until 10,000 watches of one process have received it
  *   idle-watches    sequential puts beside 10,000 watches of other keys, compared with the same puts alone
  *   watch-start     callers that each open a watch and then write: 3,000 compared with 1,000
@@ -19,11 +17,7 @@ import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import type { Settings } from '../../harness/flags.ts';
 import { type BenchCase, type Subject, windowed } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
-import { type Call, PromiseLoad } from '../../loads/promise-load.ts';
 
-const WINDOW_MS = 200;
-const IN_FLIGHT = 1000;
-const RANGE_KEYS = 1000;
 const WATCHERS = 10_000;
 const SEQUENTIAL_PUTS = 200;
 const VALUE_BYTES = 64;
@@ -37,9 +31,6 @@ const encoder = new TextEncoder();
 
 export function storeCases(): BenchCase[] {
   return [
-    windowed('store', 'put', ({ settings }) => besideRaw(settings, putCalls)),
-    windowed('store', 'get', ({ settings }) => besideRaw(settings, getCalls)),
-    windowed('store', 'range-1000', ({ settings }) => ranges(settings)),
     windowed('store', 'watch-10000', ({ settings }) => watches(settings)),
     windowed('store', 'idle-watches', ({ settings }) => idleWatches(settings)),
     windowed('store', 'watch-start', ({ settings }) => watchStarts(settings)),
@@ -52,114 +43,6 @@ const keyOf = (index: number): string => `key-${String(index).padStart(12, '0')}
 
 async function open({ replicas, shards, workers, seed }: Settings): Promise<Cluster> {
   return openCluster({ durability: 'memory', replicas, shards, workers, seed, machine: 'kv' });
-}
-
-interface Calls {
-  typed: Call;
-  raw: Call;
-}
-
-function putCalls(cluster: Cluster, keys: readonly string[]): Calls {
-  const store = kv(cluster);
-  const value = 'x'.repeat(VALUE_BYTES);
-  const bytes = new TextEncoder().encode(value);
-  const next = turns(keys);
-  return {
-    typed: () => store.put(next(), value),
-    raw: () => {
-      const key = next();
-      return cluster.propose(key, kv.put(key, bytes)).then(kv.decodeReply);
-    },
-  };
-}
-
-function getCalls(cluster: Cluster, keys: readonly string[]): Calls {
-  const store = kv(cluster);
-  const next = turns(keys);
-  return {
-    typed: () => store.get(next()),
-    raw: () => {
-      const key = next();
-      return cluster.read(key, kv.get(key)).then(kv.decodeReply);
-    },
-  };
-}
-
-function turns(keys: readonly string[]): () => string {
-  let at = 0;
-  return () => {
-    at = at + 1 === keys.length ? 0 : at + 1;
-    return keys[at] as string;
-  };
-}
-
-/** Writes every key before the measurement. A get of a missing key would skip decoding the value and look too fast. */
-async function fill(cluster: Cluster, keys: readonly string[]): Promise<void> {
-  const { typed } = putCalls(cluster, keys);
-  for (let done = 0; done < keys.length; done += IN_FLIGHT)
-    await Promise.all(Array.from({ length: IN_FLIGHT }, (_, slot) => typed(slot)));
-}
-
-/**
- * Creates a workload of calls through the kv store API. For comparison, the same operations are sent directly with
- * `cluster.propose` or `cluster.read` before each timed batch.
- */
-async function besideRaw(
-  settings: Settings,
-  callsOf: (cluster: Cluster, keys: readonly string[]) => Calls,
-): Promise<Subject> {
-  const cluster = await open(settings);
-  const keys = Array.from({ length: settings.keys }, (_, index) => keyOf(index));
-  await fill(cluster, keys);
-  const { typed, raw } = callsOf(cluster, keys);
-  const latency = new Histogram();
-  const unread = new Histogram();
-  const beside = { calls: 0, ms: 0 };
-  return {
-    operation: 'calls',
-    isAsync: true,
-    latency,
-    async prepare() {
-      const start = performance.now();
-      beside.calls += await run(raw, unread);
-      beside.ms += performance.now() - start;
-    },
-    window: () => run(typed, latency),
-    figures(calls, seconds) {
-      const rawOpsPerSecond = (beside.calls * 1e3) / beside.ms;
-      return { inFlight: IN_FLIGHT, rawOpsPerSecond, timesRaw: calls / seconds / rawOpsPerSecond };
-    },
-    close: () => cluster.close(),
-  };
-}
-
-async function run(call: Call, latency: Histogram): Promise<number> {
-  const load = new PromiseLoad(call, IN_FLIGHT, latency);
-  load.start();
-  await load.window(WINDOW_MS);
-  await load.stop();
-  return load.completed;
-}
-
-async function ranges(settings: Settings): Promise<Subject> {
-  const cluster = await open(settings);
-  const store = kv(cluster, { prefix: '{range}' });
-  const value = 'x'.repeat(VALUE_BYTES);
-  await Promise.all(Array.from({ length: 2 * RANGE_KEYS }, (_, index) => store.put(keyOf(index), value)));
-  const latency = new Histogram();
-  return {
-    operation: 'ranges',
-    isAsync: true,
-    latency,
-    async window() {
-      const start = performance.now();
-      const entries = await store.list('', { limit: RANGE_KEYS }).toArray();
-      latency.record((performance.now() - start) * 1e3);
-      assert(entries.length === RANGE_KEYS, 'the range read must return every key');
-      return 1;
-    },
-    close: () => cluster.close(),
-  };
 }
 
 async function watches(settings: Settings): Promise<Subject> {
