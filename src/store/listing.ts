@@ -30,6 +30,8 @@ export interface RangeSource<Entry> {
   readonly calls: Pick<KvCalls, 'host' | 'routing' | 'steps'>;
   /** In ascending order. */
   readonly ranges: readonly KeyRange[];
+  /** A loop may begin with small pages. It must not in an index, whose entries can move between two pages. */
+  readonly beginsSmall?: boolean;
   /** Returns the parts of `ranges` that may be read, if that depends on the cluster. */
   visible?(ranges: readonly KeyRange[], routing: Routing): readonly KeyRange[];
   /** Returns the shards that may hold entries. Each is asked once before any is asked again. */
@@ -273,8 +275,8 @@ export class MergedListing<Entry> implements AsyncIterable<Entry> {
     let merged = await this.#open(undefined, next);
     let last: Entry | undefined;
     const { offset, limit } = this.#options;
-    const mayEndEarly = offset === 0 && limit === Number.POSITIVE_INFINITY;
-    let share = mayEndEarly
+    const beginsSmall = this.#source.beginsSmall === true && offset === 0 && limit === Number.POSITIVE_INFINITY;
+    let share = beginsSmall
       ? Math.max(FIRST_LOOP_SHARE_MIN, Math.ceil(FIRST_LOOP_ENTRIES / merged.shardCount))
       : undefined;
     for (let left = limit; left > 0; left--) {
