@@ -5,6 +5,7 @@
  *
  *   payload ─▶ Sender ─▶ lane or network ─▶ Receiver.reply(context, bytes, offset, length)
  */
+import { copyRange } from '../base/copy-range.ts';
 import type { CallOptions, ReadOptions } from './options.ts';
 
 /**
@@ -150,7 +151,7 @@ const LOOP_BYTES_MAX = 64;
 /** Copies `bytes[offset, offset + length)` into a new plain `Uint8Array`. */
 export function copyBytes(bytes: Uint8Array, offset: number, length: number): Uint8Array {
   const copy = new Uint8Array(length);
-  if (length > LOOP_BYTES_MAX) copy.set(bytes.subarray(offset, offset + length));
+  if (length > LOOP_BYTES_MAX) copyRange(bytes, offset, copy, 0, length);
   else for (let i = 0; i < length; i++) copy[i] = bytes[offset + i];
   return copy;
 }

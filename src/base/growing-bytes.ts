@@ -15,13 +15,17 @@ export class GrowingBytes {
   /** Appends a copy of `chunk`. */
   add(chunk: Uint8Array): void {
     const end = this.length + chunk.length;
-    if (end > this.#buffer.length) {
-      const grown = Buffer.allocUnsafe(Math.max(end, Math.min(2 * this.#buffer.length, this.#expectedMax)));
-      this.#buffer.copy(grown, 0, 0, this.length);
-      this.#buffer = grown;
-    }
+    if (end > this.#buffer.length) this.reserve(Math.max(end, Math.min(2 * this.#buffer.length, this.#expectedMax)));
     this.#buffer.set(chunk, this.length);
     this.length = end;
+  }
+
+  /** Makes room for `bytes` in all, which spares the copies of growing step by step. */
+  reserve(bytes: number): void {
+    if (bytes <= this.#buffer.length) return;
+    const grown = Buffer.allocUnsafe(bytes);
+    this.#buffer.copy(grown, 0, 0, this.length);
+    this.#buffer = grown;
   }
 
   /** Returns the bytes, and begins anew. */

@@ -141,7 +141,7 @@ export class HttpExchange {
         length += chunk.length;
         if (length > bytesMax) return reject(tooLarge(undefined, payloadBytesMax));
         received.add(chunk);
-        if (length > SMALL_BODY_BYTES && this.#freeBody === undefined) this.#awaitRoom(declared);
+        if (length > SMALL_BODY_BYTES && this.#freeBody === undefined) this.#awaitRoom(declared, received);
       });
       request.on('end', () => {
         const body = received.take();
@@ -152,10 +152,13 @@ export class HttpExchange {
     });
   }
 
-  #awaitRoom(bytes: number): void {
+  #awaitRoom(bytes: number, received: GrowingBytes): void {
     if (this.#budget === undefined) return;
     this.request.pause();
-    this.#freeBody = this.#budget.claimRequest(bytes, () => this.request.resume());
+    this.#freeBody = this.#budget.claimRequest(bytes, () => {
+      if (this.request.headers['content-length'] !== undefined) received.reserve(bytes);
+      this.request.resume();
+    });
   }
 
   /** Call it when the request's handler has ended, and so no longer holds the body. */

@@ -2,7 +2,9 @@
  * Collects the replies to one SYNOD.RUN request, which is a batch of commands or queries (called records). The replies
  * go into a single buffer, which is sent to the client as one RESP push message (api/wire/resp-runs.ts).
  */
+import { copyBytes } from '../../api/calls.ts';
 import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../api/wire/resp-runs.ts';
+import { copyRange } from '../../base/copy-range.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeError } from '../wire-error.ts';
 
@@ -13,7 +15,7 @@ import { encodeError } from '../wire-error.ts';
 const HEAD_BYTES = 48;
 const INITIAL_RECORD_BYTES = 96;
 /**
- * Up to this many bytes, a loop copies faster than `TypedArray.set`, which requires allocating a view of the source.
+ * Up to this many bytes, a loop copies faster than `copyRange`, which allocates a view of the source.
  */
 const SHORT_BYTES = 96;
 
@@ -51,7 +53,7 @@ export class RunReplies {
     this.replyBytes += length;
     if (index !== this.#next) {
       this.#early ??= new Map();
-      this.#early.set(index, { bytes: new Uint8Array(bytes.subarray(offset, offset + length)), flag });
+      this.#early.set(index, { bytes: copyBytes(bytes, offset, length), flag });
       return;
     }
     this.#append(bytes, offset, length, flag);
@@ -74,7 +76,7 @@ export class RunReplies {
     }
     const buffer = this.#buffer;
     buffer.writeInt32LE(length | flag, this.#at);
-    if (length > SHORT_BYTES) buffer.set(bytes.subarray(offset, offset + length), from);
+    if (length > SHORT_BYTES) copyRange(bytes, offset, buffer, from, length);
     else for (let i = 0; i < length; i++) buffer[from + i] = bytes[offset + i];
     this.#at = from + length;
     this.#next += 1;

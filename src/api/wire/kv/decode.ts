@@ -4,6 +4,7 @@
  */
 
 import { align, fromWords, wordAt } from '../../../base/bits.ts';
+import { copyRange } from '../../../base/copy-range.ts';
 import { copyBytes } from '../../calls.ts';
 import { CALENDAR_BASE, ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, LEASE_ID_MAX, PAGE_HEADER_BYTES } from './layout.ts';
 import { KV_CONFLICT, KV_OK, KV_REPLY_BYTES } from './single-key.ts';
@@ -135,7 +136,7 @@ export function readRange(reply: Uint8Array, offset = 0, size = reply.length): R
 /** Copies a reply for a `RangePage`. Users get only copies of its bytes, so it may come from the pool of small buffers. */
 export function copyPage(bytes: Uint8Array, offset: number, length: number): Uint8Array {
   const copy = Buffer.allocUnsafe(length);
-  copy.set(bytes.subarray(offset, offset + length));
+  copyRange(bytes, offset, copy, 0, length);
   return copy;
 }
 
