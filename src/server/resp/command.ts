@@ -80,6 +80,8 @@ export interface Command {
 export const MANY = Number.POSITIVE_INFINITY;
 const RESERVED = Buffer.from('\xffsynod\0', 'latin1');
 const INT64_LIMIT = 2n ** 63n;
+const SHORT_DIGITS_MAX = 15;
+const ZERO = 48;
 /**
  * The longest time to live of a key, about 4,000 years. Longer times are clamped to this value, so that every expiry
  * time is a safe JavaScript integer.
@@ -92,10 +94,31 @@ export const command = (role: Role | undefined, least: number, most: number, com
   compile,
 });
 
-/** Returns a command argument as a lower-case string, cut to 128 characters so that it can be quoted in an error. */
-export const word = (bytes: Buffer): string => bytes.toString('latin1', 0, 128).toLowerCase();
+const WORD_LENGTH_MAX = 128;
+const LOWER_CASE_BIT = 0x20;
+/** Recent words of letters alone, by a hash. Decoding a name takes longer than most commands. */
+const recentWords: string[] = new Array(1024).fill('');
 
-export function checkKey(bytes: Buffer, from: number, to: number, bytesMax = KEY_BYTES_MAX): void {
+/** Returns `bytes[from, to)` as a lower-case string, cut short so that it can be quoted in an error. */
+export function wordAt(bytes: Buffer, from: number, to: number): string {
+  const length = Math.min(to - from, WORD_LENGTH_MAX);
+  let hash = 0;
+  for (let i = 0; i < length; i++) hash = (31 * hash + (bytes[from + i] | LOWER_CASE_BIT)) & (recentWords.length - 1);
+  const known = recentWords[hash];
+  let same = 0;
+  while (same < known.length && same < length && known.charCodeAt(same) === (bytes[from + same] | LOWER_CASE_BIT))
+    same += 1;
+  if (same === length && same === known.length) return known;
+  const text = bytes.toString('latin1', from, from + length).toLowerCase();
+  if (/^[a-z]+$/.test(text)) recentWords[hash] = text;
+  return text;
+}
+
+export const word = (bytes: Buffer): string => wordAt(bytes, 0, bytes.length);
+
+/** Validates the client's key `bytes[from, to)`, which is stored after a prefix of `prefixBytes` bytes. */
+export function checkKey(bytes: Buffer, from: number, to: number, prefixBytes: number): void {
+  const bytesMax = KEY_BYTES_MAX - prefixBytes;
   if (to === from || to - from > bytesMax)
     reject(`ERR a key must have 1 to ${bytesMax} bytes; this one has ${to - from}`);
   if (bytes[from] === 0xff && RESERVED.compare(bytes, from, Math.min(to, from + RESERVED.length)) === 0)
@@ -104,7 +127,21 @@ export function checkKey(bytes: Buffer, from: number, to: number, bytesMax = KEY
 
 export const isInt64 = (value: bigint): boolean => value >= -INT64_LIMIT && value < INT64_LIMIT;
 
+/** Parses a positive integer that is too short to overflow in any unit, or returns undefined. It spares a BigInt. */
+function parseShort(bytes: Uint8Array): number | undefined {
+  if (bytes.length === 0 || bytes.length > SHORT_DIGITS_MAX || bytes[0] === ZERO) return undefined;
+  let value = 0;
+  for (let i = 0; i < bytes.length; i++) {
+    const digit = bytes[i] - ZERO;
+    if (digit < 0 || digit > 9) return undefined;
+    value = 10 * value + digit;
+  }
+  return value;
+}
+
 export function parseInt64(bytes: Uint8Array): bigint | undefined {
+  const short = parseShort(bytes);
+  if (short !== undefined) return BigInt(short);
   const text = latin1(bytes.subarray(0, 32));
   return /^(?:0|-?[1-9]\d{0,18})$/.test(text) && isInt64(BigInt(text)) ? BigInt(text) : undefined;
 }
@@ -113,7 +150,8 @@ export const int64 = (bytes: Buffer): bigint => parseInt64(bytes) ?? reject(NOT_
 
 export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat';
 
-export const isTimeUnit = (option: string): option is TimeUnit => /^[ep]x(?:at)?$/.test(option);
+export const isTimeUnit = (option: string): option is TimeUnit =>
+  option === 'ex' || option === 'px' || option === 'exat' || option === 'pxat';
 
 export interface Expiry {
   /** The milliseconds until the key expires. It is zero or negative for a time in the past. */
@@ -123,11 +161,16 @@ export interface Expiry {
 }
 
 export function parseExpiry(bytes: Buffer, unit: TimeUnit, name: string, mustBePositive: boolean): Expiry {
-  const ms = int64(bytes) * (unit[0] === 'e' ? 1000n : 1n);
-  const now = BigInt(Date.now());
-  const end = unit.endsWith('at') ? ms : now + ms;
-  if ((mustBePositive && ms <= 0n) || end >= INT64_LIMIT || ms < -INT64_LIMIT)
-    reject(`ERR invalid expire time in '${name}' command`);
-  const left = Math.max(-TTL_MS_MAX, Math.min(Number(end - now), TTL_MS_MAX));
-  return { ms: left, ttl: unit.endsWith('at') ? calendar(Number(now) + left) : left };
+  const scale = unit === 'ex' || unit === 'exat' ? 1000 : 1;
+  const isDate = unit === 'exat' || unit === 'pxat';
+  const short = parseShort(bytes);
+  if (short === undefined) {
+    const exact = int64(bytes) * BigInt(scale);
+    const end = isDate ? exact : BigInt(Date.now()) + exact;
+    if ((mustBePositive && exact <= 0n) || end >= INT64_LIMIT || exact < -INT64_LIMIT)
+      reject(`ERR invalid expire time in '${name}' command`);
+  }
+  const now = isDate ? Date.now() : 0;
+  const left = Math.max(-TTL_MS_MAX, Math.min((short ?? Number(int64(bytes))) * scale - now, TTL_MS_MAX));
+  return { ms: left, ttl: isDate ? calendar(now + left) : left };
 }

@@ -30,7 +30,10 @@ const countKeys = (role: 'read' | 'write', operation: (key: Buffer) => Item): Co
   }));
 
 const expire = (name: string, unit: TimeUnit): Command =>
-  command('write', 2, MANY, ([key, time, ...rest]) => {
+  command('write', 2, MANY, (args) => {
+    const [key, time] = args;
+    if (args.length === 2) return onKey(key, [expireIn(key, parseExpiry(time, unit, name, false))], lastSucceeded);
+    const rest = args.slice(2);
     const unknown = rest.find((option) => !/^(?:nx|xx|gt|lt)$/.test(word(option)));
     if (unknown !== undefined) reject(`ERR Unsupported option ${unknown.toString('latin1', 0, 128)}`);
     const options = new Set(rest.map(word));
@@ -50,13 +53,15 @@ const expire = (name: string, unit: TimeUnit): Command =>
   });
 
 const timeToLive = (unitMs: number, isAbsolute: boolean): Command =>
-  command('read', 1, 1, ([key]) => ({
-    ...onKey(key, [item.inspect(key)], ([result]) => {
+  command('read', 1, 1, (keys) => ({
+    keys,
+    operations: [item.inspect(keys[0])],
+    needsClock: true,
+    decode: ([result]) => {
       if (!isOk(result)) return integer(-2);
       const { remainingMs, expiresAt = Date.now() + remainingMs } = readInspection(result);
       return integer(remainingMs < 0 ? -1 : Math.round((isAbsolute ? expiresAt : remainingMs) / unitMs));
-    }),
-    needsClock: true,
+    },
   }));
 
 function rename([from, to]: Buffer[], isOnlyIfNew: boolean): Plan {

@@ -3,7 +3,7 @@
  * for that key with the option `keys: 'bytes'`.
  */
 import { isUtf8 } from 'node:buffer';
-import { type Routing, shardOf } from '../../api/routing.ts';
+import { hashOfAsciiKey, type Routing, shardOf } from '../../api/routing.ts';
 import { byteKeys, routeOfStoredKey } from '../../store/keyspace.ts';
 import { isMachineKey } from '../../store/machine-values.ts';
 import { reject } from './replies.ts';
@@ -24,6 +24,8 @@ const REPLACEMENT_CHARACTER = '\ufffd';
 export function shardOfBytes(bytes: Buffer, from: number, to: number, routing: Routing): number {
   if (isMachineKey(bytes, from, routing)) reject(MACHINE_KEY);
   if (routing.shards === 1) return 0;
+  const hash = hashOfAsciiKey(bytes, from, to, routing.byTag);
+  if (hash >= 0) return (hash >>> 0) % (routing.shards >>> 0);
   const text = bytes.toString('utf8', from, to);
   const isText = !text.includes(REPLACEMENT_CHARACTER) || isUtf8(bytes.subarray(from, to));
   return shardOf(isText ? text : BYTE_KEYS.route(bytes.subarray(from, to)), routing);

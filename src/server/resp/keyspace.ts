@@ -12,7 +12,7 @@ import { RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../../api/wire/kv/layout.t
 import type { KeyRange } from '../../store/keyspace.ts';
 import type { KvCalls } from '../../store/kv-calls.ts';
 import type { KeyspaceCalls } from './command.ts';
-import { prefixBytes, rangesOf, routeOfDatabase } from './databases.ts';
+import { prefixOf, rangesOf, routeOfDatabase } from './databases.ts';
 import type { Glob } from './glob.ts';
 import { bulk, bulks, type Reply, reject } from './replies.ts';
 
@@ -96,7 +96,7 @@ export class Keyspace implements KeyspaceCalls {
       const range = { from: isResumed ? after : from, to, limit, flags: RANGE_KEYS | (isResumed ? RANGE_AFTER : 0) };
       const { entries, hasMore } = await this.#calls.range(routes[shard], range);
       for (const entry of entries) {
-        const key = database === 0 ? entry.key : entry.key.subarray(prefixBytes(database));
+        const key = database === 0 ? entry.key : entry.key.subarray(prefixOf(database).length);
         if (glob.matches(key)) keys.push(key);
       }
       if (hasMore) return { database, shard, after: new Uint8Array(entries[entries.length - 1].key) };

@@ -15,6 +15,8 @@ const ARGUMENTS_MAX = 1 << 16;
 /** Requests with more arguments than this are rare, and the memory for them is not kept or granted freely. */
 export const USUAL_ARGUMENTS_MAX = 4096;
 const OFFSET_BYTES = 16;
+/** A request gets room for its announced size at once if that is at most this multiple of what has arrived. */
+const CREDIT_FACTOR = 8;
 const INLINE_BYTES_MAX = 64;
 const LENGTH_DIGITS_MAX = 10;
 const CR = 13;
@@ -45,6 +47,8 @@ export class RequestParser {
    */
   #declared = -1;
   #length = 0;
+  /** The size that the current request has announced so far. */
+  #announced = 0;
 
   /** True if input has been received that is not consumed yet. */
   get hasInput(): boolean {
@@ -77,7 +81,9 @@ export class RequestParser {
 
   #grow(extra: number): void {
     const shift = this.#from;
-    const grown = Buffer.allocUnsafe(2 * (this.#end - shift) + extra);
+    const held = this.#end - shift;
+    const isCredible = this.#announced <= CREDIT_FACTOR * held;
+    const grown = Buffer.allocUnsafe(extra + Math.max(isCredible ? this.#announced : 0, 2 * held));
     this.bytes.copy(grown, 0, shift, this.#end);
     this.bytes = grown;
     this.#from = 0;
@@ -108,7 +114,10 @@ export class RequestParser {
       if (start < 0) return false;
       const end = start + this.#length;
       if (end + 2 - this.#from > bytesMax) throw new ProtocolError(`the request is longer than ${bytesMax} bytes`);
-      if (end + 2 > this.#end) return false;
+      if (end + 2 > this.#end) {
+        this.#announced = end + 2 - this.#from;
+        return false;
+      }
       if (bytes[end] !== CR || bytes[end + 1] !== LF) throw new ProtocolError('expected CRLF after a bulk string');
       this.starts[this.count] = start;
       this.ends[this.count] = end;
@@ -136,12 +145,22 @@ export class RequestParser {
   #forgetArguments(): void {
     if (this.count > USUAL_ARGUMENTS_MAX) this.starts.length = this.ends.length = 0;
     this.#declared = -1;
+    this.#announced = 0;
     this.count = 0;
   }
 
   /** Returns a view of an argument. */
   argument(index: number): Buffer {
     return this.bytes.subarray(this.starts[index], this.ends[index]);
+  }
+
+  /** Returns views of the arguments after the command name. */
+  operands(): Buffer[] {
+    const { buffer, byteOffset } = this.bytes;
+    const views = new Array<Buffer>(this.count - 1);
+    for (let i = 1; i < this.count; i++)
+      views[i - 1] = Buffer.from(buffer, byteOffset + this.starts[i], this.ends[i] - this.starts[i]);
+    return views;
   }
 
   #parseHeader(): boolean {

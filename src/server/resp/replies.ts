@@ -2,6 +2,7 @@
  * Formats replies to Redis clients. Short replies are built as latin1 strings, in which each character stands for one
  * byte. Long ones are buffers, which do not count toward the heap limit.
  */
+import { copyRange } from '../../base/copy-range.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../rejections.ts';
 import { ProtocolError } from './parser.ts';
@@ -16,8 +17,15 @@ export const REJECTED = 'ERR the kv machine rejected the command';
 export const SYNTAX = 'ERR syntax error';
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
 
-export const latin1 = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+/** V8 keeps arrays up to this length on its heap, and would have to move one to return its `buffer`. */
+const ON_HEAP_BYTES_MAX = 64;
+const [CR, LF, DOLLAR, ZERO] = [13, 10, 36, 48];
+
+export function latin1(bytes: Uint8Array): string {
+  if (bytes.length <= ON_HEAP_BYTES_MAX) return Reflect.apply(String.fromCharCode, undefined, bytes);
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+}
+
 export const textOf = (reply: Reply): string => (typeof reply === 'string' ? reply : reply.toString('latin1'));
 export const nilOf = (protocol: 2 | 3): string => (protocol === 3 ? '_\r\n' : '$-1\r\n');
 export const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
@@ -30,14 +38,33 @@ export function bulks(head: string, values: readonly (Uint8Array | undefined)[],
   const reply = Buffer.allocUnsafe(
     values.reduce((sum, one) => sum + (one ? frameBytes(one) : nil.length), head.length),
   );
-  let at = reply.write(head, 'latin1');
+  let at = writeText(reply, 0, head);
   for (const value of values) {
-    at += reply.write(value === undefined ? nil : `$${value.length}\r\n`, at, 'latin1');
-    if (value === undefined) continue;
-    reply.set(value, at);
-    at = reply.writeUInt16BE(0x0d0a, at + value.length);
+    if (value === undefined) at = writeText(reply, at, nil);
+    else {
+      at = writeLength(reply, at, value.length);
+      copyRange(value, 0, reply, at, value.length);
+      at = writeText(reply, at + value.length, '\r\n');
+    }
   }
   return reply;
+}
+
+/** Writes a short text, and returns the offset after it. */
+export function writeText(target: Buffer, start: number, text: string): number {
+  for (let i = 0; i < text.length; i++) target[start + i] = text.charCodeAt(i);
+  return start + text.length;
+}
+
+/** Writes the `$<length>\r\n` header of a bulk string, and returns the offset after it. */
+export function writeLength(target: Buffer, start: number, length: number): number {
+  let end = start + 2;
+  for (let rest = length; rest >= 10; rest = (rest / 10) | 0) end += 1;
+  target[start] = DOLLAR;
+  for (let at = end - 1, rest = length; at > start; at--, rest = (rest / 10) | 0) target[at] = ZERO + (rest % 10);
+  target[end] = CR;
+  target[end + 1] = LF;
+  return end + 2;
 }
 
 /**

@@ -13,6 +13,7 @@ import {
   command,
   type Expiry,
   int64,
+  isInt64,
   isTimeUnit,
   MANY,
   type Plan,
@@ -35,10 +36,10 @@ export const onKey = (key: Buffer, operations: Item[], decode: Plan['decode']): 
  * Returns `operations` preceded by one guard per check. A guard makes the key-value state machine skip these operations
  * if its check fails.
  */
-export const guarded = (checks: Item[], operations: Item[]): Item[] => [
-  ...checks.map((check, i) => item.guard(check, checks.length - 1 - i + operations.length)),
-  ...operations,
-];
+export const guarded = (checks: Item[], operations: Item[]): Item[] =>
+  checks.length === 0
+    ? operations
+    : [...checks.map((check, i) => item.guard(check, checks.length - 1 - i + operations.length)), ...operations];
 
 const valueOrNil = (client: Client, result: ItemResult): string =>
   isOk(result) ? bulk(latin1(result.value)) : client.nil;
@@ -89,9 +90,14 @@ function getex([key, ...options]: Buffer[], client: Client): Plan {
   }
 }
 
-function add(key: Buffer, delta: bigint): Plan {
-  if (delta === 2n ** 63n) reject('ERR decrement would overflow');
-  return onKey(key, [item.add(key, Buffer.from(`${delta}`))], ([result]) => {
+function decimalOf(delta: bigint): Buffer {
+  return isInt64(delta) ? Buffer.from(`${delta}`) : reject('ERR decrement would overflow');
+}
+
+const [ONE, MINUS_ONE] = [1n, -1n].map(decimalOf);
+
+function add(key: Buffer, decimal: Buffer): Plan {
+  return onKey(key, [item.add(key, decimal)], ([result]) => {
     if (isOk(result)) return integer(latin1(result.value));
     return errorLine(result.status === KV_OVERFLOW ? 'ERR increment or decrement would overflow' : NOT_AN_INTEGER);
   });
@@ -164,10 +170,10 @@ export const STRING_COMMANDS: Record<string, Command> = {
     if (option === undefined) return deleteIf(key, []);
     return word(option) === 'ifeq' && value !== undefined ? deleteIf(key, [item.equals(key, value)]) : reject(SYNTAX);
   }),
-  incr: command('write', 1, 1, ([key]) => add(key, 1n)),
-  decr: command('write', 1, 1, ([key]) => add(key, -1n)),
-  incrby: command('write', 2, 2, ([key, delta]) => add(key, int64(delta))),
-  decrby: command('write', 2, 2, ([key, delta]) => add(key, -int64(delta))),
+  incr: command('write', 1, 1, ([key]) => add(key, ONE)),
+  decr: command('write', 1, 1, ([key]) => add(key, MINUS_ONE)),
+  incrby: command('write', 2, 2, ([key, delta]) => add(key, decimalOf(int64(delta)))),
+  decrby: command('write', 2, 2, ([key, delta]) => add(key, decimalOf(-int64(delta)))),
   // The kv machine has no decimal fractions, so this command reads, adds and writes like a script.
   incrbyfloat: command('write', 2, 2, (args) => ({
     kind: 'command',

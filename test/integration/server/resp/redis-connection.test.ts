@@ -12,7 +12,9 @@ import { createClient } from 'redis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Sender, senderOf } from '../../../../src/api/calls.ts';
+import { shardOf } from '../../../../src/api/routing.ts';
 import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
+import { KV_ATOMIC } from '../../../../src/api/wire/kv/layout.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/index.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
@@ -142,6 +144,45 @@ test('pipelined GETs share one query and keep their order among other replies', 
   assert.ok(queries < 20, `${queries}`);
   target.read = () => Promise.reject(new SynodError('ERR_SYNOD_TIMEOUT', 'Late.'));
   assert.is(await exchange(port, pipeline('GET a', 'GET b')), '-TRYAGAIN Late.\r\n-TRYAGAIN Late.\r\n+OK\r\n');
+});
+
+test('GETs are packed in every database and across shards, and a failed shard fails only its own keys', async () => {
+  const { port, target } = await serve(4);
+  const keys = Array.from({ length: 100 }, (_, i) => `${'k'.repeat(2 * i)}${i % 7 === 0 ? '\xe9' : `{${i}}`}`);
+  const values = keys.map((_, i) => `${i}`.repeat(5 * i));
+  const bulks = values.map((value) => `$${value.length}\r\n${value}\r\n`);
+  const [gets, sets] = [keys.map((key) => ['GET', key]), keys.map((key, i) => ['SET', key, values[i]])];
+  const read = target.read.bind(target);
+  let queries = 0;
+  target.read = (...call) => read(...call).finally(() => queries++);
+  for (const select of ['SELECT 0', 'SELECT 1', 'SELECT 15']) {
+    await exchange(port, pipeline(select, ...sets));
+    queries = 0;
+    assert.is(await exchange(port, pipeline(select, ...gets, 'GET no')), `+OK\r\n${bulks.join('')}$-1\r\n+OK\r\n`);
+    assert.ok(queries < 40, `${queries}`);
+    const all = await exchange(port, pipeline(select, ['MGET', ...keys]));
+    assert.is(all, `+OK\r\n*100\r\n${bulks.join('')}+OK\r\n`);
+  }
+  const routing = await target.routing;
+  const isDown = (key: string): boolean => shardOf(key, routing) === 0;
+  const late = (): Promise<never> => Promise.reject(new SynodError('ERR_SYNOD_TIMEOUT', 'Late.'));
+  const ascii = keys.map((_, i) => i).filter((i) => i % 7 !== 0);
+  const expected = `${ascii.map((i) => (isDown(keys[i]) ? '-TRYAGAIN Late.\r\n' : bulks[i])).join('')}+OK\r\n`;
+  assert.match(expected, 'Late.');
+  target.read = (key, ...rest) => (isDown(key) ? late() : read(key, ...rest));
+  assert.is(await exchange(port, pipeline(...ascii.map((i) => gets[i]))), expected);
+  // The same holds if the keys must be read again one by one.
+  const tooLarge = (): Promise<never> => Promise.reject(new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', 'Large.'));
+  target.read = (key, query) => (query[0] === KV_ATOMIC ? tooLarge() : isDown(key) ? late() : read(key, query));
+  assert.is(await exchange(port, pipeline(...ascii.map((i) => gets[i]))), expected);
+});
+
+test('the longest key of a database is accepted by every kind of command, and a longer one by none', async () => {
+  const { port } = await serve(4);
+  const lines = (key: string): string[] => ['SELECT 15', `SET ${key} 1`, `INCR ${key}`, 'KEYS none', `GET ${key}`];
+  const [longest, tooLong] = [1008, 1009].map((length) => pipeline(...lines('k'.repeat(length))));
+  assert.is(await exchange(port, longest), '+OK\r\n+OK\r\n:2\r\n*0\r\n$1\r\n2\r\n+OK\r\n');
+  assert.is((await exchange(port, tooLong)).split('-ERR a key must have 1 to 1008 bytes').length, 4);
 });
 
 test('databases are separate from each other and from the store', async () => {

@@ -17,4 +17,17 @@ test('an argument must end where its length says', () => {
   assert.throws(() => firstArgument('*1\r\n$3\r\nPING\r\n'), /expected CRLF/);
 });
 
+test('an announced length gets its room only once a good part has arrived', () => {
+  const parser = new RequestParser();
+  const receive = (chunk: Buffer): number => {
+    parser.push(chunk);
+    assert.not.ok(parser.next(1 << 21));
+    return parser.heldBytes;
+  };
+  receive(Buffer.from('*1\r\n$1000000\r\n'));
+  assert.ok(receive(Buffer.alloc(1000)) < 4000);
+  const sizes = new Set(Array.from({ length: 19 }, () => receive(Buffer.alloc(50_000))));
+  assert.ok(sizes.size <= 3, `${[...sizes]}`);
+});
+
 test.run();

@@ -1,0 +1,108 @@
+/** One Redis command or transaction in flight. It collects the answers to its parts, and builds the reply from them. */
+import type { Receiver } from '../../api/calls.ts';
+import { type ItemResult, readAtomic } from '../../api/wire/kv/decode.ts';
+import { isReadingKind } from '../../api/wire/kv/encode.ts';
+import { ITEM_GET } from '../../api/wire/kv/layout.ts';
+import { KV_CONFLICT, KV_OK } from '../../api/wire/kv/single-key.ts';
+import type { Plan } from './command.ts';
+import { replyDropped } from './connection.ts';
+import type { RespContext } from './context.ts';
+import type { Part } from './redis-backend.ts';
+import { CommandError, errorLine, isReplyTooLarge, REJECTED, type Reply } from './replies.ts';
+
+/** What a call needs from its connection. */
+export interface PlanReplies {
+  readonly context: RespContext;
+  readonly isGone: () => boolean;
+  sendPart(call: PlanCall, part: Part): void;
+  /** Records that a part has an outcome. */
+  countAnswer(isLogged: boolean): void;
+  canHoldReply(bytes: number): boolean;
+  /** Changes the count of bytes that wait for other parts. */
+  hold(bytes: number): void;
+  /** Returns the reply to a failed call. */
+  failure(error: unknown, isWrite: boolean): string;
+  finishPlan(call: PlanCall, reply: Reply): void;
+}
+
+export class PlanCall implements Receiver<Part> {
+  readonly plan: Plan;
+  readonly isWrite: boolean = false;
+  /** The number of values that the plan returns. */
+  readonly values: number = 0;
+  isLogged = false;
+  /** The request number of the reply. */
+  slot = 0;
+  readonly #replies: PlanReplies;
+  #results: ItemResult[] | undefined;
+  #parts = 0;
+  #left = 0;
+  #heldBytes = 0;
+  #hasPassedChecks = true;
+  #failure: unknown;
+
+  constructor(plan: Plan, replies: PlanReplies) {
+    this.plan = plan;
+    this.#replies = replies;
+    for (const { kind } of plan.operations) {
+      if (kind === ITEM_GET) this.values += 1;
+      else this.isWrite ||= !isReadingKind(kind);
+    }
+  }
+
+  send(parts: readonly Part[]): void {
+    this.#parts += parts.length;
+    this.#left += parts.length;
+    for (const part of parts) this.#replies.sendPart(this, part);
+  }
+
+  isGone(): boolean {
+    return this.#replies.isGone();
+  }
+
+  reply(part: Part, bytes: Uint8Array, offset: number, length: number): void {
+    if (!this.#replies.canHoldReply(length)) this.fail(part, this.#unheld(length));
+    else if (bytes[offset] !== KV_OK && bytes[offset] !== KV_CONFLICT) this.fail(part, new CommandError(REJECTED));
+    else {
+      const { status, results } = readAtomic(bytes, offset, length);
+      this.#hasPassedChecks = status === KV_OK;
+      if (part.indexes === undefined) this.#results = results;
+      else {
+        this.#results ??= new Array(this.plan.operations.length);
+        for (let i = 0; i < results.length; i++) this.#results[part.indexes[i]] = results[i];
+      }
+      this.#heldBytes += length;
+      this.#replies.hold(length);
+      this.#endPart();
+    }
+  }
+
+  fail({ shard, indexes = [] }: Part, error: unknown): void {
+    const isDivisible = isReplyTooLarge(error) && !this.isLogged && indexes.length > 1;
+    if (isDivisible && this.#failure === undefined) {
+      const half = indexes.length >> 1;
+      this.send([indexes.slice(0, half), indexes.slice(half)].map((own) => ({ shard, indexes: own })));
+    } else this.#failure ??= error;
+    this.#endPart();
+  }
+
+  /** Returns the error for an answer of `length` bytes that the connection has no room for. */
+  #unheld(length: number): Error {
+    const { connectionBytesMax } = this.#replies.context.limits;
+    if (this.isWrite || this.#heldBytes + length <= connectionBytesMax) return replyDropped(this.isWrite);
+    return new CommandError(`ERR the reply exceeds ${connectionBytesMax} bytes; ask for fewer keys`);
+  }
+
+  #endPart(): void {
+    this.#replies.countAnswer(this.isLogged);
+    if (--this.#left > 0) return;
+    this.#replies.hold(-this.#heldBytes);
+    this.#replies.finishPlan(this, this.#outcome());
+  }
+
+  #outcome(): Reply {
+    if (this.#failure === undefined) return this.plan.decode(this.#results as ItemResult[], this.#hasPassedChecks);
+    if (this.isWrite && this.#parts > 1) return errorLine('UNKNOWN only some keys may have been deleted');
+    return this.#replies.failure(this.#failure, this.isWrite);
+  }
+}
