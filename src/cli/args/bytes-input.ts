@@ -2,6 +2,7 @@
 import { inspect } from 'node:util';
 import { GrowingBytes } from '../../base/growing-bytes.ts';
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
+import { readValidUtf8 } from '../../base/valid-utf8.ts';
 import { FlagError } from './flags.ts';
 
 /** Two digits for each byte, and as much again for white space. */
@@ -40,13 +41,7 @@ function fromHex(word: string): Uint8Array {
 }
 
 /** Decodes the bytes, or returns undefined if they are not valid UTF-8. */
-export function textOf(bytes: Uint8Array): string | undefined {
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return undefined;
-  }
-}
+export const textOf = readValidUtf8;
 
 /** Returns the representation of bytes in JSON output. */
 export function jsonBytes(bytes: Uint8Array): { text: string | null; base64: string } {

@@ -12,7 +12,6 @@
 import { randomBytes } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { bytes, type Codec } from '../../api/codecs/codecs.ts';
-import { BEGIN } from '../../store/change-feed.ts';
 import { recipeKeys } from '../../store/keyspace.ts';
 import { KvCalls } from '../../store/kv-calls.ts';
 import { StoreHandle } from '../../store/store.ts';
@@ -133,7 +132,8 @@ export class EventIds {
    */
   #lengthLeft = 0;
   #storedAt = 0;
-  #written: Promise<unknown> = Promise.resolve();
+  /** Undefined until the first record is written. */
+  #written: Promise<unknown> | undefined;
 
   constructor(positions: Positions, records: CursorRecords, payloadBytesMax: number) {
     this.#positions = positions;
@@ -150,25 +150,28 @@ export class EventIds {
   }
 
   /**
-   * Captures the watch's current position synchronously, and resolves with an event id for that position. If the id
-   * refers to a cursor saved in the kv store, the promise resolves only once that cursor is durable.
+   * Captures the watch's current position synchronously, and returns an event id for that position. If the id
+   * refers to a cursor saved in the kv store, it returns a promise that resolves once that cursor is durable.
    */
-  async next(): Promise<string> {
-    addParts(this.#moves, this.#positions.takeMoves());
+  next(): string | Promise<string> {
     if (this.#lengthLeft <= 0 || !this.#isStored()) {
       const { cursor } = this.#positions;
+      if (cursor.length <= PLAIN_LENGTH_MAX) return this.#onceWritten(cursor);
+      this.#positions.takeMoves();
       this.#moves.clear();
-      if (cursor === BEGIN || cursor.length <= PLAIN_LENGTH_MAX) return this.#written.then(() => cursor);
       this.#first = this.#end;
       this.#storedAt = performance.now();
       this.#lengthLeft = 2 * cursor.length;
       this.#append(cursor);
-    } else if (this.#moves.size > MOVES_MAX) {
+    } else if (addParts(this.#moves, this.#positions.takeMoves()).size > MOVES_MAX) {
       this.#append([...this.#moves.values()].join());
       this.#moves.clear();
     }
-    const id = [`~${this.#stream}.${this.#first}.${this.#end}`, ...this.#moves.values()].join();
-    return this.#written.then(() => id);
+    return this.#onceWritten([`~${this.#stream}.${this.#first}.${this.#end}`, ...this.#moves.values()].join());
+  }
+
+  #onceWritten(id: string): string | Promise<string> {
+    return this.#written?.then(() => id) ?? id;
   }
 
   #isStored(): boolean {

@@ -14,7 +14,8 @@ const PIECE_LENGTH_MAX = 1 << 14;
 export class EventStream {
   readonly #exchange: HttpExchange;
   #response: ServerResponse | undefined;
-  #last: Promise<void> = Promise.resolve();
+  /** The last event that had to wait, until it is sent. */
+  #last: Promise<void> | undefined;
   /** The events that have not been written yet. */
   #piece = '';
 
@@ -32,22 +33,39 @@ export class EventStream {
   }
 
   /**
-   * Sends one event once its `id` has resolved and `budget` has time for it. Events are written in call order. Resolves
-   * when the socket can take more data or the stream has ended.
+   * Sends one event once its `id` is known and `budget` has time for it. Events are written in call order. If anything
+   * has to wait, it returns a promise that resolves when the socket can take more data or the stream has ended.
    */
-  send(id: Promise<string>, encode: () => string | Buffer, budget: LoopBudget): Promise<void> {
+  send(id: string | Promise<string>, encode: () => string | Buffer, budget: LoopBudget): Promise<void> | undefined {
+    const sent =
+      typeof id === 'string' && this.#last === undefined
+        ? this.#sendInTurn(id, encode, budget)
+        : Promise.all([id, this.#last]).then(
+            ([text]) => this.#sendInTurn(text, encode, budget),
+            (error) => this.#exchange.endStream(error),
+          );
+    if (sent === undefined) return undefined;
+    const last = sent.then(() => {
+      if (this.#last === last) this.#last = undefined;
+    });
+    this.#last = last;
+    return last;
+  }
+
+  #sendInTurn(id: string, encode: () => string | Buffer, budget: LoopBudget): Promise<void> | undefined {
+    const turn = budget.turn();
+    return turn === undefined ? this.#sendNow(id, encode) : turn.then(() => this.#sendNow(id, encode));
+  }
+
+  #sendNow(id: string, encode: () => string | Buffer): Promise<void> | undefined {
     const { streamSignal: signal } = this.#exchange;
-    this.#last = Promise.all([id, this.#last]).then(
-      async ([text]) => {
-        const turn = budget.turn();
-        if (turn !== undefined) await turn;
-        if (signal.aborted) return;
-        this.#add(text, encode());
-        if (this.open().writableNeedDrain) await once(this.open(), 'drain', { signal }).catch(() => {});
-      },
-      (error) => this.#exchange.endStream(error),
+    if (signal.aborted) return undefined;
+    this.#add(id, encode());
+    if (!this.open().writableNeedDrain) return undefined;
+    return once(this.open(), 'drain', { signal }).then(
+      () => {},
+      () => {},
     );
-    return this.#last;
   }
 
   /** Writes `text` at once, after the collected events. */

@@ -4,10 +4,10 @@
  *   GET /news?after=<shard>:<revision>,…[&timeout=]     long poll; answers { "<shard>": <revision> }, or {} on timeout
  *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events; a client can resume at any id (event-ids.ts)
  */
-import { isUtf8 } from 'node:buffer';
 import { keysOfShards } from '../../api/routing.ts';
 import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { SynodError } from '../../base/errors.ts';
+import { readValidUtf8 } from '../../base/valid-utf8.ts';
 import { BEGIN, nextRevision } from '../../store/change-feed.ts';
 import { KvCalls } from '../../store/kv-calls.ts';
 import type { Watcher } from '../../store/watcher.ts';
@@ -143,7 +143,8 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
         ids.reset();
         budget = STARTING;
       }
-      await stream.send(ids.next(), () => fieldsOf(event), budget);
+      const sent = stream.send(ids.next(), () => fieldsOf(event), budget);
+      if (sent !== undefined) await sent;
       if (event.type === 'reset' || event.type === 'ready') leave();
       if (event.type === 'reset') leave = await LOADING.enter();
       if (event.type === 'ready') budget = FOLLOWING;
@@ -207,7 +208,7 @@ function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () =
   }, CHECK_MS);
 }
 
-type WatchEvent = { type: string; value?: Uint8Array };
+type WatchEvent = { type: string; key?: string; revision?: number; isExpired?: boolean; value?: Uint8Array };
 
 /** The encoded events of large values. The streams that receive one change get the same `value` object. */
 const sharedFields = new WeakMap<Uint8Array, Buffer>();
@@ -220,13 +221,14 @@ function fieldsOf(event: WatchEvent): string | Buffer {
   return fields;
 }
 
-function encodeEvent({ type, value, ...rest }: WatchEvent): string {
-  const data = JSON.stringify(value === undefined ? rest : { ...rest, ...encodeValue(value) });
-  return `event: ${type}\ndata: ${data}\n`;
+function encodeEvent({ type, key, revision, isExpired, value }: WatchEvent): string {
+  if (value === undefined) return `event: ${type}\ndata: ${JSON.stringify({ key, revision, isExpired })}\n`;
+  return `event: ${type}\ndata: {"key":${JSON.stringify(key)},"revision":${revision},${encodeValue(value)}}\n`;
 }
 
-/** Encodes a value for JSON: as text if it is valid UTF-8, and otherwise in base64. */
-function encodeValue(value: Uint8Array): { value: string } | { base64: string } {
-  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
-  return isUtf8(bytes) ? { value: bytes.toString() } : { base64: bytes.toString('base64') };
+/** Encodes a value as a member of a JSON object: as text if it is valid UTF-8, and otherwise in base64. */
+function encodeValue(value: Uint8Array): string {
+  const text = readValidUtf8(value);
+  if (text !== undefined) return `"value":${JSON.stringify(text)}`;
+  return `"base64":"${Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')}"`;
 }

@@ -48,8 +48,8 @@ test('streams that start together get all keys, in large writes, and leave time 
   const startMs = performance.now();
   let [events, writes, mostPerIteration] = [0, 0, 0];
   performance.now = () => startMs + events / 100;
-  JSON.stringify = (...args: [{ key?: string }]) => {
-    if (args[0]?.key !== undefined) events += 1;
+  JSON.stringify = (...args: [unknown]) => {
+    if (typeof args[0] === 'string' && args[0].startsWith('item/')) events += 1;
     return stringify(...args);
   };
   ServerResponse.prototype.write = function (this: ServerResponse, ...args: [string]) {
