@@ -77,7 +77,7 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   ),
   m(TREE, 'leaf.noteDue(due);', '', 'index: a shortened expiry goes unnoticed', UNIT),
   m(TREE, 'due: branch.due', 'due: NEVER_DUE', 'index: a split forgets the expiry', PROPERTY),
-  m('machine/kv-port', 'Math.max(0, expiry)', 'Math.abs(expiry)', 'index: a date passes for a log time', UNIT),
+  m('machine/kv-port', 'expiry < 0 ? 0', 'expiry < 0 ? -expiry', 'index: a date passes for a log time', UNIT),
   m('machine/indexes/place-entry', 'bulk?.mark(record);', '', 'index build: a write leaves an outdated entry', BUILDS),
   m(SHARD, "this.clear('building');", '', 'index build: a repeated scan adds entries twice', BUILDS),
   m(SHARD, 'this.entries.bytes > 0', 'this.entries.count > 0', 'index build: a dropped one keeps memory', UNIT),

@@ -170,6 +170,16 @@ test('a count waits for expiry only while a value of its index may have expired,
   }
 });
 
+test('a count waits for the values that downtime has ended, and not for those written since', () => {
+  const replica = new IndexedReplica({ all: { of: 'v*', by: (value, { key }) => [key, value] } }).build();
+  replica.logTimeMs += DAY_MS;
+  replica.fill('a', 5000, { ttlMs: 60_000 });
+  replica.apply(kvCommand(item.clock(DAY_MS + 1)));
+  replica.machine.setCalendar?.(DAY_MS + 120_000, replica.logTimeMs, Number.POSITIVE_INFINITY);
+  replica.fill('b', 1, { ttlMs: 30_000 });
+  assert.equal([replica.count('all', ['a']), replica.count('all', ['b'])], [-WAITING, 1]);
+});
+
 test('a count and an offset wait only for the entries that they cover', () => {
   const replica = new IndexedReplica({ all: { of: 'v*', by: (value, { key }) => [key, value] } }).build();
   replica.fill('a', 300, { ttlMs: DAY_MS }).fill('b', 2500, { ttlMs: 50 }).fill('c', 300);

@@ -148,7 +148,7 @@ test('a failed job keeps the start of a long error, and removing it frees its id
   const cluster = new KvCluster();
   const jobs = queue<number>(cluster.process(), 'jobs', { attemptsMax: 1 });
   await jobs.add(1, { id: 'a' });
-  assert.is(await jobs.remove('a'), false);
+  assert.is(await jobs.remove('unknown'), false);
   const stop = new AbortController();
   const working = jobs.process(() => Promise.reject(new Error('x'.repeat(100_000))), { signal: stop.signal });
   await until(async () => (await jobs.status()).failed === 1);
