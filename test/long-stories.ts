@@ -16,7 +16,7 @@ function paths(byFolder: ByFolder): readonly string[] {
 export const LONG_STORIES = paths({
   'faults/resharding': ['crashes'],
   'faults/stress': ['lane.stress', 'ring.stress'],
-  'integration/backup': ['moving'],
+  'integration/backup': ['moving', 'rewind'],
   'integration/bench': ['main'],
   'integration/calls': ['command-size', 'large-values', 'local-reads', 'shared-thread', 'stale-reads'],
   'integration/cli': ['demo', 'main', 'synod-node'],
@@ -67,6 +67,7 @@ export const LONG_STORIES = paths({
     'recovery/directory-states',
     'handlers/divergence',
     'recovery/forks',
+    'recovery/rewind',
     'shards/message-copies',
     'shards/resharding',
     'shards/rolling',

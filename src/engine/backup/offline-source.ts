@@ -40,7 +40,7 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
   let leaveEnvironment: (() => void) | undefined;
   try {
     leaveEnvironment = enterEnvironment(dataDir);
-    const member = await OfflineReplica.open(dataDir, options.machine);
+    const member = await OfflineReplica.open(dataDir, options.machine, false, options.until !== undefined);
     const [damage] = member.damages;
     if (damage !== undefined)
       throw new SynodError(

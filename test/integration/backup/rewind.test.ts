@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv, type Node, type NodeOptions, openNode } from '../../../src/index.ts';
+import { kv, type Node, type NodeOptions, openNode, restore } from '../../../src/index.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { runCli } from '../../support/run-cli.ts';
 import { until } from '../../support/until.ts';
@@ -18,6 +18,11 @@ const PAGE = readFileSync(join(PROJECT, 'src/docs/backups.md'), 'utf8');
 const SECRET = 'ann@example.org';
 let root = '';
 let ports: number[] = [];
+
+interface Bank {
+  propose(key: string, balance: number): Promise<unknown>;
+  read(key: string, query: null): Promise<number>;
+}
 
 test.before.each(async () => {
   root = mkdtempSync(join(tmpdir(), 'synod-rewind-'));
@@ -141,6 +146,42 @@ test('the three procedures undo a mistake whose log has been retired, and a time
     ]);
     assert.match(stderr, limit);
     assert.not.match(stderr, /damage/i);
+  }
+});
+
+test('the states on both sides of a bad migration can be reached', async () => {
+  const define = (version: number, rest = ''): string => {
+    const fields = `name: 'bank', version: ${version}, state: 'store', apply: (s, n) => s.put('n', n), query: (s) => s.get('n')`;
+    writeFileSync(
+      join(root, `${version}.mjs`),
+      `import { defineMachine } from 'synod'; export default defineMachine({ ${fields}, ${rest} });`,
+    );
+    return join(root, `${version}.mjs`);
+  };
+  const machines = [define(1), define(2, "migrations: { 2: (s) => s.put('n', 0) }")];
+  const open = async (machine: string, directory?: string) =>
+    (await start({ machine, shards: 1 }, directory)) as unknown as Pick<Node, 'close' | 'status'> & Bank;
+  let node = await open(machines[0]);
+  await node.propose('ann', 100);
+  await node.close();
+  const times = [await moment()];
+  node = await open(machines[1]);
+  await until(() => node.status().machine?.activeVersion === 2);
+  await node.propose('bob', 1);
+  times.push(await moment());
+  await node.propose('ann', 7);
+  await node.close();
+  for (const [i, expected] of [100, 0].entries()) {
+    const file = join(root, 'earlier.synod');
+    const { code, stderr } = await runCli(
+      ['backup', file, '--directory', join(root, 'node-1'), '--until', times[i], '--machine', machines[i]],
+      { directory: root },
+    );
+    assert.is(code, 0, stderr);
+    await restore(file, join(root, `new-${i}`));
+    node = await open(machines[i], `new-${i}`);
+    assert.is(await node.read('ann', null), expected);
+    await node.close();
   }
 });
 

@@ -4,13 +4,13 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { LOG_SEGMENT_BYTES, SPACE_RETRY_TICKS } from '../../../../src/base/limits.ts';
 import { readSegmentHeader, type SegmentHeader } from '../../../../src/storage/wal/headers.ts';
-import { SegmentOpener } from '../../../../src/storage/wal/segment-opener.ts';
+import { type Incarnation, SegmentOpener } from '../../../../src/storage/wal/segment-opener.ts';
 import { chunks, IDENTITY } from '../../../support/log-fixture.ts';
 import { TestDevice, TestMedium } from '../../../support/test-device.ts';
 
 const test = suite('storage/wal/segment-opener');
 
-function make(hasLostState = false) {
+function make(hasLostState = false, rewind?: Incarnation['rewind']) {
   const medium = new TestMedium();
   const device = new TestDevice(medium, chunks());
   const opener = new SegmentOpener(device, {
@@ -19,6 +19,7 @@ function make(hasLostState = false) {
     generation: 9,
     cut: 100,
     hasLostState,
+    rewind,
   });
   const headerOf = (segment: number): SegmentHeader | undefined =>
     readSegmentHeader(new Int32Array(medium.segments.get(segment * LOG_SEGMENT_BYTES)!.slice().buffer));
@@ -78,6 +79,24 @@ test('a full disk is recorded as a state, and retried after SPACE_RETRY_TICKS', 
   }
   assert.ok(opener.ensure(next));
   assert.not(opener.isFull);
+});
+
+test('a disk is not full while rewind files can make room', () => {
+  let hasFiles = true;
+  const giveUp = (): boolean => {
+    device.isDiskFull = !hasFiles;
+    hasFiles = false;
+    return !device.isDiskFull;
+  };
+  const { device, opener } = make(false, { keepSegment() {}, giveUp });
+  opener.openFirst(FIRST);
+  for (const [segments, isFull] of [
+    [1, false],
+    [2, true],
+  ] as const) {
+    device.isDiskFull = true;
+    assert.equal([opener.ensure(FIRST + segments * LOG_SEGMENT_BYTES), opener.isFull], [!isFull, isFull]);
+  }
 });
 
 test('a latched device is not reported as full, and other errors are rethrown', () => {
