@@ -92,8 +92,8 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'machine/hosting/request-records',
-    'rules >= ROUTED_IDS_FROM ? words',
-    'true ? words',
+    'rules >= ROUTED_IDS_FROM &&',
+    'true &&',
     'copies: an old log stores routed ids',
     IDS,
   ),

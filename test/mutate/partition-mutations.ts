@@ -96,7 +96,7 @@ const inBytes = (file: string, find: string, replace: string, why: string): Muta
 export const PARTITION_BYTE_MUTATIONS: readonly Mutation[] = [
   inBytes(MACHINE, 'if (at < 0)', 'if (false)', 'a shard takes any key'),
   inBytes(MACHINE, 'this.context.partition !== partition', 'false', 'a shard takes entries of two partitions'),
-  inBytes(MACHINE, '!this.#isPartitioned || shards === 1', 'true', 'a shard takes the key of another'),
+  inBytes(MACHINE, '!this.isPartitioned || shards === 1', 'true', 'a shard takes the key of another'),
   inBytes('machine/hosting/command-gate', '!key.startsWith(partition)', 'false', 'a node passes on two partitions'),
   inBytes('client/machine-call', 'isPartitioned ? ownerOfId(command)', 'false ? 0', 'an id belongs to the tag'),
   inBytes('client/machine-call', 'isPartitioned ? ownerOfId', 'true ? ownerOfId', 'the ids of other machines change'),

@@ -59,4 +59,21 @@ for (const [form, release] of [
     await assertWhole(restored, form, 1);
   });
 
+test('a drop removes the ids that release 0.12 has stored for that partition, and no others', async () => {
+  using scratch = new MachineModules();
+  unpackFixture('tenants-partitioned-4250dadc.br', scratch.root);
+  const machine = writeTenants(scratch.root, ENTRY, 'partitioned');
+  // biome-ignore lint/suspicious/noExplicitAny: reason: source text has no types
+  await using db: any = await scratch.open(machine, { shards: shardsOf('partitioned') });
+  const [dropped, kept] = partitionsOf('partitioned');
+  const before = await playRound(db, kept, 2);
+  await db.dropPartition(dropped.slice(1, -1));
+  // In an empty partition, the second round gives the replies of a first one.
+  assert.equal(await playRound(db, dropped, 2), [
+    [-1, 1],
+    [99, 101],
+  ]);
+  assert.equal(await playRound(db, kept, 2), before);
+});
+
 test.run();

@@ -180,7 +180,7 @@ export class FileCalls {
   }
 
   writeSync(descriptor: number, bytes: Uint8Array, offset = 0, size = bytes.length - offset, at?: number): number {
-    if (size === ZEROING_BYTES && bytes.length === ZEROING_BYTES) {
+    if (size === ZEROING_BYTES && bytes.length === ZEROING_BYTES && !bytes.subarray(0, 1024).some(Boolean)) {
       const { contents } = this.#opened(descriptor).entry as SimFile;
       contents.size = Math.max(contents.size, (at ?? 0) + size);
       return size;

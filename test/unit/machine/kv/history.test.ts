@@ -2,8 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type HistoryAnswer, readHistory } from '../../../../src/api/wire/kv/decode.ts';
-import { CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/api/wire/kv/layout.ts';
-import { KvHistory } from '../../../../src/machine/kv/history.ts';
+import { CHANGE_DELETE, CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/api/wire/kv/layout.ts';
+import { HISTORY_PERIOD_MS, KvHistory } from '../../../../src/machine/kv/history.ts';
 
 function answer(history: KvHistory, after: number, skip: number, capacity: number): Uint8Array {
   const bytes = new Uint8Array(1 << 20);
@@ -61,6 +61,43 @@ test('a copied history is restored completely', () => {
   other.load(history.copy());
   assert.equal(read(other, 0), read(history, 0));
   assert.is(KvHistory.end(history.copy(), 0), 6);
+});
+
+test('a change stays for one to two periods, also through a snapshot', () => {
+  let history = new KvHistory(0);
+  const start = 1.8e12;
+  const revisionsAt = (periods: number, revision: number): number[] => {
+    const restored = new KvHistory(history.floor);
+    assert.is(history.copy().byteLength, history.bytes);
+    restored.load(history.copy());
+    history = restored;
+    history.age(start + periods * HISTORY_PERIOD_MS, revision);
+    return read(history, history.floor).changes.map((change) => change.revision);
+  };
+  add(history, 1, 8);
+  assert.equal(revisionsAt(0, 1), [1]);
+  add(history, 2, 8);
+  assert.equal([revisionsAt(0.99, 2), history.dueMs], [[1, 2], start + HISTORY_PERIOD_MS]);
+  assert.equal([revisionsAt(1, 2), revisionsAt(1.99, 2), revisionsAt(2, 2)], [[2], [2], []]);
+  assert.equal([history.floor, history.bytes, history.dueMs], [2, 0, Number.POSITIVE_INFINITY]);
+  add(history, 3, 8);
+  assert.equal([revisionsAt(1000, 3), revisionsAt(3, 3), revisionsAt(4, 3)], [[3], [3], []], 'a clock was far ahead');
+});
+
+test('redacted puts become deletions in their places, also in a ring that has wrapped', () => {
+  const history = new KvHistory(0);
+  const count = 10_000;
+  for (let revision = 1; revision <= count; revision++) add(history, revision, 1001);
+  history.age(1.8e12, count);
+  const { floor, dueMs } = history;
+  history.redact((key) => key[0] % 2 === 0);
+  add(history, count + 1, 1001);
+  assert.equal([history.floor, history.dueMs], [floor, dueMs]);
+  for (let revision = floor + 1; revision <= count + 1; revision += 37) {
+    const [{ kind, value, ...change }] = read(history, revision - 1).changes;
+    const expected = revision % 2 === 0 ? [CHANGE_DELETE, 0] : [CHANGE_PUT, 1001];
+    assert.equal([change.revision, kind, value.length], [revision, ...expected]);
+  }
 });
 
 test.run();
