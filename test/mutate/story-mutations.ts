@@ -41,7 +41,7 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     ['unit/engine/backup/offline-replica'],
   ),
   m(
-    'engine/backup/offline-replica',
+    'engine/backup/shard-replay',
     'check.next === slot + 1',
     'false',
     'story: an offline backup with changed code succeeds',

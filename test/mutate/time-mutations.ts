@@ -33,7 +33,13 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     'a lagging leader proposes void commands',
     KEEPER_TESTS,
   ),
-  m(KEEPER, ': 0;\n        this.#readClock();', ': 0;', 'a batch has a time from before its commands', KEEPER_TESTS),
+  m(
+    KEEPER,
+    '[ADVANCED];\n        this.#readClock();',
+    '[ADVANCED];',
+    'a batch has a time from before its commands',
+    KEEPER_TESTS,
+  ),
   m(
     KEEPER,
     'this.#ms[PROPOSED] = this.#ms[NOW];\n        this.#propose(offset',
