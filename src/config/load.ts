@@ -3,10 +3,12 @@
  *
  *   loadNodeConfig({ options, flags, environment, file }) ─▶ NodeConfig, and the source of every value
  */
+import { isDeepStrictEqual } from 'node:util';
 import { checkOptionNames } from '../api/option-names.ts';
+import { SynodError } from '../base/errors.ts';
 import { layerOfFile } from './config-file.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
-import type { Setting } from './settings.ts';
+import { type Setting, variableOf } from './settings.ts';
 import { type Environment, layerOfEnvironment, layerOfFlags } from './sources.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions } from './types.ts';
 import { CLUSTER_SETTINGS, clusterConfig, fillPerNode, NODE_SETTINGS, nodeConfig } from './validate.ts';
@@ -17,7 +19,10 @@ export interface ConfigSources<Options> {
   options?: Options | undefined;
   /** The unparsed values of command-line flags, keyed by setting name. */
   flags?: Readonly<Record<string, unknown>> | undefined;
-  /** The `SYNOD_*` variables, usually `process.env`. */
+  /**
+   * The `SYNOD_*` variables, usually `process.env`. If you omit it and pass a `file`, a variable of the process that would
+   * change a setting is an error. Pass `{}` to ignore them.
+   */
   environment?: Environment | undefined;
   /** Path of a YAML or JSON file. */
   file?: string | undefined;
@@ -88,7 +93,21 @@ async function layersOf(settings: readonly Setting[], sources: ConfigSources<obj
   if (sources.file === undefined) return layers;
   const file = await layerOfFile(settings, sources.file);
   refuseStandingBootstrap(file);
+  if (sources.environment === undefined) refuseUnreadVariables(settings, layers, file);
   return [...layers, file];
+}
+
+/** An operator who sets a variable expects it to override the file, as it does for `synod node`. */
+function refuseUnreadVariables(settings: readonly Setting[], higher: readonly Layer[], file: Layer): void {
+  for (const { name, parse, default: preset } of settings) {
+    const text = process.env[variableOf(name)];
+    if (!text || parse === undefined || higher.some((layer) => layer.get(name)?.value !== undefined)) continue;
+    if (isDeepStrictEqual(parse(text), file.get(name)?.value ?? preset)) continue;
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `${variableOf(name)} is set, but would be ignored. Beside file, pass environment: process.env to use it, or environment: {} to ignore it.`,
+    );
+  }
 }
 
 /**

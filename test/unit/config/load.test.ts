@@ -85,4 +85,21 @@ test('an unknown source is refused instead of being left unread', async () => {
   }
 });
 
+test('a variable that would change a setting of the file is not silently ignored', async () => {
+  const file = join(home, 'shards.yaml');
+  writeFileSync(file, 'durability: memory\nshards: 4\n');
+  const shardsOf = (sources: object) => loadConfig({ file, ...sources }).then(({ config }) => config.shards, String);
+  try {
+    process.env['SYNOD_SHARDS'] = '4';
+    assert.is(await shardsOf({}), 4);
+    process.env['SYNOD_SHARDS'] = '8';
+    assert.match(String(await shardsOf({})), /SYNOD_SHARDS is set, but would be ignored.*environment: process\.env/);
+    assert.is(await shardsOf({ environment: process.env }), 8);
+    assert.is(await shardsOf({ environment: {} }), 4);
+    assert.is(await shardsOf({ options: { shards: 2 } }), 2);
+  } finally {
+    delete process.env['SYNOD_SHARDS'];
+  }
+});
+
 test.run();
