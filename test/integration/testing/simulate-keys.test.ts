@@ -119,18 +119,20 @@ test('an exception that looks like a bug is warned about once, with its place, a
   const warnings: string[] = [];
   const collect = ({ message }: Error) => warnings.push(message);
   process.on('warning', collect);
-  const { commands, rejected } = await simulate(defineMachine({ state: 'store', apply, query() {} }), {
+  const outcome = await simulate(defineMachine({ state: 'store', apply, query() {} }), {
     seeds: 3,
     command: ({ pick }) => ({ type: pick(['refuse', 'crash'] as const) }),
-  }).finally(() => process.off('warning', collect));
-  assert.is(rejected, commands);
+  })
+    .catch(String)
+    .finally(() => process.off('warning', collect));
+  assert.match(String(outcome), /refused all \d+ commands/);
   assert.is(warnings.length, 1);
   assert.match(warnings[0], /looks like a bug.*TypeError.*simulate-keys\.test/s);
 });
 
 test('a forgotten transactions: true is warned about once', async () => {
   const machine = defineMachine({ state: 'store', apply: (_state, _command, { call }) => call('bob', 0), query() {} });
-  const shown = await processWarningsOf(() => simulate(machine, { seeds: 3, call: () => ['ann', 0] }));
+  const shown = await processWarningsOf(() => simulate(machine, { seeds: 3, call: () => ['ann', 0] }).catch(String));
   assert.is(shown.length, 1);
   assert.match(shown[0], 'lacks the option transactions: true');
 });
@@ -147,7 +149,10 @@ test('a query that simulate has guessed may throw without a warning', async () =
 test('exceptions whose texts all differ cause no more warnings than in a cluster', async () => {
   const parser = defineMachine({ state: 'store', apply: (_state, text: string) => Number(BigInt(text)), query() {} });
   const warnings = await processWarningsOf(() =>
-    simulate(parser, { seeds: 5, command: ({ pick }) => Array.from({ length: 6 }, () => pick([...'ghijk'])).join('') }),
+    simulate(parser, {
+      seeds: 5,
+      command: ({ pick }) => Array.from({ length: 6 }, () => pick([...'ghijk'])).join(''),
+    }).catch(String),
   );
   assert.is(warnings.length, 16);
 });

@@ -141,7 +141,8 @@ test('an unknown fault is refused, an invariant may return false, and rejections
   const options = { command: () => 1, seeds: 2 };
   assert.match(await messageOf(simulate(machine, { ...options, faults: ['x' as 'disk'] })), /Invalid fault.*'x'/);
   assert.match(await messageOf(simulate(machine, { ...options, invariant: () => false })), /returned false/);
-  const { commands, rejected } = await simulate(machine, options);
+  assert.match(await messageOf(simulate(machine, options)), /refused all \d+ commands, so nothing was tested/);
+  const { commands, rejected } = await simulate(machine, { ...options, seed: 1 });
   assert.is(rejected, commands);
 });
 
@@ -198,7 +199,8 @@ test('arguments that would test nothing are refused, and commands without a hand
   assert.match(await messageOf(simulate(machine, { ...options, seeds: Number.NaN })), /Invalid seeds.*NaN/);
   assert.match(await messageOf(simulate(machine, { ...options, seed: '3' as never })), /Invalid seed.*'3'/);
   assert.match(await messageOf(simulate('./add.mjs' as unknown as typeof machine, options)), /Invalid machine/);
-  const { commands, rejected } = await simulate(machine, options);
+  assert.match(await messageOf(simulate(machine, options)), /refused all \d+ commands, so nothing was tested/);
+  const { commands, rejected } = await simulate(machine, { ...options, seed: 1 });
   assert.is(rejected, commands);
 });
 

@@ -404,8 +404,7 @@ test('simulate checks the invariant at each key that a call has changed, and nee
   assert.equal([[...seen], rejected, commands > 0], [['a', 'b', 'c'], 0, true]);
   const invariant = (state: StoreState) => (state.get<number>('n') ?? 0) < 2;
   await rejects(simulate(define(), { ...options, invariant } as never), /invariant returned false/);
-  const lacking = await simulate(define({}, { transactions: false }), options as never);
-  assert.is(lacking.rejected, lacking.commands);
+  await rejects(simulate(define({}, { transactions: false }), options as never), /refused all.*transactions: true/);
 });
 
 test.run();
