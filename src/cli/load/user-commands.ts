@@ -9,6 +9,7 @@ import { FlagError } from '../args/flags.ts';
 export const EXAMPLE_COMMAND = '{"from":"cash","to":"account-$n","amount":1}';
 /** The keys of a partitioned machine are spread over this many partitions, so that the shards get similar loads. */
 const PARTITIONS = 1024;
+const KEYS_TRIED = 32;
 
 /** Makes the command for the routing key with the number `n`. */
 export type CommandAt = (n: number) => unknown;
@@ -59,12 +60,34 @@ export async function acceptedKeys(machine: string, call: (keyAt: KeyAt) => Prom
   throw failure;
 }
 
-/** Returns the error for a machine that failed on the first command, after which a measurement would mean nothing. */
-export function commandError(command: string, error: unknown): FlagError {
-  const reason = (error as Error).message.split('\n', 1)[0];
-  return new FlagError('--command', `pass a command that the machine accepts; '${command}' failed with: ${reason}`);
+/** Like `acceptedKeys`, for lists of existing keys. It tries several of each, because a command need not suit every key. */
+export async function acceptedList(
+  lists: readonly string[][],
+  call: (key: string, n: number) => Promise<unknown>,
+): Promise<string[]> {
+  let failure: unknown;
+  for (const keys of lists) {
+    for (const [n, key] of keys.slice(0, KEYS_TRIED).entries()) {
+      try {
+        await call(key, n);
+        return keys;
+      } catch (error) {
+        if (failure === undefined || !String(error).includes(UNKNOWN_TYPE)) failure = error;
+      }
+    }
+  }
+  throw failure;
 }
 
-function textAt(command: string, n: number): string {
-  return command.replaceAll('$n', String(n));
+/** Returns the error for a machine that failed on the first command, after which a measurement would mean nothing. */
+export function commandError(command: string, error: unknown, remedy = ''): FlagError {
+  const reason = (error as Error).message.split('\n', 1)[0];
+  return new FlagError(
+    '--command',
+    `pass a command that the machine accepts; '${command}' failed with: ${reason}${remedy}`,
+  );
+}
+
+export function textAt(template: string, n: number): string {
+  return template.replaceAll('$n', String(n));
 }

@@ -38,6 +38,9 @@ export function subjectText({ load, config, isNode, existing, unused }: Subject,
   return [
     `Load: one thread calls ${call}, with ${counted(load.inFlight, 'command')} in flight, ${what}.`,
     `Host: ${counted(cores, 'core')} for ${counted(config.replicas, 'replica')} in this process.`,
+    ...(load.backup === undefined
+      ? []
+      : [`Data: each trial first restores ${load.backup.file}, which takes extra time.`]),
     ...(isNode ? ['This host stands for one node. The trials have no network, so nodes reach lower rates.'] : []),
     ...(existing?.hasUserMachine === true && load.commands === undefined
       ? [

@@ -6,7 +6,8 @@ import { Histogram } from '../../base/histogram.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../index.ts';
 import { FlagError } from '../args/flags.ts';
 import { KEY_BYTES, keyName } from '../load/key-table.ts';
-import { acceptedKeys, type CommandAt, commandError, type KeyAt } from '../load/user-commands.ts';
+import { acceptedKeys, acceptedList, type CommandAt, commandError, type KeyAt, textAt } from '../load/user-commands.ts';
+import type { BackupData } from './backup-data.ts';
 import type { Layout } from './search.ts';
 import { KEY_MEMORY_BYTES } from './sizing.ts';
 
@@ -20,6 +21,10 @@ export interface Load {
   inFlight: number;
   /** The flag `--command` and its commands. Without them, the load puts values into the store. */
   commands?: { text: string; at: CommandAt } | undefined;
+  /** The flag `--key`. */
+  key?: string | undefined;
+  /** The data with which each trial begins. */
+  backup?: BackupData | undefined;
 }
 
 export interface TrialPlan {
@@ -68,8 +73,10 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
   const place = load.options.durability === 'memory' ? {} : { directory };
   let cluster: Cluster | undefined;
   try {
+    await load.backup?.restoreInto(directory, layout.shards, load.options);
     cluster = (await openCluster({ ...load.options, ...place, ...layout })) as Cluster;
-    const call = await callsOf(cluster, load);
+    const stored = await load.backup?.keysIn(cluster, String(load.options.machine ?? 'kv'), load.keys, plan.signal);
+    const call = await callsOf(cluster, load, stored?.byKind ?? []);
     const { sent, ...figures } = await runCallers(call, load.inFlight, plan);
     const [worker] = cluster.status().workers;
     return {
@@ -88,7 +95,10 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
 /** Makes the call with the number `n`. The calls go through the keys in order, and then start again. */
 type Call = (n: number) => Promise<unknown>;
 
-async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands, options }: Load): Promise<Call> {
+/** `stored` has the routing keys of a backup, by kind. */
+async function callsOf(cluster: Cluster, load: Load, stored: readonly string[][]): Promise<Call> {
+  const { payload, inFlight, commands, options, key } = load;
+  let { keys } = load;
   let keyAt: KeyAt = (name) => name;
   const size = batchSize(inFlight);
   const over = <Value>(
@@ -113,9 +123,23 @@ async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands, op
   }
   const commandAt = commands.at as (n: number) => Uint8Array;
   const first = (tried: KeyAt): Promise<unknown> => cluster.propose(tried(keyName(0), 0), commandAt(0));
-  keyAt = await acceptedKeys(String(options.machine), first).catch((error) => {
-    throw commandError(commands.text, error);
-  });
+  const lists = key === undefined ? stored : [Array.from({ length: keys }, (_, n) => textAt(key, n))];
+  try {
+    if (lists.length === 0) keyAt = await acceptedKeys(String(options.machine), first);
+    else {
+      const list = await acceptedList(lists, (tried, n) => cluster.propose(tried, commandAt(n)));
+      keys = list.length;
+      keyAt = (_name, n) => list[n];
+    }
+  } catch (error) {
+    const remedy =
+      load.backup === undefined
+        ? ' (if it needs data, pass --from)'
+        : lists.length === 0
+          ? ' (name its routing keys with --key)'
+          : '';
+    throw commandError(commands.text, error, remedy);
+  }
   return over(
     commandAt,
     (key, command) => cluster.propose(key, command),

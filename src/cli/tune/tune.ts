@@ -34,7 +34,6 @@ import { shardsToHold, sizeOf } from './sizing.ts';
 import { KEYS_TRIED_MAX, readSubject, type Subject, type SubjectFlags } from './subject.ts';
 import { CALLERS_MAX, type Measured, runTrial } from './trial.ts';
 
-const KEYS_MIN = 1024;
 const KEYS_MAX = 1e10;
 const PAYLOAD_MIN = 48;
 const SECONDS_MAX = 3600;
@@ -55,6 +54,18 @@ const FLAGS: readonly FlagSetting[] = [
     ...anyText('JSON, or text for a raw machine'),
     doc: "a typical command of your machine; $n in it stands for the key's number",
   },
+  {
+    name: 'from',
+    default: undefined,
+    ...anyText('a path'),
+    doc: "a backup, which stays unchanged; each trial starts from a copy, and sends --command to a store-backed machine's existing keys",
+  },
+  {
+    name: 'key',
+    default: undefined,
+    ...anyText('text'),
+    doc: 'the routing key of --command, as a plain state in --from needs; $n in it counts from 0, below --keys',
+  },
   { name: 'payload', default: 64, ...sizeIn(PAYLOAD_MIN, PAYLOAD_BYTES_SMALL), doc: 'bytes of a key and its value' },
   {
     name: 'inFlight',
@@ -64,7 +75,12 @@ const FLAGS: readonly FlagSetting[] = [
       `number of concurrent commands, by default ${SESSION_INFLIGHT_MAX}, or ${CALLERS_MAX} with your machine; ` +
       `choose a low number to tune for latency; above ${CALLERS_MAX}, the commands are sent in batches`,
   },
-  { name: 'keys', default: KEYS_TRIED_MAX, ...integerIn(KEYS_MIN, KEYS_MAX), doc: 'expected number of keys' },
+  {
+    name: 'keys',
+    default: undefined,
+    ...integerIn(1, KEYS_MAX),
+    doc: `expected number of keys; by default ${KEYS_TRIED_MAX}, or as many as --from has`,
+  },
   {
     name: 'replicas',
     default: undefined,
@@ -97,10 +113,11 @@ export const TUNE: Command = {
   details: [
     'Run it on an idle host, from a folder on the disk that will hold the logs.',
     'The trials write their data to ./.synod-demo, which is removed afterwards.',
-    'It takes up to two minutes on a host with two cores, and up to four minutes with 64 cores.',
+    'It takes up to two minutes on a host with two cores, and up to four minutes with 64 cores, plus the restores of --from.',
   ],
   examples: [
     'synod tune --payload 512 --in-flight 200 --keys 5000000',
+    `synod tune --config synod.yaml --from nightly.synod --command '{"type":"reorder"}'`,
     `synod tune --config synod.yaml --machine ./ledger.mjs --command '${EXAMPLE_COMMAND}'`,
   ],
   flags: FLAGS,
@@ -138,6 +155,7 @@ async function runTune({ values }: Call): Promise<number> {
 
 async function tune(subject: Subject, flags: Flags, cores: number, home: string, signal: AbortSignal): Promise<void> {
   const { load, config, existing } = subject;
+  const { backup } = load;
   const say = (text: string): void => {
     if (!flags.json) console.log(text);
   };
@@ -146,11 +164,19 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
   if (subject.needsOneShard) say('The machine has transactions, so only one shard and one worker are measured.');
   // The first run also warms up this thread, which would otherwise be cold only for the baseline.
   const firstMs = Math.min(FIRST_RUN_MS, (flags.seconds ?? SECONDS_MAX) * 50);
-  const firstRun = { directory: join(home, 'first'), warmMs: firstMs, measureMs: firstMs, measuresState: true, signal };
-  const first = await runTrial({ shards: 1, workers: 1 }, load, firstRun);
-  const bytesPerKey = Math.max(load.payload, first.bytesPerKey ?? 0);
-  const plan = planFor(subject, flags, bytesPerKey, workersMax);
-  say(planText(plan, flags.keys));
+  const firstRun = {
+    directory: join(home, 'first'),
+    warmMs: firstMs,
+    measureMs: firstMs,
+    measuresState: !backup,
+    signal,
+  };
+  const first = await runTrial({ shards: backup?.shards ?? 1, workers: 1 }, load, firstRun);
+  const keys = flags.keys ?? (backup?.keyCount || KEYS_TRIED_MAX);
+  if (backup !== undefined) first.bytesPerKey = backup.bytes / (backup.keyCount || keys);
+  const bytesPerKey = Math.max(backup === undefined ? load.payload : 0, first.bytesPerKey ?? 0);
+  const plan = planFor(subject, { ...flags, keys }, bytesPerKey, workersMax);
+  say(planText(plan, keys));
 
   const rows: (Layout & Measured)[] = [];
   const times = { warmMs: plan.warmMs, measureMs: plan.trialMs * MEASURE_SHARE };
@@ -167,11 +193,11 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
 
   const found = step.value;
   const { windowSlots, batchBytes, snapshotLogBytes } = config;
-  const state = { keys: flags.keys, bytesPerKey, snapshotLogBytes };
+  const state = { keys, bytesPerKey, snapshotLogBytes };
   const size = sizeOf({ members: subject.members, isNode: subject.isNode, workers: found.best.workers, ...state });
   const apply = existing && applyAdvice(existing, found.best);
   const advice = { found, size, apply, needsReshard: existing !== undefined && needsReshard(existing, found.best) };
-  say(adviceText(advice, subject, plan, flags.keys, rows[rows.length - 1]));
+  say(adviceText(advice, subject, plan, keys, rows[rows.length - 1]));
   if (!flags.json) return;
   // Programs read the two fixed settings from `best` and from the trials, and the size of a key from the first trial.
   rows[0].bytesPerKey = first.bytesPerKey;
@@ -179,7 +205,12 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
   console.log(JSON.stringify({ ...found, best, baseline: plan.baseline, size, trials, apply }));
 }
 
-function planFor(subject: Subject, { keys, seconds }: Flags, bytesPerKey: number, workersMax: number): Plan {
+function planFor(
+  subject: Subject,
+  { keys, seconds }: Flags & { keys: number },
+  bytesPerKey: number,
+  workersMax: number,
+): Plan {
   const { needsOneShard } = subject;
   const shardsMin = shardsToHold(keys, bytesPerKey, subject.load.commands !== undefined && !needsOneShard);
   const state = `${keys} keys of ${Math.round(bytesPerKey)} bytes`;
