@@ -2,7 +2,7 @@
 import { kindsOf } from '../../api/kinds.ts';
 import { printable } from '../../base/printable.ts';
 import { WARNING_PERIOD_MS, WarningLimit } from '../../base/warning-limit.ts';
-import type { NotedHandler } from '../environment/slow-calls.ts';
+import type { NotedHandler, SlowCallReporter } from '../environment/slow-calls.ts';
 import { nameOfHandler } from './handler-name.ts';
 import type { AnyDefinition } from './machine-definition.ts';
 
@@ -18,6 +18,17 @@ export class SlowWarnings {
     const place = key === '' ? '' : ` at the key ${JSON.stringify(key)}`;
     return printable(`${name} held its worker for ${Math.round(elapsedMs)} ms${place}. ${REMEDY}`);
   }
+}
+
+/** A raw machine has no handlers to name. */
+export function rawMachineReporter(warn: (text: string) => void): SlowCallReporter {
+  const warnings = new SlowWarnings();
+  return {
+    warnOfSlowStep(_handlers, elapsedMs) {
+      const text = warnings.about('A call of the machine', elapsedMs);
+      if (text !== undefined) warn(text);
+    },
+  };
 }
 
 /** Names the handlers of one step of the machine `outermost`. */

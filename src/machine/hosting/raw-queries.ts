@@ -1,31 +1,16 @@
-/** Keeps the bugs in the queries of a raw machine from its callers, and reports its slow calls, as `defineMachine` does. */
+/** Keeps the bugs in the queries of a raw machine from its callers, as `defineMachine` does for its own. */
 import type { StateMachine } from '../../api/state-machine.ts';
 import { describeBug, nextQuery } from '../../api/wire/bug-replies.ts';
 import { printable } from '../../base/printable.ts';
 import { WarningLimit } from '../../base/warning-limit.ts';
-import { SlowWarnings } from '../definition/slow-warnings.ts';
 import { deterministicSources } from '../environment/determinism.ts';
 import { BUGS_MAX, framesOf, isHiddenFromCallers, isStackOverflow, kindOfBug } from '../environment/mistakes.ts';
 
 const MESSAGE_LENGTH_MAX = 4096;
 
-/** Lets the worker report the slow calls of a raw machine. A test's thread may go on to run other machines. */
-function reportSlowCalls(): void {
-  const { slowCalls, warn, withGlobals } = deterministicSources();
-  if (slowCalls === undefined || warn === undefined || withGlobals !== undefined) return;
-  const warnings = new SlowWarnings();
-  slowCalls.rawMachine = {
-    warnOfSlowStep(_handlers, elapsedMs) {
-      const text = warnings.about('A call of the machine', elapsedMs);
-      if (text !== undefined) warn(text);
-    },
-  };
-}
-
 export function hidingBugs(own: StateMachine, shard: number): Pick<StateMachine, 'apply' | 'query'> {
   const sources = deterministicSources();
   const limit = new WarningLimit(BUGS_MAX);
-  reportSlowCalls();
   return {
     apply: (command, reply) => own.apply(command, reply),
     query(query, reply) {
