@@ -55,7 +55,7 @@ interface Answer {
 
 /** A subscription that waits for a reply other than `last`. */
 export interface Waiter {
-  readonly last: Uint8Array | undefined;
+  last: Uint8Array | undefined;
   resolve(reply: Uint8Array): void;
   reject(error: unknown): void;
 }

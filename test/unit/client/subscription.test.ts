@@ -92,4 +92,18 @@ test('a subscription goes on after the only one that waited has ended during its
   assert.equal(await valuesOf([ended, next]), [undefined, 2]);
 });
 
+test('calls of next that are pending together get consecutive answers, and an error ends the later ones', async () => {
+  const { query, subscribe, change, answer } = open();
+  const answers = subscribe();
+  const [first, second, third, fourth] = [answers.next(), answers.next(), answers.next(), answers.next()];
+  const failed = rejects(third, /failed/);
+  await Promise.all([answer(0, 0), first]);
+  await Promise.all([change(), answer(1, 1), second]);
+  await change();
+  (await query(2)).reject(new Error('failed'));
+  await failed;
+  assert.equal(await valuesOf([first, second]), [0, 1]);
+  assert.ok((await fourth).done && (await answers.next()).done);
+});
+
 test.run();
