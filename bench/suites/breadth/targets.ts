@@ -1,10 +1,10 @@
 /** The clusters and `synod node` processes that the cases of one interface share. Each has one replica and does not spin. */
+import { ok } from 'node:assert';
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type Cluster, type ClusterOptions, openCluster } from '../../../src/index.ts';
 import { freePorts } from '../../../test/support/node-process.ts';
 import { HOST, startServer } from '../../peers/servers.ts';
-import { check } from './feature.ts';
 
 export const CLI = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
 export const MACHINE = fileURLToPath(new URL('./breadth-machine.js', import.meta.url));
@@ -64,7 +64,7 @@ export class Targets {
     ];
     const { pid, retry } = startServer(process.execPath, [CLI, 'node', ...flags.map(String)], this.#closers);
     const node = { url: `http://${HOST}:${http}`, redisPort, cpuUs: () => cpuUsOf(pid) };
-    await retry(async () => check((await fetch(`${node.url}/readyz`)).ok));
+    await retry(async () => ok((await fetch(`${node.url}/readyz`)).ok, 'The node is not ready.'));
     this.#nodes.set(name, node);
     return node;
   }
