@@ -8,6 +8,7 @@ import { RANGE_KEYS } from '../api/wire/kv/layout.ts';
 import { DONE, encodeOperation } from '../api/wire/kv/message-commands.ts';
 import { afterPrefix, OP_DROP, partitionKey, RESERVED_SWEEP, TAG_BYTES_MAX } from '../api/wire/kv/partition-format.ts';
 import { SynodError } from '../base/errors.ts';
+import { isPromise } from '../base/promises.ts';
 import { RULES_13, releaseOf } from '../base/rules.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
@@ -35,7 +36,7 @@ export async function logDrop(host: ByteHost, name: string, options?: CallOption
   const step = calls.steps(options);
   // A known routing is not awaited, so that the drop keeps its place among the caller's commands.
   const routing = calls.routing(step());
-  if ((routing instanceof Promise ? await routing : routing).isPartitioned !== true)
+  if ((isPromise(routing) ? await routing : routing).isPartitioned !== true)
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
       "dropPartition needs a machine with transactions: 'partitioned'. To delete keys of the store, call clear.",

@@ -31,7 +31,7 @@ import { type KvHashTable, keyAt } from './hash-table.ts';
 import type { KvHistory } from './history.ts';
 import { blockHasPrefix, blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
 
-/** The keys that one step examines, which takes about a millisecond. A replayed log must take the same steps. */
+/** The keys that one step examines, which takes a few milliseconds. A replayed log must take the same steps. */
 export const SWEPT_PER_STEP = 2000;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;

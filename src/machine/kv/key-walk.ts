@@ -3,7 +3,7 @@ import { hasPrefix } from '../../api/wire/kv/partition-format.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
 
-/** The keys that one query measures, which takes about half a millisecond. */
+/** The keys that one query measures, which takes about a millisecond. */
 const MEASURED_KEYS_MAX = 8192;
 const FETCHED_BLOCKS = 16;
 const scratch = new Int32Array(KEY_BYTES_MAX / 4 + 1);
