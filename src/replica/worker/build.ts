@@ -7,7 +7,9 @@ import { isMainThread } from 'node:worker_threads';
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { finishSteps } from '../../base/steps.ts';
+import { rawMachineReporter } from '../../machine/definition/slow-warnings.ts';
 import { BorrowedSources, installEnvironment } from '../../machine/environment/determinism.ts';
+import { slowCalls } from '../../machine/environment/slow-calls.ts';
 import type { HostedFactory } from '../../machine/hosted-machine.ts';
 import { loadHostedMachine } from '../../machine/hosting/load.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
@@ -165,6 +167,7 @@ async function loadInEnvironment(
   // Tests and simulators build workers in the main thread, whose globals are not ours.
   if (environment !== undefined && !isMainThread && data.isOnTestThread !== true)
     installEnvironment(environment.timeZone, warn);
+  if (environment === undefined && hostsUserCode(data)) slowCalls.rawMachine = rawMachineReporter(warn);
   if (hostsUserCode(data)) watchLoggerThreads();
   return { createMachine: await loadHostedMachine(machine, machineSetup) };
 }

@@ -88,4 +88,19 @@ test('a remote client and the command line list partitions, which the monitoring
   }
 });
 
+test('a raw machine that holds its worker is reported', async () => {
+  using modules = new MachineModules();
+  const machine = join(modules.root, 'raw.mjs');
+  writeFileSync(
+    machine,
+    `export const createMachine = () => ({ query() {}, snapshot: () => [], restore() {},
+    apply() { for (const end = performance.now() + 150; performance.now() < end; ); } });`,
+  );
+  await using cluster = await openCluster({ machine, durability: 'memory', replicas: 1, shards: 1 });
+  const warnings: string[] = [];
+  cluster.on('warning', (text) => warnings.push(text));
+  await cluster.propose('k', Uint8Array.of(1));
+  await until(() => warnings.some((text) => /^A call of the machine held its worker for \d+ ms\./.test(text)));
+});
+
 test.run();
