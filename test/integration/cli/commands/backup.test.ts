@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { formatBytes } from '../../../../src/base/format-bytes.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { backupOf, KvShard } from '../../../support/backup-kit.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
@@ -41,7 +42,7 @@ test('a backup of a running node is written to a file, and a truncated or reject
 }) => {
   const backup = await backupOf(new KvShard({ a: 'x'.repeat(100_000) }));
   target.answer = async () => backup;
-  assert.match((await run(endpoint, root, 'file')).stdout, /^file: 1\d\d\.\d KiB\n$/);
+  assert.is((await run(endpoint, root, 'file')).stdout, `file: ${formatBytes(backup.length)}\n`);
   assert.is(Buffer.compare(readFileSync(join(root, 'file')), backup), 0);
   assert.equal(JSON.parse((await run(endpoint, root, 'file', '--json')).stdout), {
     file: 'file',
