@@ -25,6 +25,7 @@ import {
 import { type Account, type LedgerCommand, MIGRATION_FAILURE, releaseOf, VERSIONS } from '../harness/ledger.ts';
 import { work } from '../harness/work.ts';
 import { tenantKinds } from '../tenants/tenant-kinds.ts';
+import { VAULT_KINDS } from '../tenants/vault-kinds.ts';
 
 const release = releaseOf(import.meta.url);
 export const name = 'ledger';
@@ -162,7 +163,7 @@ const partitioned = () =>
     name,
     version,
     transactions: 'partitioned',
-    kinds: { account: storeBacked(), ...tenantKinds(version) },
+    kinds: { account: storeBacked(), ...tenantKinds(version), ...VAULT_KINDS },
   });
 
 const KINDS = { store: storeBacked, plain, partitioned, raw: (): MachineModule => ({ createMachine: raw }) };

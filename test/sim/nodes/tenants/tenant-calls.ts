@@ -6,6 +6,7 @@ type Entry = [key: string, value: unknown];
 
 export type TenantCall =
   | { method: 'propose' | 'read' | 'proposeAtomic' | 'readAtomic'; entries: Entry[] }
+  | { method: 'dropPartition'; name: string }
   | { method: 'index'; parts: string[]; page: Partial<Page> };
 
 /** `values` has one value for each entry. An error that no fault causes is a result too. */
@@ -16,6 +17,7 @@ export interface TenantResult {
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: a node or a client, whose machine is known only at run time
 async function valuesOf(handle: any, call: TenantCall, options: object): Promise<unknown[]> {
+  if (call.method === 'dropPartition') return [await handle.dropPartition(call.name, options)];
   if (call.method === 'index') {
     const entries = await handle
       .index('byCount')

@@ -22,6 +22,7 @@ const STORIES: readonly [episode: string, seed: number, ...situations: string[]]
 ];
 
 const OUTCOMES = [
+  'dropped partition',
   ...['add', 'move', 'later', 'ship', 'EMPTY', 'ERR_SYNOD_KEY'].map((outcome) => `tenant ${outcome}`),
   ...['embedded', 'remote'].flatMap((way) =>
     ['propose', 'proposeAtomic', 'read', 'readAtomic', 'index', 'subscription'].map((call) => `${way} tenant ${call}`),

@@ -12,6 +12,7 @@ import type { Loss } from '../harness/timeline.ts';
 import { BankWorkload } from './bank-workload.ts';
 import { ContentionWorkload } from './contention-workload.ts';
 import { CostWorkload } from './cost-workload.ts';
+import { DropWorkload } from './drop-workload.ts';
 import { GrantWorkload } from './grant-workload.ts';
 import { LedgerWorkload } from './ledger-workload.ts';
 import { NoticeWorkload } from './notice-workload.ts';
@@ -89,6 +90,10 @@ export class Workloads {
       ...(clients.features.has('partitions') && { partitions: new TenantWorkload(clients, prng.fork('tenants')) }),
     };
     this.#all = Object.keys(byFeature).flatMap((name) => (clients.features.has(name) ? [byFeature[name]] : []));
+    if (clients.features.has('partitions')) {
+      byFeature['drops'] = new DropWorkload(clients, prng.fork('drops'));
+      this.#all.push(byFeature['drops']);
+    }
     clients.operator.timeline.listeners.push((loss) => {
       for (const workload of Object.values(byFeature)) workload.lose?.(loss);
     });
