@@ -61,6 +61,7 @@ export class KeyvSynod extends EventEmitter {
     return this.#namespace;
   }
 
+  /** Called by Keyv. */
   set namespace(name: string | undefined) {
     const chosen = this.#namespace;
     if (chosen && chosen !== DEFAULT_NAMESPACE && chosen !== name)

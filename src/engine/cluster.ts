@@ -1,4 +1,4 @@
-/** The handle that `openCluster` returns. All replicas of all shards run in this process. */
+/** The in-process cluster. */
 
 import { renderMetrics, samplesOf } from '../api/status/prometheus.ts';
 import type { ClusterStatus } from '../api/status/status.ts';
@@ -9,6 +9,7 @@ import { checkBytes } from '../coordinator/calls/validate.ts';
 import type { Inspection } from '../coordinator/workers/inspections.ts';
 import { Engine } from './engine.ts';
 
+/** The handle that `openCluster` returns. All replicas of all shards run in this process. */
 export class Cluster extends Engine {
   get #config(): Config {
     return this.coordinator.config as Config;
