@@ -21,15 +21,26 @@ export interface TopKey {
   type: string;
   /** The key with its store's prefix, or the name of the partition or recipe. */
   key: string;
+  /** The shard that holds it. */
   shard: number;
 }
 
 /** The result of `topKeys`. Both lists are in descending order. */
 export interface TopKeys {
   /** The keys with the most calls. Under heavy load the rates are estimated from a sample. */
-  busiest: (TopKey & { writesPerSecond: number; readsPerSecond: number })[];
-  /** The keys with the most data. `bytes` is the length of their `values` and of the keys of those. */
-  largest: (TopKey & { bytes: number; values: number })[];
+  busiest: (TopKey & {
+    /** Its rate of writes and commands. */
+    writesPerSecond: number;
+    /** Its rate of reads. */
+    readsPerSecond: number;
+  })[];
+  /** The keys with the most data. */
+  largest: (TopKey & {
+    /** The length of its values and of their keys. */
+    bytes: number;
+    /** The number of its values. */
+    values: number;
+  })[];
 }
 
 /** Checks the options, and returns the length of the lists. */
