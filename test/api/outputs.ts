@@ -1,6 +1,6 @@
 /**
  * Lists the fields that the commands print with `--json`, and the labels of each metric. No table declares these, so it
- * runs a built checkout: two nodes with a store-backed machine, a cluster in one process, and each command once.
+ * runs a built checkout: two nodes with a store-backed machine, one with partitions, a cluster in one process, and each command once.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,7 +21,7 @@ export const UNOBSERVED = ['tune', 'member add', 'member remove', 'member replac
 
 /** What appears only at some moments, or on some hosts. The declarations of the status types cover most of it. */
 const TRANSIENT = [
-  /^json top \.(?:problems|events|stages)\[\]/,
+  /^json top \.(?:problems|events|stages|busiest)\[\]/,
   /^json log \w+ \.logs\[\]\.kinds\./,
   /slots_?behind|refused_?calls|paced_?by/i,
   /synod_(?:endpoint_refusals|calls_p\d+|replica_snapshot_age_seconds)/,
@@ -117,6 +117,7 @@ async function observeNodes(observer: Observer): Promise<void> {
   await ask('put', 'a 1');
   await Promise.all([ask('get', 'a'), ask('increment', 'b'), ask('propose', 'k 1')]);
   await Promise.all([ask('list'), ask('watch', '--initial --limit 1'), ask('read', 'k null'), ask('member list')]);
+  await Promise.all([ask('show', 'k'), ask('top', '--keys')]);
   {
     const [{ openClient }, { lock }] = await Promise.all(
       ['client', 'client/recipes'].map((entry) => import(observer.urlOf(entry))),
@@ -135,6 +136,26 @@ async function observeNodes(observer: Observer): Promise<void> {
   await Promise.all([ask('status'), ask('top', '--once')]);
   for (const address of [http, monitor]) observer.noteMetrics(await metrics(address));
   await ask('transfer', '0 2');
+  await observer.stopNodes();
+}
+
+async function observePartitions(observer: Observer): Promise<void> {
+  const [peer, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const machine = MACHINE.replace('version: 1,', "version: 1, transactions: 'partitioned',");
+  writeFileSync(
+    join(observer.home, 'tenants.mjs'),
+    `import { defineMachine } from '${observer.urlOf('')}';\n${machine}`,
+  );
+  await observer.startNode(
+    `--bootstrap --members 1@${peer} --shards 1 --machine tenants.mjs --id 1 --directory tenants --client-listen ${http}`,
+  );
+  for (const [name, rest] of [
+    ['status', '--ready --wait 60'],
+    ['propose', '{a}k 1'],
+    ['show', '{a}'],
+    ['partition drop', 'a'],
+  ])
+    await observer.run(name, `--url http://${http} ${rest}`);
   await observer.stopNodes();
 }
 
@@ -177,7 +198,7 @@ export async function observeOutputs(checkout = ROOT): Promise<string> {
       join(observer.home, 'machine.mjs'),
       `import { defineMachine } from '${observer.urlOf('')}';\n${MACHINE}`,
     );
-    for (const observe of [observeNodes, observeTools, observeCluster]) await observe(observer);
+    for (const observe of [observeNodes, observePartitions, observeTools, observeCluster]) await observe(observer);
   } finally {
     await observer.stopNodes();
     rmSync(observer.home, { recursive: true, force: true });
