@@ -285,7 +285,13 @@ function recovering() {
     },
     appliedWatermark: 4,
     applyChosen: () => 0,
-    applier: { dueMs: Number.POSITIVE_INFINITY, version: { level: 0 }, buildIndexes: () => 0 },
+    applier: {
+      dueMs: Number.POSITIVE_INFINITY,
+      historyDueMs: Number.POSITIVE_INFINITY,
+      version: { level: 0 },
+      buildIndexes: () => 0,
+    },
+    wallMs: () => 0,
     canPropose: () => false,
     divergence: { isInDoubt: false },
   };

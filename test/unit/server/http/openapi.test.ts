@@ -1,11 +1,14 @@
 /** The OpenAPI description and the server have the same paths, methods, statuses and content types. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { DONE } from '../../../../src/api/wire/kv/message-commands.ts';
 import { OPENAPI } from '../../../../src/server/http/openapi.ts';
 import { ROUTES } from '../../../../src/server/http/routes.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 
 const BINARY = { 'content-type': 'application/octet-stream' };
+/** What a handle of a machine with partitions answers to a drop. */
+const PARTITIONED = { routing: { shards: 2, isPartitioned: true }, propose: async () => Uint8Array.of(DONE) };
 
 const test = suite('server/http/openapi');
 
@@ -36,6 +39,7 @@ test('the server answers each described operation with a status and a type that 
             .filter(({ required, example }) => required || example !== undefined)
             .map(({ name, example = '1' }): [string, string] => [name, example]),
         );
+        if (path === '/partition/drop') Object.assign(target, PARTITIONED);
         const body = method === 'get' || method === 'delete' ? {} : { body: 'x', headers: BINARY };
         const at = `${url}${path.replace('{key}', 'a')}?${query}`;
         const { signal } = controller;
