@@ -113,7 +113,7 @@ class Scene {
     if (id !== (line.ids.get(number) ?? id)) around.world.fail(`enqueue has returned another id than ${id}`);
     if (number > line.lowest || line.ended < number) line.lowest = line.highest = number;
     this.starts += 1;
-    await new Promise((resolve) => setTimeout(resolve, 40 * prng.float()));
+    await around.world.sleep(40 * prng.float());
     if (prng.chance(0.25)) throw new Error('an attempt fails');
     line.end(number);
   }
