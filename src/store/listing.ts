@@ -30,8 +30,6 @@ export interface RangeSource<Entry> {
   readonly calls: Pick<KvCalls, 'host' | 'routing' | 'steps'>;
   /** In ascending order. */
   readonly ranges: readonly KeyRange[];
-  /** A loop may begin with small pages. It must not in an index, whose entries can move between two pages. */
-  readonly beginsSmall?: boolean;
   /** Returns the parts of `ranges` that may be read, if that depends on the cluster. */
   visible?(ranges: readonly KeyRange[], routing: Routing): readonly KeyRange[];
   /** Returns the shards that may hold entries. Each is asked once before any is asked again. */
@@ -54,9 +52,6 @@ type Steps = () => ReadOptions | undefined;
 
 /** The largest value that fits in the `limit` field of a range query, in which 0 means no limit. */
 const LIMIT_MAX = 2 ** 31 - 1;
-/** A loop without a limit may end early, so it first asks each shard for its part of these entries, or for the minimum. */
-const FIRST_LOOP_ENTRIES = 128;
-const FIRST_LOOP_SHARE_MIN = 32;
 
 const later = (a: Uint8Array, b: Uint8Array): Uint8Array => (Buffer.compare(a, b) < 0 ? b : a);
 const earlier = (a: Uint8Array, b: Uint8Array): Uint8Array => (a.length > 0 && Buffer.compare(a, b) < 0 ? a : b);
@@ -130,15 +125,6 @@ class Pages {
     else page.next();
   }
 
-  /** Drops a page that does not complete its range, so that the next one begins with the same entry. */
-  dropPartialPage(): void {
-    const page = this.#page;
-    if (page?.hasMore !== true) return;
-    const { from, to } = this.#ranges[0];
-    this.#ranges = this.#ranges.with(0, this.#isReverse ? { from, to: keyAfter(page.key) } : { from: page.key, to });
-    this.#page = undefined;
-  }
-
   #leave(page: RangePage): void {
     const ranges = this.#ranges;
     this.#ranges = page.hasMore ? ranges.with(0, rest(ranges[0], page.key, this.#isReverse)) : ranges.slice(1);
@@ -208,22 +194,10 @@ class Merged<Entry> {
     return this.#shards.length;
   }
 
-  /** True if the shard whose entry was taken last needs another page. */
-  get isDue(): boolean {
-    return this.#shards[this.#tree[1]].isDue;
-  }
-
   /** True if the shard whose entry was taken last has delivered exactly `share` entries, and may have more. */
   hasUsedUp(share: number): boolean {
     const pages = this.#shards[this.#tree[1]];
     return pages.isDue && pages.taken === share;
-  }
-
-  /** Replaces the small first pages of all shards in one round trip, instead of one after the other. */
-  widen(): void {
-    for (const pages of this.#shards) pages.dropPartialPage();
-    this.#tree.length = 0;
-    this.#isStarted = false;
   }
 
   /** Plays all matches at first, and later only those of the shard whose entry was taken last. */
@@ -268,23 +242,17 @@ export class MergedListing<Entry> implements AsyncIterable<Entry> {
     this.#options = options;
   }
 
-  /** The timeout applies to each page, because the loop's own time must not count. */
+  /**
+   * The timeout applies to each page, because the loop's own time must not count. The first page is a full one, although
+   * the loop may end early, because a listing that fits it must show each shard at one moment.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry> {
     const next = () => this.#options.reading;
     const { host } = this.#source.calls;
     let merged = await this.#open(undefined, next);
     let last: Entry | undefined;
-    const { offset, limit } = this.#options;
-    const beginsSmall = this.#source.beginsSmall === true && offset === 0 && limit === Number.POSITIVE_INFINITY;
-    let share = beginsSmall
-      ? Math.max(FIRST_LOOP_SHARE_MIN, Math.ceil(FIRST_LOOP_ENTRIES / merged.shardCount))
-      : undefined;
-    for (let left = limit; left > 0; left--) {
-      if (share !== undefined && last !== undefined && merged.isDue) {
-        share = undefined;
-        merged.widen();
-      }
-      for (let pages = merged.fill(left, next, share); pages !== undefined; pages = merged.fill(left, next)) {
+    for (let left = this.#options.limit; left > 0; left--) {
+      for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {
         await pages;
         if (isRerouted(host, merged.routing)) merged = await this.#open(last, next);
       }

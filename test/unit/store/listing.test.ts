@@ -58,40 +58,18 @@ test('a listing with a limit copies less than twice as many values, also if one 
   }
 });
 
-test('a loop first fetches little, and then needs one more round of queries for a list that fits a page', async () => {
-  const keys = Array.from({ length: 3000 }, (_, n) => name(n));
-  for (const [shards, reverse] of [1, 4, 16].flatMap((count) => [[count, false] as const, [count, true] as const])) {
-    const host = new KvCluster(shards).process();
-    const store = kv(host);
-    await store.putMany(keys.map((key) => [key, '']));
-    const read = host.read.bind(host);
-    const replies: number[] = [];
-    host.read = async (...query) => {
-      const reply = await read(...query);
-      replies.push(reply.length);
-      return reply;
-    };
-    const listed: string[] = [];
-    for await (const { key } of store.list('k/', { reverse })) listed.push(key);
-    assert.equal(listed, reverse ? keys.toReversed() : keys);
-    assert.is(replies.length, 2 * shards);
-    const bytesOf = (some: number[]): number => some.reduce((sum, bytes) => sum + bytes, 0);
-    assert.ok(3 * bytesOf(replies.slice(0, shards)) < bytesOf(replies.slice(shards)));
-  }
-});
-
 test('a list that fits one page sees each shard at one moment', async () => {
   const host = new KvCluster(4).process();
   const store = kv(host);
-  await store.putMany(Array.from({ length: 10 }, (_, at) => [`a/{t}/${at}`, '100']));
+  await store.putMany(Array.from({ length: 1000 }, (_, at) => [`a/{t}/${at}`, '1']));
   const read = host.read.bind(host);
   host.read = async (...query) => {
     const reply = await read(...query);
-    await store.atomic().increment('a/{t}/0', -1).increment('a/{t}/9', 1).commit();
+    await store.atomic().increment('a/{t}/0', -1).increment('a/{t}/999', 1).commit();
     return reply;
   };
   for (const keys of ['a/', { from: 'a/{t}/', to: 'a/{t}0' }])
-    for (const options of [{ limit: 10 }, { limit: 12, reverse: true }, {}])
+    for (const options of [{ limit: 1000 }, { limit: 1200, reverse: true }, {}, { reverse: true }])
       for (const entries of [store.list(keys, options), await store.list(keys, options).toArray()]) {
         let total = 0;
         for await (const { value } of entries) total += Number(value);
