@@ -27,7 +27,6 @@ export function routesOf(store: StoreContext, keys: Keys<AnyKey>, routing: Routi
 
 export class KeySource implements RangeSource<Listed> {
   readonly calls: KvCalls;
-  readonly beginsSmall = true;
   readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
   readonly #selection: Selection;
