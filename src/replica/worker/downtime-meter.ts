@@ -12,7 +12,10 @@ const PACED_CALENDARS = 3;
 const PACE_MS = 500;
 
 // Indexes into `#ms`.
-/** The monotonic clock minus log time at the last calendar. It grows while log time stands still. */
+/**
+ * The monotonic clock minus log time, which grows while log time stands still, at the last calendar that kept the pace.
+ * Any other may be from before the outage, and have been applied only at its end.
+ */
 const LEAD = 0;
 /** The same, and the monotonic time, at the last calendar whose pace was judged. */
 const JUDGED_LEAD = 1;
@@ -26,7 +29,7 @@ interface AppliedTimes {
 export class DowntimeMeter {
   readonly #applied: AppliedTimes;
   readonly #clockMs: Float64Array;
-  readonly #ms = Float64Array.of(0, Number.NaN, Number.NEGATIVE_INFINITY);
+  readonly #ms = Float64Array.of(Number.NaN, Number.NaN, Number.NEGATIVE_INFINITY);
   #calendarEnd: Slot = 0;
   #paced = 0;
 
@@ -39,16 +42,17 @@ export class DowntimeMeter {
     if (this.#applied.calendarEnd === this.#calendarEnd) return;
     this.#calendarEnd = this.#applied.calendarEnd;
     const ms = this.#ms;
-    ms[LEAD] = this.#clockMs[0] - this.#applied.logTimeMs;
-    if (this.#paced === PACED_CALENDARS || this.#clockMs[0] - ms[JUDGED_AT] < PACE_MS) return;
-    this.#paced = Math.abs(ms[LEAD] - ms[JUDGED_LEAD]) < PACE_MS ? this.#paced + 1 : 0;
-    ms[JUDGED_LEAD] = ms[LEAD];
+    if (this.#clockMs[0] - ms[JUDGED_AT] < PACE_MS) return;
+    const lead = this.#clockMs[0] - this.#applied.logTimeMs;
+    this.#paced = Math.abs(lead - ms[JUDGED_LEAD]) < PACE_MS ? Math.min(this.#paced + 1, PACED_CALENDARS) : 0;
+    if (this.#paced === PACED_CALENDARS) ms[LEAD] = lead;
+    ms[JUDGED_LEAD] = lead;
     ms[JUDGED_AT] = this.#clockMs[0];
   }
 
-  /** Returns how long log time has stood still since the last calendar, or Infinity if this replica cannot tell. */
+  /** Returns how long log time has stood still since it last kept the pace, or Infinity if this replica cannot tell. */
   limitMs(): number {
-    if (this.#paced < PACED_CALENDARS) return Number.POSITIVE_INFINITY;
+    if (Number.isNaN(this.#ms[LEAD])) return Number.POSITIVE_INFINITY;
     return this.#clockMs[0] - this.#applied.logTimeMs - this.#ms[LEAD];
   }
 }

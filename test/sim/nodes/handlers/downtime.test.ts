@@ -65,6 +65,15 @@ const OUTAGES: Record<string, (operator: Operator, hosts: Host[]) => Promise<Hos
     await operator.ready();
     return survivor;
   },
+  async 'the loss of all followers'(operator, [leader, ...others]) {
+    await stopFor(operator, others, 0);
+    await operator.around.world.sleep(MINUTE_MS + LATE_MS);
+    await launch(operator, others[0]);
+    await operator.around.world.sleep(LATE_MS);
+    await launch(operator, others[1]);
+    await operator.ready();
+    return leader;
+  },
 };
 
 async function run(script: (operator: Operator, hosts: Host[], startMs: number) => Promise<void>): Promise<void> {

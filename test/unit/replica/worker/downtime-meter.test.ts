@@ -27,7 +27,12 @@ const test = suite('replica/worker/downtime-meter');
 test('calendars that arrive at their own pace allow a measurement', () => {
   assert.is(limitAfter(series(4, 1000, 1000)), 60_000);
   assert.is(limitAfter(series(40, 100, 100)), 60_000);
-  assert.is(limitAfter([...series(4, 1000, 1000), [9000, 10_000]]), 60_000, 'also after a later failover');
+  const later = series(4, 1000, 1000).map(([atMs, logTimeMs]) => [9000 + atMs, 3000 + logTimeMs] as const);
+  assert.is(limitAfter([...series(4, 1000, 1000), ...later]), 60_000, 'also after a later failover');
+});
+
+test('a calendar from before an outage that is applied at its end does not hide it', () => {
+  assert.is(limitAfter([...series(4, 1000, 1000), [304_000, 11_000]]), 360_000);
 });
 
 test('a replay, a slow catch-up and a coincidence do not', () => {
