@@ -7,7 +7,7 @@ import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import type { HostedOptions } from '../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
-import { ALLOWS_REQUESTS, stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
+import { ALLOWS_REQUESTS, stampBatch, stampDowntime } from '../../src/replica/apply/calendar-stamp.ts';
 import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import type { TimeSlice } from '../../src/replica/apply/time-slice.ts';
@@ -28,6 +28,8 @@ export class AppliedMachine {
   logTimeMs = 0;
   /** The time that has passed on the calendar but not in the log, as during an outage. */
   downtimeMs = 0;
+  /** How much of that a batch without commands may take off the TTLs. */
+  downMsMax = 0;
   allowsRequests = true;
   /** False for the batches of a leader that has a member of release 0.5. */
   hasCurrentRules = true;
@@ -91,6 +93,7 @@ export class AppliedMachine {
     const { length } = batch;
     batch.padding(RECORD_HEADER_BYTES);
     stampBatch(batch.words, batch.offset, length, START_MS + this.logTimeMs + this.downtimeMs, this.hasCurrentRules);
+    stampDowntime(batch.words, batch.offset, batch.length, this.downMsMax);
     // Earlier releases stamped the time alone.
     if (!this.allowsRequests) batch.words[((batch.offset + length) >> 2) + 1] &= ~ALLOWS_REQUESTS;
     this.replies = [];

@@ -85,9 +85,17 @@ export function readRoutedKey(key: Uint8Array): { route: Uint8Array; name: Uint8
 
 const [RECORD_LOW, RECORD_HIGH] = new Int32Array(reservedKey(0, 0).buffer);
 
-/** True if the key at `words[at]` is reserved: one of the engine's records, or a key of a recipe. */
-export const isReservedKey = (words: Int32Array, at: number, length: number): boolean =>
-  words[at] === RECORD_LOW && length >= RESERVED_BYTES && (words[at + 1] & 0xffffff) === RECORD_HIGH;
+/** The Redis databases from 1 on are stored like a recipe of this name (server/resp/databases). */
+const REDIS_RECIPE = 'redis';
+const [, REDIS_HIGH, REDIS_REST] = new Int32Array(
+  Uint8Array.of(...reservedKey(0, 0).subarray(0, -1), ...Buffer.from(REDIS_RECIPE)).buffer,
+);
+
+/** True if downtime leaves the TTL of the key at `words[at]` alone, as for the engine's records and the keys of recipes. */
+export function keepsLogTime(words: Int32Array, at: number, length: number): boolean {
+  if (words[at] !== RECORD_LOW || length < RESERVED_BYTES || (words[at + 1] & 0xffffff) !== RECORD_HIGH) return false;
+  return length < RESERVED_BYTES + 4 || words[at + 1] !== REDIS_HIGH || words[at + 2] !== REDIS_REST;
+}
 
 /** True if the key at `words[at]` is one of the engine's records. The kinds from 0x20 on hold users' data. */
 export const isRecordKey = (words: Int32Array, at: number, length: number): boolean =>

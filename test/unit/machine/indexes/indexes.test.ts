@@ -175,7 +175,7 @@ test('a count waits for the values that downtime has ended, and not for those wr
   replica.logTimeMs += DAY_MS;
   replica.fill('a', 5000, { ttlMs: 60_000 });
   replica.apply(kvCommand(item.clock(DAY_MS + 1)));
-  replica.machine.setCalendar?.(DAY_MS + 120_000, replica.logTimeMs, Number.POSITIVE_INFINITY);
+  Array.from(replica.machine.setCalendar?.(DAY_MS + 120_000, replica.logTimeMs, Number.POSITIVE_INFINITY) ?? []);
   replica.fill('b', 1, { ttlMs: 30_000 });
   assert.equal([replica.count('all', ['a']), replica.count('all', ['b'])], [-WAITING, 1]);
 });

@@ -8,6 +8,7 @@ import { leaseKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
 import { KV_OK } from '../../../../src/api/wire/kv/single-key.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { storedKey } from '../../../../src/server/resp/databases.ts';
 import { recipeKeys } from '../../../../src/store/keyspace.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
@@ -43,7 +44,7 @@ class Shard {
   /** Logs a calendar that is `ms` ahead of the last one. */
   step(ms: number, downMsMax = UNLIMITED): void {
     this.wallMs += ms;
-    this.machine.setCalendar(this.wallMs, this.logTimeMs, downMsMax);
+    Array.from(this.machine.setCalendar(this.wallMs, this.logTimeMs, downMsMax) ?? []);
   }
 
   remainingMs(key: Uint8Array): number | undefined {
@@ -67,6 +68,18 @@ test('an outage counts against a key, less a second, and not against a lock or a
   assert.equal(left(), [40_000, 60_000, 60_000]);
   shard.step(7 * 86_400_000);
   assert.equal(left(), [undefined, 60_000, 60_000]);
+});
+
+test('an outage counts in every Redis database', () => {
+  const shard = new Shard();
+  const keys = [0, 1, 15].map((database) => storedKey(database, Buffer.from('code')));
+  const rate = recipeKeys('rate', 'logins').encode('ann');
+  shard.apply(...[...keys, rate].map((key) => item.put(key, VALUE, 60_000)));
+  shard.step(21_000);
+  assert.equal(
+    [...keys, rate].map((key) => shard.remainingMs(key)),
+    [40_000, 40_000, 40_000, 60_000],
+  );
 });
 
 test('a step counts only up to its limit, and never backward', () => {

@@ -30,7 +30,7 @@ class DatedMachine extends ListMachine {
     if (logTimeMs >= this.due && this.keys > 0 && --this.keys === 0) this.due = NEVER;
   }
 
-  setCalendar(unixMs: number, logTimeMs: number, downMsMax = 0): void {
+  setCalendar(unixMs: number, logTimeMs: number, downMsMax = 0): undefined {
     if (downMsMax > 0) this.downtimes.push(downMsMax);
     this.offset = unixMs - logTimeMs;
     this.calendars += 1;
