@@ -11,7 +11,7 @@ import type { RecipeStore } from './namespace.ts';
 
 /** A job, as a queue's `waiting` lists it. */
 export interface WaitingJob<Job> {
-  /** The job's id, for `remove`. */
+  /** The job's id, for `cancel`. */
   id: string;
   /** The job as it was added. */
   value: Job;

@@ -1,4 +1,4 @@
-/** The jobs of a group run in order. A queue lists and removes its waiting jobs. */
+/** The jobs of a group run in order. A queue lists and cancels its waiting jobs. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { item } from '../../../../src/api/wire/kv/encode.ts';
@@ -63,6 +63,7 @@ for (const remedy of ['retry', 'remove'] as const)
     await until(async () => (await jobs.status()).failed === 1 && (await jobs.status()).taken === 0);
     assert.equal([...started].sort(), ['a1', 'a1', 'b1', 'b2']);
     assert.equal(await jobs.status(), { waiting: 2, taken: 0, failed: 1 });
+    assert.equal([await jobs.cancel('a1'), await jobs.remove('a2')], [false, false]);
     isBroken = false;
     assert.ok(await jobs[remedy]('a1'));
     await until(() => started.includes('a3'));
@@ -99,14 +100,14 @@ test('the longest group fits the longest name, and other groups are refused', as
     assert.is(await codeOf(scene.jobs.add('', { group: group as string })), 'ERR_SYNOD_CONFIG');
 });
 
-test('claims, the list and removals follow a model', async () => {
+test('claims, the list and cancellations follow a model', async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const prng = new Prng(seed);
     const scene = new Scene();
     let model: { id: string; group: string | undefined; isDelayed: boolean; claim?: Claim | undefined }[] = [];
     for (let step = 0; step < 150; step++) {
       const picked = model.length > 0 ? prng.pick(model) : undefined;
-      const action = prng.pick(['add', 'add', 'add', 'claim', 'claim', 'finish', 'finish', 'remove', 'wait']);
+      const action = prng.pick(['add', 'add', 'add', 'claim', 'claim', 'finish', 'finish', 'cancel', 'wait']);
       if (action === 'add') {
         const [id, group, isDelayed] = [`${step}`, prng.pick([undefined, 'a', 'ar', 'a\x01', 'é']), prng.chance(0.2)];
         const options = { id, ...(group && { group }), delayMs: isDelayed ? HOUR_MS : 0 };
@@ -122,8 +123,8 @@ test('claims, the list and removals follow a model', async () => {
         const running = model.find(({ claim }) => claim !== undefined);
         if (running?.claim !== undefined) await scene.finish(running.claim);
         model = model.filter((job) => job !== running);
-      } else if (action === 'remove' && picked !== undefined) {
-        assert.is(await scene.jobs.remove(picked.id), picked.claim === undefined);
+      } else if (action === 'cancel' && picked !== undefined) {
+        assert.is(await scene.jobs.cancel(picked.id), picked.claim === undefined);
         model = model.filter((job) => job !== picked || job.claim !== undefined);
       } else if (prng.chance(0.5)) {
         scene.cluster.advance(HOUR_MS);
@@ -137,7 +138,7 @@ test('claims, the list and removals follow a model', async () => {
       assert.is(await scene.jobs.delayed(), model.filter(({ isDelayed }) => isDelayed).length);
     }
     scene.cluster.advance(HOUR_MS);
-    for (const { id } of model) assert.ok(await scene.jobs.remove(id));
+    for (const { id } of model) assert.ok(await scene.jobs.cancel(id));
     assert.is(scene.cluster.machines[0].store?.storeKeys(), 0);
   }
 });
