@@ -3,13 +3,21 @@ import type { StateMachine } from '../../api/state-machine.ts';
 import { describeBug, nextQuery } from '../../api/wire/bug-replies.ts';
 import { printable } from '../../base/printable.ts';
 import { WarningLimit } from '../../base/warning-limit.ts';
+import { shareBug } from '../environment/bug-channel.ts';
 import { deterministicSources } from '../environment/determinism.ts';
 import { BUGS_MAX, framesOf, isHiddenFromCallers, isStackOverflow, kindOfBug } from '../environment/mistakes.ts';
 
 const MESSAGE_LENGTH_MAX = 4096;
 
+let workerReports: Pick<ReturnType<typeof deterministicSources>, 'warn' | 'noteBug'> | undefined;
+
+/** The worker of a raw machine calls this, because it keeps its globals and so has no sources that could report a bug. */
+export function reportRawBugs(warn: (text: string) => void): void {
+  workerReports = { warn, noteBug: shareBug };
+}
+
 export function hidingBugs(own: StateMachine, shard: number): Pick<StateMachine, 'apply' | 'query'> {
-  const sources = deterministicSources();
+  const sources = workerReports ?? deterministicSources();
   const limit = new WarningLimit(BUGS_MAX);
   return {
     apply: (command, reply) => own.apply(command, reply),

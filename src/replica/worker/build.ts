@@ -12,6 +12,7 @@ import { BorrowedSources, installEnvironment } from '../../machine/environment/d
 import { slowCalls } from '../../machine/environment/slow-calls.ts';
 import type { HostedFactory } from '../../machine/hosted-machine.ts';
 import { loadHostedMachine } from '../../machine/hosting/load.ts';
+import { reportRawBugs } from '../../machine/hosting/raw-queries.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
@@ -167,7 +168,10 @@ async function loadInEnvironment(
   // Tests and simulators build workers in the main thread, whose globals are not ours.
   if (environment !== undefined && !isMainThread && data.isOnTestThread !== true)
     installEnvironment(environment.timeZone, warn);
-  if (environment === undefined && hostsUserCode(data)) slowCalls.rawMachine = rawMachineReporter(warn);
+  if (environment === undefined && hostsUserCode(data)) {
+    slowCalls.rawMachine = rawMachineReporter(warn);
+    reportRawBugs(warn);
+  }
   if (hostsUserCode(data)) watchLoggerThreads();
   return { createMachine: await loadHostedMachine(machine, machineSetup) };
 }

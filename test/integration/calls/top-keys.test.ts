@@ -88,12 +88,12 @@ test('a remote client and the command line list partitions, which the monitoring
   }
 });
 
-test('a raw machine that holds its worker is reported', async () => {
+test('a raw machine that holds its worker is reported, and so is a bug in its query', async () => {
   using modules = new MachineModules();
   const machine = join(modules.root, 'raw.mjs');
   writeFileSync(
     machine,
-    `export const createMachine = () => ({ query() {}, snapshot: () => [], restore() {},
+    `export const createMachine = () => ({ query: (query) => query.missing.secret, snapshot: () => [], restore() {},
     apply() { for (const end = performance.now() + 150; performance.now() < end; ); } });`,
   );
   await using cluster = await openCluster({ machine, durability: 'memory', replicas: 1, shards: 1 });
@@ -101,6 +101,10 @@ test('a raw machine that holds its worker is reported', async () => {
   cluster.on('warning', (text) => warnings.push(text));
   await cluster.propose('k', Uint8Array.of(1));
   await until(() => warnings.some((text) => /^A call of the machine held its worker for \d+ ms\./.test(text)));
+  const error = await cluster.read('k', Uint8Array.of(1)).catch((refusal) => refusal);
+  assert.not.match(error.message, 'secret');
+  assert.match(String(error.cause), /TypeError.*'secret'/);
+  await until(() => warnings.some((text) => /query threw what looks like a bug.*'secret'.*raw\.mjs/s.test(text)));
 });
 
 test.run();
