@@ -249,7 +249,7 @@ export class SnapshotReceiver {
 
   /** Returns true if `size` bytes fit the disk. A lasting shortage is reported once. */
   #checkSpace(size: number): boolean {
-    const free = this.#options.store.freeBytes?.() ?? Number.POSITIVE_INFINITY;
+    const free = this.#options.store.freeBytes?.(size) ?? Number.POSITIVE_INFINITY;
     if (size > free && this.#spaceTick < 0)
       this.#reportError(
         `the disk has no space for its ${formatBytes(size)}, with ${formatBytes(free)} free`,

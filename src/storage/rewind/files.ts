@@ -88,6 +88,9 @@ function describe(folder: string, name: string): RewindFile | undefined {
   return { kind, clusterId, log, timeMs, shard, at, version, path, bytes: stats.size, modifiedMs: stats.mtimeMs };
 }
 
+/** Returns the disk space that the rewind files would give up. */
+export const rewindBytes = (dataDir: string): number => sumBytes(listRewindFiles(dataDir));
+
 /** Deletes all rewind files that hold data, and returns true if there were any. */
 export function deleteRewindFiles(dataDir: string): boolean {
   const files = listRewindFiles(dataDir).filter(holdsData);

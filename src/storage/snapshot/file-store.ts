@@ -155,6 +155,7 @@ export interface SnapshotRewind {
   keep(path: string, watermark: Slot): void;
   /** Deletes them, and returns true if that has freed space. */
   giveUp(): boolean;
+  /** Lists those of all WALs, and returns their size. */
   bytes(): number;
 }
 
@@ -256,9 +257,9 @@ export class FileSnapshotStore implements SnapshotStore {
     return bytes;
   }
 
-  freeBytes(): number | undefined {
-    const space = measureFutureVolume(this.#directory);
-    return space && space.freeBytes + (this.rewind?.bytes() ?? 0);
+  freeBytes(wantedBytes: number): number | undefined {
+    const free = measureFutureVolume(this.#directory)?.freeBytes;
+    return free === undefined || free >= wantedBytes ? free : free + (this.rewind?.bytes() ?? 0);
   }
 
   publishedAt(watermark: Slot): number {

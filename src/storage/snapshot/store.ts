@@ -56,8 +56,8 @@ export interface SnapshotStore {
   verify(watermark: Slot): () => number;
   /** Returns the total size of the group's snapshots in bytes. */
   bytes(): number;
-  /** Returns the free space of the store's disk, if that is known. */
-  freeBytes?(): number | undefined;
+  /** Returns the free space of the store's disk, if that is known. If `wantedBytes` need it, that includes the rewind files. */
+  freeBytes?(wantedBytes: number): number | undefined;
   /** Returns the time at which a snapshot was published, in milliseconds since 1970. */
   publishedAt(watermark: Slot): number;
 }

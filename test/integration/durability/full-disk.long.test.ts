@@ -58,6 +58,13 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
     const report = runOnVolume('full-restart-child', '20m', durability);
     assert.equal(report, ['start 0', 'start 1', 'ERR_SYNOD_DISK_FULL']);
   });
+
+  test(`${durability}: rewind files give way to whatever needs their space`, () => {
+    assert.equal(runOnVolume('rewind-disk-child', '160m', durability), {
+      ...{ snapshot: 'freed', write: 'freed', start: 'freed', resharding: 'freed' },
+      'hopeless resharding': ['ERR_SYNOD_DISK_FULL', 64],
+    });
+  });
 }
 
 if (canMount && loadDouble() !== undefined)

@@ -110,6 +110,12 @@ test('additional logs that do not fit are refused with the count that does', () 
   assert.is(refusal(4, withBudget(512)), undefined);
 });
 
+test('additional logs may take the space of the rewind files', () => {
+  const refusal = (rewindBytes: number) =>
+    planLayout({ ...KV_NODE, workers: 8 }, { shards: 1, logs: 1, rewindBytes }, withVolume(1000, 500)).refusal?.code;
+  assert.equal([refusal(0), refusal(300 * MIB)], ['ERR_SYNOD_DISK_FULL', undefined]);
+});
+
 test('additional shards that do not fit the memory are refused, unless they add little', () => {
   const refusal = (from: number, shards: number, mib: number) =>
     planLayout({ ...KV_NODE, shards }, { shards: from, logs: 1, stateBytes: 20 * MIB }, withBudget(mib)).refusal;

@@ -38,6 +38,7 @@ import {
 } from '../../../storage/datadir/node-generation.ts';
 import { retireFiles } from '../../../storage/datadir/retired-files.ts';
 import { type NodeFile, type PreparedGeneration, readNodeFile } from '../../../storage/datadir/stored-formats.ts';
+import { rewindBytes } from '../../../storage/rewind/files.ts';
 import type { TlsCertificates } from '../../../transport/tls/certificates.ts';
 import type { Pause } from '../../pause.ts';
 import { type ImageOwner, loadImageOwner } from '../build/keyed-machine.ts';
@@ -356,7 +357,8 @@ export class NodeResharding {
     // A periodic snapshot may have replaced one of these.
     const isCurrent = (one: OldSnapshot): boolean => one.exists && (one.members?.epoch ?? 1) === about.set.epoch;
     if (!snapshots.every(isCurrent)) return undefined;
-    const { refusal } = planLayout(config, { ...old, stateBytes: storedStateBytes(directory, old.shards) });
+    const sizes = { stateBytes: storedStateBytes(directory, old.shards), rewindBytes: rewindBytes(directory) };
+    const { refusal } = planLayout(config, { ...old, ...sizes });
     if (refusal !== undefined) throw refusal;
     return buildGeneration(directory, { ...plan, old, snapshots, owner, config });
   }

@@ -18,6 +18,7 @@ import { mintId } from '../../../storage/datadir/files.ts';
 import type { HeldDirectory } from '../../../storage/datadir/lock.ts';
 import { isResharding } from '../../../storage/datadir/node-generation.ts';
 import { deleteRetiredFiles } from '../../../storage/datadir/retired-files.ts';
+import { rewindBytes } from '../../../storage/rewind/files.ts';
 import type { TlsCertificates } from '../../../transport/tls/certificates.ts';
 import { Pause } from '../../pause.ts';
 import { checkDiskSpace } from '../build/disk-space.ts';
@@ -282,7 +283,8 @@ export class RollingResharding {
     const owner = config.shards === shards ? undefined : await this.#machineCheck;
     this.#buildsInPause = whyInPause(coordinator, this.#config, owner);
     const stateBytes = storedStateBytes(directory, config.shards);
-    const { refusal } = planLayout(this.#config, { shards: config.shards, logs: topology.logs, stateBytes });
+    const stored = { shards: config.shards, logs: topology.logs, stateBytes, rewindBytes: rewindBytes(directory) };
+    const { refusal } = planLayout(this.#config, stored);
     if (refusal !== undefined) throw refusal;
     checkDiskSpace(directory, stateBytes, shards);
   }
