@@ -21,7 +21,7 @@ import {
   type RewindName,
   sumBytes,
 } from './files.ts';
-import { earliestTime, selectSurplus, type Viewer } from './retention.ts';
+import { costOf, earliestTime, selectSurplus, type Viewer } from './retention.ts';
 
 /** The window and the bytes are divided into about this many periods. */
 const PERIODS_BY_TIME = 4;
@@ -68,6 +68,7 @@ export class RewindKeeper {
   readonly #options: RewindOptions;
   /** All files of the node, as of the last review. */
   #files: RewindFile[] = [];
+  #listedBytes = 0;
   /** The period that takes new files, or -1 until the next review, and the size of its segments. */
   #periodMs = -1;
   #periodBytes = 0;
@@ -115,12 +116,12 @@ export class RewindKeeper {
     return hasFreed;
   }
 
-  /** Applies the limits. Call it about once a second. */
+  /** Applies the limits. Call it about once a second. It lists the files only if one of them may have to go. */
   work(): void {
     const { wallMs, windowMs } = this.#options;
     this.#try(() => {
       const isOld = Math.abs(wallMs() - this.#reviewedMs) >= windowMs / PERIODS_BY_TIME / PERIODS_BY_SIZE;
-      const keptBytes = sumBytes(this.#files);
+      const keptBytes = this.#listedBytes + this.#addedBytes;
       if (this.#isChanged || (keptBytes > 0 && (isOld || this.#hasLostOldest() || keptBytes > this.#limit())))
         this.#review(0);
       else if (!this.#isOn) this.earliestMs = Math.ceil(this.#options.reachMs());
@@ -136,10 +137,10 @@ export class RewindKeeper {
     if (!this.#isOn) return;
     this.#try(() => {
       const { size } = statSync(path);
-      if (this.#periodMs < 0 || this.#addedBytes + size > this.#allowedBytes || this.#hasLostOldest())
-        this.#review(size);
-      this.#isChanged = true;
-      if (size > this.#allowedBytes) return this.#skip();
+      const cost = costOf([{ bytes: size }]);
+      if (this.#periodMs < 0 || this.#addedBytes + cost > this.#allowedBytes || this.#hasLostOldest())
+        this.#review(cost);
+      if (cost > this.#allowedBytes) return this.#skip();
       // A period begins before the file is added, because the present reach may still depend on it.
       const isLarge = this.#periodBytes >= Math.max(bytesMax / PERIODS_BY_SIZE / logs, stateBytes());
       const nextMs = Math.ceil(reachMs());
@@ -147,14 +148,16 @@ export class RewindKeeper {
       if (this.#oldest !== undefined && nextMs > this.#periodMs && (isLarge || isLong)) this.#beginPeriod(nextMs);
       const kept = addRewindFile(dataDir, { kind, clusterId, log, timeMs: this.#periodMs, shard, at, version }, path);
       this.#oldest ??= kept;
-      this.#addedBytes += size;
+      this.#addedBytes += cost;
+      this.bytes += size;
       if (kind === 'seg') this.#periodBytes += size;
     });
   }
 
   /** Gives up this WAL's periods, which are incomplete without a file that does not fit. */
   #skip(): void {
-    for (const file of this.#own()) this.#delete(file);
+    for (const file of this.#own()) this.#delete(file, true);
+    this.#isChanged = true;
     this.#files = this.#files.filter((file) => !this.#isOwn(file));
     this.#oldest = undefined;
     this.#periodMs = -1;
@@ -183,7 +186,7 @@ export class RewindKeeper {
     const { dataDir, log, logs, bytesMax, stateBytes } = this.#options;
     if (!this.#isOn) return 0;
     const reserveBytes = logs * (2 * LOG_BYTES_MIN + STATE_COPIES * stateBytes());
-    const usedBytes = sumBytes(this.#files);
+    const usedBytes = this.#listedBytes + this.#addedBytes;
     const rooms = [`log-${log}`, 'snapshots'].map((folder) => roomOn(join(dataDir, folder), usedBytes, reserveBytes));
     return Math.min(bytesMax, ...rooms);
   }
@@ -193,6 +196,8 @@ export class RewindKeeper {
     const { dataDir, clusterId, log, logs, windowMs, wallMs, reachMs } = this.#options;
     const hadFiles = this.#oldest !== undefined;
     this.#files = listRewindFiles(dataDir, this.#files);
+    this.#listedBytes = sumBytes(this.#files);
+    this.#addedBytes = 0;
     this.#reviewedMs = wallMs();
     const limit = this.#limit();
     const share = limit / PERIODS_BY_SIZE / logs;
@@ -202,14 +207,14 @@ export class RewindKeeper {
     const bytesMax = limit - othersBytes - this.#allowedBytes;
     const fromMs = this.#isOn ? this.#reviewedMs - windowMs : Number.POSITIVE_INFINITY;
     const surplus = new Set(selectSurplus(this.#files, viewer, { fromMs, bytesMax }));
-    const hasExpiredOnly = sumBytes(this.#files) <= bytesMax;
+    const hasExpiredOnly = this.#listedBytes <= bytesMax;
     for (const file of surplus) this.#delete(file, this.#isOn && !hasExpiredOnly);
     this.#files = this.#files.filter((file) => !surplus.has(file));
     const own = this.#own();
     this.#oldest = own[0]?.path;
     if (this.#periodMs < 0 || !this.#isOn || (hadFiles && own.length === 0))
       this.#beginPeriod(own.at(-1)?.timeMs ?? viewer.reachMs);
-    this.#addedBytes = 0;
+    this.#listedBytes = sumBytes(this.#files);
     this.#isChanged = false;
     this.earliestMs = earliestTime(this.#files, { ...viewer, reachMs: this.#periodMs });
     this.bytes = sumBytes(own) + (log === 0 ? sumBytes(this.#files.filter((file) => file.clusterId !== clusterId)) : 0);

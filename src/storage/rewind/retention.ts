@@ -30,7 +30,7 @@ interface Chain {
 /** A small snapshot counts as this size, which bounds the number of files. */
 const FILE_BYTES_MIN = 1 << 15;
 
-const costOf = (files: readonly RewindFile[]): number =>
+export const costOf = (files: readonly Pick<RewindFile, 'bytes'>[]): number =>
   files.reduce((sum, { bytes }) => sum + Math.max(bytes, FILE_BYTES_MIN), 0);
 
 function groupBy<Key>(files: readonly RewindFile[], keyOf: (file: RewindFile) => Key): RewindFile[][] {

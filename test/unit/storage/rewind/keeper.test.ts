@@ -127,6 +127,25 @@ test('a file that exceeds the limit is left to its caller, and ends the claim on
   assert.is(log.earliestHour(), 2);
 });
 
+test('the files are not listed again for each one that is added', () => {
+  // The reach is asked once for each file, and once for each listing.
+  let asked = 0;
+  const reachMs = (): number => {
+    asked += 1;
+    return START;
+  };
+  const log = new Log({ bytesMax: 1024 * MIB, windowMs: 10_000 * HOUR, reachMs });
+  for (let n = 0; n < 20; n++) log.retire(1000, 1000);
+  assert.equal([asked, log.keeper.bytes], [1 + 2 * 20, 40_000]);
+});
+
+test('the segments that a huge snapshot makes useless are reused', () => {
+  const log = new Log();
+  log.retire(1000, 1000);
+  log.retire(65 * MIB, 1000);
+  assert.equal(log.recycled, [0]);
+});
+
 test('a full disk takes all files, and a short one those that exceed its room', () => {
   let stateBytes = 0;
   const log = new Log({ stateBytes: () => stateBytes });
