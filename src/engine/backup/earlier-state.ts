@@ -116,6 +116,13 @@ export async function stateAtTime({ home, replayer, machine }: OfflineReplica, t
   };
   const ends = history.shards.map((shard) => shard.slotAt(timeMs) ?? -1);
   if (ends.includes(-1) || timeMs < history.firstBatchMs) throw tooEarly();
+  const latestMs = history.shards.reduce((latest, shard) => Math.max(latest, shard.latestMs), 0);
+  // The other members may have continued while this one was stopped or cut off.
+  if (timeMs > latestMs && history === node.at() && home.voterIds.some((id) => id !== home.nodeId))
+    throw refusal(
+      `${home.directory} has no write after ${showTime(latestMs)}, so it may lack some before ${showTime(timeMs)}. ` +
+        'Use the directory of a node that was up to date later. If the cluster was idle since then, choose that time.',
+    );
   if (machine === '' && ends.length > 1 && !(await alignMessages(replayer, history, ends))) throw tooEarly();
   return { generation: history.generation, ends, replay: (shard) => replayTo(replayer, history, shard, ends[shard]) };
 }

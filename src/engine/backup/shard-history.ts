@@ -150,6 +150,11 @@ export class ShardHistory {
     return this.#present?.fromMs ?? Number.POSITIVE_INFINITY;
   }
 
+  /** The time of the last state, as far as that is known. */
+  get latestMs(): number {
+    return this.#present?.times.findLast(Number.isFinite) ?? this.#present?.fromMs ?? 0;
+  }
+
   get earliestSlot(): Slot {
     return this.#present?.first ?? this.#chosen;
   }

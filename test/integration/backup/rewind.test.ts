@@ -1,6 +1,15 @@
 /** Follows the procedures of backups.md for going back in time, and checks what it says about deleted data. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,12 +25,18 @@ const test = suite('backup: going back in time');
 const PROJECT = fileURLToPath(new URL('../../../../', import.meta.url));
 const PAGE = readFileSync(join(PROJECT, 'src/docs/backups.md'), 'utf8');
 const SECRET = 'ann@example.org';
+const HOUR_MS = 3_600_000;
 let root = '';
 let ports: number[] = [];
 
 interface Bank {
   propose(key: string, balance: number): Promise<unknown>;
   read(key: string, query: null): Promise<number>;
+}
+
+interface Users {
+  propose(key: string, user: [name: string, ttlMs?: number]): Promise<unknown>;
+  read(key: string, query: null): Promise<string[]>;
 }
 
 test.before.each(async () => {
@@ -62,8 +77,10 @@ async function follow(heading: string, time = ''): Promise<string> {
   return output;
 }
 
+/** Runs the program of a section, with the test's machine if it has written one. */
 async function runProgram(heading: string, ...args: string[]): Promise<string> {
-  writeFileSync(join(root, 'program.mjs'), blockOf(heading));
+  const machine = existsSync(join(root, 'machine.mjs')) ? ", machine: './machine.mjs'" : '';
+  writeFileSync(join(root, 'program.mjs'), blockOf(heading).replace('replicas: 1', `$&${machine}`));
   return (await promisify(execFile)(process.execPath, ['program.mjs', ...args], { cwd: root })).stdout;
 }
 
@@ -147,6 +164,38 @@ test('the three procedures undo a mistake whose log has been retired, and a time
     assert.match(stderr, limit);
     assert.not.match(stderr, /damage/i);
   }
+});
+
+test('a dropped partition comes back with its index entries and its times to live', async () => {
+  const machine = join(root, 'machine.mjs');
+  writeFileSync(
+    machine,
+    `import { combineMachines, defineMachine } from 'synod';
+    const user = defineMachine({
+      state: 'store',
+      apply: (state, [name, ttlMs]) => state.put('name', name, { ttlMs }),
+      query: (_state, _query, { index }) => index('byName').list().map(({ value }) => value),
+      indexes: { byName: { of: 'name', by: (name) => [name] } },
+    });
+    export default combineMachines({ name: 'app', version: 1, transactions: 'partitioned', kinds: { '': user } });`,
+  );
+  const open = async () => (await start({ machine })) as unknown as Pick<Node, 'close' | 'dropPartition'> & Users;
+  let node = await open();
+  await node.propose('{acme}1', ['ann']);
+  await node.propose('{acme}2', ['guest', HOUR_MS]);
+  const time = await moment();
+  await node.dropPartition('acme');
+  await node.propose('{acme}3', ['junk']);
+  await node.close();
+  await follow('Going back to an earlier state', time);
+  assert.match(await runProgram('Export one moment'), /ann.*\n.*guest.*\n$/);
+  node = await open();
+  await runProgram('Take one tenant back', `http://127.0.0.1:${ports[1]}`, 'acme');
+  assert.equal(await node.read('{acme}1', null), ['ann', 'guest']);
+  const store = kv(node as unknown as Node, { machineValues: true });
+  assert.is(await store.ttl('{acme}{1}name'), Number.POSITIVE_INFINITY);
+  assert.ok(Number.isFinite(await store.ttl('{acme}{2}name')));
+  await node.close();
 });
 
 test('the states on both sides of a bad migration can be reached', async () => {

@@ -122,4 +122,20 @@ test('the states before and after a resharding can be reached, and an earlier ti
   await expectToPass([1], play, { shards: 3, machine });
 });
 
+test('a node that was stopped at a time refuses it, and the time that it names gives its last state', async () => {
+  const play = async (operator: Operator): Promise<void> => {
+    const [first, , stopped] = await startVoters(operator, 3);
+    await put(stopped, 1);
+    await operator.around.world.sleep(100);
+    await stopped.stop('close');
+    await operator.ready();
+    await put(first, 2);
+    const refusal = await goBack(operator, stopped, Date.now(), 3).catch((error) => error);
+    assert.is(refusal.code, 'ERR_SYNOD_CONFIG');
+    const [, last] = /has no write after (\S+),/.exec(refusal.message) ?? [];
+    assert.equal(await values(await goBack(operator, stopped, Date.parse(last), 3)), [1, 1, 1]);
+  };
+  await expectToPass([1], play, { shards: 3, machine });
+});
+
 test.run();
