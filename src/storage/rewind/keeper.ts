@@ -72,6 +72,9 @@ export class RewindKeeper {
   /** The period that takes new files, or -1 until the next review, and the size of its segments. */
   #periodMs = -1;
   #periodBytes = 0;
+  /** When that period began, by the wall clock, and whether it has a file. */
+  #begunMs = 0;
+  #isUsed = false;
   /** A file of this WAL's oldest period. Another WAL may delete that period. */
   #oldest: string | undefined;
   /** What this WAL has added since the last review, and what it may add until the next. */
@@ -125,7 +128,14 @@ export class RewindKeeper {
       if (this.#isChanged || (keptBytes > 0 && (isOld || this.#hasLostOldest() || keptBytes > this.#limit())))
         this.#review(0);
       else if (!this.#isOn) this.earliestMs = Math.ceil(this.#options.reachMs());
+      if (this.#isUsed && Math.abs(wallMs() - this.#begunMs) >= windowMs / PERIODS_BY_TIME) this.#endPeriod();
     });
+  }
+
+  /** A period ends on time even if the WAL is idle. Otherwise later files would keep its deleted values alive. */
+  #endPeriod(): void {
+    const reachMs = this.#options.reachMs();
+    if (reachMs > 0 && this.#periodMs >= 0) this.#beginPeriod(Math.max(reachMs, this.#periodMs + 1));
   }
 
   get #isOn(): boolean {
@@ -133,7 +143,7 @@ export class RewindKeeper {
   }
 
   #keep(path: string, kind: RewindName['kind'], shard: GroupId, at: number, version: number): void {
-    const { dataDir, clusterId, log, logs, windowMs, bytesMax, reachMs, stateBytes } = this.#options;
+    const { dataDir, clusterId, log, logs, bytesMax, reachMs, stateBytes } = this.#options;
     if (!this.#isOn) return;
     this.#try(() => {
       const { size } = statSync(path);
@@ -144,10 +154,10 @@ export class RewindKeeper {
       // A period begins before the file is added, because the present reach may still depend on it.
       const isLarge = this.#periodBytes >= Math.max(bytesMax / PERIODS_BY_SIZE / logs, stateBytes());
       const nextMs = Math.ceil(reachMs());
-      const isLong = nextMs - this.#periodMs >= windowMs / PERIODS_BY_TIME;
-      if (this.#oldest !== undefined && nextMs > this.#periodMs && (isLarge || isLong)) this.#beginPeriod(nextMs);
+      if (this.#oldest !== undefined && nextMs > this.#periodMs && isLarge) this.#beginPeriod(nextMs);
       const kept = addRewindFile(dataDir, { kind, clusterId, log, timeMs: this.#periodMs, shard, at, version }, path);
       this.#oldest ??= kept;
+      this.#isUsed = true;
       this.#addedBytes += cost;
       this.bytes += size;
       if (kind === 'seg') this.#periodBytes += size;
@@ -163,9 +173,12 @@ export class RewindKeeper {
     this.#periodMs = -1;
   }
 
-  #beginPeriod(timeMs: number): void {
+  /** `isUsed` continues a period that has files, as after a restart. */
+  #beginPeriod(timeMs: number, isUsed = false): void {
     this.#periodMs = Math.ceil(timeMs);
     this.#periodBytes = 0;
+    this.#begunMs = isUsed ? timeMs : this.#options.wallMs();
+    this.#isUsed = isUsed;
   }
 
   #hasLostOldest(): boolean {
@@ -213,7 +226,7 @@ export class RewindKeeper {
     const own = this.#own();
     this.#oldest = own[0]?.path;
     if (this.#periodMs < 0 || !this.#isOn || (hadFiles && own.length === 0))
-      this.#beginPeriod(own.at(-1)?.timeMs ?? viewer.reachMs);
+      this.#beginPeriod(own.at(-1)?.timeMs ?? viewer.reachMs, own.length > 0);
     this.#listedBytes = sumBytes(this.#files);
     this.#isChanged = false;
     this.earliestMs = earliestTime(this.#files, { ...viewer, reachMs: this.#periodMs });

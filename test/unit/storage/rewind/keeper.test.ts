@@ -22,21 +22,23 @@ test.before.each(() => {
 });
 test.after.each(() => rmSync(root, { recursive: true }));
 
-/** A WAL with one shard. Snapshot n is taken at hour n, and segment n has the slots that follow it. */
+/** A WAL with one shard. Snapshot n is taken at hour `hourOf(n)`, and segment n has the slots that follow it. */
 class Log {
   readonly keeper: RewindKeeper;
   readonly recycled: number[] = [];
   readonly #log: number;
+  readonly #hourOf: (n: number) => number;
   #oldest = 0;
 
-  constructor(options: Partial<RewindOptions> = {}) {
+  constructor(options: Partial<RewindOptions> = {}, hourOf = (n: number) => n) {
+    this.#hourOf = hourOf;
     this.#log = options.log ?? 0;
     for (const folder of ['snapshots', `log-${this.#log}`]) mkdirSync(join(root, folder), { recursive: true });
     this.keeper = new RewindKeeper({
       ...{ dataDir: root, clusterId: 7, log: 0, logs: 1, windowMs: 24 * HOUR, bytesMax: 64 * MIB },
       ...{
         wallMs: () => nowMs,
-        reachMs: () => START + this.#oldest * HOUR,
+        reachMs: () => START + hourOf(this.#oldest) * HOUR,
         stateBytes: () => 0,
         isRetired: () => true,
       },
@@ -59,9 +61,9 @@ class Log {
     ] as const) {
       writeFileSync(path, '');
       truncateSync(path, bytes);
-      utimesSync(path, 0, (START + n * HOUR) / 1000);
+      utimesSync(path, 0, (START + this.#hourOf(n) * HOUR) / 1000);
     }
-    nowMs = START + (n + 2) * HOUR;
+    nowMs = START + (this.#hourOf(n + 1) + 1) * HOUR;
     this.keeper.keepSnapshot(snapshot, this.#log, n, () => version);
     this.#oldest += 1;
     this.keeper.keepSegment(n * LOG_SEGMENT_BYTES);
@@ -76,7 +78,7 @@ class Log {
   /** Returns the hour that the keeper claims to reach, after checking that the files reach it. */
   earliestHour(): number {
     const hour = (this.keeper.earliestMs - START) / HOUR;
-    const base = [...this.kept('snapshot'), this.#oldest].findLast((n) => n <= hour) as number;
+    const base = [...this.kept('snapshot'), this.#oldest].findLast((n) => this.#hourOf(n) <= hour) as number;
     const needed = Array.from({ length: this.#oldest - base }, (_, i) => base + i);
     assert.equal(
       this.kept('seg').filter((n) => n >= base),
@@ -96,6 +98,16 @@ test('the window stays reachable, and its files go a quarter of it later', () =>
   nowMs += 24 * HOUR;
   log.keeper.work();
   assert.equal([listRewindFiles(root), log.earliestHour()], [[], 78]);
+});
+
+test('a write after a long pause does not keep the earlier files for longer', () => {
+  const log = new Log({}, (n) => [0, 1, 22][n]);
+  for (let hour = 2; hour <= 32; hour++) {
+    if (hour === 2 || hour === 23) log.retire(1000, 1000);
+    nowMs = START + hour * HOUR;
+    log.keeper.work();
+  }
+  assert.equal([log.kept('seg'), log.kept('snapshot'), log.earliestHour()], [[1], [1], 1]);
 });
 
 test('large snapshots are thinned before the window shrinks, except on both sides of a version switch', () => {
