@@ -145,10 +145,12 @@ export class DirectoryRig {
     const roll = prng.float();
     if (roll < 0.45) group.vote(writer, this.#value(), prng.chance(0.2));
     else if (roll < 0.55) group.promise(writer, prng.chance(0.5));
+    else if (roll < 0.57) writer.endSegment();
     else if (roll < 0.75) writer.submit(false);
     else if (roll < 0.95 && device.inFlight.length > 0) device.complete(prng.range(0, device.inFlight.length));
     else if (writer.writeFloor()) writer.submit(true);
     if (writer.poll()) for (const one of groups) one.onDurable(writer.durablePosition);
+    writer.tick();
   }
 
   #value(): string {
@@ -268,7 +270,8 @@ export class DirectoryRig {
     if (recovery.damage !== undefined && harm === undefined)
       this.#violate(`log ${log}: a power cut was reported as damage: ${recovery.damage.reason}`);
     if (harm === 'deletion' && recovery.damage !== undefined) this.counts.T18 += 1;
-    else if (harm === 'deletion') for (const group of groups) group.onDeleted(records);
+    // If the new start has reached the disk but an earlier write has not, the truncation counts as done.
+    else if (harm === 'deletion' || recovery.leftovers.length > 0) for (const group of groups) group.onDeleted(records);
     if (recovery.damage !== undefined || hasLostState) {
       this.counts.S12 += 1;
       for (const group of groups) group.forget();

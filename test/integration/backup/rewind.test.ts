@@ -35,6 +35,7 @@ interface Bank {
 }
 
 interface Users {
+  dropPartition(name: string): Promise<unknown>;
   propose(key: string, user: [name: string, ttlMs?: number]): Promise<unknown>;
   read(key: string, query: null): Promise<string[]>;
 }
@@ -179,7 +180,7 @@ test('a dropped partition comes back with its index entries and its times to liv
     });
     export default combineMachines({ name: 'app', version: 1, transactions: 'partitioned', kinds: { '': user } });`,
   );
-  const open = async () => (await start({ machine })) as unknown as Pick<Node, 'close' | 'dropPartition'> & Users;
+  const open = async () => (await start({ machine })) as unknown as Pick<Node, 'close'> & Users;
   let node = await open();
   await node.propose('{acme}1', ['ann']);
   await node.propose('{acme}2', ['guest', HOUR_MS]);

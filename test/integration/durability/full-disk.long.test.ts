@@ -60,7 +60,7 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
   });
 
   test(`${durability}: rewind files give way to whatever needs their space`, () => {
-    assert.equal(runOnVolume('rewind-disk-child', '160m', durability), {
+    assert.equal(runOnVolume('rewind-disk-child', '160m', durability, 'volume'), {
       ...{ snapshot: 'freed', write: 'freed', start: 'freed', resharding: 'freed' },
       'hopeless resharding': ['ERR_SYNOD_DISK_FULL', 64],
     });

@@ -8,17 +8,18 @@ import { freePorts } from '../../support/node-process.ts';
 
 const MIB = 2 ** 20;
 const [root, durability] = process.argv.slice(2) as [string, 'buffered' | 'fs'];
-const directory = join(root, 'data');
+const volume = join(root, 'volume');
+const directory = join(volume, 'data');
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const members = [`1@127.0.0.1:${(await freePorts(1))[0]}`];
 const options = { id: 1, members, directory, durability, shards: 1, logger, timeoutMs: 60_000 };
 
 /** Leaves `leftBytes` free, and 64 MiB in a rewind file. */
 function fill(leftBytes = 0): void {
-  const [ballast, old] = [join(root, 'ballast'), join(root, 'old')];
+  const [ballast, old] = [join(volume, 'ballast'), join(volume, 'old')];
   rmSync(ballast, { force: true });
   writeFileSync(old, new Uint8Array(64 * MIB));
-  appendFileSync(ballast, new Uint8Array(statfsSync(root).bavail * statfsSync(root).bsize - leftBytes));
+  appendFileSync(ballast, new Uint8Array(statfsSync(volume).bavail * statfsSync(volume).bsize - leftBytes));
   addRewindFile(directory, { kind: 'snapshot', clusterId: 1, log: 0, timeMs: 1, shard: 0, at: 1, version: 0 }, old);
 }
 

@@ -124,11 +124,11 @@ test('the states before and after a resharding can be reached, and an earlier ti
 
 test('a node that was stopped at a time refuses it, and the time that it names gives its last state', async () => {
   const play = async (operator: Operator): Promise<void> => {
-    const [first, , stopped] = await startVoters(operator, 3);
+    const [first, second, stopped] = await startVoters(operator, 3);
     await put(stopped, 1);
     await operator.around.world.sleep(100);
     await stopped.stop('close');
-    await operator.ready();
+    await operator.ready([first, second]);
     await put(first, 2);
     const refusal = await goBack(operator, stopped, Date.now(), 3).catch((error) => error);
     assert.is(refusal.code, 'ERR_SYNOD_CONFIG');
@@ -136,6 +136,29 @@ test('a node that was stopped at a time refuses it, and the time that it names g
     assert.equal(await values(await goBack(operator, stopped, Date.parse(last), 3)), [1, 1, 1]);
   };
   await expectToPass([1], play, { shards: 3, machine });
+});
+
+test('power cuts while segments end early lose no write, and no earlier state', async () => {
+  const play = async (operator: Operator): Promise<void> => {
+    const { world } = operator.around;
+    const [host] = await startVoters(operator, 1);
+    const times: number[] = [];
+    for (let round = 0; round < 6; round++) {
+      await put(host, round);
+      times.push(Date.now());
+      await world.sleep(1 + 300 * world.prng.float());
+      host.cutPowerAt(world.prng.range(1, 60));
+      await world.sleep(1000);
+      await host.stop('power cut');
+      host.start();
+      await operator.ready();
+      assert.equal(await values(host), [round, round, round]);
+    }
+    await operator.until('a segment is kept', () => host.has('log-0/rewind'));
+    const round = world.prng.range(0, times.length);
+    assert.equal(await values(await goBack(operator, host, times[round], 1)), [round, round, round]);
+  };
+  await expectToPass(seedsFrom(1, effort(1, 20)), play, { shards: 1, machine, snapshotIntervalMs: 100 });
 });
 
 test.run();
