@@ -6,6 +6,7 @@ import type { Settings } from '../../harness/flags.ts';
 import { runCase, withScratch } from '../../harness/harness.ts';
 import type { Figures, Row } from '../../harness/row.ts';
 import type { Step } from '../../harness/step.ts';
+import { cell, timesText } from '../../report/text.ts';
 import { closing } from '../calls/setup.ts';
 import type { Interface, OwnFeature } from './feature.ts';
 import { HANDLE_FEATURES } from './handle-features.ts';
@@ -70,9 +71,11 @@ function stepOf(via: Interface, cases: readonly Case[], settings: Settings): Ste
           const targets = new Targets(scratch, closers);
           const rows: Row[] = [];
           for (const one of cases) {
-            if (!settings.smoke) progress(one.name);
             const run = () => measure(via, one, targets, settings);
-            rows.push(await runCase({ suite: SUITE, name: one.name, run }, settings, machine));
+            const row = await runCase({ suite: SUITE, name: one.name, run }, settings, machine);
+            rows.push(row);
+            // The table comes minutes later, and not at all if the run is interrupted.
+            if (!settings.smoke) progress(`${one.name} ${row.ok ? cell(row['times'], timesText) : 'FAILED'}`);
           }
           return rows;
         }),

@@ -6,6 +6,9 @@ import { sampleRate } from '../../harness/sampling.ts';
 import { range, type Side } from './feature.ts';
 
 const [WARM_ROUNDS, ROUNDS] = [4, 6];
+/** The compiler's threads count as CPU time, so the warm-up is repeated while a side's cost falls to this share. */
+const SETTLING_SHARE = 0.8;
+const WARM_UPS_MAX = 8;
 /** A window grows until it takes this long, so that reading the CPU time costs little. */
 const WINDOW_MS_MIN = 5;
 
@@ -47,13 +50,18 @@ function roundsOf(side: Side): (ms: number) => Promise<number> {
 }
 
 export async function compareSides(sides: readonly [Side, Side], { seconds, smoke }: Settings): Promise<Figures> {
-  const turns = sides.map((side) => ({ round: roundsOf(side), us: [] as number[] }));
-  const ms = (1000 * seconds) / (WARM_ROUNDS + ROUNDS) / turns.length;
-  for (let round = smoke ? ROUNDS - 1 : -WARM_ROUNDS; round < ROUNDS; round++)
-    for (const turn of round % 2 === 0 ? turns : turns.toReversed()) {
-      const us = await turn.round(ms);
-      if (round >= 0) turn.us.push(us);
-    }
-  const [own, other] = turns.map(({ us }) => us);
+  const rounds = sides.map(roundsOf);
+  const ms = (1000 * seconds) / (WARM_ROUNDS + ROUNDS) / sides.length;
+  /** Returns each side's cost in each round. */
+  const takeTurns = async (count: number): Promise<number[][]> => {
+    const costs = sides.map((): number[] => []);
+    for (let round = 0; round < count; round++)
+      for (const side of round % 2 === 0 ? [0, 1] : [1, 0]) costs[side].push(await rounds[side](ms));
+    return costs;
+  };
+  const isSettling = ([a, b, c, d]: number[]): boolean => c + d < SETTLING_SHARE * (a + b);
+  for (let left = smoke ? 0 : WARM_UPS_MAX; left > 0; left--)
+    if (!(await takeTurns(WARM_ROUNDS)).some(isSettling)) break;
+  const [own, other] = await takeTurns(smoke ? 1 : ROUNDS);
   return { cpuUs: middle(own), otherCpuUs: middle(other), times: middle(own.map((us, round) => us / other[round])) };
 }
