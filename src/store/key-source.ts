@@ -1,11 +1,13 @@
 /** Some keys of a store, as the source of a listing or a count (listing). */
+
 import { text } from '../api/codecs/codecs.ts';
+import type { ReadOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import type { RangePage } from '../api/wire/kv/decode.ts';
 import { RANGE_COUNT, RANGE_KEYS } from '../api/wire/kv/layout.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
-import { type KvCalls, keysOfShards } from './kv-calls.ts';
+import { type AskedRange, type KvCalls, keysOfShards } from './kv-calls.ts';
 import { isEmpty, type RangeSource, rest, type ShardReader } from './listing.ts';
 import { visibleRanges } from './machine-values.ts';
 import { decodeValue } from './operations.ts';
@@ -23,6 +25,27 @@ interface Selection {
 export function routesOf(store: StoreContext, keys: Keys<AnyKey>, routing: Routing): string[] {
   const only = store.keys.onlyRoute(keys, routing);
   return only === undefined ? keysOfShards(routing) : [only];
+}
+
+class KeyReader implements ShardReader {
+  readonly skipped = 0;
+  readonly #calls: KvCalls;
+  readonly #route: string;
+  readonly #flags: number;
+
+  constructor(calls: KvCalls, route: string, flags: number) {
+    this.#calls = calls;
+    this.#route = route;
+    this.#flags = flags;
+  }
+
+  page({ from, to, limit = 0, flags = 0 }: AskedRange, options: ReadOptions | undefined): Promise<RangePage> {
+    return this.#calls.page(this.#route, { from, to, limit, flags: flags | this.#flags }, options);
+  }
+
+  async count(range: KeyRange, options: ReadOptions | undefined): Promise<number> {
+    return (await this.#calls.range(this.#route, { ...range, flags: RANGE_COUNT }, options)).count;
+  }
 }
 
 export class KeySource implements RangeSource<Listed> {
@@ -54,13 +77,7 @@ export class KeySource implements RangeSource<Listed> {
   shards(routing: Routing): ShardReader[] {
     const { calls } = this;
     const keysFlag = this.#selection.isKeysOnly === true ? RANGE_KEYS : 0;
-    return routesOf(this.#store, this.#keys, routing).map((route) => ({
-      page: async ({ from, to, limit = 0, flags = 0 }, options) => ({
-        page: await calls.page(route, { from, to, limit, flags: flags | keysFlag }, options),
-        skipped: 0,
-      }),
-      count: async (range, options) => (await calls.range(route, { ...range, flags: RANGE_COUNT }, options)).count,
-    }));
+    return routesOf(this.#store, this.#keys, routing).map((route) => new KeyReader(calls, route, keysFlag));
   }
 
   read(page: RangePage): Listed {

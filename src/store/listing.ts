@@ -21,7 +21,9 @@ export interface AskedPage extends AskedRange {
 }
 
 export interface ShardReader {
-  page(asked: AskedPage, options: ReadOptions | undefined): Promise<{ page: RangePage; skipped: number }>;
+  /** The number of entries that the shard has skipped before its pages. */
+  skipped: number;
+  page(asked: AskedPage, options: ReadOptions | undefined): Promise<RangePage>;
   count(range: KeyRange, options: ReadOptions | undefined): Promise<number>;
 }
 
@@ -83,8 +85,6 @@ class Pages {
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
   taken = 0;
-  /** The number of entries that the shard has skipped. */
-  skipped = 0;
 
   constructor(shard: ShardReader, ranges: readonly KeyRange[], isReverse: boolean) {
     this.#shard = shard;
@@ -97,20 +97,26 @@ class Pages {
     return this.#page === undefined && this.#ranges.length > 0;
   }
 
+  get skipped(): number {
+    return this.#shard.skipped;
+  }
+
   /** Advances by up to `count` entries, unless there are none left. The shard may skip the first `offset` of them. */
   async fill(count: number, next: Steps, offset = 0): Promise<void> {
+    while (this.isDue) this.accept(await this.ask(count, next(), offset));
+  }
+
+  /** Fetches a page, which must be due. */
+  ask(count: number, options: ReadOptions | undefined, offset = 0): Promise<RangePage> {
+    const { from, to } = this.#ranges[0];
     const flags = this.#isReverse ? RANGE_REVERSE : 0;
     const limit = count - offset > LIMIT_MAX ? 0 : count - offset;
-    while (this.isDue) {
-      const { from, to } = this.#ranges[0];
-      const { page, skipped } = await this.#shard.page(
-        { from, to, offset: Math.max(0, offset - this.skipped), limit, flags },
-        next(),
-      );
-      this.skipped += skipped;
-      if (page.isAtEnd) this.#ranges = this.#ranges.slice(1);
-      else this.#page = page;
-    }
+    return this.#shard.page({ from, to, offset: Math.max(0, offset - this.skipped), limit, flags }, options);
+  }
+
+  accept(page: RangePage): void {
+    if (page.isAtEnd) this.#ranges = this.#ranges.slice(1);
+    else this.#page = page;
   }
 
   /** The current page, positioned at the next entry. Undefined if no page is loaded, as at the end of the listing. */
@@ -177,7 +183,7 @@ class Merged<Entry> {
       this.#isStarted = true;
       // Only a single shard knows which of its entries precede the offset.
       if (shards.length === 1) return shards[0].fill(share, next, this.#offset);
-      return Promise.all(shards.map((pages) => pages.fill(share, next)));
+      return this.#fillAll(share, next);
     }
     for (;;) {
       const taken = shards[this.#tree[1] ?? 0];
@@ -187,6 +193,16 @@ class Merged<Entry> {
       if (first.head === undefined) return undefined;
       this.#taken += 1;
       first.take();
+    }
+  }
+
+  /** Does what `fill` does for each shard, with one promise per query, because most of a short listing's work is here. */
+  async #fillAll(count: number, next: Steps): Promise<void> {
+    const isDue = (pages: Pages): boolean => pages.isDue;
+    for (let due = this.#shards.filter(isDue); due.length > 0; due = due.filter(isDue)) {
+      const step = next();
+      const fetched = await Promise.all(due.map((pages) => pages.ask(count, step)));
+      for (let i = 0; i < due.length; i++) due[i].accept(fetched[i]);
     }
   }
 

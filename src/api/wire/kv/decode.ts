@@ -140,6 +140,37 @@ export function copyPage(bytes: Uint8Array, offset: number, length: number): Uin
   return copy;
 }
 
+/** The views through which pages read their bytes. Creating them costs more than reading a short page. */
+class PageMemory {
+  readonly bytes: Uint8Array;
+  readonly buffer: Buffer;
+  readonly view: DataView;
+
+  constructor({ buffer, byteOffset, length }: Uint8Array) {
+    this.bytes = new Uint8Array(buffer, byteOffset, length);
+    this.buffer = Buffer.from(buffer, byteOffset, length);
+    this.view = new DataView(buffer, byteOffset, length);
+  }
+}
+
+/** Short pages are copied one after the other into blocks of this size. */
+const BLOCK_BYTES = 16_384;
+let block = new PageMemory(new Uint8Array(0));
+let blockUsed = 0;
+
+/** Returns a page with a copy of the reply `bytes[offset, offset + length)`. */
+export function readPage(bytes: Uint8Array, offset: number, length: number): RangePage {
+  if (length > BLOCK_BYTES / 4) return new RangePage(copyPage(bytes, offset, length));
+  if (blockUsed + length > block.bytes.length) {
+    block = new PageMemory(Buffer.allocUnsafe(BLOCK_BYTES));
+    blockUsed = 0;
+  }
+  const from = blockUsed;
+  blockUsed = align(from + length, 8);
+  copyRange(bytes, offset, block.bytes, from, length);
+  return new RangePage(block, from, from + length);
+}
+
 /** @internal The offsets of an entry's key and value in the bytes of its page. */
 export interface PageEntry {
   readonly bytes: Uint8Array;
@@ -159,28 +190,35 @@ export class RangePage {
   readonly #bytes: Uint8Array;
   readonly #reply: Buffer;
   readonly #view: DataView;
-  #at = PAGE_HEADER_BYTES;
+  readonly #from: number;
+  readonly #to: number;
+  #at: number;
   #valueAt = 0;
   #end = 0;
   #stretch = '';
   #stretchAt = 0;
 
-  constructor(reply: Uint8Array) {
-    this.#bytes = new Uint8Array(reply.buffer, reply.byteOffset, reply.length);
-    this.#reply = Buffer.from(reply.buffer, reply.byteOffset, reply.length);
-    this.#view = new DataView(reply.buffer, reply.byteOffset, reply.length);
-    this.status = this.#view.getInt32(0, true);
-    this.hasMore = reply.length > KV_REPLY_BYTES && this.#view.getInt32(KV_REPLY_BYTES, true) !== 0;
+  /** The page is `reply`, or its part [from, to), which begins at a multiple of four. */
+  constructor(reply: Uint8Array | PageMemory, from = 0, to = (reply as Uint8Array).length) {
+    const { bytes, buffer, view } = reply instanceof PageMemory ? reply : new PageMemory(reply);
+    this.#bytes = bytes;
+    this.#reply = buffer;
+    this.#view = view;
+    this.#from = from;
+    this.#to = to;
+    this.#at = from + PAGE_HEADER_BYTES;
+    this.status = view.getInt32(from, true);
+    this.hasMore = to - from > KV_REPLY_BYTES && view.getInt32(from + KV_REPLY_BYTES, true) !== 0;
     this.#measure();
   }
 
   /** True if the cursor is past the last entry. */
   get isAtEnd(): boolean {
-    return this.#at >= this.#reply.length;
+    return this.#at >= this.#to;
   }
 
   get isLast(): boolean {
-    return align(this.#end, 4) >= this.#reply.length;
+    return align(this.#end, 4) >= this.#to;
   }
 
   next(): void {
@@ -200,6 +238,11 @@ export class RangePage {
 
   get revision(): number {
     return fromWords(this.#view.getInt32(this.#at + 8, true), this.#view.getInt32(this.#at + 12, true));
+  }
+
+  /** The shard's newest revision at the time of the query. */
+  get shardRevision(): number {
+    return fromWords(this.#view.getInt32(this.#from + 8, true), this.#view.getInt32(this.#from + 12, true));
   }
 
   get key(): Uint8Array {
@@ -231,7 +274,7 @@ export class RangePage {
   #textOf(from: number, to: number): string {
     if (to - from > STRETCH_BYTES / 4 || !this.#isAscii(from, to)) return this.#reply.toString('utf8', from, to);
     if (from < this.#stretchAt || to > this.#stretchAt + this.#stretch.length) {
-      this.#stretch = this.#reply.toString('latin1', from, from + STRETCH_BYTES);
+      this.#stretch = this.#reply.toString('latin1', from, Math.min(from + STRETCH_BYTES, this.#to));
       this.#stretchAt = from;
     }
     return this.#stretch.slice(from - this.#stretchAt, to - this.#stretchAt);

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RangePage, readAtomic, readHistory, readRange } from '../../../../../src/api/wire/kv/decode.ts';
+import { RangePage, readAtomic, readHistory, readPage, readRange } from '../../../../../src/api/wire/kv/decode.ts';
 import { bytes } from '../../../../support/upgraded-kv.ts';
 
 const answer = (...words: number[]): Uint8Array => new Uint8Array(Int32Array.from(words).buffer);
@@ -37,6 +37,22 @@ test('a page is read in place, as strings or as copies', () => {
   assert.equal([page.keyText, page.valueText, page.isLast], ['AAA', '', true]);
   assert.ok(page.compare(first) > 0 && first.compare(page) < 0 && first.compare(first) === 0);
   assert.ok(new RangePage(answer(4, 0, 0, 0)).isAtEnd);
+});
+
+test('pages that share a block each keep their own reply, after its source has been overwritten', () => {
+  const source = new Uint8Array(8192);
+  const textOf = (n: number): string => 'A'.repeat(n % 100 === 0 ? 5000 : 4 * (n % 7));
+  const pages = Array.from({ length: 1000 }, (_, n) => {
+    const reply = Buffer.concat([answer(0, 1, n, 0, n & 1, 0, 1, textOf(n).length, n, 0, A), bytes(textOf(n))]);
+    source.fill(0xff).set(reply, 3);
+    return readPage(source, 3, reply.length);
+  });
+  for (const [n, page] of pages.entries()) {
+    assert.equal([page.hasMore, page.isLast, page.revision, page.shardRevision], [n % 2 === 1, true, n, n]);
+    assert.equal([page.keyText, page.valueText, page.value], ['A', textOf(n), bytes(textOf(n))]);
+    page.next();
+    assert.ok(page.isAtEnd);
+  }
 });
 
 test('an error reply has only a header', () => {
