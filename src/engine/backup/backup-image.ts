@@ -4,6 +4,7 @@ import type { Slot } from '../../base/types.ts';
 import { type Crc, readSnapshot, type SnapshotName, snapshotBytes } from '../../storage/snapshot/format.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { encodeImage } from '../capture/snapshot-file.ts';
+import { DroppedRecords } from './dropped-records.ts';
 import { withoutPast } from './new-directory.ts';
 
 /** The event loop runs after this many bytes. */
@@ -11,7 +12,7 @@ const PART_BYTES = 1 << 20;
 
 export interface BackupImage {
   readonly slot: Slot;
-  /** Returns the size of the parts. */
+  /** Returns the size of the parts. It must be called before them. */
   measure(): Promise<number>;
   /** Yields the snapshot's bytes in consecutive parts. Call it only once. The caller owns the yielded buffers. */
   parts(): AsyncGenerator<Uint8Array>;
@@ -48,10 +49,14 @@ export function backupImageOf(stored: OpenImage, name: SnapshotName, machine: st
       all.return(undefined);
     }
   }
+  const dropped = new DroppedRecords();
   return {
     slot: stored.slot,
-    measure: () => measure(chunks()),
-    parts: () => encodeParts(name, crc, chunks()),
+    async measure() {
+      const bytes = await measure(dropped.find(chunks()));
+      return dropped.isEmpty ? bytes : measure(dropped.omit(chunks()));
+    },
+    parts: () => encodeParts(name, crc, dropped.omit(chunks())),
     close: stored.close,
   };
 }

@@ -12,6 +12,7 @@ import { type Crc, type SnapshotName, snapshotBytes, snapshotChecksum } from '..
 import { COPY_AGAIN } from '../../storage/wal/recovery.ts';
 import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { type BackupImage, encodeParts } from './backup-image.ts';
+import { DroppedRecords } from './dropped-records.ts';
 import { type StoredState, stateAtSlots, stateAtTime } from './earlier-state.ts';
 import { withoutPast } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
@@ -95,11 +96,13 @@ function imageOf(
   channels: MessageChannels,
 ): BackupImage {
   const chunks = (): Generator<Uint8Array> => withoutPast(applier.image(), machine);
-  const bytes = snapshotBytes(channels.read(name.group, chunks()));
+  const dropped = new DroppedRecords();
+  const whole = snapshotBytes(dropped.find(channels.read(name.group, chunks())));
+  const bytes = dropped.isEmpty ? whole : snapshotBytes(dropped.omit(chunks()));
   return {
     slot: name.watermark,
     measure: async () => bytes,
-    parts: () => encodeParts(name, crc, chunks()),
+    parts: () => encodeParts(name, crc, dropped.omit(chunks())),
     close: async () => {},
   };
 }

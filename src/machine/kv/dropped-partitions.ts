@@ -104,8 +104,7 @@ export class DroppedPartitions {
     const { bytes, words } = store.region(block);
     const length = store.keyLength(block);
     const from = 4 * keyAt(block);
-    const tagAt = isRecordKey(words, from >> 2, length) ? tagOffsetOfRecord(bytes, from) : 0;
-    const record = this.find(bytes, from + tagAt, from + length);
+    const record = this.find(bytes, from + tagOffsetOf(bytes, words, from, length), from + length);
     return record !== 0 && store.revision(block) <= this.#firstDouble(record);
   }
 
@@ -211,8 +210,9 @@ export class DroppedPartitions {
   }
 }
 
-/** Returns the offset of the partition's tag in the reserved key at `bytes[at]`, or 0 if no drop hides such a key. */
-function tagOffsetOfRecord(bytes: Uint8Array, at: number): number {
+/** Returns the offset in the key at `bytes[at]` at which it has a partition's tag, if a drop can hide the key at all. */
+export function tagOffsetOf(bytes: Uint8Array, words: Int32Array, at: number, length: number): number {
+  if (!isRecordKey(words, at >> 2, length)) return 0;
   const kind = bytes[at + RESERVED_BYTES - 1];
   if (kind === RESERVED_PARTITION_ID) return RESERVED_BYTES;
   if (kind === RESERVED_TIMER) return TIMER_ROUTE_AT;
