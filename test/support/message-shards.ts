@@ -49,11 +49,14 @@ export class MessageShard extends AppliedMachine {
     return this.machine.messages as Messaging;
   }
 
-  #range({ from, to }: KeyRange, flags = 0): ReturnType<typeof readRange> {
-    const query = Buffer.concat([sidecarPrefix(), encodeRange(from, to, 0, flags)]);
+  answer(query: Uint8Array): Uint8Array {
     const bytes = Uint8Array.of(...query, ...new Uint8Array(-query.length & 7));
     this.applier.queries.run(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
-    return readRange(this.applier.queries.bytes.slice(0, this.applier.queries.length));
+    return this.applier.queries.bytes.slice(0, this.applier.queries.length);
+  }
+
+  #range({ from, to }: KeyRange, flags = 0): ReturnType<typeof readRange> {
+    return readRange(this.answer(Buffer.concat([sidecarPrefix(), encodeRange(from, to, 0, flags)])));
   }
 
   get revision(): number {
