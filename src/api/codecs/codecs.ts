@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type SchemaIssue, SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
-import { copyPlainJson, isSameJson } from './json-copy.ts';
+import { copyPlainJson, hasUncopied, isSameJson } from './json-copy.ts';
 import { hasPrivateFields, isInstance, JSON_DEPTH_MAX, refuseJsonLoss, refuseUnrestored } from './json-loss.ts';
 import { jsonRules } from './json-rules.ts';
 
@@ -208,7 +208,7 @@ function stableRoundTrip(schema: Schema<unknown>, output: unknown): RoundTrip | 
 function isPlainAndStable(schema: Schema<unknown>, output: unknown): boolean {
   try {
     const copy = copyPlainJson(output);
-    return copy !== undefined && isSameJson(output, parse(schema, copy));
+    return copy !== undefined && !hasUncopied(output) && isSameJson(output, parse(schema, copy));
   } catch {
     return false;
   }

@@ -40,6 +40,15 @@ function copyObject(object: Record<string, unknown>, depth: number): unknown {
   return copy;
 }
 
+/** True if a value that `copyPlainJson` accepts has a member that the copy lacks: a symbol's, or a name in an array. */
+export function hasUncopied(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (Object.getOwnPropertySymbols(value).length > 0) return true;
+  if (Array.isArray(value)) return Object.values(value).length !== value.length || value.some(hasUncopied);
+  for (const name in value) if (hasUncopied(value[name as keyof object])) return true;
+  return false;
+}
+
 /** True if `value` equals `plain`, which `copyPlainJson` accepts, in its prototypes and the order of its members too. */
 export function isSameJson(plain: unknown, value: unknown): boolean {
   if (typeof plain !== 'object' || plain === null) return Object.is(plain, value);
@@ -50,10 +59,9 @@ export function isSameJson(plain: unknown, value: unknown): boolean {
     return true;
   }
   if (Object.getPrototypeOf(value) !== Object.prototype) return false;
-  const names = Object.keys(value);
-  const members = Object.values(value);
+  const names = Object.keys(plain);
   let count = 0;
-  for (const name in plain)
-    if (names[count] !== name || !isSameJson(plain[name as keyof object], members[count++])) return false;
+  for (const name in value)
+    if (names[count++] !== name || !isSameJson(plain[name as keyof object], value[name as keyof object])) return false;
   return count === names.length;
 }

@@ -2,6 +2,7 @@ import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { json } from '../../../../src/api/codecs/codecs.ts';
 import { copyPlainJson, isSameJson } from '../../../../src/api/codecs/json-copy.ts';
 
 const test = suite('api/codecs/json-copy');
@@ -45,6 +46,15 @@ test('isSameJson sees values, prototypes and the order of names', () => {
     null,
   ])
     assert.not.ok(isSameJson(plain, other), JSON.stringify(other));
+});
+
+test('a value reads back whose schema moves a field to a symbol, or to a name in an array', () => {
+  const NOTE = Symbol('note');
+  for (const move of [(note: unknown) => ({ [NOTE]: note }), (note: unknown) => Object.assign([1], { note })]) {
+    const validate = (input: unknown) => ({ value: { inner: [move((input as { note?: string }).note)] } });
+    const codec = json.of({ '~standard': { validate } });
+    deepStrictEqual(codec.decode(codec.encode({ note: 'kept' })), { inner: [move('kept')] });
+  }
 });
 
 test.run();
