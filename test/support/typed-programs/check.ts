@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installTarball } from '../tarball.ts';
 import { CALLS } from './calls.ts';
-import { EARLIER } from './earlier.ts';
 import { FORMS } from './forms.ts';
+import { OWN_CONTEXTS } from './own-contexts.ts';
 import { PARTITIONS } from './partitions.ts';
 import { SHOP } from './shop.ts';
 
@@ -20,8 +20,8 @@ const FLAGS =
 const PROGRAMS = {
   'shop.mts': SHOP,
   'calls.mts': CALLS,
-  'earlier.mts': EARLIER,
   'forms.mts': FORMS,
+  'contexts.mts': OWN_CONTEXTS,
   'partitions.mts': PARTITIONS,
 };
 

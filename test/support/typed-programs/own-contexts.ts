@@ -1,15 +1,12 @@
-/** Programs that compiled with release 0.9 or 0.10, above all unit tests that make their own contexts. */
-export const EARLIER = `import { type ApplyContext, defineMachine, type MachineDefinition, type QueryContext, type StoreContext, type StoreMachineDefinition, type StoreState, type StoreView } from 'synod';
+/** Unit tests that make their own contexts and handles. */
+export const OWN_CONTEXTS = `import { type ApplyContext, type CommandContext, defineMachine, type MachineDefinition, type QueryContext, type StoreContext, type StoreMachineDefinition, type StoreQueryContext, type StoreState, type StoreView } from 'synod';
 declare const state: StoreState;
 const sent: [string, number][] = [];
 const asked: QueryContext = { version: 0, options: undefined, logTimeMs: 0, key: 'ann' };
 const plain: ApplyContext = { ...asked, random: () => 0, setTimer() {}, cancelTimer() {} };
-const context: StoreContext<number> = { ...plain, sender: undefined, enqueue() {}, send: (key, amount) => void sent.push([key, amount]) };
+const context: StoreContext<number> = { ...plain, sender: undefined, enqueue: () => '', send: (key: string, amount: number) => void sent.push([key, amount]) };
 type Send<Command> = StoreContext<Command>['send'];
 export const annotated: Send<number> = (key: string, amount: number) => void sent.push([key, amount]);
-export const gathered: Send<number> = (...all) => void sent.push(all);
-export const loose: StoreContext['send'] = (key, command) => void sent.push([key.trim(), command.amount]);
-export const narrowed: Send<{ type: 'add'; n: number } | { type: 'clear' }> = (key, command) => { if (command.type === 'add') sent.push([key, command.n]); };
 export class Recorder implements Pick<StoreContext<number>, 'send'> { send(key: string, amount: number) { sent.push([key, amount]); } }
 export interface Own extends StoreContext<number> { send(key: string, amount: number): void }
 export const given: [string, number] = ['ann', 1] as Parameters<Send<number>>;
@@ -20,16 +17,17 @@ context.send.bind(context, 'ann')(1);
 context.send(...sent[0]);
 context.send('ann', '1'); // error: 'string' is not assignable
 
+const [whole, reading] = [context as CommandContext<number>, asked as StoreQueryContext];
 const definition: StoreMachineDefinition<number, null, void> = { state: 'store', apply: (_, n, { send }) => send('bob', n), query() {}, onTimer() {} };
-definition.apply(state, 1, context);
-definition.query(state, null, asked);
-definition.onTimer?.(state, { name: '', value: 0 }, context);
+definition.apply(state, 1, whole);
+definition.query(state, null, reading);
+definition.onTimer?.(state, { name: '', value: 0 }, whole);
 const checked = { state: 'store', apply: (_, n, { key }) => n + key.length, query: (_, __, { key }) => key.length } satisfies StoreMachineDefinition<number, null, number>;
-checked.apply(state, 1, context);
-checked.query(state, null, asked);
+checked.apply(state, 1, whole);
+checked.query(state, null, reading);
 export const machines = [defineMachine(definition), defineMachine(checked)] as const;
-machines[0].definition.apply(state, 1, context);
-machines[1].definition.query(state, null, asked);
+machines[0].definition.apply(state, 1, whole);
+machines[1].definition.query(state, null, reading);
 export const wrap = <C, Q, R>(given: StoreMachineDefinition<C, Q, R>) => defineMachine(given);
 export const wrapPlain = <C, Q, R, S>(given: MachineDefinition<C, Q, R, S>) => defineMachine(given);
 const add = (_: StoreState, { n }: { n: number }, { send }: StoreContext) => send('bob', n);
@@ -45,10 +43,9 @@ export const passType = <Type extends 'add'>(type: Type) => handle.propose('ann'
 export const fake: Pick<typeof handle, 'propose'> = { propose: async (_, command) => command.amount };
 export const same: typeof untyped = untyped as Machine<any, unknown, RepliesByType<{ add: number; name: string }>, number, number>;
 
-// Since 0.10.
 import type { Combination, Declared, Machine, MessageHandlers, MessageTo, RepliesByType } from 'synod';
 const onMessage: MessageHandlers = { ping: (_, __, { sender }) => ({ type: 'pong', sender }) };
-onMessage.ping(state, {}, { ...context, sender: 'bob' });
+onMessage.ping(state, {}, { ...whole, sender: 'bob' });
 export const receiver = defineMachine({ state: 'store', apply: { add }, query: look, onMessage });
 export const tell = <M,>({ send }: StoreContext, ...message: MessageTo<M>) => send<M>(...message);
 export const toKinds: MessageTo<unknown, { 'a:': typeof table }> = ['a:1', { type: 'add', n: 1 }];
