@@ -141,10 +141,11 @@ async function observeNodes(observer: Observer): Promise<void> {
 
 async function observePartitions(observer: Observer): Promise<void> {
   const [peer, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const machine = MACHINE.replace('version: 1,', "version: 1, transactions: 'partitioned',");
   writeFileSync(
     join(observer.home, 'tenants.mjs'),
-    `import { defineMachine } from '${observer.urlOf('')}';\n${machine}`,
+    `import { combineMachines, defineMachine } from '${observer.urlOf('')}';
+    const kind = defineMachine({ state: 'store', apply: (state, value) => state.put('value', value), query: () => null });
+    export default combineMachines({ name: 'tenants', version: 1, transactions: 'partitioned', kinds: { '': kind } });`,
   );
   await observer.startNode(
     `--bootstrap --members 1@${peer} --shards 1 --machine tenants.mjs --id 1 --directory tenants --client-listen ${http}`,
