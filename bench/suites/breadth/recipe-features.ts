@@ -28,6 +28,8 @@ export const RECIPE_FEATURES: Readonly<Record<string, HandleFeature>> = {
     call: async (n) => (await lock(handle, `${input.prefix}${n % NAMES}`)).release(),
   })),
   'lock-busy': feature(2, {}, (handle, { input }) => ({
+    // Each hand-over waits for the disk, so a round with more callers would take seconds.
+    callers: 8,
     call: async () => (await lock(handle, input.prefix)).release(),
   })),
   election: feature(2, {}, (handle, { input }) => ({

@@ -8,7 +8,8 @@ import { range, type Side } from './feature.ts';
 const [WARM_ROUNDS, ROUNDS] = [4, 6];
 /** The compiler's threads count as CPU time, so the warm-up is repeated while a side's cost falls to this share. */
 const SETTLING_SHARE = 0.8;
-const WARM_UPS_MAX = 8;
+/** It is not repeated after this multiple of a case's time. */
+const WARM_TIMES_MAX = 3;
 /** A window grows until it takes this long, so that reading the CPU time costs little. */
 const WINDOW_MS_MIN = 5;
 
@@ -60,8 +61,9 @@ export async function compareSides(sides: readonly [Side, Side], { seconds, smok
     return costs;
   };
   const isSettling = ([a, b, c, d]: number[]): boolean => c + d < SETTLING_SHARE * (a + b);
-  for (let left = smoke ? 0 : WARM_UPS_MAX; left > 0; left--)
-    if (!(await takeTurns(WARM_ROUNDS)).some(isSettling)) break;
+  const warmEndMs = performance.now() + WARM_TIMES_MAX * 1000 * seconds;
+  for (let isCold = !smoke; isCold && performance.now() < warmEndMs; )
+    isCold = (await takeTurns(WARM_ROUNDS)).some(isSettling);
   const [own, other] = await takeTurns(smoke ? 1 : ROUNDS);
   return { cpuUs: middle(own), otherCpuUs: middle(other), times: middle(own.map((us, round) => us / other[round])) };
 }
