@@ -48,6 +48,13 @@ class KeyReader implements ShardReader {
   }
 }
 
+/** Decodes the key of a page's current entry. */
+export const keyIn = (page: RangePage, { keys }: StoreContext): AnyKey =>
+  keys.ofText === undefined ? keys.decode(page.key) : keys.ofText(page.keyText);
+
+export const valueIn = (page: RangePage, store: StoreContext, key: AnyKey): unknown =>
+  store.codecOf(key) === text ? page.valueText : decodeValue(store, key, page.value);
+
 export class KeySource implements RangeSource<Listed> {
   readonly calls: KvCalls;
   readonly #store: StoreContext;
@@ -82,11 +89,10 @@ export class KeySource implements RangeSource<Listed> {
 
   read(page: RangePage): Listed {
     const store = this.#store;
-    const { keys } = store;
-    const key = keys.ofText === undefined ? keys.decode(page.key) : keys.ofText(page.keyText);
+    const key = keyIn(page, store);
     const { revision } = page;
     if (this.#selection.isKeysOnly === true) return { key, revision };
-    return { key, value: store.codecOf(key) === text ? page.valueText : decodeValue(store, key, page.value), revision };
+    return { key, value: valueIn(page, store, key), revision };
   }
 
   keyOf({ key }: Listed): Uint8Array {

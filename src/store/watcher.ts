@@ -13,14 +13,14 @@ import { persistent } from '../api/calls.ts';
 import { textFormOf } from '../api/codecs/text-form.ts';
 import { onAbort } from '../api/deadline.ts';
 import { type Routing, shardOf } from '../api/routing.ts';
-import type { HistoryChange, RangeAnswer } from '../api/wire/kv/decode.ts';
+import { type HistoryChange, RangePage } from '../api/wire/kv/decode.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../api/wire/kv/layout.ts';
 import { KV_OK } from '../api/wire/kv/single-key.ts';
 import { SynodError } from '../base/errors.ts';
 import { type ChangeListener, type ChangePage, type ChangePoll, feedOf, type ShardFeed } from './change-feed.ts';
 import type { StoreContext } from './context.ts';
 import { BEGIN, type FeedCursor, foreignRevision, laterPlace, placeAfter, readCursor, writeCursor } from './cursor.ts';
-import { routesOf } from './key-source.ts';
+import { keyIn, routesOf, valueIn } from './key-source.ts';
 import { type AnyKey, type KeyRange, keyAfter } from './keyspace.ts';
 import { isMachineKey, visibleRanges } from './machine-values.ts';
 import { decodeValue } from './operations.ts';
@@ -138,7 +138,9 @@ export class Watcher implements Watch<Event> {
   #placed: Shard[] | undefined;
   /** True if the existing keys must be listed before changes are delivered. */
   #mustList = false;
-  #listing: AsyncGenerator<Event> | undefined;
+  #listing: AsyncGenerator<Event | RangePage> | undefined;
+  /** The page of the listing whose entries are being delivered. The cursor stops at its last entry. */
+  #entries: RangePage | undefined;
   /**
    * `#shard` is the shard whose page of changes is being delivered, and `#at` is the index of the next change in that
    * page. `#waiting` holds the other shards whose pages have arrived.
@@ -357,8 +359,8 @@ export class Watcher implements Watch<Event> {
       });
       return undefined;
     }
-    const event = this.#listing === undefined ? this.#read() : undefined;
-    if (this.#listing !== undefined) this.#await(this.#listing.next(), this.#onListed);
+    const event = this.#listing === undefined ? this.#read() : this.#readListed();
+    if (event === undefined && this.#listing !== undefined) this.#await(this.#listing.next(), this.#onListed);
     return event;
   }
 
@@ -373,14 +375,34 @@ export class Watcher implements Watch<Event> {
     work.then(onFound, (error) => this.#fail(error));
   }
 
-  readonly #onListed = ({ done, value }: IteratorResult<Event>): void => {
-    if (done !== true) {
-      this.#give({ value, done: false });
-      return;
-    }
-    this.#listing = undefined;
-    this.#begin();
+  readonly #onListed = ({ done, value }: IteratorResult<Event | RangePage>): void => {
+    if (done === true) {
+      this.#listing = undefined;
+      this.#begin();
+    } else if (value instanceof RangePage) this.#entries = value;
+    else this.#give({ value, done: false });
   };
+
+  /** Returns the next entry of the listing, or undefined if its page is used up. */
+  #readListed(): Event | undefined {
+    for (let page = this.#entries; page !== undefined; page = this.#entries) {
+      const event = this.#eventOfEntry(page);
+      if (page.isLast) this.#entries = undefined;
+      else page.next();
+      if (event !== undefined) return event;
+    }
+    return undefined;
+  }
+
+  #eventOfEntry(page: RangePage): Event | undefined {
+    const { bytes, keyAt, valueAt, valueEnd } = page.entry;
+    if (this.#isHidden(bytes, keyAt)) return undefined;
+    const key = keyIn(page, this.#store);
+    const value = this.sharesValues
+      ? decodeValue(this.#store, key, bytes.subarray(valueAt, valueEnd))
+      : valueIn(page, this.#store, key);
+    return { type: 'put', key, value, revision: page.revision };
+  }
 
   /**
    * Starts listing the existing keys if the watch must deliver them first. Otherwise starts polling each shard for
@@ -447,8 +469,8 @@ export class Watcher implements Watch<Event> {
   }
 
   /** A remote client's cluster can gain a machine after the watch has chosen its ranges. */
-  #isHidden(key: Uint8Array): boolean {
-    return this.#store.hidesMachineValues && isMachineKey(key, 0, this.#store.calls.knownRouting);
+  #isHidden(bytes: Uint8Array, keyAt = 0): boolean {
+    return this.#store.hidesMachineValues && isMachineKey(bytes, keyAt, this.#store.calls.knownRouting);
   }
 
   #eventOf({ kind, key: name, value, revision }: HistoryChange): Event {
@@ -460,7 +482,7 @@ export class Watcher implements Watch<Event> {
     return { type: 'put', key, value: decodeValue(this.#store, key, own), revision };
   }
 
-  async *#list(): AsyncGenerator<Event> {
+  async *#list(): AsyncGenerator<Event | RangePage> {
     if (this.#isRerouted) this.#shards = await this.#withShards((found) => found);
     yield { type: 'reset' };
     for (const shard of this.#shards) {
@@ -475,17 +497,14 @@ export class Watcher implements Watch<Event> {
     if (!this.#isOver) yield { type: 'ready' };
   }
 
-  async *#listRange(shard: Shard, { from, to }: KeyRange): AsyncGenerator<Event> {
+  /** It resumes once the entries of the yielded page have been delivered. */
+  async *#listRange(shard: Shard, { from, to }: KeyRange): AsyncGenerator<RangePage> {
     for (let next: Uint8Array | undefined = from; next !== undefined && !this.#isOver; ) {
       const range: KeyRange = { from: next, to };
-      const page: RangeAnswer = await this.#retry(() => this.#store.calls.range(shard.route, range, persistent()));
-      const last: Uint8Array | undefined = page.hasMore ? page.entries.at(-1)?.key : undefined;
-      shard.listed.push({ last: last ?? (to.length > 0 ? to : undefined), revision: page.revision });
-      for (const { key: name, value, revision } of page.entries) {
-        if (this.#isHidden(name)) continue;
-        const key = this.#store.keys.decode(name);
-        yield { type: 'put', key, value: decodeValue(this.#store, key, value), revision };
-      }
+      const page: RangePage = await this.#retry(() => this.#store.calls.page(shard.route, range, persistent()));
+      if (!page.isAtEnd) yield page;
+      const last: Uint8Array | undefined = page.hasMore && !page.isAtEnd ? page.key : undefined;
+      shard.listed.push({ last: last ?? (to.length > 0 ? to : undefined), revision: page.shardRevision });
       next = last === undefined ? undefined : keyAfter(last);
     }
   }
@@ -498,6 +517,7 @@ export class Watcher implements Watch<Event> {
 
   readonly #end = (): void => {
     this.#isOver = true;
+    this.#entries = undefined;
     this.#leaveAll();
     this.#unsubscribe?.();
     this.#serve();
