@@ -26,7 +26,7 @@ export async function serve(
   tls?: SecureContextOptions,
 ) {
   const cluster = typeof shards === 'number' ? new KvCluster(shards) : shards;
-  const target = Object.assign(cluster.process(), { status: () => ({ shards: [] }) });
+  const target = Object.assign(cluster.process(), { status: () => ({ shards: [] }), packBytesMax: 1 << 16 });
   const read = target.read.bind(target);
   target.read = async (...call) => {
     const reply = await read(...call);

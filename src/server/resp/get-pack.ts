@@ -12,12 +12,13 @@ import {
 } from '../../api/wire/kv/layout.ts';
 import { KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
 import { align } from '../../base/bits.ts';
-import { copyRange } from '../../base/copy-range.ts';
+import { copyRange, copyViewed, VIEWED_BYTES_MAX } from '../../base/copy-range.ts';
 import { bulks, errorLine, REJECTED, type Reply, TEXT_BYTES_MAX, writeLength, writeText } from './replies.ts';
+import { borrowBuffer, returnBuffer } from './reply-buffers.ts';
 
 const KEYS_MAX = 256;
 const QUERY_BYTES_MAX = 1 << 14;
-/** Keys and values up to this length are copied in a loop, because `copyRange` allocates a view of the source. */
+/** Keys up to this length are copied in a loop, because `copyRange` allocates a view of the source. */
 const SHORT_BYTES = 128;
 const CR = 13;
 const LF = 10;
@@ -57,7 +58,15 @@ export class PackPart {
     this.at = offset + KV_REPLY_BYTES;
   }
 
+  /** Like `setReply`, for bytes that are about to be reused. */
+  copyReply(bytes: Uint8Array, offset: number, length: number): void {
+    const copy = borrowBuffer(length);
+    copyRange(bytes, offset, copy, 0, length);
+    this.setReply(copy, 0, length);
+  }
+
   dropReply(): void {
+    returnBuffer(this.bytes);
     this.bytes = NO_BYTES;
     this.view = NO_VIEW;
   }
@@ -151,7 +160,7 @@ export class GetPack {
     // The Redis protocol adds fewer bytes around each value than the kv machine does.
     let bytesMax = 0;
     for (const { error, indexes, length } of this.parts) bytesMax += error ? indexes.length * error.length : length;
-    const target = Buffer.allocUnsafe(bytesMax);
+    const target = borrowBuffer(bytesMax);
     const targetView = viewOf(target);
     let at = 0;
     for (const part of this.keyParts) {
@@ -169,8 +178,8 @@ export class GetPack {
         continue;
       }
       at = writeLength(target, at, size);
-      if (size > SHORT_BYTES) copyRange(bytes, from, target, at, size);
-      else for (let i = 0; i < size; i += 4) targetView.setInt32(at + i, view.getInt32(from + i, true), true);
+      if (size > VIEWED_BYTES_MAX) copyRange(bytes, from, target, at, size);
+      else copyViewed(view, from, targetView, at, align(size, 4));
       at += size;
       target[at++] = CR;
       target[at++] = LF;

@@ -4,10 +4,25 @@
  * portions, so that each completed write shows that the client is still reading.
  */
 import type { Socket } from 'node:net';
-import type { Reply } from './replies.ts';
+import { type Reply, writeText } from './replies.ts';
+import { borrowBuffer, returnBuffer } from './reply-buffers.ts';
 
 const CHUNK_BYTES = 1 << 14;
 const PORTION_BYTES = 1 << 18;
+/** Parts of a smaller average size are cheaper to copy than to write one by one. */
+const JOINED_BYTES_MAX = 2048;
+
+function join(parts: readonly Reply[], bytes: number): Buffer {
+  const joined = borrowBuffer(bytes);
+  let at = 0;
+  for (const part of parts) {
+    if (typeof part !== 'string') joined.set(part, at);
+    else writeText(joined, at, part);
+    at += part.length;
+    returnBuffer(part);
+  }
+  return joined;
+}
 
 export class OutputQueue {
   readonly #socket: Socket;
@@ -19,6 +34,8 @@ export class OutputQueue {
   #queuedBytes = 0;
   /** The writes that have not called back yet. The last of them sends the next portion. */
   #openWrites = 0;
+  /** The buffers of those writes that hold whole replies, and so can be reused afterwards. */
+  readonly #sentWhole: Buffer[] = [];
 
   constructor(socket: Socket, onProgress: () => void) {
     this.#socket = socket;
@@ -35,11 +52,13 @@ export class OutputQueue {
     return this.#queuedBytes === 0;
   }
 
-  /** Sends `parts`, which are `bytes` long in total. The caller must not change them afterwards. */
+  /** Sends `parts`, which are `bytes` long in total. The caller must not use them afterwards. */
   write(parts: readonly Reply[], bytes: number): void {
     if (!this.#socket.writable) return;
     if (this.bytes === 0 && bytes <= PORTION_BYTES) {
-      this.#send(parts);
+      const whole = parts.length > 1 && bytes < JOINED_BYTES_MAX * parts.length ? [join(parts, bytes)] : parts;
+      for (const part of whole) if (typeof part !== 'string') this.#sentWhole.push(part);
+      this.#send(whole);
       return;
     }
     for (const part of parts) this.#append(typeof part === 'string' ? Buffer.from(part, 'latin1') : part);
@@ -87,8 +106,10 @@ export class OutputQueue {
     if (last > 0) this.#socket.uncork();
   }
 
-  readonly #onWritten = (): void => {
+  readonly #onWritten = (error?: Error | null): void => {
     this.#openWrites -= 1;
+    if (this.#openWrites === 0 && this.#sentWhole.length > 0)
+      for (const part of this.#sentWhole.splice(0)) if (!error && !this.#socket.destroyed) returnBuffer(part);
     this.#sendPortion();
     this.#onProgress();
   };

@@ -26,6 +26,11 @@ const DOLLAR = 36;
 const MINUS = 45;
 const ZERO = 48;
 const EMPTY = Buffer.alloc(0);
+/** Unlike `Buffer.from`, it makes no native call to test its argument. */
+const BufferView: new (buffer: ArrayBufferLike, at: number, length: number) => Buffer = Reflect.get(
+  Buffer,
+  Symbol.species,
+);
 
 export class RequestParser {
   /** The buffer that holds the current request. Received bytes are never overwritten, so views of them stay valid. */
@@ -159,7 +164,7 @@ export class RequestParser {
     const { buffer, byteOffset } = this.bytes;
     const views = new Array<Buffer>(this.count - 1);
     for (let i = 1; i < this.count; i++)
-      views[i - 1] = Buffer.from(buffer, byteOffset + this.starts[i], this.ends[i] - this.starts[i]);
+      views[i - 1] = new BufferView(buffer, byteOffset + this.starts[i], this.ends[i] - this.starts[i]);
     return views;
   }
 

@@ -6,6 +6,7 @@ import { copyRange } from '../../base/copy-range.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../rejections.ts';
 import { ProtocolError } from './parser.ts';
+import { borrowBuffer } from './reply-buffers.ts';
 
 export type Reply = string | Buffer;
 
@@ -35,9 +36,7 @@ export const array = (replies: readonly string[]): string => `*${replies.length}
 /** Formats `head` followed by one bulk string for each value, or `nil` for a missing one. */
 export function bulks(head: string, values: readonly (Uint8Array | undefined)[], nil = ''): Buffer {
   const frameBytes = (value: Uint8Array): number => `${value.length}`.length + value.length + 5;
-  const reply = Buffer.allocUnsafe(
-    values.reduce((sum, one) => sum + (one ? frameBytes(one) : nil.length), head.length),
-  );
+  const reply = borrowBuffer(values.reduce((sum, one) => sum + (one ? frameBytes(one) : nil.length), head.length));
   let at = writeText(reply, 0, head);
   for (const value of values) {
     if (value === undefined) at = writeText(reply, at, nil);
@@ -50,8 +49,9 @@ export function bulks(head: string, values: readonly (Uint8Array | undefined)[],
   return reply;
 }
 
-/** Writes a short text, and returns the offset after it. */
+/** Writes a text that fits, and returns the offset after it. */
 export function writeText(target: Buffer, start: number, text: string): number {
+  if (text.length > ON_HEAP_BYTES_MAX) return start + target.write(text, start, 'latin1');
   for (let i = 0; i < text.length; i++) target[start + i] = text.charCodeAt(i);
   return start + text.length;
 }

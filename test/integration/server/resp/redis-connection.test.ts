@@ -177,6 +177,60 @@ test('GETs are packed in every database and across shards, and a failed shard fa
   assert.is(await exchange(port, pipeline(...ascii.map((i) => gets[i]))), expected);
 });
 
+test('pipelined SETs share commands, and each keeps its order, its revision and its own refusal', async () => {
+  const { port, target } = await serve(4);
+  const keys = Array.from({ length: 600 }, (_, i) => `key${i % 400}`);
+  const values = keys.map((_, i) => `${i}\xff`.repeat(i % 100 === 0 ? 9000 : i % 50));
+  const sets = keys.map((key, i) => ['SET', key, values[i]]);
+  const gets = keys.slice(200).map((key) => ['GET', key]);
+  const bulks = values.slice(200).map((value) => `$${value.length}\r\n${value}\r\n`);
+  const invalid = [
+    ['SET', '', 'v'],
+    ['SET', 'key399', 'v'.repeat(1 << 16)],
+  ];
+  const propose = target.propose.bind(target);
+  let commands = 0;
+  target.propose = (...call) => propose(...call).finally(() => commands++);
+  for (const select of ['SELECT 0', 'SELECT 1', 'SELECT 15']) {
+    commands = 0;
+    const replies = await exchange(port, pipeline(select, ...sets.slice(0, 500), ...invalid, ...sets.slice(500)));
+    assert.is(replies.replace(/-ERR .*/g, '-'), `${'+OK\r\n'.repeat(501)}-\r\n-\r\n${'+OK\r\n'.repeat(101)}`);
+    assert.ok(commands < 100, `${commands}`);
+    assert.is(await exchange(port, pipeline(select, ...gets)), `+OK\r\n${bulks.join('')}+OK\r\n`);
+  }
+  await exchange(port, pipeline('SET {t}a 1', 'SET {t}b 2'));
+  const [a, b] = await Promise.all(['{t}a', '{t}b'].map((key) => kv(target).get(key)));
+  assert.is(b?.revision, Number(a?.revision) + 1);
+  target.lostAnswers = 1;
+  const lost = await exchange(port, pipeline('SELECT 1', 'SET a 1', 'SET a 2', 'GET a'));
+  assert.is(lost.replace(/-UNKNOWN .*/g, '-'), '+OK\r\n-\r\n-\r\n$1\r\n2\r\n+OK\r\n');
+});
+
+test('a GET before a write shares its round, and is still answered while the log refuses commands', async () => {
+  const cluster = new KvCluster();
+  const process = cluster.process();
+  const sender = senderOf(process);
+  let [isFull, queries] = [false, 0];
+  const sendCommand: Sender['sendCommand'] = (key, command, receiver, context) =>
+    isFull
+      ? receiver.fail(context, new SynodError('ERR_SYNOD_FULL', 'Full.'))
+      : sender.sendCommand(key, command, receiver, context);
+  const sendQuery: Sender['sendQuery'] = (...call) => {
+    queries += 1;
+    sender.sendQuery(...call);
+  };
+  const target = Object.assign(process, { status: () => ({ shards: [] }), sendCommand, sendQuery });
+  const { port } = await serve(cluster, { target });
+  await exchange(port, pipeline('SET a 1'));
+  queries = 0;
+  assert.is(await exchange(port, pipeline('GET a', 'SET a 2')), '$1\r\n1\r\n+OK\r\n+OK\r\n');
+  assert.is(await exchange(port, pipeline('GET a', 'INCR a')), '$1\r\n2\r\n:3\r\n+OK\r\n');
+  assert.is(queries, 0);
+  isFull = true;
+  const replies = await exchange(port, pipeline('GET a', 'EXPIRE a 100', 'GET a', 'SET a 4', 'GET a'));
+  assert.is(replies, `${'$1\r\n3\r\n-TRYAGAIN Full.\r\n'.repeat(2)}$1\r\n3\r\n+OK\r\n`);
+});
+
 test('the longest key of a database is accepted by every kind of command, and a longer one by none', async () => {
   const { port } = await serve(4);
   const lines = (key: string): string[] => ['SELECT 15', `SET ${key} 1`, `INCR ${key}`, 'KEYS none', `GET ${key}`];
