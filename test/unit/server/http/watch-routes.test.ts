@@ -81,13 +81,15 @@ test('streams that start together get all keys, in large writes, and leave time 
 });
 
 test('only a few streams load their keys at a time, and all get their turn', async () => {
+  await served.endpoint.close(10);
+  // The timers stand still, so that no read gives up its place on a slow host. They cover only a server that starts later.
+  using _time = new VirtualTimers();
+  served = await serve();
   const { target, url } = served;
   await kv(target).put('{a}key', 'value');
   const read = target.read.bind(target);
   const held: (() => void)[] = [];
   target.read = (...args) => new Promise<void>((go) => held.push(go)).then(() => read(...args));
-  // The timers stand still, so that no read gives up its place on a slow host.
-  using _time = new VirtualTimers();
   const open = (): Promise<IncomingMessage> =>
     new Promise((resolve) => get(`${url}/watch?prefix={a}&initial=true`, { agent: false }, resolve));
   const streams = await Promise.all(Array.from({ length: 50 }, open));
