@@ -17,7 +17,10 @@ export interface TopKeysOptions extends CallOptions {
 
 /** A key, a partition or a recipe in the result of `topKeys`. */
 export interface TopKey {
-  /** 'store' for a key of the store, 'machine' for a routing key, 'partition', or the kind of a recipe, such as 'queue'. */
+  /**
+   * 'store' for a key of the store, 'redis/1' for one of that Redis database, 'machine' for a routing key, 'partition',
+   * or the kind of a recipe, such as 'queue'.
+   */
   type: string;
   /** The key with its store's prefix, or the name of the partition or recipe. */
   key: string;

@@ -6,6 +6,7 @@
  */
 import { binaryText } from '../../../base/binary-text.ts';
 import { ONCE_KEY, RESERVED_BYTES, RESERVED_PARKED } from './layout.ts';
+import { REDIS_RECIPE } from './reserved-keys.ts';
 import type { KeyForm } from './usage-protocol.ts';
 
 const OPENING_BRACE = 0x7b;
@@ -24,6 +25,13 @@ function isReserved(bytes: Uint8Array, from: number, to: number): boolean {
 const isParked = (bytes: Uint8Array, from: number, to: number): boolean =>
   isReserved(bytes, from, to) && bytes[from + KIND_AT] === RESERVED_PARKED && to - from > PARKED_BYTES;
 
+/** True if the reserved key at `from` is in a Redis database from 1 on. Each such key is its own owner. */
+function isRedisKey(bytes: Uint8Array, from: number): boolean {
+  for (let i = 0; i < REDIS_RECIPE.length; i++)
+    if (bytes[from + KIND_AT + i] !== REDIS_RECIPE.charCodeAt(i)) return false;
+  return true;
+}
+
 /** Returns the offset after the first `byte` in `bytes[from, to)`, or `to`. */
 function after(byte: number, bytes: Uint8Array, from: number, to: number): number {
   for (let at = from; at < to; at++) if (bytes[at] === byte) return at + 1;
@@ -33,7 +41,7 @@ function after(byte: number, bytes: Uint8Array, from: number, to: number): numbe
 /** Returns the end of the prefix of the stored key `bytes[from, to)` that names its owner, or `from` for an engine's record. */
 export function ownerEnd(bytes: Uint8Array, from: number, to: number, form: KeyForm): number {
   if (bytes[from] === OPENING_BRACE && form.isStoreBacked === true) return after(CLOSING_BRACE, bytes, from, to);
-  if (!isReserved(bytes, from, to)) return to;
+  if (!isReserved(bytes, from, to) || isRedisKey(bytes, from)) return to;
   const at = isParked(bytes, from, to) ? from + PARKED_BYTES : from;
   if (!isReserved(bytes, at, to) || bytes[at + KIND_AT] < FIRST_RECIPE_BYTE) return from;
   return after(0, bytes, after(0, bytes, at + KIND_AT, to), to);
@@ -45,7 +53,7 @@ export function ownerOfStoredKey(bytes: Uint8Array, from: number, to: number, fo
   if (end === from) return undefined;
   if (isReserved(bytes, from, end)) {
     const at = from + (isParked(bytes, from, end) ? PARKED_BYTES : 0) + KIND_AT;
-    return `r${binaryText(bytes, at, bytes[end - 1] === 0 ? end - 1 : end)}`;
+    return `r${binaryText(bytes, at, bytes[end - 1] === 0 && !isRedisKey(bytes, from) ? end - 1 : end)}`;
   }
   const isValue = form.isStoreBacked === true && bytes[from] === OPENING_BRACE && bytes[end - 1] === CLOSING_BRACE;
   if (!isValue) return `k${binaryText(bytes, from, end)}`;
@@ -59,6 +67,6 @@ export function ownerOfRoutingKey(bytes: Uint8Array, from: number, to: number, f
 export function nameOfOwner(owner: string): { type: string; key: string } {
   const text = Buffer.from(owner.slice(1), 'latin1').toString();
   if (owner[0] !== 'r') return { type: TYPES[owner[0]], key: text };
-  const [type, key = ''] = text.split('\0');
-  return { type, key };
+  const [type, name = '', ...key] = text.split('\0');
+  return type === REDIS_RECIPE ? { type: `${type}/${name}`, key: key.join('\0') } : { type, key: name };
 }

@@ -86,7 +86,7 @@ export function readRoutedKey(key: Uint8Array): { route: Uint8Array; name: Uint8
 const [RECORD_LOW, RECORD_HIGH] = new Int32Array(reservedKey(0, 0).buffer);
 
 /** The Redis databases from 1 on are stored like a recipe of this name (server/resp/databases). */
-const REDIS_RECIPE = 'redis';
+export const REDIS_RECIPE = 'redis';
 const [, REDIS_HIGH, REDIS_REST] = new Int32Array(
   Uint8Array.of(...reservedKey(0, 0).subarray(0, -1), ...Buffer.from(REDIS_RECIPE)).buffer,
 );

@@ -1,0 +1,21 @@
+/** The names under which `topKeys` lists stored keys. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { nameOfOwner, ownerOfStoredKey } from '../../../../../src/api/wire/kv/key-owners.ts';
+import { storedKey } from '../../../../../src/server/resp/databases.ts';
+import { recipeKeys } from '../../../../../src/store/keyspace.ts';
+
+const nameOf = (key: Uint8Array) => nameOfOwner(ownerOfStoredKey(key, 0, key.length, {}) as string);
+
+const test = suite('api/wire/kv/key-owners');
+
+test('each key of a Redis database is listed by itself, and a recipe as a whole', () => {
+  for (const key of ['cart:7', 'a\0b\0'])
+    assert.equal(
+      [0, 1, 15].map((database) => nameOf(storedKey(database, Buffer.from(key)))),
+      ['store', 'redis/1', 'redis/15'].map((type) => ({ type, key })),
+    );
+  assert.equal(nameOf(recipeKeys('rate', 'logins').encode('ann')), { type: 'rate', key: 'logins' });
+});
+
+test.run();
