@@ -77,7 +77,7 @@ async function runRestore({ values, words }: Call, args: readonly string[]): Pro
     if (isJson) new Console(output).log(JSON.stringify(restored));
     else
       console.log(
-        `${directory}: ${plural(shards, 'shard')} as of ${madeAt}, ${formatBytes(bytes)}. ${start}\n${SEVERAL_NODES}`,
+        `${directory}: ${plural(shards, 'shard')} from a backup taken at ${madeAt}, ${formatBytes(bytes)}. ${start}\n${SEVERAL_NODES}`,
       );
     return EXIT_OK;
   });

@@ -16,7 +16,7 @@ test('restore creates a directory and prints its start command, and rejects inva
     writeFileSync(join(directory, 'file'), await backupOf(new KvShard({ a: '1' }), new KvShard()));
     assert.match(
       (await run('file', 'data')).stdout,
-      /^data: 2 shards as of 20.*\n {2}synod node --id 1 .*--directory data\n.* its own --id.*\n$/,
+      /^data: 2 shards from a backup taken at 20.*\n {2}synod node --id 1 .*--directory data\n.* its own --id.*\n$/,
     );
     assert.equal(readdirSync(join(directory, 'data')).sort(), ['restored.json', 'snapshots']);
     const again = await run('file', 'data');
