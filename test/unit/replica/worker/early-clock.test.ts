@@ -28,7 +28,11 @@ test('a stamp from before the second 1 of 1970 is still a stamp, with its flags'
 test('a leader whose wall clock stands at such a time goes on logging calendars', () => {
   for (const wallMs of EARLY_MS) {
     const calendars: number[] = [];
-    const dated = { store: fakeStore({}), dueMs: () => 1e9, setCalendar: (unixMs: number) => calendars.push(unixMs) };
+    const dated = {
+      store: fakeStore({}),
+      dueMs: () => 1e9,
+      setCalendar: (unixMs: number) => void calendars.push(unixMs),
+    };
     const cluster = new InThreadCluster(1, () => Object.assign(new ListMachine(), dated), 1, true);
     const [{ driver, host }] = cluster.members;
     driver.wallMs = () => wallMs;
