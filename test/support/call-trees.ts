@@ -43,7 +43,7 @@ function runStep(step: Step, at: Place): unknown {
   if ('drop' in step) return at.state.delete(step.drop);
   if ('timer' in step) return step.cancels ? at.cancelTimer(step.timer) : at.setTimer(step.timer, TIMER_MS);
   if ('send' in step) return at.send(SINK, { type: 'note', text: step.send });
-  if ('enqueue' in step) return at.enqueue('jobs', 1);
+  if ('enqueue' in step) return void at.enqueue('jobs', 1);
   try {
     return at.call(step.key, { type: 'run', steps: step.steps });
   } catch (error) {

@@ -32,7 +32,7 @@ function giveLegacyNames(directory: string): void {
 test('snapshots named .snap are listed and backed up unchanged, and a start renames them', async () => {
   using scratch = new MachineModules();
   const [port] = await freePorts(1);
-  const options = { ...SETTINGS, machine: scratch.define(COUNTER), id: 1, members: `1@127.0.0.1:${port}` };
+  const options = { ...SETTINGS, machine: scratch.define(COUNTER), rewindMs: 0, id: 1, members: `1@127.0.0.1:${port}` };
   const [backup, second, third] = ['backup', 'second', 'third'].map((name) => join(scratch.root, name));
   {
     await using node = await openNode<UntypedMachine>({ ...options, directory: scratch.data, bootstrap: true });

@@ -274,7 +274,7 @@ test('a subscription runs again only for changes that it can see, however much i
 
 test('a client with the other choice is told so', async () => {
   for (const [served, given, key, message] of [
-    ['partitioned', true, 'k', /upgrade the client/],
+    ['partitioned', true, 'k', /pass the client the cluster's machine/],
     [true, 'partitioned', '{a}k', /has no partitions/],
   ] as const) {
     await using all = await open(1, 'resp', tenantMachine(served));

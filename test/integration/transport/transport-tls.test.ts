@@ -132,7 +132,8 @@ test('replaced certificates take effect without a restart, and the old CA is no 
   const [a, b] = await open([...old]);
   await until(isUp);
   const authority = await makeAuthority('the next one');
-  for (const [index, files] of old.entries()) {
+  const replace = async (index: 0 | 1) => {
+    const files = old[index];
     const next = certificates.files(
       await signNode(authority, [nodeName(index + 1, '')], validFor(1)),
       authority.certificate,
@@ -140,9 +141,11 @@ test('replaced certificates take effect without a restart, and the old CA is no 
     copyFileSync(next.ca, files.ca);
     copyFileSync(next.certificate, files.certificate);
     copyFileSync(next.key, files.key);
-  }
+  };
+  await replace(1);
   await b.built.reloadTls();
   await until(() => a.link(1).state !== 'up' && a.link(1).reason === 'certificate');
+  await replace(0);
   await a.built.reloadTls();
   await until(isUp);
   assert.ok(a.link(1).connects >= 2);

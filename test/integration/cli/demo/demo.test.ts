@@ -21,7 +21,7 @@ const demo = (cwd: string, ...args: string[]) =>
 test('a run that does not fit the disk exits with code 2 before it creates anything', ({ folder }) => {
   const { status, stderr } = demo(folder, '--seconds', '3600', '--replicas', '15', '--payload', '65536');
   assert.is(status, 2);
-  assert.match(stderr, /^synod: not enough space: the logs may grow to \d+\.\d+ GB, \. has .* --seconds/);
+  assert.match(stderr, /^synod: not enough space: the logs may grow to [\d.]+ [GT]iB, \. has .* --seconds/);
   assert.is(existsSync(join(folder, '.synod-demo')), false);
 });
 

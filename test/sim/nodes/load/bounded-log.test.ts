@@ -11,8 +11,9 @@ import { seedsFrom } from '../harness/simulate.ts';
 
 const test = suite('sim bounded log');
 
+/** The files for going back in time have a bound of their own, and are never replayed. */
 const filesOf = ({ disk }: Host, ending: string): string[] =>
-  filesBelow(disk, DIRECTORY).filter((path) => path.endsWith(ending));
+  filesBelow(disk, DIRECTORY).filter((path) => path.endsWith(ending) && !path.includes('/rewind/'));
 
 function makeHost({ around }: Operator, shards: number): Host {
   const host = new Host(1, { members: [1], shards, workers: 1, bootstrap: true }, around);
