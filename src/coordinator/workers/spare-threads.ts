@@ -14,7 +14,7 @@ const kindOf = (entry: URL, { tasks = 1, heapBytes }: ThreadOptions): string => 
 export class SpareThreads {
   /** Resolves when the threads have loaded their code or have failed to. It never rejects. */
   readonly loaded: Promise<unknown>;
-  /** The stores that are loaded for the new workers, by shard. Whoever hands one to a worker removes it. */
+  /** The stores that are loaded for the new workers, by shard. Each is removed when a worker gets it. */
   readonly stores: Map<number, PreloadedStore>;
   readonly #spares: { kind: string; thread: PoolThread }[] = [];
 

@@ -80,7 +80,7 @@ export class EarlyBuild {
   readonly ready: Promise<void>;
   /** Why this node must build inside the pause, if it must. */
   inPause: string | undefined;
-  /** The loaded stores of the new shards, by shard. Whoever hands one to a worker removes it. */
+  /** The loaded stores of the new shards, by shard. Each is removed when a worker gets it. */
   readonly stores = new Map<number, PreloadedStore>();
   detail = 'taking snapshots of the old shards';
   readonly #coordinator: NodeCoordinator;
