@@ -14,6 +14,7 @@ function paths(byFolder: ByFolder): readonly string[] {
  * with long effort (support/effort.ts).
  */
 export const LONG_STORIES = paths({
+  api: ['outputs'],
   'faults/resharding': ['crashes'],
   'faults/stress': ['lane.stress', 'ring.stress'],
   'integration/backup': ['moving', 'rewind'],
@@ -23,7 +24,13 @@ export const LONG_STORIES = paths({
   'integration/cli/commands': ['backup', 'cert'],
   'integration/client': ['contention', 'remote-events'],
   'integration/client/remote': ['machine-session'],
-  'integration/compatibility': ['concurrent-programs', 'kv-version-3', 'stored-nodes', 'stored-resharding'],
+  'integration/compatibility': [
+    'concurrent-programs',
+    'foreign-machines',
+    'kv-version-3',
+    'stored-nodes',
+    'stored-resharding',
+  ],
   'integration/durability': ['private-data', 'snapshots'],
   'integration/examples': ['examples', 'tutorial'],
   'integration/host': ['host-limits', 'memory-budget', 'package'],
@@ -35,12 +42,14 @@ export const LONG_STORIES = paths({
     'machine-requests',
     'machine-timers',
     'messages',
+    'partition-directories',
     'refused-start',
   ],
-  'integration/nodes': ['copy-status', 'members', 'outage'],
+  'integration/nodes': ['alert-metrics', 'copy-status', 'members', 'outage'],
   'integration/open': ['open-cluster'],
   'integration/resharding': [
     'builder-thread',
+    'early-build',
     'reshard',
     'reshard-clients',
     'reshard-nodes',
@@ -51,13 +60,14 @@ export const LONG_STORIES = paths({
   'integration/server': ['http-ids'],
   'integration/server/resp': ['redis-connection', 'reply-budget', 'scripts'],
   'integration/storage/wal': ['open-device'],
-  'integration/testing': ['simulate'],
+  'integration/testing': ['simulate', 'simulate-changes'],
   'integration/tools': ['run'],
   'integration/transport': ['transport-faults'],
   'integration/workers': ['supervisor'],
   'model/exhaustive': ['exhaustive'],
   native: ['bad-blocks', 'crash-points', 'faults', 'isolate'],
   property: ['session-table.property', 'store-model.property'],
+  sim: ['many-shards'],
   'sim/nodes': [
     'transactions/atomic-bank',
     'transactions/call-bank',
@@ -72,12 +82,14 @@ export const LONG_STORIES = paths({
     'shards/resharding',
     'shards/rolling',
   ],
+  'unit/replica/worker': ['many-groups'],
 });
 
 /** Long files that do not fit into the CPU budget of `.ci/run` on one host. Its parts and `.ci/release` run them. */
 export const NOT_IN_CI = paths({
+  api: ['outputs'],
   'faults/resharding': ['crashes'],
-  'integration/backup': ['moving'],
+  'integration/backup': ['moving', 'rewind'],
   'integration/bench': ['main'],
   'integration/calls': [
     'command-size',
@@ -88,9 +100,15 @@ export const NOT_IN_CI = paths({
     'shared-thread',
   ],
   'integration/cli': ['demo'],
-  'integration/client': ['contention', 'remote-client.long', 'remote-events', 'remote-faults.long'],
+  'integration/client': [
+    'contention',
+    'observed-calls.long',
+    'remote-client.long',
+    'remote-events',
+    'remote-faults.long',
+  ],
   'integration/client/remote': ['machine-session'],
-  'integration/compatibility': ['concurrent-programs'],
+  'integration/compatibility': ['concurrent-programs', 'foreign-machines', 'setups.long'],
   'integration/durability': [
     'disk-use.long',
     'drills.long',
@@ -98,6 +116,7 @@ export const NOT_IN_CI = paths({
     'stalled-disk.long',
     'volatile-log.long',
   ],
+  'integration/examples': ['tutorial'],
   'integration/host': ['host-limits', 'memory-budget', 'package'],
   'integration/machines': [
     'blocking-machine.long',
@@ -108,9 +127,11 @@ export const NOT_IN_CI = paths({
     'machine-nodes',
     'machine-requests',
     'machine-timers',
+    'partition-directories',
     'refused-start',
   ],
   'integration/nodes': [
+    'alert-metrics',
     'catch-up.long',
     'copies.long',
     'links.long',
@@ -121,14 +142,24 @@ export const NOT_IN_CI = paths({
     'rejoin.long',
   ],
   'integration/open': ['open-cluster'],
-  'integration/resharding': ['builder-thread', 'reshard', 'reshard-nodes', 'tuned-nodes'],
+  'integration/resharding': ['builder-thread', 'early-build', 'reshard', 'reshard-nodes', 'tuned-nodes'],
+  'integration/server': ['figures.long', 'summary.long'],
   'integration/server/resp': ['redis-connection', 'reply-budget', 'scripts'],
-  'integration/testing': ['simulate'],
+  'integration/testing': ['simulate', 'simulate-changes'],
   'integration/tools': ['run'],
   'integration/transport': ['transport-faults'],
+  'model/exhaustive': ['table.long'],
   property: ['session-table.property', 'store-model.property'],
-  sim: ['grown-clusters.long', 'lease.long', 'partial-meshes.long', 'stopped-groups.long', 'vetoes.long'],
+  sim: [
+    'grown-clusters.long',
+    'lease.long',
+    'many-shards',
+    'partial-meshes.long',
+    'stopped-groups.long',
+    'vetoes.long',
+  ],
   'sim/nodes': ['recovery/directory-states', 'nodes.long'],
+  'unit/replica/worker': ['many-groups'],
 });
 
 /** Files that `.ci/run` runs with long effort, because their further cases detect mutations or open stored data. */
