@@ -11,6 +11,10 @@ import { FOREIGN_PROGRAMS, runForeignMachine } from './foreign-machines.ts';
 import type { Observation } from './observation.ts';
 import { faultsOf, observeWrongArguments } from './wrong-arguments.ts';
 
+/** The upgrade checklist announces that these calls refuse an argument of the wrong type, which they used to ignore. */
+const ANNOUNCED =
+  /^(\w+\.(session|lane)|client\.(propose|machineSession)|node\.(ready|changeMembers)|cluster\.backup)\(.*: ERR_SYNOD_CONFIG, against accepted$/;
+
 const { values } = parseArgs({
   options: {
     from: { type: 'string', default: '../synod-before' },
@@ -20,7 +24,8 @@ const { values } = parseArgs({
   },
 });
 const endings = await observeWrongArguments(resolve(values.to));
-const faults = faultsOf(endings, await observeWrongArguments(resolve(values.from)));
+const changes = faultsOf(endings, await observeWrongArguments(resolve(values.from)));
+const faults = changes.filter((text) => !ANNOUNCED.test(text));
 console.log(`wrong arguments (${endings.size} calls)`);
 for (const text of faults) console.log(`  REGRESSION: ${text}`);
 let [passed, failed] = faults.length === 0 ? [1, 0] : [0, 1];
