@@ -1,5 +1,6 @@
 /** Keeps the random functions of `crypto` out of commands. They cannot be made repeatable, because they must be unpredictable. */
 import nodeCrypto from 'node:crypto';
+import { types } from 'node:util';
 import { framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
 import type { Replace } from './time-zone.ts';
 import { isUnreplicated } from './unreplicated.ts';
@@ -35,15 +36,40 @@ const refusalOf = (name: string): string =>
   `${name}() cannot be used in a handler, because each replica and each replay would get another result. Create the ` +
   'value in the caller, or use context.random(). Wrap a logger or a tracer in unreplicated().';
 
+/** The functions that fill the array that they are given. */
+const FILLS = ['getRandomValues', 'randomFill', 'randomFillSync'];
+/** The smallest pool of nanoid. A shorter array is taken to be a single value. */
+const POOL_BYTES_MIN = 128;
+
+const isInCommand = (sources: GuardedSources): boolean => sources.random !== undefined && !isUnreplicated();
+const isRefusing = (sources: GuardedSources): boolean => sources.isStrict === true && isInCommand(sources);
+
+/**
+ * Libraries such as nanoid and uuid call `crypto` only to refill a pool, but read the pool's `length` for each id. In a
+ * command, that throws what the refill would. Elsewhere a pool whose refill was refused looks empty, so it is not used.
+ */
+function guardPool(pool: unknown, sources: GuardedSources, name: string, isFilled: boolean): void {
+  if (!types.isUint8Array(pool) || pool.byteLength < POOL_BYTES_MIN) return;
+  Reflect.defineProperty(pool, 'length', {
+    configurable: true,
+    get(): number {
+      if (isRefusing(sources)) throw new TypeError(refusalOf(name));
+      return isFilled ? pool.byteLength : 0;
+    },
+  });
+}
+
 /** Makes the random functions throw in a command. Under earlier rules, the first call causes a warning instead. */
 export function guardCrypto(replace: Replace, sources: GuardedSources): void {
   const guard = (target: object, owner: string, name: string): void => {
     const original: unknown = Reflect.get(target, name);
     if (typeof original !== 'function') return;
+    const isFill = FILLS.includes(name);
     const apply = (...call: Parameters<typeof Reflect.apply>): unknown => {
-      if (sources.random === undefined || isUnreplicated()) return Reflect.apply(...call);
-      if (sources.isStrict === true) throw new TypeError(refusalOf(`${owner}.${name}`));
-      if (sources.hasWarned !== true) {
+      const isRefused = isRefusing(sources);
+      if (isFill) guardPool(call[2][0], sources, `${owner}.${name}`, !isRefused);
+      if (isRefused) throw new TypeError(refusalOf(`${owner}.${name}`));
+      if (isInCommand(sources) && sources.hasWarned !== true) {
         sources.hasWarned = true;
         const site = {};
         withStacks(() => Error.captureStackTrace(site, apply));

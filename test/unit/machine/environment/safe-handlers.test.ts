@@ -173,6 +173,53 @@ test('the random functions of crypto throw in a command, but not in a query, in 
   }
 });
 
+/** Returns a source of ids that calls `crypto` only when its pool is used up, and does not expect that to throw. */
+function pooledIds(fill: (pool: Buffer) => unknown): () => string {
+  let pool: Buffer | undefined;
+  let used = Number.NaN;
+  return () => {
+    if (pool === undefined || pool.length === 0 || used === pool.length) {
+      pool = Buffer.alloc(256);
+      fill(pool);
+      used = 0;
+    }
+    used += 16;
+    return pool.subarray(used - 16, used).toString('hex');
+  };
+}
+
+test('a pool of random bytes gives a command no id, whoever has filled it, and keeps working elsewhere', () => {
+  const fills = [(pool: Buffer) => crypto.randomFillSync(pool), (pool: Buffer) => crypto.getRandomValues(pool)];
+  for (const fill of fills)
+    onWorker(() => {
+      const nextId = pooledIds(fill);
+      const replica = replicaOf(nextId);
+      const ids: unknown[] = [];
+      const allowed = [
+        () => replica.read('k'),
+        () => replicaOf(() => unreplicated(nextId)).propose('k', 0),
+        () => replicaOf(nextId, RULES_08).propose('k', 0),
+      ];
+      for (const draw of allowed) {
+        for (let i = 0; i < 2; i++) assert.is(errorOf(() => replica.propose('k', 0)).code, 'ERR_SYNOD_MACHINE_BUG');
+        ids.push(draw());
+      }
+      assert.is(new Set(ids).size, 3);
+      for (const id of ids) assert.match(id as string, /^(?!0+$)[\da-f]{32}$/);
+    });
+});
+
+test('a handler that catches the refusal of a pool gets the same text, whether or not its replica has filled the pool', () => {
+  onWorker(() => {
+    const texts = [false, true].map((isFilled) => {
+      const nextId = pooledIds((pool) => crypto.randomFillSync(pool));
+      if (isFilled) nextId();
+      return replicaOf(() => errorOf(nextId).message).propose('k', 0);
+    });
+    assert.is(texts[0], texts[1]);
+  });
+});
+
 test('crypto also throws in the offline tools, which have no logger', () => {
   const uninstall = installEnvironment(undefined);
   try {
