@@ -1,5 +1,7 @@
 /** Copies ordinary data with the result that encoding and decoding it as JSON would have, but without the text. */
+import { hasOnlyNames, hasOnlySymbols } from './json-loss.ts';
 import { knownName } from './json-names.ts';
+import { jsonRules } from './json-rules.ts';
 import { addProperty, setProperty } from './small-json.ts';
 
 /** A deeper value may be circular, which the codec reports. */
@@ -17,6 +19,7 @@ export function copyPlainJson(value: unknown, depth = 0): unknown {
 }
 
 function copyArray(array: readonly unknown[], depth: number): unknown {
+  if (hasOnlyNames(array) && !jsonRules.areOld) return undefined;
   const copy: unknown[] = [];
   for (let i = 0; i < array.length; i++) {
     const member = copyPlainJson(array[i], depth);
@@ -27,6 +30,7 @@ function copyArray(array: readonly unknown[], depth: number): unknown {
 }
 
 function copyObject(object: Record<string, unknown>, depth: number): unknown {
+  if (hasOnlySymbols(object) && !jsonRules.areOld) return undefined;
   const copy: Record<string, unknown> = {};
   for (const text in object) {
     // biome-ignore lint/suspicious/noPrototypeBuiltins: reason: V8 removes this form of the check inside for-in

@@ -1,4 +1,4 @@
-/** Finds the parts of a value that JSON would not read back. Only `undefined` fields and the sign of -0 may be lost. */
+/** Finds the parts of a value that JSON would not read back. Only `undefined` fields, annotations and the sign of -0 may be lost. */
 import { isDeepStrictEqual, types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { jsonRules } from './json-rules.ts';
@@ -123,12 +123,26 @@ function lossOfObject(value: object, depth: number): Loss | undefined {
     const method = types.isDate(value) ? 'toISOString' : 'toJSON';
     return loss(kindOf(value), `Write the result of its ${method}(), ${ALTERNATIVES}`);
   }
-  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype || !isInstance(value)) return undefined;
+  if (Array.isArray(value))
+    return hasOnlyNames(value) ? loss('an array that has only named properties', 'Use an object instead') : undefined;
+  if (Object.getPrototypeOf(value) === Object.prototype || !isInstance(value))
+    return hasOnlySymbols(value) ? loss('an object that has only symbol keys', 'Use strings as keys') : undefined;
   if (types.isPromise(value)) return loss('a Promise', "Await it first, or remove async from a machine's callbacks");
   if (Object.prototype.toString.call(value) !== '[object Object]')
     return loss(kindOf(value), `${TO_DATA}, ${ALTERNATIVES}`);
   if (!mayHideState(value)) return undefined;
   return loss(`${kindOf(value)} with hidden state`, `${TO_DATA}, or use a schema that converts it`);
+}
+
+/**
+ * JSON would write these as `[]` and `{}`. Beside other members, names and symbols are mostly a library's annotations, such
+ * as the `index` of a match, so they may be lost.
+ */
+export const hasOnlyNames = (array: readonly unknown[]): boolean => array.length === 0 && Object.keys(array).length > 0;
+
+export function hasOnlySymbols(object: object): boolean {
+  for (const _name in object) return false;
+  return Object.getOwnPropertySymbols(object).some((key) => Object.prototype.propertyIsEnumerable.call(object, key));
 }
 
 function kindOf(value: object): string {

@@ -5,11 +5,13 @@ import * as assert from 'uvu/assert';
 import { json, type Schema, text } from '../../../../src/api/codecs/codecs.ts';
 import { copyPlainJson } from '../../../../src/api/codecs/json-copy.ts';
 import { JSON_DEPTH_MAX } from '../../../../src/api/codecs/json-loss.ts';
+import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-rules.ts';
 import { writeSmallJson } from '../../../../src/api/codecs/small-json.ts';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { textFormOf } from '../../../../src/api/codecs/text-form.ts';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
+import { RULES_08 } from '../../../../src/base/rules.ts';
 import { jsonObject } from '../../../../src/config/value-types.ts';
 
 const test = suite('api/codecs/json-loss');
@@ -61,6 +63,8 @@ test('every encoder refuses a part that would not be read back, with its path an
     [1n, 'a bigint', /string/],
     [() => {}, 'a function', /Remove/],
     [undefined, 'undefined', /null/],
+    [Object.assign([], { ann: 5 }), 'an array that has only named properties', /an object/],
+    [{ [Symbol('above')]: 5 }, 'an object that has only symbol keys', /strings/],
     [new Money(), 'a Money with hidden state', /plain objects/],
     [new Coupon(), 'a Coupon with hidden state', /plain objects/],
     [Object.assign(Object.create({ inherited: 1 }), { own: 1 }), 'an Object with hidden state', /plain objects/],
@@ -79,6 +83,19 @@ test('undefined fields, -0, public fields and plain objects of any origin are ac
   for (const value of [...values, { toJSON: 1 }]) {
     for (const encode of ENCODERS) encode(value);
     assert.is(text.decode(json.encode(value)), JSON.stringify(value));
+  }
+});
+
+test('names and symbols are accepted beside other members, and alone under earlier rules', () => {
+  const note = Symbol('note');
+  const beside = [/a/.exec('a'), { a: 1, [note]: 2 }, Object.defineProperty({}, note, { value: 1 })];
+  for (const value of beside) for (const encode of ENCODERS) encode(value);
+  for (const value of [Object.assign([], { ann: Number.NaN }), { [note]: 2 }]) {
+    assert.equal([writeSmallJson(value), copyPlainJson(value)], [undefined, undefined]);
+    const before = enterJsonRules(RULES_08);
+    const [written, copy] = [writeSmallJson(value), copyPlainJson(value)];
+    leaveJsonRules(before);
+    assert.equal([text.decode(written as Uint8Array), copy], Array.isArray(value) ? ['[]', []] : ['{}', {}]);
   }
 });
 
