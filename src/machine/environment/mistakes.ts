@@ -50,10 +50,15 @@ export function isBug(thrown: unknown): thrown is Error {
   return code.startsWith('ERR_SYNOD_') || (code.startsWith('ERR_') && BUG_NAMES.includes(name));
 }
 
-/** True for a bug, and for a failed assertion whose message Node.js has made from the compared values. */
-export const isHiddenFromCallers = (thrown: unknown): thrown is Error =>
-  isBug(thrown) ||
-  (types.isNativeError(thrown) && (thrown as { generatedMessage?: unknown }).generatedMessage === true);
+/**
+ * True for a bug, for a failed assertion whose message Node.js has made from the compared values, and for a failed system
+ * call, whose message names the host's files.
+ */
+export function isHiddenFromCallers(thrown: unknown): thrown is Error {
+  if (!types.isNativeError(thrown)) return false;
+  const { generatedMessage, syscall } = thrown as { generatedMessage?: unknown; syscall?: unknown };
+  return generatedMessage === true || typeof syscall === 'string' || isBug(thrown);
+}
 
 export const isStackOverflow = (thrown: unknown): boolean =>
   types.isNativeError(thrown) && thrown.name === 'RangeError' && thrown.message === 'Maximum call stack size exceeded';

@@ -1,6 +1,7 @@
 /** What the rules of 0.13 change inside a handler, and that earlier rules keep their results. */
 import nodeAssert from 'node:assert';
 import crypto, { randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -56,7 +57,11 @@ function onWorker(work: () => void): string[] {
   return warnings;
 }
 
-const BUGS: Work[] = [() => BigInt('secret'), () => nodeAssert.strictEqual('secret', 'other')];
+const BUGS: Work[] = [
+  () => BigInt('secret'),
+  () => nodeAssert.strictEqual('secret', 'other'),
+  () => readFileSync(new URL('secret', import.meta.url)),
+];
 
 test('the reply to a bug is equal on all replicas, and only the warning quotes the exception', () => {
   for (const bug of BUGS)
