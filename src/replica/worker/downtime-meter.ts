@@ -13,8 +13,8 @@ const PACE_MS = 500;
 
 // Indexes into `#ms`.
 /**
- * The monotonic clock minus log time, which grows while log time stands still, at the last calendar that kept the pace.
- * Any other may be from before the outage, and have been applied only at its end.
+ * The monotonic clock minus log time, which grows while log time does not advance, at the last calendar that kept the
+ * pace. Any other may be from before the outage, and have been applied only at its end.
  */
 const LEAD = 0;
 /** The same, and the monotonic time, at the last calendar whose pace was judged. */
@@ -50,7 +50,7 @@ export class DowntimeMeter {
     ms[JUDGED_AT] = this.#clockMs[0];
   }
 
-  /** Returns how long log time has stood still since it last kept the pace, or Infinity if this replica cannot tell. */
+  /** Returns how long log time has not advanced since it last kept the pace, or Infinity if this replica cannot tell. */
   limitMs(): number {
     if (Number.isNaN(this.#ms[LEAD])) return Number.POSITIVE_INFINITY;
     return this.#clockMs[0] - this.#applied.logTimeMs - this.#ms[LEAD];

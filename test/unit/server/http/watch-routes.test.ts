@@ -82,7 +82,7 @@ test('streams that start together get all keys, in large writes, and leave time 
 
 test('only a few streams load their keys at a time, and all get their turn', async () => {
   await served.endpoint.close(10);
-  // The timers stand still, so that no read gives up its place on a slow host. They cover only a server that starts later.
+  // The timers do not advance, so that no read gives up its place on a slow host. They cover only a server that starts later.
   using _time = new VirtualTimers();
   served = await serve();
   const { target, url } = served;
