@@ -148,6 +148,11 @@ export class Replica {
     return this.#state.role === LEADER;
   }
 
+  /** True if this replica leads a quorum, or has heard a leader within the last election timeout. */
+  get hearsLeader(): boolean {
+    return this.#election.hearsLeader();
+  }
+
   get canPropose(): boolean {
     return this.#proposer.canPropose;
   }

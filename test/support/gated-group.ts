@@ -7,7 +7,12 @@ export class GatedGroup {
   readonly questions: number[] = [];
   readonly applier = { isObservable: true };
   readonly state = { tick: 0, commitWatermark: 0, timing: { heartbeatTicks: 5, electionTimeoutTicks: 50 } };
-  readonly replica = { state: this.state, isLeader: false, quiescence: { recordActivity(): void {} } };
+  readonly replica = {
+    state: this.state,
+    isLeader: false,
+    hearsLeader: true,
+    quiescence: { recordActivity(): void {} },
+  };
   readonly confirmation = {
     isConfirmed: false,
     isOutrun: false,

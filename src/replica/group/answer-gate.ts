@@ -19,7 +19,7 @@ export interface Gated {
   readonly appliedWatermark: Slot;
   readonly applier: Pick<Applier, 'isObservable'>;
   readonly confirmation: Pick<Confirmation, 'request' | 'askAgain' | 'isConfirmed' | 'isOutrun'>;
-  readonly replica: Pick<Replica, 'state' | 'isLeader' | 'quiescence'>;
+  readonly replica: Pick<Replica, 'state' | 'isLeader' | 'hearsLeader' | 'quiescence'>;
   beginReadRound(): unknown;
 }
 
@@ -43,6 +43,16 @@ export class AnswerGate {
   /** True while the replica must apply nothing. */
   get holdsSlots(): boolean {
     return this.#isWaiting && this.#asked === this.#group.appliedWatermark && this.#group.applier.isObservable;
+  }
+
+  /** True if this replica waits in vain, because it reaches no quorum. */
+  get isCutOff(): boolean {
+    return this.#isWaiting && this.#isOverdue && !this.#group.replica.hearsLeader;
+  }
+
+  get #isOverdue(): boolean {
+    const { tick, timing } = this.#group.replica.state;
+    return tick - this.#firstAskedAt > timing.electionTimeoutTicks;
   }
 
   /**
@@ -83,7 +93,7 @@ export class AnswerGate {
       confirmation.askAgain();
     }
     // Members that are far ahead, or have loaded a snapshot, can confirm only a later watermark.
-    const isFutile = confirmation.isOutrun || tick - this.#firstAskedAt > timing.electionTimeoutTicks;
+    const isFutile = confirmation.isOutrun || this.#isOverdue;
     if (isFutile && commitWatermark > this.#asked) this.#roundEnd = commitWatermark;
     else this.#isWaiting = true;
     return false;

@@ -96,4 +96,29 @@ test('a node that restarts alone answers stale reads', () =>
     assert.is(await read(hosts[0], null, { consistency: 'stale' }), 5);
   }));
 
+for (const role of ['leader', 'follower'])
+  test(`a changed ${role} that has lost its peers answers stale reads`, () =>
+    scripted([USUAL, EDITED], async (operator) => {
+      const hosts = await startVoters(operator, 3);
+      const [alone, ...others] = hosts;
+      await deploy(operator, alone, EDITED);
+      await lead(operator, hosts, role === 'leader' ? alone : others[0]);
+      await propose(others[0], 5);
+      const { appliedWatermark } = shardAt(others[0]);
+      await operator.until('it has the write', () => shardAt(alone).appliedWatermark >= appliedWatermark);
+      await Promise.all(others.map((host) => host.stop('kill')));
+      for (const consistency of ['stale', 'session']) assert.is(await read(alone, null, { consistency }), 5);
+      assert.ok(code(await read(alone)));
+    }));
+
+test('a changed node that was removed answers stale reads', () =>
+  scripted([USUAL, EDITED], async (operator) => {
+    const hosts = await startVoters(operator, 3);
+    const [removed, ...others] = hosts;
+    await deploy(operator, removed, EDITED);
+    await propose(others[0], 5);
+    await operator.change(others[0], { voters: others, standbys: [] });
+    assert.is(await read(removed, null, { consistency: 'stale' }), 5);
+  }));
+
 test.run();

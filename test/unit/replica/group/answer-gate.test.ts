@@ -43,4 +43,17 @@ test('a lost question is repeated, and a futile one gives way to a later waterma
     assert.equal([group.serve(), group.serve(), group.questions.at(-1)], [false, false, 3]);
 });
 
+test('a replica is cut off only if it has waited for an election timeout, and hears no leader', () => {
+  const isCutOff = (tick: number, hearsLeader: boolean): boolean => {
+    const group = new GatedGroup();
+    group.state.commitWatermark = 1;
+    group.serve();
+    group.state.tick = tick;
+    group.replica.hearsLeader = hearsLeader;
+    group.serve();
+    return group.gate.isCutOff;
+  };
+  assert.equal([isCutOff(50, false), isCutOff(51, true), isCutOff(51, false)], [false, false, true]);
+});
+
 test.run();
