@@ -2,7 +2,9 @@
 
 import { checkOptionNames } from '../api/option-names.ts';
 import type { Consistency } from '../api/options.ts';
+import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
 import { SynodError } from '../base/errors.ts';
+import { ProcessWarnings } from '../base/process-warnings.ts';
 import { isUndefinedIn, undefinedOption } from '../base/undefined-option.ts';
 import type { StoreOptions } from '../store/open.ts';
 import { TTL_MS_MAX } from '../store/operations.ts';
@@ -37,12 +39,20 @@ export function checkAdapterOptions(
   return consistency === undefined ? { prefix } : { prefix, consistency };
 }
 
+const warnings = new ProcessWarnings();
+
 /**
  * Converts a time to live from a third-party library, such as Keyv or unstorage, to the options of `store.put`. In
  * those libraries, a missing value, zero and Infinity all mean that the key does not expire, and programs also pass
  * `Number.MAX_SAFE_INTEGER` for that. Fractions of a millisecond are rounded up.
+ *
+ * The libraries accept 50 years, which the store would refuse as a Unix time. Keyv would hide that error, and go on
+ * serving the old value.
  */
-export function expiryAfter(ttlMs: number | null | undefined): Pick<PutOptions, 'ttlMs'> {
+export function expiryAfter(ttlMs: number | null | undefined): Pick<PutOptions, 'ttlMs' | 'expiresAt'> {
   if (ttlMs === undefined || ttlMs === null || ttlMs === 0 || ttlMs > TTL_MS_MAX) return {};
-  return { ttlMs: Math.max(1, Math.ceil(ttlMs)) };
+  const wholeMs = Math.max(1, Math.ceil(ttlMs));
+  if (!looksLikeUnixTime(wholeMs)) return { ttlMs: wholeMs };
+  warnings.emit(describeUnixTime("An entry's time to live in milliseconds", wholeMs));
+  return { expiresAt: Date.now() + wholeMs };
 }

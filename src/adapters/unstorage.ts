@@ -74,7 +74,8 @@ export function synodDriver(host: Host, options: DriverOptions = {}): SynodDrive
   const expiry = (item: ItemOptions | undefined) => expiryAfter(1000 * (item?.ttl ?? defaultTtl ?? 0));
   const watches = new Set<() => Promise<void>>();
   const setItem: SynodDriver['setItem'] = async (key, value, item) => {
-    await texts.put(key, value, expiry(item));
+    // unstorage passes strings unescaped, and its other drivers store half an emoji as U+FFFD.
+    await texts.put(key, typeof value === 'string' ? value.toWellFormed() : value, expiry(item));
   };
   return {
     name: 'synod',

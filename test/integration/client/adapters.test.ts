@@ -1,4 +1,5 @@
 /** The adapters without their libraries. `npm run verify -- ecosystem` runs them with the libraries. */
+import { once } from 'node:events';
 import { promisify } from 'node:util';
 import expressSession from 'express-session';
 import Keyv from 'keyv';
@@ -145,6 +146,25 @@ test('a ttl beyond the longest that the store takes means that the entry does no
   await new KeyvSynod(host).set('k', 'v', Number.MAX_SAFE_INTEGER);
   await synodDriver(host).setItem('k', 'v', { ttl: Number.MAX_SAFE_INTEGER });
   for (const key of ['keyv//k', 'unstorage/k']) assert.is(await kv(host).ttl(key), Number.POSITIVE_INFINITY);
+});
+
+test('a ttl of decades replaces the entry, with a warning, although the store takes it for a Unix time', async () => {
+  const host = new KvCluster().upgrade().process();
+  const seconds = Math.round(Date.now() / 1000);
+  const cache = new Keyv({ store: new KeyvSynod(host) });
+  await cache.set('k', 'old');
+  const warning = once(process, 'warning');
+  assert.equal([await cache.set('k', 'new', 1000 * seconds), await cache.get('k')], [true, 'new']);
+  assert.match((await warning)[0].message, /looks like a Unix time/);
+  await synodDriver(host).setItem('k', 'v', { ttl: seconds });
+  assert.is(Math.round(((await kv(host).ttl('unstorage/k')) as number) / (1000 * seconds)), 1);
+});
+
+test('unstorage stores half an emoji as its other drivers do', async () => {
+  const driver = synodDriver(new KvCluster().process());
+  await driver.setItem('text', 'a\ud83d');
+  await driver.setItemRaw('raw', 'a\ud83d');
+  assert.equal([await driver.getItem('text'), await driver.getItem('raw')], ['a\ufffd', 'a\ufffd']);
 });
 
 test('a watch of unstorage reports what it has missed after the history is gone', async () => {
