@@ -88,6 +88,12 @@ test('settled fails a run if it is false or asynchronous, or if messages never e
   assert.match(await failureOf(endless), /endless loop/);
 });
 
+test('an async invariant fails the run', async () => {
+  const plain = defineMachine({ init: () => ({}), apply: (_state, n: number) => n, query() {} });
+  for (const invariant of [async () => false, () => Promise.reject(new Error('late'))])
+    assert.match(await failureOf(simulate(plain, { seeds: 1, command: () => 1, invariant })), /must be synchronous/);
+});
+
 test('the invariant of a plain state gets the key too', async () => {
   const plain = defineMachine({ init: () => ({}), apply: (_state, n: number) => n, query() {} });
   const keys = new Set<string>();
