@@ -7,7 +7,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { describeJsonLoss } from '../api/codecs/json-loss.ts';
+import { describeJsonLoss, showPath } from '../api/codecs/json-loss.ts';
 import { findJsonProblem, findPathProblem } from './exact-values.ts';
 
 export interface Range {
@@ -103,6 +103,17 @@ export function textOrUrl(allowed: string): Range {
   return { ...path(allowed), read };
 }
 
+/** Names the first field that is undefined, in a value in which JSON loses nothing else. */
+function describeUndefined(value: unknown, path: string[] = []): string | undefined {
+  if (value === undefined) return path.length === 0 ? undefined : `contains undefined at ${showPath(path)}`;
+  if (typeof value !== 'object' || value === null) return undefined;
+  for (const [name, member] of Object.entries(value)) {
+    const found = describeUndefined(member, [...path, name]);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
 /** Accepts an object that survives a JSON round trip unchanged, or the JSON text of an object. */
 export function jsonObject(): Range {
   const read = (value: unknown): unknown => {
@@ -117,7 +128,7 @@ export function jsonObject(): Range {
     }
   };
   const expectedFor = (value: unknown): string | undefined => {
-    const loss = describeJsonLoss(value);
+    const loss = describeJsonLoss(value) ?? describeUndefined(value);
     return loss && `an object of JSON values, but it ${loss}`;
   };
   // An object holds its numbers exactly as they are.

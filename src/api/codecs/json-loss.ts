@@ -8,6 +8,8 @@ export const JSON_DEPTH_MAX = 1000;
 const PATH_PARTS_SHOWN = 12;
 const NAME_LENGTH_SHOWN = 64;
 const ALTERNATIVES = 'use a schema that converts it, or use the codec `structured` (only for new data)';
+const ALTERNATIVES_OF_OUTPUT =
+  'convert it in the handler instead of the schema, or use the codec `structured` (only for new data)';
 const TO_DATA = 'Convert it to plain objects and arrays';
 
 interface Loss {
@@ -21,11 +23,11 @@ const loss = (kind: string, remedy: string): Loss => ({ kind, remedy, path: [] }
 
 /**
  * Throws ERR_SYNOD_VALUE if JSON would not read `value` back. `what` names the value at the start of the message.
- * `mustKeepTypes` matters only under the old rules, where it also refuses objects with `toJSON`, such as dates.
+ * For the output of a command's schema, the old rules also refuse objects with `toJSON`, such as dates.
  */
-export function refuseJsonLoss(value: unknown, what: string, mustKeepTypes = false): void {
-  if (jsonRules.areOld) refuseOldLoss(value, what, mustKeepTypes);
-  else refuse(findLoss(value, 0), what);
+export function refuseJsonLoss(value: unknown, what: string, isSchemaOutput = false): void {
+  if (jsonRules.areOld) refuseOldLoss(value, what, isSchemaOutput);
+  else refuse(findLoss(value, 0), what, isSchemaOutput);
 }
 
 /** The same for a value with a schema, which may restore what JSON has changed. `read` is what a reader would get. */
@@ -40,9 +42,10 @@ export function describeJsonLoss(value: unknown): string | undefined {
 }
 
 /** A handler can catch and store this error, so its text may change only with a level of the rules. */
-function refuse(lost: Loss | undefined, what: string): void {
-  if (lost !== undefined)
-    throw new SynodError('ERR_SYNOD_VALUE', `${what} ${describe(lost)}, which JSON cannot keep. ${lost.remedy}.`);
+function refuse(lost: Loss | undefined, what: string, isSchemaOutput = false): void {
+  if (lost === undefined) return;
+  const remedy = isSchemaOutput ? lost.remedy.replace(ALTERNATIVES, ALTERNATIVES_OF_OUTPUT) : lost.remedy;
+  throw new SynodError('ERR_SYNOD_VALUE', `${what} ${describe(lost)}, which JSON cannot keep. ${remedy}.`);
 }
 
 const describe = ({ kind, path }: Loss): string =>

@@ -123,6 +123,14 @@ test('a schema may take what JSON changes, if it converts or restores it', () =>
   assert.is(text.decode(protocol.encodeCommand('k', at)).at(-1), '7');
 });
 
+test("if a command's schema has made the date, the remedy is not another schema", () => {
+  const { encodeCommand } = typedProtocol({ command: schemaOf((text: string) => new Date(text)) });
+  assert.throws(
+    () => encodeCommand('k', '2027-01-01'),
+    /toISOString\(\), convert it in the handler instead of the schema, or/,
+  );
+});
+
 test('an accepted value is read back, and the fast paths accept no other', () => {
   const all = { withDate: true, withMap: true, withBigInt: true, withBoxedValues: true, withSparseArray: true };
   const normal = (value: unknown): unknown => {
@@ -144,6 +152,7 @@ test('machineOptions have the same check', () => {
   const { read, expectedFor } = jsonObject();
   assert.is(read({ price: new Money() }), undefined);
   assert.match(expectedFor?.({ since: new Date() }) as string, 'contains a Date at .since');
+  assert.match(expectedFor?.({ fees: { card: undefined } }) as string, 'contains undefined at .fees.card');
   assert.equal(read({ origin: new Point() }), { origin: { x: 1 } });
 });
 
