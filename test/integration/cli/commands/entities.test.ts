@@ -2,7 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../../src/client/index.ts';
+import { defineMachine } from '../../../../src/index.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
+import { ROUTES } from '../../../../src/server/http/routes.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { openTestCluster } from '../../../../src/testing/index.ts';
 import { runCli } from '../../../support/run-cli.ts';
@@ -42,6 +44,20 @@ test('a reader can show a key, and only an operator can drop its partition', asy
   assert.equal(dropped, { code: 0, stdout: 'dropped the partition Zeta%20Inc\n', stderr: '' });
   const after = JSON.parse((await run('read', 'show', '{Zeta%20Inc}', '--json')).stdout);
   assert.equal(after, { key: '{Zeta%20Inc}', shard, size: { values: 0, bytes: 0 } });
+});
+
+test('show does not take a key for empty because the routing is that of the previous release', async () => {
+  const wallet = defineMachine({ state: 'store', apply: (state) => state.put('balance', 5), query: () => null });
+  await using db: Any = await openTestCluster({ machine: wallet, shards: 1, timeoutMs });
+  const { isStoreBacked: _isStoreBacked, ...routing } = await db.inBytes.routing;
+  const run = async (exchange: Any): Promise<void> => exchange.json(200, routing);
+  const routes = new Map(ROUTES).set('/routing', { method: 'GET', role: 'read', run });
+  const listen = { host: '127.0.0.1', port: 0 };
+  const server = await HttpServer.open({ target: db.inBytes, payloadBytesMax: 1 << 16, timeoutMs, listen, routes });
+  await using _server = { [Symbol.asyncDispose]: () => server.close() };
+  await db.propose('ann', null);
+  const { stdout } = await runCli(['show', 'ann', '--url', server.url, '--timeout', `${timeoutMs}`]);
+  assert.equal(stdout.split('\n').slice(1), ['values:', '  balance  5', '']);
 });
 
 test.run();
