@@ -6,11 +6,15 @@ import { kindOf, kindsOf, messageHandlerOf } from '../../api/kinds.ts';
 import { isPartitioned, localKeyOf } from '../../api/partitions.ts';
 import { hasTransactions } from '../../api/transactions-option.ts';
 import { isPromise } from '../../base/promises.ts';
-import { HANDLED_RESULTS_FROM } from '../../base/rules.ts';
+import { allowsTransactions, HANDLED_RESULTS_FROM } from '../../base/rules.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import { type AnyDefinition, type ApplyContext, isTable, type StoreContext } from '../definition/machine-definition.ts';
 import { NewCommands } from '../definition/new-commands.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
+
+const AMBIGUOUS_RESULT =
+  "A handler in onMessage returned a result without a type, and the sender's apply is a single function. To send the " +
+  "result back, give it a type. To drop it, make the sender's apply a table.";
 
 export class MessageResults {
   readonly #machine: AnyDefinition;
@@ -28,18 +32,25 @@ export class MessageResults {
     const { version = 0, rules = 0 } = this.#context.call as HostedCommand;
     const result = messageHandlerOf(definition, command)?.call(definition, state, command, context);
     if (result === undefined || isPromise(result)) return result;
-    if (rules < HANDLED_RESULTS_FROM || this.#isHandled(result, sender, version)) send(sender, result);
+    if (rules < HANDLED_RESULTS_FROM || this.#isHandled(result, sender, version, rules)) send(sender, result);
     return undefined;
   };
 
-  #isHandled(result: unknown, sender: string, version: number): boolean {
+  #isHandled(result: unknown, sender: string, version: number, rules: number): boolean {
     const type = (result as { type?: unknown } | null)?.type;
-    if (typeof type !== 'string') return false;
     const kind = this.#kindAt(sender, version);
+    if (typeof type !== 'string') return this.#takesUntyped(kind, rules);
     if (kind !== undefined && hasHandler(kind, type)) return !this.#isEarly(kind, result, version);
     // Without transactions, no `call` can have a use for the result.
     if (!hasTransactions(this.#machine)) this.#context.warnOnce('result', () => describeDrop(type));
     return false;
+  }
+
+  /** A single function as `apply` takes any value. Where `call` exists, nothing tells whether the value is meant for it. */
+  #takesUntyped(kind: AnyDefinition | undefined, rules: number): boolean {
+    if (kind === undefined || isTable(kind.apply)) return false;
+    if (allowsTransactions(rules) || isPartitioned(this.#machine)) throw new TypeError(AMBIGUOUS_RESULT);
+    return true;
   }
 
   #kindAt(key: string, version: number): AnyDefinition | undefined {

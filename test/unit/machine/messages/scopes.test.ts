@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
-import { LATEST_RULES, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, LATEST_RULES, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { atomicProtocol } from '../../../../src/client/atomic-calls.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
@@ -151,6 +151,35 @@ test("a result becomes a command only if the sender's kind has a handler for its
     assert.equal(shard.read('ann'), rules === LATEST_RULES ? [] : results.map(() => 'bob'));
     send(shard, 'cy', 'bob', { type: 'answer', result: { type: 'note' } });
     assert.equal([shard.read('cy'), shard.messages.failed], [['bob'], 0]);
+  }
+});
+
+test('a single function as apply gets a result without a type, unless that may be meant for call', () => {
+  const asker = defineMachine({
+    state: 'store',
+    apply: (state: Any, command: Any, { send, sender }: Any) =>
+      sender === undefined ? send('bob', { type: 'answer', result: command }) : note(state, command),
+    onReturn: (state: Any, { error }: Any) => note(state, error.code),
+    query: (state: Any) => state.get('log'),
+  });
+  const onMessage = { answer: (_state: Any, { result }: Any) => result };
+  const kinds = { ann: asker, bob: defineMachine({ state: 'store', apply: {}, onMessage, query: () => null }) };
+  const results = [5, null, { units: 2 }, { type: 'done' }];
+  const refused = [...Array(3).fill('ERR_SYNOD_MACHINE_FAILED'), { type: 'done' }];
+  for (const [transactions, rules, expected] of [
+    [false, LATEST_LEVEL, results],
+    [true, TRANSACTION_RULES, results],
+    [true, LATEST_RULES, refused],
+    ['partitioned', LATEST_LEVEL, refused],
+  ] as const) {
+    const shard = new MessageShard(combineMachines({ name: 'asking', version: 1, transactions, kinds } as Any), 0, 1);
+    shard.raiseRules(rules);
+    const key = transactions === 'partitioned' ? '{a}ann' : 'ann';
+    for (const result of results) {
+      shard.propose(key, result);
+      deliver(shard);
+    }
+    assert.equal(shard.read(key), expected);
   }
 });
 
