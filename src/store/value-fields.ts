@@ -1,5 +1,5 @@
 /**
- * Holds encoded values that neither the caller nor a codec can change. Under the codecs `text` and `json` such a value
+ * Holds encoded values that neither the caller nor a codec can change. Under the text and JSON codecs such a value
  * is a string, which saves the byte arrays on the way to and from a command. A string stands for its UTF-8 bytes.
  */
 import { isDeepStrictEqual } from 'node:util';

@@ -277,6 +277,17 @@ function secondChoice(schema: Schema<unknown>, input: unknown, output: unknown, 
   );
 }
 
+/** What a JSON codec does apart from converting between text and bytes. */
+export interface JsonSteps {
+  readonly codec: Codec<unknown>;
+  readonly write: (value: unknown) => string;
+  /** Turns parsed JSON into the value that a read returns. */
+  readonly check: (parsed: unknown) => unknown;
+}
+
+/** The steps of each codec that has a schema, by its `encode`. */
+export const schemaSteps = new WeakMap<Codec<unknown>['encode'], JsonSteps>();
+
 /**
  * Returns a JSON codec for one type. With a schema, every write and every read is validated.
  *
@@ -294,10 +305,14 @@ function jsonOf(...given: [schema?: Schema<unknown> | undefined]): Codec<unknown
     return { encode: json.encode, decode: readJson };
   if (typeof schema?.['~standard']?.validate !== 'function')
     throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid schema: json.of takes a Standard Schema, such as one of Zod.');
-  return {
-    encode: (value) => encodeUtf8(stringifyWith(schema, value)),
-    decode: (value) => parse(schema, readJson(value)),
-  };
+  const encode = (value: unknown): Uint8Array => encodeUtf8(stringifyWith(schema, value));
+  const decode = (value: Uint8Array): unknown => parse(schema, readJson(value));
+  schemaSteps.set(encode, {
+    codec: { encode, decode },
+    write: (value) => stringifyWith(schema, value),
+    check: (value) => parse(schema, value),
+  });
+  return { encode, decode };
 }
 
 /**

@@ -1,10 +1,10 @@
 /**
- * String-based equivalents of the codecs `text` and `json`. They let a value be written directly into a command without
- * an intermediate byte array. The two codecs are recognized by the identity of their functions, so a codec that
+ * String-based equivalents of the codecs `text`, `json` and `json.of`. They let a value be written directly into a command
+ * without an intermediate byte array. The codecs are recognized by the identity of their functions, so a codec that
  * overrides `encode` or `decode` has no string-based equivalent.
  */
 import { encodeUtf8 } from '../../base/utf8.ts';
-import { type Codec, decodeNamed, json, jsonText, text } from './codecs.ts';
+import { type Codec, decodeNamed, type JsonSteps, json, jsonText, schemaSteps, text } from './codecs.ts';
 
 export interface TextForm {
   /**
@@ -20,25 +20,34 @@ const TEXT: TextForm = {
   fromText: (stored) => stored,
 };
 
-const JSON_TEXT: TextForm = {
-  toText(value) {
-    try {
-      return jsonText(value);
-    } catch {
-      return undefined;
-    }
-  },
-  fromText(stored) {
-    try {
-      return JSON.parse(stored);
-    } catch {
-      // Fall back to the `json` codec, which either skips a leading byte order mark or throws the proper SynodError.
-      return decodeNamed(json, encodeUtf8(stored), 'the stored value');
-    }
-  },
-};
+function jsonForm({ codec, write, check }: JsonSteps): TextForm {
+  return {
+    toText(value) {
+      try {
+        return write(value);
+      } catch {
+        return undefined;
+      }
+    },
+    fromText(stored) {
+      try {
+        return check(JSON.parse(stored));
+      } catch {
+        // Fall back to the codec, which either skips a leading byte order mark or throws the proper SynodError.
+        return decodeNamed(codec, encodeUtf8(stored), 'the stored value');
+      }
+    },
+  };
+}
+
+const JSON_TEXT = jsonForm({ codec: json, write: jsonText, check: (parsed) => parsed });
+const schemaForms = new WeakMap<JsonSteps, TextForm>();
 
 export function textFormOf({ encode, decode }: Codec<unknown>): TextForm | undefined {
   if (encode === text.encode && decode === text.decode) return TEXT;
-  return encode === json.encode && decode === json.decode ? JSON_TEXT : undefined;
+  if (encode === json.encode && decode === json.decode) return JSON_TEXT;
+  const steps = schemaSteps.get(encode);
+  if (steps === undefined || steps.codec.decode !== decode) return undefined;
+  if (!schemaForms.has(steps)) schemaForms.set(steps, jsonForm(steps));
+  return schemaForms.get(steps);
 }

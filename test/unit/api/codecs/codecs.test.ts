@@ -22,6 +22,19 @@ test('a promise is refused also if it is no instance of the global Promise', () 
   assert.throws(() => typedProtocol({ codec: json, command }, false).encodeCommand('key', 1), /asynchronous/);
 });
 
+test('the text form of a codec with a schema agrees with the codec, also in its refusals', () => {
+  const validate = (value: unknown) =>
+    typeof value === 'number' ? { value: Math.abs(value) } : { issues: [{ message: 'no number' }] };
+  const codec = json.of<unknown>({ '~standard': { validate } });
+  const form = textFormOf(codec);
+  assert.is(form?.toText(-3), text.decode(codec.encode(-3)));
+  assert.equal([form?.fromText('-4'), form?.fromText('\ufeff5'), form?.toText('x')], [4, 5, undefined]);
+  const isMismatch = (error: Error) => noValue(error) && /the stored value.*no number/.test(error.message);
+  assert.throws(() => form?.fromText('"x"'), isMismatch);
+  assert.is(textFormOf({ ...codec, decode: json.decode }), undefined);
+  assert.is(textFormOf({ ...codec, encode: json.encode }), undefined);
+});
+
 test('a command schema that throws or rejects fails only its call', async () => {
   const encode = (validate: () => unknown) => () =>
     typedProtocol({ command: { '~standard': { validate } } }).encodeCommand('key', 1);
