@@ -6,6 +6,7 @@
 
 import { EventEmitter } from 'node:events';
 import { SynodError } from '../base/errors.ts';
+import { InFlightMap } from '../base/in-flight-map.ts';
 import type { Host } from '../store/kv-calls.ts';
 import { kv } from '../store/open.ts';
 import type { Store } from '../store/types.ts';
@@ -42,7 +43,7 @@ export class KeyvSynod extends EventEmitter {
   };
   readonly #store: Store;
   /** The latest write in flight of each key. */
-  readonly #writes = new Map<string, Promise<unknown>>();
+  readonly #writes = new InFlightMap<string, Promise<unknown>>();
 
   /**
    * @param host A cluster, a node or a client. The adapter never closes it.

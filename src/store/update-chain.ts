@@ -1,4 +1,5 @@
 /** The state that the concurrent updates of one key and handle share, and the read with which it begins (update.ts). */
+
 import { newPromise, type Receiver, type Resolve, takeResolve } from '../api/calls.ts';
 import type { Codec } from '../api/codecs/codecs.ts';
 import type { ReadOptions } from '../api/options.ts';
@@ -6,6 +7,7 @@ import type { Field } from '../api/staging-buffer.ts';
 import { commandWriter } from '../api/wire/kv/command-writer.ts';
 import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../api/wire/kv/single-key.ts';
 import { fromWords, wordAt } from '../base/bits.ts';
+import { InFlightMap } from '../base/in-flight-map.ts';
 import { type KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
@@ -45,7 +47,7 @@ export class Version {
 }
 
 interface Chains {
-  readonly byId: Map<string, Chain>;
+  readonly byId: InFlightMap<string, Chain>;
   readonly ticks: TickClock;
 }
 
@@ -86,7 +88,7 @@ export class Chain {
   static join(calls: KvCalls, name: Field): Chain {
     let all = chainsOfHandles.get(calls);
     if (all === undefined) {
-      all = { byId: new Map(), ticks: new TickClock() };
+      all = { byId: new InFlightMap(), ticks: new TickClock() };
       chainsOfHandles.set(calls, all);
     }
     const id = idOfKey(name);

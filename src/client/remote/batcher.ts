@@ -92,7 +92,7 @@ export class Batch implements Limits {
 
 export class Batcher {
   readonly #send: (batch: Batch) => void;
-  readonly #open = new Map<number, Batch>();
+  #open = new Map<number, Batch>();
   #isScheduled = false;
 
   constructor(send: (batch: Batch) => void) {
@@ -132,8 +132,9 @@ export class Batcher {
   }
 
   readonly #flush = (): void => {
-    const batches = [...this.#open.values()];
-    this.#open.clear();
+    const batches = this.#open.values();
+    // `clear` would keep the batches alive; see base/in-flight-map.ts.
+    this.#open = new Map();
     this.#isScheduled = false;
     for (const batch of batches) this.#send(batch);
   };

@@ -10,8 +10,10 @@
  * narrow link. A slow attempt is never cancelled before the deadline. A node loses its rank only if it fails, or if it
  * is silent and a node that was asked later answers first.
  */
+
 import { abortedUnsent, onAbort, timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
+import { InFlightMap } from '../../base/in-flight-map.ts';
 import { rejected } from '../../base/promises.ts';
 import { SILENCE_STEP_MS } from './silence-timer.ts';
 
@@ -155,7 +157,7 @@ export class NodePool {
   /** The first connection to each address, followed by the further ones. */
   readonly nodes: readonly PoolNode[];
   readonly addresses: number;
-  readonly #open = new Set<{ end(reason: SynodError): void }>();
+  readonly #open = new InFlightMap<object, { end(reason: SynodError): void }>();
   #failures = 0;
   #latencyMs = 0;
   #isClosed = false;
@@ -213,7 +215,7 @@ export class NodePool {
         reject,
         forget: () => this.#open.delete(call),
       });
-      this.#open.add(call);
+      this.#open.set(call, call);
       call.start();
     });
   }
@@ -221,7 +223,7 @@ export class NodePool {
   /** Ends every open request and rejects later ones. */
   close(): void {
     this.#isClosed = true;
-    for (const call of this.#open) call.end(clientClosed());
+    for (const call of this.#open.values()) call.end(clientClosed());
   }
 }
 

@@ -3,7 +3,9 @@
  * which would add to the load. The notice is sent only when the shard has just served a call of the same mode, so a
  * node that is cut off or stuck stays silent.
  */
+
 import { NOTICE_BACKOFF, NOTICE_MS, RUN_MODES, type RunMode } from '../../api/wire/resp-runs.ts';
+import { InFlightMap } from '../../base/in-flight-map.ts';
 
 interface Notice {
   sinceMs: number;
@@ -13,7 +15,7 @@ interface Notice {
 
 /** The unanswered runs of all connections, for one shard and mode. */
 export class WaitingRuns {
-  readonly #runs = new Map<{ tag: number }, Notice>();
+  readonly #runs = new InFlightMap<{ tag: number }, Notice>();
   #checkAtMs = 0;
   #isCheckDue = false;
 
@@ -37,7 +39,7 @@ export class WaitingRuns {
     const now = performance.now();
     if (now < this.#checkAtMs) return;
     this.#checkAtMs = now + NOTICE_MS / 2;
-    for (const [{ tag }, notice] of this.#runs) {
+    for (const [{ tag }, notice] of this.#runs.entries()) {
       if (now < notice.dueMs) continue;
       notice.dueMs = now + NOTICE_MS + NOTICE_BACKOFF * (now - notice.sinceMs);
       notice.send(tag);

@@ -2,6 +2,7 @@
  * Orders the scripts of a node by key. Scripts that share a key would make each other's commits fail, so they wait for
  * each other in arrival order. Those that arrive meanwhile form the next batch, and share one commit.
  */
+import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { RespContext } from '../context.ts';
 import type { RedisBackend } from '../redis-backend.ts';
 import { Batch, type BatchContext, type Request } from './batch.ts';
@@ -29,7 +30,7 @@ export class ScriptQueue {
   readonly #context: BatchContext;
   readonly #timeoutMs: number;
   /** The newest batch that uses each stored key. */
-  readonly #last = new Map<string, Entry>();
+  readonly #last = new InFlightMap<string, Entry>();
   readonly #shards = new Map<number | undefined, { running: number; ready: Entry[] }>();
 
   constructor({ limits, timeoutMs }: RespContext, backend: RedisBackend) {
