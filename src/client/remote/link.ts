@@ -5,6 +5,7 @@
  * A request counts as advancing while the connection or the node is busy with it or with earlier requests. Those run
  * out, so other traffic cannot hide a request that is stuck.
  */
+
 import type { Socket } from 'node:net';
 import {
   ALL_ANSWERED,
@@ -22,6 +23,7 @@ import {
   startsWithReply,
 } from '../../api/wire/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
+import { InFlightMap } from '../../base/in-flight-map.ts';
 import { type Backlog, LinkMonitor } from './link-monitor.ts';
 import type { Cancellation, PoolRequest } from './node-pool.ts';
 
@@ -43,7 +45,7 @@ export class RespLink {
   isUsable = true;
   readonly #socket: Socket;
   readonly #origin: string;
-  readonly #pending = new Map<number, Pending>();
+  readonly #pending = new InFlightMap<number, Pending>();
   #tag = 0;
   #watches = 0;
   #progressAtMs = Number.NEGATIVE_INFINITY;
@@ -84,7 +86,7 @@ export class RespLink {
   }
 
   async hello(signal?: Cancellation): Promise<NodeHello> {
-    return JSON.parse((await this.#request('read', encodeHello, signal)).toString()) as NodeHello;
+    return JSON.parse((await this.#request('read', (tag) => [encodeHello(tag)], signal)).toString()) as NodeHello;
   }
 
   /** Sends a batch of commands or queries as one SYNOD.RUN request, and resolves with the encoded replies. */
@@ -96,7 +98,7 @@ export class RespLink {
     payloads: readonly Uint8Array[],
     signal: Cancellation,
   ): Promise<Buffer> {
-    const encode = (tag: number): Buffer => encodeRunRequest(tag, shard, mode, timeoutMs, payloads);
+    const encode = (tag: number): Uint8Array[] => encodeRunRequest(tag, shard, mode, timeoutMs, payloads);
     return this.#request(kind, encode, signal, payloads.length);
   }
 
@@ -104,7 +106,7 @@ export class RespLink {
   async watch(shard: number, after: number, signal: AbortSignal): Promise<void> {
     this.#watches += 1;
     try {
-      const moved = this.#request('watch', (tag) => encodeWatch(tag, shard, after), signal);
+      const moved = this.#request('watch', (tag) => [encodeWatch(tag, shard, after)], signal);
       this.#monitor.setRef(true);
       await moved;
     } finally {
@@ -117,7 +119,7 @@ export class RespLink {
     this.isUsable = false;
     this.#socket.destroy();
     this.#monitor.stop();
-    for (const { kind, reject } of [...this.#pending.values()]) reject(this.#lost(isWrite(kind)));
+    for (const { kind, reject } of this.#pending.values()) reject(this.#lost(isWrite(kind)));
   }
 
   #backlog(): Backlog {
@@ -131,12 +133,12 @@ export class RespLink {
   }
 
   #endWatches(): void {
-    for (const { kind, reject } of [...this.#pending.values()]) if (kind === 'watch') reject(this.#lost(false));
+    for (const { kind, reject } of this.#pending.values()) if (kind === 'watch') reject(this.#lost(false));
   }
 
   #request(
     kind: Pending['kind'],
-    encode: (tag: number) => Buffer | string,
+    encode: (tag: number) => (Uint8Array | string)[],
     signal?: Cancellation,
     records = 0,
   ): Promise<Buffer> {
@@ -145,10 +147,10 @@ export class RespLink {
     const tag = this.#tag;
     return new Promise((resolve, reject) => {
       const onAbort = (): void => pending.reject(this.#lost(isWrite(kind)));
-      const request = encode(tag);
+      const pieces = encode(tag);
       const pending: Pending = {
         kind,
-        bytes: kind === 'watch' ? 0 : request.length,
+        bytes: kind === 'watch' ? 0 : pieces.reduce((sum, { length }) => sum + length, 0),
         records,
         sentAtMs: performance.now(),
         signal,
@@ -167,7 +169,9 @@ export class RespLink {
       this.#pending.set(tag, pending);
       signal?.addEventListener('abort', onAbort);
       this.#monitor.onRequest();
-      this.#socket.write(request);
+      if (pieces.length > 1) this.#socket.cork();
+      for (const piece of pieces) this.#socket.write(piece);
+      if (pieces.length > 1) this.#socket.uncork();
     });
   }
 
@@ -188,13 +192,13 @@ export class RespLink {
   #noteProgress(firstTag: number): void {
     if (this.#pending.size === 0 || performance.now() < this.#progressAtMs + NOTICE_MS / 2) return;
     this.#progressAtMs = performance.now();
-    for (const [tag, { signal }] of this.#pending) if (tag >= firstTag) signal?.onProgress?.();
+    for (const [tag, { signal }] of this.#pending.entries()) if (tag >= firstTag) signal?.onProgress?.();
   }
 
   #onClosing(isAllAnswered: boolean): void {
     this.isUsable = false;
     // A retry could not find out that a write was never executed if the node has closed in order to reshard.
-    if (isAllAnswered) for (const { reject } of [...this.#pending.values()]) reject(this.#lost(false));
+    if (isAllAnswered) for (const { reject } of this.#pending.values()) reject(this.#lost(false));
   }
 
   #lost(mayApply: boolean): SynodError {

@@ -14,9 +14,21 @@ const NEVER = new AbortController().signal;
 function openLink(isReachable: boolean) {
   const requests: string[] = [];
   const self = (): unknown => socket;
-  const write = (bytes: Buffer | string): number => requests.push(String(bytes));
+  let corked: string[] | undefined;
+  const write = (bytes: Buffer | string): number => (corked ?? requests).push(String(bytes));
+  const cork = (): void => {
+    corked = [];
+  };
+  const uncork = (): void => {
+    requests.push(corked?.join('') ?? '');
+    corked = undefined;
+  };
   const socket = Object.assign(new EventEmitter(), { unref: self, setNoDelay: self, setTimeout: self, destroy: self });
-  const link = new RespLink(Object.assign(socket, { write }) as unknown as Socket, 'node', async () => isReachable);
+  const link = new RespLink(
+    Object.assign(socket, { write, cork, uncork }) as unknown as Socket,
+    'node',
+    async () => isReachable,
+  );
   const answer = (tag: number): boolean => socket.emit('data', Buffer.from(`${pushHead('hello', tag, 2)}{}\r\n`));
   const answerPing = (): boolean => answer(requests.findLastIndex((text) => text.includes('HELLO')) + 1);
   /** Returns a function that gives the state of the request. */

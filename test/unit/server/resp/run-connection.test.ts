@@ -17,6 +17,7 @@ import {
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { RespLink } from '../../../../src/client/remote/link.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
+import { RequestParser } from '../../../../src/server/resp/parser.ts';
 import { RespServer } from '../../../../src/server/resp/server.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
@@ -51,16 +52,18 @@ test('runs are answered record by record, and a watch fires after a write', asyn
   socket.write(encodeHello(1));
   assert.is(JSON.parse((await push(1)).body.toString()).routing.shards, 2);
   socket.write(encodeWatch(2, shard, 0));
-  socket.write(encodeRunRequest(3, shard, 'write', 0, [kv.put('a', '1'), kv.put('a', 'x'.repeat(5000))]));
+  socket.write(
+    Buffer.concat(encodeRunRequest(3, shard, 'write', 0, [kv.put('a', '1'), kv.put('a', 'x'.repeat(5000))])),
+  );
   const revisions = readRunReplies((await push(3)).body).map((reply) => kv.decodeReply(reply as Uint8Array).revision);
   assert.equal(revisions, [1, 2]);
   assert.is((await push(2)).kind, 'moved');
-  socket.write(encodeRunRequest(4, shard, 'linearizable', 0, [kv.get('a')]));
+  socket.write(Buffer.concat(encodeRunRequest(4, shard, 'linearizable', 0, [kv.get('a')])));
   assert.is(kv.decodeReply(readRunReplies((await push(4)).body)[0] as Uint8Array).value?.length, 5000);
-  socket.write(encodeRunRequest(5, 2, 'write', 0, [kv.get('a')]));
+  socket.write(Buffer.concat(encodeRunRequest(5, 2, 'write', 0, [kv.get('a')])));
   assert.is(readError((await push(5)).body).code, 'ERR_SYNOD_CONFIG');
   target.lostAnswers = 1;
-  socket.write(encodeRunRequest(6, shard, 'write', 0, [kv.put('a', '2')]));
+  socket.write(Buffer.concat(encodeRunRequest(6, shard, 'write', 0, [kv.put('a', '2')])));
   assert.is((readRunReplies((await push(6)).body)[0] as SynodError).code, 'ERR_SYNOD_OUTCOME_UNKNOWN');
   await endpoint.close();
   assert.is((await push(0)).kind, 'closing');
@@ -92,7 +95,7 @@ test('roles apply to runs, and revoking a token closes its connection', async ()
   endpoint.renewAccess(new Authorizer([{ name: 'reader', role: 'read', token: digestOf('secret') }], 'test'));
   assert.is((await upgrade(url)).status, 401);
   const { socket, push } = await upgrade(url, { authorization: 'Bearer secret' });
-  socket.write(encodeRunRequest(1, 0, 'write', 0, [kv.put('a', '1')]));
+  socket.write(Buffer.concat(encodeRunRequest(1, 0, 'write', 0, [kv.put('a', '1')])));
   assert.is(readError((await push(1)).body).code, 'ERR_SYNOD_ACCESS');
   const ended = once(socket, 'end');
   endpoint.renewAccess(new Authorizer([], 'test'));
@@ -125,6 +128,20 @@ test('a request that assumes another shard count is told so, even if its key see
     assert.is(JSON.parse(await response.text()).error.code, 'ERR_SYNOD_CROSS_SHARD');
   }
   await endpoint.close();
+});
+
+test('a request carries its long payloads uncopied, between the short ones', () => {
+  const payloads = [3, 5000, 0, 4096, 70_000, 4097].map((length, i) => Buffer.alloc(length, i));
+  const pieces = encodeRunRequest(1, 0, 'write', 0, payloads);
+  assert.equal(
+    payloads.map((payload) => pieces.includes(payload)),
+    [false, true, false, false, true, true],
+  );
+  const parser = new RequestParser();
+  parser.push(Buffer.concat(pieces));
+  assert.ok(parser.next(1 << 20));
+  const records = payloads.flatMap((payload) => [new Uint8Array(Uint32Array.of(payload.length).buffer), payload]);
+  assert.ok(parser.argument(5).equals(Buffer.concat(records)));
 });
 
 test.run();
