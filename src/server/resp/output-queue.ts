@@ -24,17 +24,23 @@ function join(parts: readonly Reply[], bytes: number): Buffer {
   return joined;
 }
 
+interface Chunk {
+  bytes: Buffer;
+  /** The reply that ends with this chunk, if the chunk is a view of it. */
+  endOf?: Buffer | undefined;
+}
+
 export class OutputQueue {
   readonly #socket: Socket;
   readonly #onProgress: () => void;
-  #chunks: Buffer[] = [];
+  #chunks: Chunk[] = [];
   /** The chunk that is being filled, up to `#tailBytes`. It follows `#chunks`. */
   #tail: Buffer | undefined;
   #tailBytes = 0;
   #queuedBytes = 0;
   /** The writes that have not called back yet. The last of them sends the next portion. */
   #openWrites = 0;
-  /** The buffers of those writes that hold whole replies, and so can be reused afterwards. */
+  /** The replies that those writes complete, whose buffers can be reused afterwards. */
   readonly #sentWhole: Buffer[] = [];
 
   constructor(socket: Socket, onProgress: () => void) {
@@ -76,15 +82,19 @@ export class OutputQueue {
   #append(part: Buffer): void {
     if (this.#tailBytes + part.length > CHUNK_BYTES) this.#sealTail();
     if (part.length >= CHUNK_BYTES) {
-      for (let at = 0; at < part.length; at += PORTION_BYTES) this.#chunks.push(part.subarray(at, at + PORTION_BYTES));
+      for (let at = 0; at < part.length; at += PORTION_BYTES) {
+        const end = at + PORTION_BYTES;
+        this.#chunks.push({ bytes: part.subarray(at, end), endOf: end >= part.length ? part : undefined });
+      }
       return;
     }
     this.#tail ??= Buffer.allocUnsafeSlow(CHUNK_BYTES);
     this.#tailBytes += part.copy(this.#tail, this.#tailBytes);
+    returnBuffer(part);
   }
 
   #sealTail(): void {
-    if (this.#tail !== undefined) this.#chunks.push(this.#tail.subarray(0, this.#tailBytes));
+    if (this.#tail !== undefined) this.#chunks.push({ bytes: this.#tail.subarray(0, this.#tailBytes) });
     this.#tail = undefined;
     this.#tailBytes = 0;
   }
@@ -93,9 +103,11 @@ export class OutputQueue {
     if (this.#queuedBytes === 0 || this.#openWrites > 0 || !this.#socket.writable) return;
     if (this.#chunks.length === 0) this.#sealTail();
     let [count, bytes] = [0, 0];
-    while (count < this.#chunks.length && bytes < PORTION_BYTES) bytes += this.#chunks[count++].length;
+    while (count < this.#chunks.length && bytes < PORTION_BYTES) bytes += this.#chunks[count++].bytes.length;
     this.#queuedBytes -= bytes;
-    this.#send(this.#chunks.splice(0, count));
+    const portion = this.#chunks.splice(0, count);
+    for (const { endOf } of portion) if (endOf !== undefined) this.#sentWhole.push(endOf);
+    this.#send(portion.map((chunk) => chunk.bytes));
   }
 
   #send(parts: readonly Reply[]): void {

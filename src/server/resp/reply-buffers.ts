@@ -5,9 +5,8 @@
 
 /** Smaller buffers come from Node's own pool. */
 const BYTES_MIN = 1 << 12;
-/** Larger replies are written in portions, and not given back. */
-const BYTES_MAX = 1 << 18;
-const FREE_BYTES_MAX = 1 << 21;
+const BYTES_MAX = 1 << 21;
+const FREE_BYTES_MAX = 1 << 23;
 /** A buffer exceeds the asked size by at most this factor, because the reply budget counts only the reply. */
 const SLACK_FACTOR = 1.25;
 

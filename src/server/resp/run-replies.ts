@@ -7,6 +7,7 @@ import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../api/wire/
 import { copyRange } from '../../base/copy-range.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeError } from '../wire-error.ts';
+import { borrowBuffer, returnBuffer } from './reply-buffers.ts';
 
 /**
  * The bytes reserved at the start of the buffer for the message header. The header is written last, because it contains
@@ -70,8 +71,9 @@ export class RunReplies {
     const from = this.#at + RECORD_HEADER_BYTES;
     if (from + length + 2 > this.#buffer.length) {
       const isLast = this.#next === this.count - 1;
-      const grown = Buffer.allocUnsafe((isLast ? 1 : 2) * (from + length) + 2);
+      const grown = borrowBuffer((isLast ? 1 : 2) * (from + length) + 2);
       this.#buffer.copy(grown, 0, 0, this.#at);
+      returnBuffer(this.#buffer);
       this.#buffer = grown;
     }
     const buffer = this.#buffer;

@@ -9,12 +9,13 @@ import { borrowBuffer, returnBuffer } from '../../../../src/server/resp/reply-bu
 const test = suite('server/resp/output-queue');
 
 /** A queue on a socket that reads each chunk only when `drain` is called. */
-function slowQueue(): { queue: OutputQueue; drain(): Promise<string> } {
+function slowQueue(beforeRead = (): void => {}): { queue: OutputQueue; drain(): Promise<string> } {
   const writes: { chunk: Buffer; done(): void }[] = [];
   const socket = new Writable({ write: (chunk, _, done) => void writes.push({ chunk, done }) });
   const drain = async (): Promise<string> => {
     let text = '';
     for (let write = writes.shift(); write !== undefined; write = writes.shift()) {
+      beforeRead();
       text += write.chunk.toString('latin1');
       write.done();
       await new Promise(setImmediate);
@@ -32,7 +33,20 @@ test('a buffer is lent again only after its write has completed', async () => {
     return reply;
   });
   assert.is(await drain(), ['a', 'b', 'c'].map((letter) => letter.repeat(20_000)).join(''));
-  assert.is(borrowBuffer(20_000).buffer, replies[0].buffer);
+  const reused = new Set(replies.map(() => borrowBuffer(20_000).buffer));
+  assert.ok(replies.every(({ buffer }) => reused.has(buffer)));
+});
+
+test('a reply that is written in portions is lent again only after the last one', async () => {
+  const sizes = [700_000, 5000, 1 << 18, 700_000, 5000, 20_000];
+  const { queue, drain } = slowQueue(() => {
+    for (const scribbled of sizes.map((size) => borrowBuffer(size))) returnBuffer(scribbled.fill('!'));
+  });
+  const replies = sizes.map((size, i) => borrowBuffer(size).fill(`${i}`));
+  for (const reply of replies) queue.write([reply], reply.length);
+  assert.ok((await drain()) === sizes.map((size, i) => `${i}`.repeat(size)).join(''));
+  const reused = new Set([1, 2, 3, 4].map(() => borrowBuffer(700_000).buffer));
+  assert.ok(reused.has(replies[0].buffer) && reused.has(replies[3].buffer));
 });
 
 test('short parts are joined byte for byte', async () => {
