@@ -96,7 +96,7 @@ function findUnrestored(value: unknown, read: unknown, depth: number): Loss | un
   if (value === null) return undefined;
   const isObject = typeof value === 'object';
   const own = isObject ? lossOfObject(value, depth) : lossOfPrimitive(value);
-  if (own !== undefined) return isRestored(value, read) ? undefined : own;
+  if (own !== undefined) return isRestored(value, read, depth) ? undefined : own;
   if (!isObject) return undefined;
   for (const [key, member] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
     if (member === undefined && typeof key === 'string') continue;
@@ -106,9 +106,21 @@ function findUnrestored(value: unknown, read: unknown, depth: number): Loss | un
   return undefined;
 }
 
-/** A schema's transform creates a new function at each read. */
-const isRestored = (value: unknown, read: unknown): boolean =>
-  isDeepStrictEqual(value, read) || (typeof value === 'function' && typeof read === 'function');
+/** True if both are equal but for their functions, which a transform or a constructor creates anew at each read. */
+function isRestored(value: unknown, read: unknown, depth: number): boolean {
+  if (isDeepStrictEqual(value, read) || (typeof value === 'function' && typeof read === 'function')) return true;
+  if (depth === JSON_DEPTH_MAX || !isInProperties(value) || !isInProperties(read)) return false;
+  if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(read)) return false;
+  const names = Reflect.ownKeys(value);
+  return (
+    isDeepStrictEqual(names, Reflect.ownKeys(read)) &&
+    names.every((name) => isRestored(Reflect.get(value, name), Reflect.get(read, name), depth + 1))
+  );
+}
+
+/** False for a date, a map and the like, whose content is not in their properties. */
+const isInProperties = (value: unknown): value is object =>
+  Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]';
 
 function lossOfPrimitive(value: unknown): Loss | undefined {
   if (typeof value === 'number')

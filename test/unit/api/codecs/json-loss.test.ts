@@ -131,6 +131,17 @@ test("if a command's schema has made the date, the remedy is not another schema"
   );
 });
 
+test('a schema may restore an instance whose constructor creates functions, but must restore all its data', () => {
+  class Price extends Coupon {
+    format = (): string => `${this.hidden}`;
+    parts: unknown[] = [{ round: () => 1 }];
+  }
+  const priced = json.of(schemaOf(({ hidden }: Coupon) => Object.assign(new Price(), { hidden })));
+  assert.is((priced.decode(priced.encode({ hidden: 7 })) as Price).format(), '7');
+  const lossy = json.of(schemaOf(({ parts }: Price) => Object.assign(new Price(), { parts })));
+  assert.throws(() => lossy.encode({ parts: [new Date(0)] }), /JSON cannot keep/);
+});
+
 test('an accepted value is read back, and the fast paths accept no other', () => {
   const all = { withDate: true, withMap: true, withBigInt: true, withBoxedValues: true, withSparseArray: true };
   const normal = (value: unknown): unknown => {
