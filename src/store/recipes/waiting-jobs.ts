@@ -5,6 +5,7 @@ import { item } from '../../api/wire/kv/encode.ts';
 import { PARKED_DELAYED, PARKED_TAKEN } from '../../api/wire/kv/layout.ts';
 import { parkedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { KV_OK } from '../../api/wire/kv/single-key.ts';
+import type { SynodError } from '../../base/errors.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 import type { Waiting } from './job-claims.ts';
 import type { RecipeStore } from './namespace.ts';
@@ -19,19 +20,26 @@ export interface WaitingJob<Job> {
   group?: string;
 }
 
-/** The states of this many jobs are read together, or of fewer if their payloads are large. */
+/** The states of this many jobs are read together, or of fewer if their payloads are large or `payloadBytesMax` is low. */
 const PAGE_JOBS = 64;
 
 export async function* waitingJobs<Job>(recipe: RecipeStore<unknown>): AsyncGenerator<WaitingJob<Job>> {
   const { calls, handle, name } = recipe;
   const [range] = handle.keys.ranges('job/');
   const options = handle.checked('count', undefined);
-  for (let { from } = range, hasMore = true; hasMore; ) {
-    const page = await calls.range(name, { from, to: range.to, limit: PAGE_JOBS }, options);
+  for (let { from } = range, limit = PAGE_JOBS, hasMore = true; hasMore; ) {
+    const page = await calls.range(name, { from, to: range.to, limit }, options);
     if (page.entries.length === 0) return;
     const keys = page.entries.map(({ key }) => handle.keys.decode(key) as string);
     const reads = keys.map((key) => stateReads(recipe, key.slice('job/'.length)));
-    const { results } = await calls.query(name, () => commandWriter.atomic([], reads.flat(), []), readAtomic, options);
+    let results: ItemResult[];
+    try {
+      ({ results } = await calls.query(name, () => commandWriter.atomic([], reads.flat(), []), readAtomic, options));
+    } catch (error) {
+      if ((error as SynodError).code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE' || keys.length === 1) throw error;
+      limit = keys.length >> 1;
+      continue;
+    }
     for (const [at, { value }] of page.entries.entries()) {
       const job = describe(results.splice(0, reads[at].length));
       if (job === undefined) continue;

@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { item } from '../../../../src/api/wire/kv/encode.ts';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
 import { type Claim, JobClaims } from '../../../../src/store/recipes/job-claims.ts';
@@ -80,6 +81,27 @@ test('one claim reaches a free job behind any number of blocked ones', async () 
   await scene.jobs.add('free', { id: 'free' });
   assert.equal(idsOf(await scene.claim(3)).slice(1), ['free']);
   assert.is((await scene.waiting()).length, 1099);
+});
+
+test('the waiting jobs are listed under a low payloadBytesMax', async () => {
+  const host = new KvCluster().logRules(RULES_13).process();
+  const read = host.read.bind(host);
+  let bytesMax = 2048;
+  host.read = (key, query, options) =>
+    query.length > bytesMax
+      ? Promise.reject(new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', 'Too large.'))
+      : read(key, query, options);
+  const jobs = queue<number>(host, 'updates');
+  const values = Array.from({ length: 100 }, (_, i) => i);
+  for (const value of values) await jobs.add(value);
+  const list = async (): Promise<number[]> => {
+    const listed = [];
+    for await (const { value } of jobs.waiting()) listed.push(value);
+    return listed;
+  };
+  assert.equal(await list(), values);
+  bytesMax = 200;
+  assert.is(await codeOf(list()), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
 });
 
 test('a group is refused until every member knows groups', async () => {
