@@ -551,6 +551,6 @@ function invalidStart(given: number | undefined): SynodError {
 function severalShards(): SynodError {
   return new SynodError(
     'ERR_SYNOD_CROSS_SHARD',
-    'These keys span several shards, and each shard has its own revisions. Resume from the `cursor` of a watch, or start from 1.',
+    'These keys span several shards, and each shard has its own revisions. Resume from the `cursor` of a watch, or pass initial: true instead.',
   );
 }
