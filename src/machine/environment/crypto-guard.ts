@@ -11,6 +11,8 @@ export interface GuardedSources {
   random: (() => number) | undefined;
   /** True if that command has SAFE_RANDOM_FROM in its rules. */
   isStrict?: boolean;
+  /** What the guard has last thrown, until the handler ends. */
+  refusal?: Error | undefined;
   /** True once a call of `crypto` has been reported. */
   hasWarned?: boolean;
   readonly warn?: ((text: string) => void) | undefined;
@@ -32,9 +34,13 @@ const RANDOM_FUNCTIONS: readonly [object, string, string][] = [
 ];
 
 /** A handler can catch and store this text, so it must never change. */
-const refusalOf = (name: string): string =>
-  `${name}() cannot be used in a handler, because each replica and each replay would get another result. Create the ` +
-  'value in the caller, or use context.random(). Wrap a logger or a tracer in unreplicated().';
+function refuse(sources: GuardedSources, name: string): never {
+  sources.refusal = new TypeError(
+    `${name}() cannot be used in a handler, because each replica and each replay would get another result. Create the ` +
+      'value in the caller, or use context.random(). Wrap a logger or a tracer in unreplicated().',
+  );
+  throw sources.refusal;
+}
 
 /** The functions that fill the array that they are given. */
 const FILLS = ['getRandomValues', 'randomFill', 'randomFillSync'];
@@ -53,7 +59,7 @@ function guardPool(pool: unknown, sources: GuardedSources, name: string, isFille
   Reflect.defineProperty(pool, 'length', {
     configurable: true,
     get(): number {
-      if (isRefusing(sources)) throw new TypeError(refusalOf(name));
+      if (isRefusing(sources)) refuse(sources, name);
       return isFilled ? pool.byteLength : 0;
     },
   });
@@ -68,7 +74,7 @@ export function guardCrypto(replace: Replace, sources: GuardedSources): void {
     const apply = (...call: Parameters<typeof Reflect.apply>): unknown => {
       const isRefused = isRefusing(sources);
       if (isFill) guardPool(call[2][0], sources, `${owner}.${name}`, !isRefused);
-      if (isRefused) throw new TypeError(refusalOf(`${owner}.${name}`));
+      if (isRefused) refuse(sources, `${owner}.${name}`);
       if (isInCommand(sources) && sources.hasWarned !== true) {
         sources.hasWarned = true;
         const site = {};

@@ -225,6 +225,18 @@ test('a handler that catches the refusal of a pool gets the same text, whether o
   });
 });
 
+test('a refusal of crypto that a library catches is logged once', () => {
+  const fallbacks: Work[] = [() => Math.random(), () => fail(new Error('No source of randomness is available.'))];
+  for (const fallback of fallbacks) {
+    const warnings = onWorker(() => {
+      const replica = replicaOf((state, context) => errorOf(randomUUID) && fallback(state, context));
+      for (let i = 0; i < 2; i++) errorOf(() => fail(replica.propose('k', 0)));
+    });
+    assert.is(warnings.length, 1);
+    assert.match(warnings[0], /caught this error: crypto.randomUUID\(\) cannot be used/);
+  }
+});
+
 test('crypto also throws in the offline tools, which have no logger', () => {
   const uninstall = installEnvironment(undefined);
   try {
