@@ -5,12 +5,13 @@ import { checkOptionNames } from '../api/option-names.ts';
 import { type CallOptions, OPTION_NAMES } from '../api/options.ts';
 import { isPartitionName } from '../api/partitions.ts';
 import { RANGE_KEYS } from '../api/wire/kv/layout.ts';
-import { DONE, encodeOperation } from '../api/wire/kv/message-commands.ts';
+import { DONE, encodeOperation, OPERATION_BYTES } from '../api/wire/kv/message-commands.ts';
+import { readNumbers } from '../api/wire/kv/message-format.ts';
 import { afterPrefix, OP_DROP, partitionKey, RESERVED_SWEEP, TAG_BYTES_MAX } from '../api/wire/kv/partition-format.ts';
 import { SynodError } from '../base/errors.ts';
 import { isPromise } from '../base/promises.ts';
 import { RULES_13, releaseOf } from '../base/rules.ts';
-import { encodeUtf8 } from '../base/utf8.ts';
+import { encodeUtf8, readUtf8 } from '../base/utf8.ts';
 import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
 import { abortedIf, retry } from '../store/retrying.ts';
 
@@ -29,8 +30,11 @@ function checkedTag(name: string): string {
   );
 }
 
-/** Logs the drop through a handle in the node's process, and resolves once it has taken effect. */
-export async function logDrop(host: ByteHost, name: string, options?: CallOptions): Promise<void> {
+/** Decodes the answer of DROP_PATH to the result of `logDrop`. */
+export const readDropAnswer = (body: Uint8Array): boolean => JSON.parse(readUtf8(body)).hadValues === true;
+
+/** Logs the drop through a handle in the node's process. Once it has taken effect, tells whether it found any value. */
+export async function logDrop(host: ByteHost, name: string, options?: CallOptions): Promise<boolean> {
   const tag = checkedTag(name);
   const calls = KvCalls.of(host);
   const step = calls.steps(options);
@@ -42,7 +46,7 @@ export async function logDrop(host: ByteHost, name: string, options?: CallOption
       "dropPartition needs a machine with transactions: 'partitioned'. To delete keys of the store, call clear.",
     );
   const reply = await host.propose(tag, encodeOperation(OP_DROP, [], encodeUtf8(tag)), step());
-  if (reply[0] === DONE) return;
+  if (reply[0] === DONE) return readNumbers(reply, 1, OPERATION_BYTES)[0] === 1;
   throw new SynodError(
     'ERR_SYNOD_UPGRADING',
     `dropPartition needs release ${releaseOf(RULES_13)} on every member, and in the machine's own package. Nothing was done.`,
@@ -54,17 +58,18 @@ export async function dropPartition(
   host: ByteHost,
   name: string,
   options: CallOptions | undefined,
-  log = (): Promise<unknown> => logDrop(host, name, options),
-): Promise<void> {
+  log = (): Promise<boolean> => logDrop(host, name, options),
+): Promise<boolean> {
   checkOptionNames('dropPartition', options, OPTION_NAMES.call);
   const tag = checkedTag(name);
-  await log();
+  const hadValues = await log();
   try {
     await awaitSweep(KvCalls.of(host), tag, options?.signal ?? undefined);
   } catch (cause) {
     const text = `The partition ${show(name)} is dropped, but the call ended before all its data was freed. That goes on by itself.`;
     throw new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', text, { cause });
   }
+  return hadValues;
 }
 
 /** The time of a sweep grows with the partition, so only each look has a timeout. */

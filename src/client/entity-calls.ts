@@ -24,10 +24,11 @@ export interface EntityCalls {
    *
    * @param name The partition's name, without braces.
    * @param options `timeout` limits the wait for the drop itself. Only `signal` ends the wait for the memory.
+   * @returns False if the partition had no values, as with a mistyped name or a repeated call.
    * @throws {SynodError} `ERR_SYNOD_CONFIG`: the machine has no partitions.
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the partition may have been dropped. Call again before you reuse its name.
    * @example
    * await db.dropPartition('acme');
    */
-  dropPartition(name: string, options?: CallOptions): Promise<void>;
+  dropPartition(name: string, options?: CallOptions): Promise<boolean>;
 }

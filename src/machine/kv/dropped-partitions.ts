@@ -131,6 +131,11 @@ export class DroppedPartitions {
     return this.#store.region(block).view.getFloat64(4 * this.#store.valueAt(block), true);
   }
 
+  /** True if the store has a value of the partition, even one that an earlier drop has yet to free. */
+  hasValues(tag: Uint8Array): boolean {
+    return blocksWith(this.#store, tag).next().done !== true;
+  }
+
   /** Drops a partition, and takes the first step of its sweep. Returns the drop's revision, which no other drop has. */
   begin(tag: Uint8Array): number {
     const { revision, history } = this.#records;

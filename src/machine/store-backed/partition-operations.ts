@@ -70,10 +70,11 @@ export class PartitionOperations {
     port.buffers.request.logTimeMs = logTimeMs;
     port.requireVersion(KV_VERSION_REQUIRED);
     port.listener.onWrites?.(Number.POSITIVE_INFINITY);
+    const hadValues = this.#drops?.hasValues(tag) === true;
     const generation = this.#drops?.begin(tag) as number;
     port.listener.onWrites?.(Number.POSITIVE_INFINITY);
     this.#messages.generations.begin(tag, generation, calendarMs);
-    answer(reply, DONE);
+    answer(reply, DONE, [Number(hadValues)]);
     return 0;
   }
 

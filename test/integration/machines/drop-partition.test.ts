@@ -60,7 +60,8 @@ for (const way of ['embedded', 'remote'])
     for (const name of ['a', 'ab']) await furnish(db, name);
     const answers = caller.subscribe('{a}user', 'names');
     assert.equal((await answers.next()).value, ['plan', 'seats']);
-    await caller.dropPartition('a');
+    assert.equal([await caller.dropPartition('A'), await caller.dropPartition('a')], [false, true]);
+    assert.is(await caller.dropPartition('a'), false);
     assert.equal((await answers.next()).value, []);
     await answers.return();
     assert.equal([await db.index('byValue').count(['a']), await db.index('byValue').count([])], [0, 2]);

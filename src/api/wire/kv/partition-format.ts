@@ -16,7 +16,8 @@ export const RESERVED_PARTITION_ID = 16;
 export const RESERVED_SWEEP = 17;
 export const RESERVED_GENERATION = 18;
 
-/** Operations as in api/wire/kv/message-commands. */
+// Operations as in api/wire/kv/message-commands.
+/** Answers with 1 if the partition had any value, and otherwise with 0. */
 export const OP_DROP = 16;
 export const OP_MEASURE = 17;
 

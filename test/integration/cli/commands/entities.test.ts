@@ -40,6 +40,9 @@ test('a reader can show a key, and only an operator can drop its partition', asy
   assert.is((await writer.dropPartition('Zeta%20Inc').catch((error: Any) => error)).code, 'ERR_SYNOD_ACCESS');
   assert.is((await writer.describe('{Zeta%20Inc}')).size.values, 1);
 
+  const mistyped = await run('operate', 'partition', 'drop', 'Zeta Inc');
+  assert.equal([mistyped.code, mistyped.stdout], [5, '']);
+  assert.match(mistyped.stderr, 'the partition Zeta Inc had no values');
   const dropped = await run('operate', 'partition', 'drop', 'Zeta%20Inc');
   assert.equal(dropped, { code: 0, stdout: 'dropped the partition Zeta%20Inc\n', stderr: '' });
   const after = JSON.parse((await run('read', 'show', '{Zeta%20Inc}', '--json')).stdout);
