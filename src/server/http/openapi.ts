@@ -207,7 +207,12 @@ export const OPENAPI = {
       'dropPartition',
       'Delete a partition with all its data',
       [text('name', "The partition's name, without braces.", true), TIMEOUT],
-      { 200: json('The drop has taken effect. Its memory is freed in steps.', object({ hadValues: { type: 'boolean' } })) },
+      {
+        200: json(
+          'The drop has taken effect. Its memory is freed in steps.',
+          object({ hadValues: { type: 'boolean' } }),
+        ),
+      },
     ),
     '/members': post(
       'changeMembers',

@@ -28,9 +28,10 @@ import { MachineModules } from '../../../support/machine-modules.ts';
 
 const test = suite('coordinator/rollout/machine-rollout');
 
-async function rolloutOf(settings = {}, shards = 1) {
+async function rolloutOf(settings = {}, shards = 1, storedRules = RULES_06, onLatestRules = (): void => {}) {
   const deployment = await prepareMachine({ ...validateOptions({ durability: 'memory' }), ...settings }, true);
   deployment.record();
+  deployment.rulesStore = { rules: storedRules };
   const others = [1, 3];
   const ignore = (): void => {};
   const rollout = new MachineRollout(deployment, {
@@ -43,7 +44,7 @@ async function rolloutOf(settings = {}, shards = 1) {
       epoch: () => 1,
       workers: () => [],
     },
-    ...{ isEmpty: () => false, send: ignore },
+    ...{ isEmpty: () => false, send: ignore, onLatestRules },
     ...{ stop: ignore, announce: ignore, warn: ignore, reportDivergence: ignore },
   });
   rollout.update();
@@ -87,6 +88,19 @@ test('the rules of 0.8 apply from the start, even if a member is down or outdate
   rollout.onHandshake(3, { ...announced, rules: RULES_07, activeRules: RULES_07 });
   rollout.onLink(1, false);
   assert.equal([first.setup.agreement.rules, setup.agreement.rules], [RULES_08, RULES_08]);
+});
+
+test('an upgraded node reports once that the new rules have begun, and a new or restarted one does not', async () => {
+  const reportsFrom = async (storedRules: number): Promise<number[]> => {
+    let reports = 0;
+    const { rollout } = await rolloutOf({}, 1, storedRules, () => void reports++);
+    return [RULES_08, TRANSACTION_RULES, LATEST_LEVEL, LATEST_RULES].map((rules) => {
+      rollout.onRules(0, rules);
+      return reports;
+    });
+  };
+  for (const stored of [RULES_08, TRANSACTION_RULES]) assert.equal(await reportsFrom(stored), [0, 0, 1, 1]);
+  for (const stored of [RULES_06, LATEST_LEVEL]) assert.equal(await reportsFrom(stored), [0, 0, 0, 0]);
 });
 
 test('a later release is accepted until it has switched to its own rules', async () => {
