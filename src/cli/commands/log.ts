@@ -4,7 +4,7 @@
  */
 
 import { plural } from '../../base/plural.ts';
-import { inspectRewind, listSlots } from '../../engine/backup/node-history.ts';
+import { inspectRewind, listSlots, listSpans } from '../../engine/backup/node-history.ts';
 import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
 import { COPY_AGAIN, damageText } from '../../storage/wal/recovery.ts';
@@ -115,8 +115,12 @@ function inspectAll(command: string, { values, words }: Call, show: (log: LogIns
     console.log(JSON.stringify({ ok, rewind, logs: logs.map((log) => ({ ...log, damage: log.damage ?? null })) }));
   else {
     for (const log of logs) show(log);
-    if (rewind !== undefined)
-      console.log(`${describeEarliest(rewind.earliestAt)}\nearliest slots: ${listSlots(rewind.earliestSlots)}`);
+    if (rewind !== undefined) {
+      console.log(describeEarliest(rewind.earliestAt));
+      if (rewind.earlierSpans.length > 0)
+        console.log(`before a gap, it also reaches ${listSpans(rewind.earlierSpans)}`);
+      console.log(`earliest slots: ${listSlots(rewind.earliestSlots)}`);
+    }
   }
   return ok ? EXIT_OK : EXIT_NO;
 }

@@ -29,7 +29,14 @@ import {
   TYPE_COMMAND,
 } from '../../rings/layout.ts';
 import { MessageChannels, type MessageEntry, visitMessageEntries } from '../capture/message-channels.ts';
-import { earliestSlotsOf, type GenerationHistory, listSlots, NodeHistory } from './node-history.ts';
+import {
+  earliestSlotsOf,
+  type GenerationHistory,
+  listSlots,
+  listSpans,
+  NodeHistory,
+  showTime,
+} from './node-history.ts';
 import type { OfflineReplica } from './offline-replica.ts';
 import { type Generation, runReplay, type ShardReplayer } from './shard-replay.ts';
 
@@ -44,7 +51,6 @@ export interface StoredState {
 }
 
 const refusal = (text: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', text);
-const showTime = (timeMs: number): string => new Date(timeMs).toISOString();
 
 function* replayTo(
   replayer: ShardReplayer,
@@ -106,12 +112,7 @@ export async function stateAtTime({ home, replayer, machine }: OfflineReplica, t
   const node = new NodeHistory(home);
   const history = node.at(timeMs);
   const tooEarly = (): SynodError => {
-    const limitMs = node.earliestMs || node.at(0).firstBatchMs;
-    const limit = !Number.isFinite(limitMs)
-      ? 'It has no earlier state'
-      : limitMs > timeMs
-        ? `The earliest time that it keeps is ${showTime(limitMs)}`
-        : `It keeps the shards from ${showTime(limitMs)} on, but not the messages that were under way then`;
+    const limit = describeLimit(node, timeMs);
     return refusal(`${home.directory} cannot go back to ${showTime(timeMs)}. ${limit}. ${LONGER}`);
   };
   const ends = history.shards.map((shard) => shard.slotAt(timeMs) ?? -1);
@@ -125,6 +126,16 @@ export async function stateAtTime({ home, replayer, machine }: OfflineReplica, t
     );
   if (machine === '' && ends.length > 1 && !(await alignMessages(replayer, history, ends))) throw tooEarly();
   return { generation: history.generation, ends, replay: (shard) => replayTo(replayer, history, shard, ends[shard]) };
+}
+
+/** Says what a node keeps, to someone who has asked for `timeMs` in vain. */
+function describeLimit(node: NodeHistory, timeMs: number): string {
+  const limitMs = node.earliestMs || node.at(0).firstBatchMs;
+  if (!Number.isFinite(limitMs)) return 'It has no earlier state';
+  const limit = showTime(limitMs);
+  if (limitMs <= timeMs) return `It keeps the shards from ${limit} on, but not the messages that were under way then`;
+  const spans = listSpans(node.earlierSpans);
+  return spans === '' ? `The earliest time that it keeps is ${limit}` : `It keeps ${spans}, and from ${limit} on`;
 }
 
 /** Lowers `ends` until the shards agree about every message. Returns false if that needs a state that cannot be reached. */

@@ -19,7 +19,7 @@ import { listSnapshots, openSnapshotFile, snapshotPath } from '../../storage/sna
 import { type Crc, readSnapshot, type SnapshotName, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { FileSegmentReader, ListedSegmentReader } from '../../storage/wal/segment-reader.ts';
 import { forEachStretch } from '../../storage/wal/stretches.ts';
-import { type DatedBase, ShardHistory } from './shard-history.ts';
+import { type DatedBase, ShardHistory, type Span } from './shard-history.ts';
 import { type Generation, isDamagedSnapshot, type Locate, logChecksum } from './shard-replay.ts';
 
 const SLOTS_LISTED = 64;
@@ -142,7 +142,32 @@ export class NodeHistory {
     }
     return earliestMs;
   }
+
+  /** The spans before `earliestMs` that can be reached too, as after a catch-up from a snapshot. Oldest first. */
+  get earlierSpans(): Span[] {
+    const { earliestMs } = this;
+    return this.#generations.toReversed().flatMap(({ endMs }, i, all) => {
+      const beginMs = all[i - 1]?.endMs ?? 0;
+      if (beginMs >= earliestMs) return [];
+      const { shards, firstBatchMs } = this.at(beginMs);
+      const own = { fromMs: Math.max(beginMs, firstBatchMs), toMs: Math.min(endMs, earliestMs) - 1 };
+      return shards.reduce((common, { spans }) => intersect(common, spans), [own]);
+    });
+  }
 }
+
+function intersect(some: readonly Span[], others: readonly Span[]): Span[] {
+  return some
+    .flatMap((one) =>
+      others.map(({ fromMs, toMs }) => ({ fromMs: Math.max(one.fromMs, fromMs), toMs: Math.min(one.toMs, toMs) })),
+    )
+    .filter(({ fromMs, toMs }) => fromMs <= toMs);
+}
+
+export const showTime = (timeMs: number): string => new Date(timeMs).toISOString();
+
+export const listSpans = (spans: readonly Span[]): string =>
+  spans.map(({ fromMs, toMs }) => `${showTime(fromMs)} to ${showTime(toMs)}`).join(', ');
 
 /** Reads the first chunks of a snapshot: its head, the sessions, and the head of the store if it has one. */
 function readClocks(path: string, name: SnapshotName, crc: Crc): ReturnType<DatedBase['read']> {
@@ -180,14 +205,19 @@ export const earliestSlotsOf = ({ shards }: GenerationHistory): Slot[] =>
 /** Returns how far back the node in `directory` can go. Returns undefined for any other directory, or if that is unknown. */
 export function inspectRewind(
   directory: string,
-): { earliestAt: number; earliestSlots: Slot[]; bytes: number } | undefined {
+): { earliestAt: number; earlierSpans: Span[]; earliestSlots: Slot[]; bytes: number } | undefined {
   try {
     const stored = existsSync(join(directory, 'node.json')) ? readNodeFile(directory) : undefined;
     if (stored === undefined) return undefined;
     const history = new NodeHistory({ ...stored, directory });
     const { earliestMs, bytes } = history;
     return Number.isFinite(earliestMs)
-      ? { earliestAt: earliestMs, earliestSlots: earliestSlotsOf(history.at()), bytes }
+      ? {
+          earliestAt: earliestMs,
+          earlierSpans: history.earlierSpans,
+          earliestSlots: earliestSlotsOf(history.at()),
+          bytes,
+        }
       : undefined;
   } catch (error) {
     // A running node moves its files, and the WALs must stay open to inspection if other files are damaged.

@@ -43,6 +43,12 @@ interface Run {
   times: Float64Array;
 }
 
+/** The times from `fromMs` to `toMs`, including both. */
+export interface Span {
+  fromMs: number;
+  toMs: number;
+}
+
 const ORIGIN: DatedBase = {
   watermark: 0,
   path: '',
@@ -135,6 +141,8 @@ export class ShardHistory {
       clocks.term = (clocks.term + 1) % TERMS;
       clocks.offsetMs = Number.NaN;
     } else if (tag === 0 || termOf(tag) !== clocks.term) return Number.NaN;
+    // A change of the rules has neither time, and can follow the previous batch after any pause.
+    if (logTimeMs === 0 && stampMs === 0) return Number.NaN;
     clocks.logTimeMs = Math.max(clocks.logTimeMs, logTimeMs);
     if (stampMs > 0) clocks.offsetMs = stampMs - clocks.logTimeMs;
     return clocks.logTimeMs + clocks.offsetMs;
@@ -155,6 +163,19 @@ export class ShardHistory {
     return this.#present?.times.findLast(Number.isFinite) ?? this.#present?.fromMs ?? 0;
   }
 
+  /** The spans of time that can be reached, oldest first. The last one has no end. */
+  get spans(): Span[] {
+    return this.#runs.flatMap((run) => {
+      const toMs = this.#lastMsOf(run);
+      return toMs < run.fromMs ? [] : [{ fromMs: run.fromMs, toMs }];
+    });
+  }
+
+  /** Before a gap, only a batch with a known and later time proves that no missing one belongs to a state. */
+  #lastMsOf(run: Run): number {
+    return run === this.#present ? Number.POSITIVE_INFINITY : (run.times.findLast(Number.isFinite) ?? run.fromMs) - 1;
+  }
+
   get earliestSlot(): Slot {
     return this.#present?.first ?? this.#chosen;
   }
@@ -168,9 +189,9 @@ export class ShardHistory {
   /** Returns the first slot after `timeMs`, or undefined if the state at that time cannot be reached. */
   slotAt(timeMs: number): Slot | undefined {
     const run = this.#runs.findLast(({ fromMs }) => fromMs <= timeMs);
-    const later = run?.times.findIndex((atMs) => atMs > timeMs) ?? -1;
-    if (run === undefined || later >= 0) return run && run.first + later;
-    return run === this.#present ? run.end : undefined;
+    if (run === undefined || timeMs > this.#lastMsOf(run)) return undefined;
+    const later = run.times.findIndex((atMs) => atMs > timeMs);
+    return later < 0 ? run.end : run.first + later;
   }
 
   /** Returns the snapshots from which the log reaches the watermark `end`, newest first. */

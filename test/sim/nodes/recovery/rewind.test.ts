@@ -1,6 +1,7 @@
 /** Backups of earlier times, from nodes whose clocks differ and whose messages never rest (token-machine.ts). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { inspectRewind } from '../../../../src/engine/backup/node-history.ts';
 import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
 import { restore } from '../../../../src/engine/backup/restore.ts';
 import { writeBackup } from '../../../../src/engine/backup/writer.ts';
@@ -136,6 +137,40 @@ test('a node that was stopped at a time refuses it, and the time that it names g
     assert.equal(await values(await goBack(operator, stopped, Date.parse(last), 3)), [1, 1, 1]);
   };
   await expectToPass([1], play, { shards: 3, machine });
+});
+
+test('a node that has caught up from a snapshot names the times before its gap, and reaches them', async () => {
+  const play = async (operator: Operator): Promise<void> => {
+    const { world } = operator.around;
+    const [first, second, late] = await startVoters(operator, 3);
+    await put(late, 1);
+    const beforeMs = Date.now();
+    await world.sleep(100);
+    await put(late, 2);
+    await world.sleep(100);
+    await late.stop('close');
+    await operator.ready([first, second]);
+    const missedMs = Date.now();
+    for (const value of [3, 4, 5, 6]) {
+      await put(first, value);
+      for (const host of [first, second]) await snapshot(operator, host);
+    }
+    late.start();
+    await operator.ready();
+    await put(late, 7);
+    await late.stop('close');
+    const refusal = await goBack(operator, late, missedMs, 1).catch((error) => error);
+    const [, last] = /It keeps \S+ to (\S+), and from \S+ on/.exec(refusal.message) ?? [];
+    assert.ok(last, refusal.message);
+    const { earlierSpans } = (await late.tool(async () => inspectRewind(DIRECTORY))) ?? {};
+    assert.equal(
+      earlierSpans?.map(({ toMs }) => toMs),
+      [Date.parse(last)],
+    );
+    assert.ok(beforeMs <= Date.parse(last) && Date.parse(last) < missedMs);
+    assert.equal(await values(await goBack(operator, late, beforeMs, 1)), [1, 1, 1]);
+  };
+  await expectToPass([1], play, { shards: 1, machine });
 });
 
 test('power cuts while segments end early lose no write, and no earlier state', async () => {

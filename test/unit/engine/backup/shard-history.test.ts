@@ -66,6 +66,12 @@ test('a batch without a stamp is dated by log time, and after a restart by the n
   assert.equal(slotsAt(history, 9, 10, 899, 900), [1, 2, 2, 5]);
 });
 
+test('a change of the rules in an idle shard is not dated by the batch before it', () => {
+  const history = historyOf({ logTimeMs: 10, atMs: 10 }, {}, { logTimeMs: 900, atMs: 900 }, {});
+  history.finish([], []);
+  assert.equal(slotsAt(history, 10, 899, 900, 2000), [2, 2, 4, 4]);
+});
+
 test("the votes that a peer's snapshot has overruled are not used", () => {
   for (const [watermark, gaps] of [
     [9, []],
@@ -82,6 +88,17 @@ test("the votes that a peer's snapshot has overruled are not used", () => {
     assert.equal(slotsAt(history, 5, 25, 85, 90), [1, undefined, watermark, watermark + 1]);
     assert.equal([history.basesOf(3), history.earliestSlot], [[], watermark]);
   }
+});
+
+test('a time in a gap is refused, also if the last batch before the gap has no time', () => {
+  const history = historyOf({ atMs: 10 }, { atMs: 20 }, { tag: OPENING_TAG }, { tag: tagOfTerm(2), atMs: 30 });
+  vote(history, 9, { atMs: 90 });
+  history.finish([snapshotAt(9, 80)], [4]);
+  assert.equal(slotsAt(history, 19, 20, 50, 80), [2, undefined, undefined, 9]);
+  assert.equal(history.spans, [
+    { fromMs: 0, toMs: T + 19 },
+    { fromMs: T + 80, toMs: Number.POSITIVE_INFINITY },
+  ]);
 });
 
 test('a history whose beginning is gone starts at its oldest intact snapshot', () => {
