@@ -7,7 +7,7 @@ import { SynodError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format-bytes.ts';
 import type { Slot } from '../../base/types.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
-import { backupStopped } from '../../engine/backup/offline-source.ts';
+import { backupStopped, type StoppedBackupOptions } from '../../engine/backup/offline-source.ts';
 import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
 import { writeBackup } from '../../engine/backup/writer.ts';
 import { describeMessageLosses, type MessageLoss } from '../../engine/capture/message-channels.ts';
@@ -71,26 +71,34 @@ async function runBackup({ values, words }: Call, args: readonly string[]): Prom
 async function backUp(values: FlagValues, file: string, output: Writable): Promise<number> {
   const isJson = values['json'] === true;
   let messageLosses: MessageLoss[] | undefined;
-  const parts = await partsOf(values, (losses) => {
-    messageLosses = losses;
+  let until: string | undefined;
+  const parts = await partsOf(values, {
+    onMessageLosses(losses) {
+      messageLosses = losses;
+    },
+    onMoment(timeMs) {
+      until = new Date(timeMs).toISOString();
+    },
   });
   const bytes = await writeBackup(counted(parts), file === '-' ? output : file);
   if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
-  if (isJson) new Console(file === '-' ? process.stderr : output).log(JSON.stringify({ file, bytes, messageLosses }));
-  else if (file !== '-') console.log(`${file}: ${formatBytes(bytes)}`);
+  if (isJson)
+    new Console(file === '-' ? process.stderr : output).log(JSON.stringify({ file, bytes, until, messageLosses }));
+  else if (file !== '-')
+    console.log(`${file}: ${formatBytes(bytes)}${until ? `, with this node's writes up to ${until}` : ''}`);
   return EXIT_OK;
 }
 
 async function partsOf(
   values: FlagValues,
-  onMessageLosses: (losses: MessageLoss[]) => void,
+  listeners: Pick<StoppedBackupOptions, 'onMessageLosses' | 'onMoment'>,
 ): Promise<AsyncIterable<Uint8Array>> {
   const { directory, until, machine } = values as { directory?: string; until?: string; machine?: string };
   if (directory !== undefined)
     return backupStopped(directory, {
       machine,
       until: until === undefined ? undefined : (timeOf(until) ?? slotsOf(until)),
-      onMessageLosses,
+      ...listeners,
     });
   if (until !== undefined) throw new FlagError('--until', 'requires --directory');
   const client = await clientOf(values);
@@ -130,7 +138,7 @@ function timeOf(text: string): number | undefined {
 
 function slotsOf(text: string): Map<number, Slot> {
   const pairs = text.split(',').filter((pair) => pair !== '');
-  return new Map(
+  const slots = new Map(
     pairs.map((pair) => {
       const [, shard, slot] = /^(\d{1,5}):([1-9]\d{0,14})$/.exec(pair.trim()) ?? [];
       if (slot === undefined)
@@ -138,6 +146,8 @@ function slotsOf(text: string): Map<number, Slot> {
       return [Number(shard), Number(slot) as Slot];
     }),
   );
+  if (slots.size > 0) return slots;
+  throw new FlagError('--until', `expected a time or shard:slot, got '${text.slice(0, 100)}'`);
 }
 
 async function* counted(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

@@ -47,6 +47,8 @@ export interface StoredState {
   generation: Generation;
   /** The first slot of each shard that the state lacks. */
   ends: readonly Slot[];
+  /** For a state that was chosen by time: the latest time up to which it has all the node's writes. */
+  untilMs?: number;
   replay(shard: GroupId): Generator<void, Applier>;
 }
 
@@ -125,7 +127,13 @@ export async function stateAtTime({ home, replayer, machine }: OfflineReplica, t
         'Use the directory of a node that was up to date later. If the cluster was idle since then, choose that time.',
     );
   if (machine === '' && ends.length > 1 && !(await alignMessages(replayer, history, ends))) throw tooEarly();
-  return { generation: history.generation, ends, replay: (shard) => replayTo(replayer, history, shard, ends[shard]) };
+  const untilMs = ends.reduce((least, end, shard) => Math.min(least, history.shards[shard].timeOf(end) - 1), timeMs);
+  return {
+    generation: history.generation,
+    ends,
+    untilMs,
+    replay: (shard) => replayTo(replayer, history, shard, ends[shard]),
+  };
 }
 
 /** Says what a node keeps, to someone who has asked for `timeMs` in vain. */

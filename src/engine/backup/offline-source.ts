@@ -28,6 +28,8 @@ export interface StoppedBackupOptions {
    */
   until?: number | ReadonlyMap<number, Slot> | undefined;
   onProgress?(progress: BackupProgress): void;
+  /** If `until` is a time, receives the time up to which no write is left out. Messages can make it earlier. */
+  onMoment?(timeMs: number): void;
   /** Is called after the last shard if the shards disagree about messages. */
   onMessageLosses?(losses: MessageLoss[]): void;
 }
@@ -56,6 +58,7 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
         : until.size > 0
           ? stateAtSlots(member, until)
           : presentOf(member);
+    if (state.untilMs !== undefined) options.onMoment?.(state.untilMs);
     yield* takeBackup(stoppedSource(member, state, channels), options);
     const { losses } = channels;
     if (losses.length > 0) options.onMessageLosses?.(losses);

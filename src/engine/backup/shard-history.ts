@@ -194,6 +194,12 @@ export class ShardHistory {
     return later < 0 ? run.end : run.first + later;
   }
 
+  /** Returns the time of a slot that can be reached, or Infinity. */
+  timeOf(slot: Slot): number {
+    const run = this.#runs.find(({ first, end }) => first <= slot && slot < end);
+    return run?.times[slot - run.first] ?? Number.POSITIVE_INFINITY;
+  }
+
   /** Returns the snapshots from which the log reaches the watermark `end`, newest first. */
   basesOf(end: Slot): Base[] {
     const run = this.#runs.find(({ first, end: last }) => first <= end && end <= last);

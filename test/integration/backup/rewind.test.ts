@@ -127,7 +127,9 @@ test('the three procedures undo a mistake whose log has been retired, and a time
   await until(() => (node.status().rewind?.bytes as number) > 0);
   assert.ok((node.status().rewind?.earliestAt as number) <= Date.parse(time));
   await node.close();
-  assert.match(await follow('Going back to an earlier state', time), 'can go back to the first write');
+  const output = await follow('Going back to an earlier state', time);
+  assert.match(output, 'can go back to the first write');
+  assert.match(output, `with this node's writes up to ${time}`);
 
   const exported = (await runProgram('Export one moment')).trim().split('\n');
   assert.equal(
@@ -241,6 +243,7 @@ test('--until refuses a time that is ambiguous, impossible or in the future', as
     '2027-01-04T21:40': 'with its zone',
     '2026-02-30T00:00Z': 'with its zone',
     '2999-01-01T00:00Z': 'in the future',
+    ',': 'expected a time or shard:slot',
   })) {
     const { code, stderr } = await runCli([
       'backup',

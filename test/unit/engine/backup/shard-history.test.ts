@@ -57,6 +57,10 @@ test('a time selects the first later batch, also if a later leader has an earlie
   );
   history.finish([], []);
   assert.equal(slotsAt(history, 9, 10, 25, 30, 40), [1, 2, 2, 4, 5]);
+  assert.equal(
+    [2, 3, 5].map((slot) => history.timeOf(slot) - T),
+    [30, 30, Number.POSITIVE_INFINITY],
+  );
 });
 
 test('a batch without a stamp is dated by log time, and after a restart by the next calendar', () => {
