@@ -19,9 +19,6 @@ import { abortedIf, retry } from '../store/retrying.ts';
 const POLL_MS_MIN = 2;
 const POLL_MS_MAX = 50;
 
-/** The route of the client endpoint that logs a drop. */
-export const DROP_PATH = '/partition/drop';
-
 function checkedTag(name: string): string {
   if (isPartitionName(name) && Buffer.byteLength(name) + 2 <= TAG_BYTES_MAX) return `{${name}}`;
   throw new SynodError(

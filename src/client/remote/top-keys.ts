@@ -1,4 +1,6 @@
 /** `topKeys` of a remote client and of the command line. Each node counts only the reads that it serves, so all are asked. */
+
+import { KEYS_PATH } from '../../api/net/paths.ts';
 import { busiestOf, checkedLimit, MEASURED_MS, type TopKeys, type TopKeysOptions } from '../../api/top-keys.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 import { checkSignal, checkTimeout } from './check-options.ts';
@@ -22,7 +24,7 @@ export async function remoteTopKeys(
   const request: HttpRequest = {
     method: 'GET',
     kind: 'read',
-    path: '/keys',
+    path: KEYS_PATH,
     parameters: { limit },
     timeoutMs,
     passesTimeout: true,

@@ -1,0 +1,3 @@
+/** The paths of the client endpoint that the previous release lacks. */
+export const DROP_PATH = '/partition/drop';
+export const KEYS_PATH = '/keys';
