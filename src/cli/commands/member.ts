@@ -145,7 +145,7 @@ async function runChange(command: Change, { values, words }: Call): Promise<numb
   } catch (error) {
     failure = error;
   }
-  const status = await settled(client, deadline, failure, values['json'] === true);
+  const status = await settled(client, wanted, deadline, failure, values['json'] === true);
   // A change that was pending has now been completed or replaced.
   if (isPendingChange(failure) && status.epoch > epoch) failure = undefined;
   const name = (present: Present): string =>
@@ -194,7 +194,13 @@ async function requestChange(
  * any. It is thrown immediately unless the change may still complete. Meanwhile, each state of a learner is reported
  * once, unless the output is JSON.
  */
-async function settled(client: HttpClient, deadline: number, failure: unknown, isJson: boolean): Promise<NodeStatus> {
+async function settled(
+  client: HttpClient,
+  wanted: Present,
+  deadline: number,
+  failure: unknown,
+  isJson: boolean,
+): Promise<NodeStatus> {
   const isOver =
     failure instanceof SynodError && !['ERR_SYNOD_MEMBERS_BUSY', 'ERR_SYNOD_OUTCOME_UNKNOWN'].includes(failure.code);
   if (isOver) throw failure;
@@ -202,8 +208,10 @@ async function settled(client: HttpClient, deadline: number, failure: unknown, i
   for (;;) {
     const status = await statusOf(client);
     if (!status.isChanging) return status;
+    // The client repeats a pending request at the next node, which refuses it because its own change has begun.
+    const hasBegun = status.members.some(({ id, isLearning }) => isLearning && wanted.some((one) => one.id === id));
     if (performance.now() > deadline)
-      throw failure === undefined || isPendingChange(failure) ? pendingChangeError(status) : failure;
+      throw failure === undefined || hasBegun || isPendingChange(failure) ? pendingChangeError(status) : failure;
     for (const text of isJson ? [] : describeLearners(status)) {
       if (!reported.has(text)) console.error(`synod: ${text}`);
       reported.add(text);

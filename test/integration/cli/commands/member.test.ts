@@ -146,6 +146,18 @@ test('a wait that times out reports the latest state of the learner', async () =
   assert.match(stderr, /ERR_SYNOD_MEMBERS_BUSY.*the state machines differ/);
 });
 
+test('a wait that times out names the learner although the repeated request was refused', async () => {
+  learn([REFUSED]);
+  const begin = target.changeMembers;
+  target.changeMembers = (...args) =>
+    begin(...args).catch(() => {
+      throw new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'The members have changed since this request was made.');
+    });
+  const { code, stderr } = await run('add', '4@127.0.0.1:7104', '--wait', '0');
+  assert.is(code, 3);
+  assert.match(stderr, /ERR_SYNOD_MEMBERS_BUSY.*Node 4 is not connected/);
+});
+
 test('a change that is abandoned meanwhile is not reported as continuing, and --json prints only the error', async () => {
   learn([REFUSED]);
   const { code, stderr } = await run('add', '4@127.0.0.1:7104', '--json');
