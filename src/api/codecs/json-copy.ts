@@ -1,7 +1,6 @@
 /** Copies ordinary data with the result that encoding and decoding it as JSON would have, but without the text. */
-import { hasOnlyNames, hasOnlySymbols } from './json-loss.ts';
+import { isRefusedEmpty } from './json-loss.ts';
 import { knownName } from './json-names.ts';
-import { jsonRules } from './json-rules.ts';
 import { addProperty, setProperty } from './small-json.ts';
 
 /** A deeper value may be circular, which the codec reports. */
@@ -19,7 +18,7 @@ export function copyPlainJson(value: unknown, depth = 0): unknown {
 }
 
 function copyArray(array: readonly unknown[], depth: number): unknown {
-  if (hasOnlyNames(array) && !jsonRules.areOld) return undefined;
+  if (array.length === 0 && isRefusedEmpty(array)) return undefined;
   const copy: unknown[] = [];
   for (let i = 0; i < array.length; i++) {
     const member = copyPlainJson(array[i], depth);
@@ -30,8 +29,8 @@ function copyArray(array: readonly unknown[], depth: number): unknown {
 }
 
 function copyObject(object: Record<string, unknown>, depth: number): unknown {
-  if (hasOnlySymbols(object) && !jsonRules.areOld) return undefined;
   const copy: Record<string, unknown> = {};
+  let isEmpty = true;
   for (const text in object) {
     // biome-ignore lint/suspicious/noPrototypeBuiltins: reason: V8 removes this form of the check inside for-in
     const value = Object.prototype.hasOwnProperty.call(object, text) ? copyPlainJson(object[text], depth) : undefined;
@@ -40,8 +39,9 @@ function copyObject(object: Record<string, unknown>, depth: number): unknown {
     const name = knownName(text);
     if (name !== undefined) setProperty(copy, name.site, name.text, value);
     else addProperty(copy, text, value);
+    isEmpty = false;
   }
-  return copy;
+  return isEmpty && isRefusedEmpty(object) ? undefined : copy;
 }
 
 /** True if a value that `copyPlainJson` accepts has a member that the copy lacks: a symbol's, or a name in an array. */

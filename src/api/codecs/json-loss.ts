@@ -79,17 +79,19 @@ function findLoss(value: unknown, depth: number): Loss | undefined {
       const lost = typeof member === 'string' ? undefined : findLoss(member, depth + 1);
       if (lost !== undefined) return at(i, lost);
     }
-    return undefined;
+    return value.length === 0 ? lossOfEmpty(value) : undefined;
   }
+  let isEmpty = true;
   for (const name in value) {
     // biome-ignore lint/suspicious/noPrototypeBuiltins: reason: V8 removes this form of the check inside for-in
     if (!Object.prototype.hasOwnProperty.call(value, name)) continue;
+    isEmpty = false;
     const member: unknown = value[name as keyof object];
     if (typeof member === 'string' || member === undefined) continue;
     const lost = typeof member === 'object' ? findLoss(member, depth + 1) : lossOfPrimitive(member);
     if (lost !== undefined) return at(name, lost);
   }
-  return undefined;
+  return isEmpty ? lossOfEmpty(value) : undefined;
 }
 
 function findUnrestored(value: unknown, read: unknown, depth: number): Loss | undefined {
@@ -98,7 +100,9 @@ function findUnrestored(value: unknown, read: unknown, depth: number): Loss | un
   const own = isObject ? lossOfObject(value, depth) : lossOfPrimitive(value);
   if (own !== undefined) return isRestored(value, read, depth) ? undefined : own;
   if (!isObject) return undefined;
-  for (const [key, member] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+  const members = Array.isArray(value) ? [...value.entries()] : Object.entries(value);
+  if (members.length === 0) return isRestored(value, read, depth) ? undefined : lossOfEmpty(value);
+  for (const [key, member] of members) {
     if (member === undefined && typeof key === 'string') continue;
     const lost = findUnrestored(member, (read as Record<string, unknown> | undefined)?.[key], depth + 1);
     if (lost !== undefined) return at(key, lost);
@@ -138,10 +142,7 @@ function lossOfObject(value: object, depth: number): Loss | undefined {
     const method = types.isDate(value) ? 'toISOString' : 'toJSON';
     return loss(kindOf(value), `Write the result of its ${method}(), ${ALTERNATIVES}`);
   }
-  if (Array.isArray(value))
-    return hasOnlyNames(value) ? loss('an array that has only named properties', 'Use an object instead') : undefined;
-  if (Object.getPrototypeOf(value) === Object.prototype || !isInstance(value))
-    return hasOnlySymbols(value) ? loss('an object that has only symbol keys', 'Use strings as keys') : undefined;
+  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype || !isInstance(value)) return undefined;
   if (types.isPromise(value)) return loss('a Promise', "Await it first, or remove async from a machine's callbacks");
   if (Object.prototype.toString.call(value) !== '[object Object]')
     return loss(kindOf(value), `${TO_DATA}, ${ALTERNATIVES}`);
@@ -150,15 +151,20 @@ function lossOfObject(value: object, depth: number): Loss | undefined {
 }
 
 /**
- * JSON would write these as `[]` and `{}`. Beside other members, names and symbols are mostly a library's annotations, such
- * as the `index` of a match, so they may be lost.
+ * Judges what JSON would write as `[]` or `{}`. Beside other members, names and symbols are mostly a library's annotations,
+ * such as the `index` of a match, so they may be lost.
  */
-export const hasOnlyNames = (array: readonly unknown[]): boolean => array.length === 0 && Object.keys(array).length > 0;
-
-export function hasOnlySymbols(object: object): boolean {
-  for (const _name in object) return false;
-  return Object.getOwnPropertySymbols(object).some((key) => Object.prototype.propertyIsEnumerable.call(object, key));
+function lossOfEmpty(value: object): Loss | undefined {
+  if (Array.isArray(value))
+    return Object.keys(value).length > 0 ? loss('an array that has only named properties', 'Use an object') : undefined;
+  for (const key of Object.getOwnPropertySymbols(value))
+    if (Object.prototype.propertyIsEnumerable.call(value, key))
+      return loss('an object that has only symbol keys', 'Use strings as keys');
+  return undefined;
 }
+
+/** True if the current rules refuse an array without items, or an object without fields. */
+export const isRefusedEmpty = (value: object): boolean => !jsonRules.areOld && lossOfEmpty(value) !== undefined;
 
 function kindOf(value: object): string {
   const name = String(value.constructor?.name || 'object');

@@ -5,7 +5,7 @@
  */
 
 import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
-import { hasOnlyNames, hasOnlySymbols } from './json-loss.ts';
+import { isRefusedEmpty } from './json-loss.ts';
 import { knownName, type Name, NO_NAME, slotAfter, successors } from './json-names.ts';
 import { jsonRules } from './json-rules.ts';
 
@@ -418,7 +418,7 @@ function writeContainer(at: number, value: object): number {
 }
 
 function writeArray(from: number, array: readonly unknown[]): number {
-  if (hasOnlyNames(array) && !jsonRules.areOld) return FAILED;
+  if (array.length === 0 && isRefusedEmpty(array)) return FAILED;
   let at = writeByte(from, OPEN_ARRAY);
   for (let i = 0; i < array.length && at !== FAILED; i++)
     at = writeValue(i === 0 ? at : writeByte(at, COMMA), array[i]);
@@ -433,7 +433,7 @@ function writeObject(from: number, object: Record<string, unknown>): number {
     if (at > from + 1) at = writeByte(at, COMMA);
     at = writeValue(writeName(at, name), object[name]);
   }
-  return at === from + 1 && hasOnlySymbols(object) && !jsonRules.areOld ? FAILED : writeByte(at, CLOSE_OBJECT);
+  return at === from + 1 && isRefusedEmpty(object) ? FAILED : writeByte(at, CLOSE_OBJECT);
 }
 
 /**

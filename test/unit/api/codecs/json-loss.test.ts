@@ -116,7 +116,7 @@ test('a schema may take what JSON changes, if it converts or restores it', () =>
   assert.equal(dated.decode(dated.encode({ at })), { at, note: undefined });
   const optional = json.of(schemaOf((input: { at: Date }) => ({ ...input, at: new Date(input.at) })));
   assert.equal(optional.decode(optional.encode({ at, note: undefined })), { at });
-  for (const part of [at, Buffer.of(1), Number.NaN, new Money()])
+  for (const part of [at, Buffer.of(1), Number.NaN, new Money(), Object.assign([], { ann: 5 }), { [Symbol()]: 5 }])
     assert.throws(() => json.of(anything).encode({ part }), /at \.part, which JSON cannot keep/);
   const protocol = typedProtocol({ command: schemaOf((date: Date) => date.getTime()) });
   assert.is(text.decode(protocol.encodeInput(at)), JSON.stringify(at));
