@@ -24,6 +24,7 @@ import {
   noValue,
   type Schema,
   schemaMismatch,
+  schemaSteps,
   stringify,
   validate,
 } from '../codecs/codecs.ts';
@@ -172,7 +173,8 @@ export function typedProtocol(
   const [kinds, hasPartitions] = [kindsOf(definition), isPartitioned(definition)];
   const kindAt = (key: string, version?: number): CallerDefinition =>
     kinds === undefined ? definition : requireKind(kinds, checkedLocalKey(key, hasPartitions, routeOf), version);
-  const form = textFormOf(codec);
+  // A schema must not run again after it has refused, because it may draw the random numbers of a handler.
+  const toText = schemaSteps.get(codec.encode)?.write ?? textFormOf(codec)?.toText;
   const isJson = codec.encode === json.encode;
   const hasKey = isExtended || state === 'store';
   const encode = (key: string, value: unknown, isSchemaOutput: boolean): Uint8Array => {
@@ -189,7 +191,7 @@ export function typedProtocol(
     }
     const field = isJson
       ? exactJson(value, isSchemaOutput ? "The schema's output" : 'The command or query', isSchemaOutput)
-      : (form?.toText(value) ?? (hasKey ? encodeBriefly(codec, value) : codec.encode(value)));
+      : (toText?.(value) ?? (hasKey ? encodeBriefly(codec, value) : codec.encode(value)));
     if (!hasKey && typeof field !== 'string') return field;
     staging.begin();
     const at = hasKey ? writeKey(route, isExtended) : 0;

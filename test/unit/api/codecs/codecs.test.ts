@@ -35,6 +35,13 @@ test('the text form of a codec with a schema agrees with the codec, also in its 
   assert.is(textFormOf({ ...codec, encode: json.encode }), undefined);
 });
 
+test("a codec's schema runs once for a refused message, because it may draw a handler's random numbers", () => {
+  let runs = 0;
+  const codec = json.of<unknown>({ '~standard': { validate: () => ({ issues: [{ message: `run ${++runs}` }] }) } });
+  assert.throws(() => typedProtocol({ codec }).encodeCommand('key', 1), /run 1/);
+  assert.is(runs, 1);
+});
+
 test('a command schema that throws or rejects fails only its call', async () => {
   const encode = (validate: () => unknown) => () =>
     typedProtocol({ command: { '~standard': { validate } } }).encodeCommand('key', 1);
