@@ -183,6 +183,25 @@ test('a single function as apply gets a result without a type, unless that may b
   }
 });
 
+test("the id that a message's handler returns from enqueue is not sent back, and does not fail the message", () => {
+  const asker = defineMachine({
+    state: 'store',
+    apply: (state: Any, command: Any, { send, sender }: Any) =>
+      sender === undefined ? send('bob', { type: 'work' }) : note(state, command),
+    onReturn: (state: Any, { error }: Any) => note(state, error.code),
+    query: (state: Any) => state.get('log') ?? [],
+  });
+  const onMessage = { work: (_state: Any, _command: Any, { enqueue }: Any) => enqueue('mail', 1) };
+  const kinds = { ann: asker, bob: defineMachine({ state: 'store', apply: {}, onMessage, query: () => null }) };
+  for (const transactions of [false, true]) {
+    const shard = new MessageShard(combineMachines({ name: 'asking', version: 1, transactions, kinds } as Any), 0, 1);
+    shard.raiseRules(transactions ? LATEST_RULES : LATEST_LEVEL);
+    shard.propose('ann', null);
+    deliver(shard);
+    assert.equal(shard.read('ann'), []);
+  }
+});
+
 test('until the switch, new code drops a result for which only it has a handler', () => {
   const next = machineWith(true, 2, {
     onMessage: { gold: (state: Any) => note(state, 'gold') },
