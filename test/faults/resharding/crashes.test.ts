@@ -11,12 +11,14 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';
+import { RULES_13 } from '../../../src/base/rules.ts';
 import { validateOptions } from '../../../src/config/index.ts';
 import { writeGeneration } from '../../../src/engine/resharding/build/generation-writer.ts';
 import { changeGeneration, type GenerationChange } from '../../../src/engine/resharding/build/next-generation.ts';
 import { ReshardProgress } from '../../../src/engine/resharding/progress.ts';
 import { kv, openCluster } from '../../../src/index.ts';
 import { readStoredCluster, type StoredCluster } from '../../../src/storage/datadir/cluster-directory.ts';
+import { clusterFormatOf } from '../../../src/storage/datadir/stored-formats.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { effort } from '../../support/effort.ts';
 import { until } from '../../support/until.ts';
@@ -141,7 +143,8 @@ for (const hasLinks of effort([true], [true, false])) {
 
 test('a cluster starts with all keys after a power cut in the middle of the switch', async () => {
   const steps = await stepsOf(original.afterKill(), reshard);
-  const switched = steps.filter((disk) => describe(disk).some((line) => line.includes('"format":6')));
+  const switching = `"format":${clusterFormatOf(RULES_13) + 1}`;
+  const switched = steps.filter((disk) => describe(disk).some((line) => line.includes(switching)));
   const directory = join(root, 'cut');
   mkdirSync(directory);
   for (const [path, bytes] of switched[switched.length >> 1].afterPowerCut(() => false, 0).list()) {
