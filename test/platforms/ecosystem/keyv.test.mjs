@@ -10,6 +10,17 @@ import { KINDS, openHost } from './hosts.mjs';
 
 const { afterAll, beforeAll, describe, expect, test } = vitest;
 
+/** One of Keyv's tests gives two namespaces to one adapter, which KeyvSynod refuses. This opens another, as its error advises. */
+function adapterPerNamespace(open) {
+  let adapter = open();
+  const get = (_, name) => (typeof adapter[name] === 'function' ? adapter[name].bind(adapter) : adapter[name]);
+  const set = (_, name, value) => {
+    if (name === 'namespace') adapter = open();
+    return Reflect.set(adapter, name, value);
+  };
+  return new Proxy(adapter, { get, set });
+}
+
 describe.each(KINDS)('%s', (kind) => {
   let opened;
   const store = () => new KeyvSynod(opened.host);
@@ -20,7 +31,7 @@ describe.each(KINDS)('%s', (kind) => {
 
   describe("Keyv's own suite", () => {
     keyvTestSuite(vitest, Keyv, store);
-    keyvIteratorTests(vitest, Keyv, store);
+    keyvIteratorTests(vitest, Keyv, () => adapterPerNamespace(store));
   });
 
   test.each([
