@@ -57,6 +57,7 @@ export const valueIn = (page: RangePage, store: StoreContext, key: AnyKey): unkn
 
 export class KeySource implements RangeSource<Listed> {
   readonly calls: KvCalls;
+  readonly canPeek = true;
   readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
   readonly #selection: Selection;

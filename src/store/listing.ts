@@ -9,7 +9,7 @@
 import type { ReadOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import type { RangePage } from '../api/wire/kv/decode.ts';
-import { RANGE_REVERSE } from '../api/wire/kv/layout.ts';
+import { RANGE_PEEK, RANGE_REVERSE } from '../api/wire/kv/layout.ts';
 import { isPromise } from '../base/promises.ts';
 import { type KeyRange, keyAfter } from './keyspace.ts';
 import { type AskedRange, type KvCalls, limitOptions } from './kv-calls.ts';
@@ -32,6 +32,8 @@ export interface RangeSource<Entry> {
   readonly calls: Pick<KvCalls, 'host' | 'routing' | 'steps'>;
   /** In ascending order. */
   readonly ranges: readonly KeyRange[];
+  /** True if its shards understand RANGE_PEEK. */
+  readonly canPeek?: boolean;
   /** Returns the parts of `ranges` that may be read, if that depends on the cluster. */
   visible?(ranges: readonly KeyRange[], routing: Routing): readonly KeyRange[];
   /** Returns the shards that may hold entries. Each is asked once before any is asked again. */
@@ -85,6 +87,7 @@ class Pages {
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
   taken = 0;
+  isPeeking = false;
 
   constructor(shard: ShardReader, ranges: readonly KeyRange[], isReverse: boolean) {
     this.#shard = shard;
@@ -109,7 +112,7 @@ class Pages {
   /** Fetches a page, which must be due. */
   ask(count: number, options: ReadOptions | undefined, offset = 0): Promise<RangePage> {
     const { from, to } = this.#ranges[0];
-    const flags = this.#isReverse ? RANGE_REVERSE : 0;
+    const flags = (this.#isReverse ? RANGE_REVERSE : 0) | (this.isPeeking ? RANGE_PEEK : 0);
     const limit = count - offset > LIMIT_MAX ? 0 : count - offset;
     return this.#shard.page({ from, to, offset: Math.max(0, offset - this.skipped), limit, flags }, options);
   }
@@ -129,6 +132,16 @@ class Pages {
     this.taken += 1;
     if (page.isLast) this.#leave(page);
     else page.next();
+  }
+
+  /** Drops a page that does not complete its range, so that a full one begins with the same entry. */
+  endPeeking(): void {
+    this.isPeeking = false;
+    const page = this.#page;
+    if (page?.hasMore !== true) return;
+    const { from, to } = this.#ranges[0];
+    this.#ranges = this.#ranges.with(0, this.#isReverse ? { from, to: keyAfter(page.key) } : { from: page.key, to });
+    this.#page = undefined;
   }
 
   #leave(page: RangePage): void {
@@ -179,6 +192,8 @@ class Merged<Entry> {
    */
   fill(left: number, next: Steps, share = left + this.#offset): Promise<unknown> | undefined {
     const shards = this.#shards;
+    const last = shards[this.#tree[1] ?? 0];
+    if (this.#isStarted && last.isPeeking && last.isDue) this.#widen();
     if (!this.#isStarted) {
       this.#isStarted = true;
       // Only a single shard knows which of its entries precede the offset.
@@ -214,6 +229,18 @@ class Merged<Entry> {
   hasUsedUp(share: number): boolean {
     const pages = this.#shards[this.#tree[1]];
     return pages.isDue && pages.taken === share;
+  }
+
+  /** Lets each shard with a long range begin with a small page. */
+  peek(): void {
+    for (const pages of this.#shards) pages.isPeeking = true;
+  }
+
+  /** Once a small page is used up, all are replaced in one round trip, instead of one after the other. */
+  #widen(): void {
+    for (const pages of this.#shards) pages.endPeeking();
+    this.#tree.length = 0;
+    this.#isStarted = false;
   }
 
   /** Plays all matches at first, and later only those of the shard whose entry was taken last. */
@@ -258,16 +285,16 @@ export class MergedListing<Entry> implements AsyncIterable<Entry> {
     this.#options = options;
   }
 
-  /**
-   * The timeout applies to each page, because the loop's own time must not count. The first page is a full one, although
-   * the loop may end early, because a listing that fits it must show each shard at one moment.
-   */
+  /** The timeout applies to each page, because the loop's own time must not count. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry> {
     const next = () => this.#options.reading;
     const { host } = this.#source.calls;
     let merged = await this.#open(undefined, next);
     let last: Entry | undefined;
-    for (let left = this.#options.limit; left > 0; left--) {
+    const { offset, limit } = this.#options;
+    // A loop without a limit may end early.
+    if (this.#source.canPeek === true && offset === 0 && limit === Number.POSITIVE_INFINITY) merged.peek();
+    for (let left = limit; left > 0; left--) {
       for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {
         await pages;
         if (isRerouted(host, merged.routing)) merged = await this.#open(last, next);

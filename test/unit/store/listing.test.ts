@@ -58,6 +58,33 @@ test('a listing with a limit copies less than twice as many values, also if one 
   }
 });
 
+test('a loop over a long list begins with small pages, and one over a short list asks each shard once', async () => {
+  const cases = [1, 4].flatMap((shards) =>
+    [false, true].flatMap((reverse) => [600, 1500].map((each) => ({ shards, reverse, each }))),
+  );
+  for (const { shards, reverse, each } of cases) {
+    const keys = Array.from({ length: shards * each }, (_, n) => name(n));
+    const host = new KvCluster(shards).process();
+    const store = kv(host);
+    await store.putMany(keys.map((key) => [key, 'x'.repeat(100)]));
+    const read = host.read.bind(host);
+    const replies: number[] = [];
+    host.read = async (...query) => {
+      const reply = await read(...query);
+      replies.push(reply.length);
+      return reply;
+    };
+    const listed: string[] = [];
+    for await (const { key } of store.list('k/', { reverse })) listed.push(key);
+    assert.equal(listed, reverse ? keys.toReversed() : keys);
+    const sizes = replies.map((bytes) => (bytes < 5000 ? 'small' : 'large'));
+    assert.equal(
+      sizes,
+      (each === 600 ? ['large'] : ['small', 'large', 'large']).flatMap((size) => Array(shards).fill(size)),
+    );
+  }
+});
+
 test('a list that fits one page sees each shard at one moment', async () => {
   const host = new KvCluster(4).process();
   const store = kv(host);
