@@ -85,6 +85,26 @@ test('a loop over a long list begins with small pages, and one over a short list
   }
 });
 
+test('a loop reads a list that fits one page in one query, also if its first values are the largest', async () => {
+  for (const reverse of [false, true]) {
+    const host = new KvCluster(1).process();
+    const store = kv(host);
+    const ascending = Array.from({ length: 300 }, (_, n) => name(n));
+    const keys = reverse ? ascending.toReversed() : ascending;
+    await store.putMany(keys.map((key, n) => [key, 'x'.repeat(n < 40 ? 1000 : 1)]));
+    const read = host.read.bind(host);
+    let queries = 0;
+    host.read = (...query) => {
+      queries += 1;
+      return read(...query);
+    };
+    const listed: string[] = [];
+    for await (const { key } of store.list('k/', { reverse })) listed.push(key);
+    assert.equal(listed, keys);
+    assert.equal(queries, 1);
+  }
+});
+
 test('a list that fits one page sees each shard at one moment', async () => {
   const host = new KvCluster(4).process();
   const store = kv(host);
