@@ -10,6 +10,7 @@ const FOLLOWER = 'client/query-follower';
 const RUNS = 'client/query-runs';
 const NODES = ['sim/nodes/queries/live-queries'];
 const UNIT = ['unit/machine/indexes/entry-history'];
+const FALLBACK = ['unit/store/entry-changes'];
 const QUEUE = ['unit/client/query-runs'];
 
 export const LIVE_MUTATIONS: readonly Mutation[] = [
@@ -64,12 +65,12 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     'const pages = [await read(place)];',
     'return read(place); const pages = [];',
     'live: a cursor from one history is used in the other',
-    NODES,
+    FALLBACK,
   ),
   m('store/entry-filter', 'lengths[i] <= keyLength', 'lengths[i] < keyLength', 'live: an entry is dropped', [
     'unit/store/tag-changes',
   ]),
-  m(CHANGES, 'if (isPassing(error))', 'if (error !== UNKNOWN)', 'live: a node of 0.11 ends a subscription', NODES),
+  m(CHANGES, 'if (isPassing(error))', 'if (error !== UNKNOWN)', 'live: a refused query ends a subscription', FALLBACK),
   m(
     FOLLOWER,
     'return active.join(waiter)',
