@@ -110,7 +110,7 @@ function findUnrestored(value: unknown, read: unknown, depth: number): Loss | un
   return undefined;
 }
 
-/** True if both are equal but for their functions, which a transform or a constructor creates anew at each read. */
+/** True if the values are deeply equal. Any two functions count as equal, because each read may create new ones. */
 function isRestored(value: unknown, read: unknown, depth: number): boolean {
   if (isDeepStrictEqual(value, read) || (typeof value === 'function' && typeof read === 'function')) return true;
   if (depth === JSON_DEPTH_MAX || !isInProperties(value) || !isInProperties(read)) return false;

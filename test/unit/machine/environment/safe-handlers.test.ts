@@ -193,7 +193,7 @@ function pooledIds(fill: (pool: Buffer) => unknown): () => string {
   };
 }
 
-test('a pool of random bytes gives a command no id, whoever has filled it, and keeps working elsewhere', () => {
+test('a command cannot use a pool of random bytes, but queries, unreplicated code and the old rules can', () => {
   const fills = [(pool: Buffer) => crypto.randomFillSync(pool), (pool: Buffer) => crypto.getRandomValues(pool)];
   for (const fill of fills)
     onWorker(() => {
