@@ -32,7 +32,7 @@ export const LONG_STORIES = paths({
     'stored-resharding',
   ],
   'integration/durability': ['private-data', 'snapshots'],
-  'integration/examples': ['examples', 'tutorial'],
+  'integration/examples': ['examples', 'programs', 'tutorial'],
   'integration/host': ['host-limits', 'memory-budget', 'package'],
   'integration/machines': [
     'machine-environment',
@@ -116,7 +116,7 @@ export const NOT_IN_CI = paths({
     'stalled-disk.long',
     'volatile-log.long',
   ],
-  'integration/examples': ['tutorial'],
+  'integration/examples': ['examples', 'programs', 'tutorial'],
   'integration/host': ['host-limits', 'memory-budget', 'package'],
   'integration/machines': [
     'blocking-machine.long',
@@ -158,7 +158,7 @@ export const NOT_IN_CI = paths({
     'stopped-groups.long',
     'vetoes.long',
   ],
-  'sim/nodes': ['recovery/directory-states', 'nodes.long'],
+  'sim/nodes': ['queries/indexes', 'recovery/directory-states', 'recovery/rewind', 'nodes.long'],
   'unit/replica/worker': ['many-groups'],
 });
 

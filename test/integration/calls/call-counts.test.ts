@@ -7,6 +7,7 @@ import type { CallStatus } from '../../../src/api/status/status.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { kv, type Node, openCluster, openPort } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { effort } from '../../support/effort.ts';
 import { openLocalNodes } from '../../support/local-nodes.ts';
 import { until } from '../../support/until.ts';
 import wallets from '../../support/wallets-machine.ts';
@@ -29,10 +30,10 @@ async function growthOf(handles: readonly Counted[], work: () => Promise<unknown
   return countsOf(handles).map((count, at) => count - before[at]);
 }
 
-function load(callers: number, call: (key: string) => Promise<unknown>): Promise<unknown> {
+function load(callers: number, call: (key: string) => Promise<unknown>, calls = CALLS): Promise<unknown> {
   let next = 0;
   const caller = async (): Promise<void> => {
-    while (next < CALLS) await call(`key-${next++}`);
+    while (next < calls) await call(`key-${next++}`);
   };
   return Promise.all(Array.from({ length: callers }, caller));
 }
@@ -44,9 +45,11 @@ interface PutAndGet {
 
 async function checkCounts(handles: readonly Counted[], store: PutAndGet): Promise<void> {
   for (const callers of [1, 32, 256]) {
-    const writes = await growthOf(handles, () => load(callers, (key) => store.put(key, 'value')));
-    const reads = await growthOf(handles, () => load(callers, (key) => store.get(key)));
-    assert.equal({ callers, writes, reads }, { callers, writes: [CALLS, 0, 0], reads: [0, CALLS, 0] });
+    // Each call of a single caller takes a round of its own.
+    const calls = callers === 1 ? effort(32, CALLS) : CALLS;
+    const writes = await growthOf(handles, () => load(callers, (key) => store.put(key, 'value'), calls));
+    const reads = await growthOf(handles, () => load(callers, (key) => store.get(key), calls));
+    assert.equal({ callers, writes, reads }, { callers, writes: [calls, 0, 0], reads: [0, calls, 0] });
   }
 }
 
