@@ -65,6 +65,7 @@ async function checkNavigation(page: Page, isPhone: boolean, look: string): Prom
 const SEARCHES: readonly [string, RegExp][] = [
   ['getent', /troubleshooting\.html#leaders-and-the-network$/],
   ['ERR_SYNOD_STATE_FULL', /errors\.html#err_synod_state_full$/],
+  ['--token-file', /security\.html#access-control$/],
   ['--timeout', /command-line\.html#connecting-to-a-node$/],
   ['disk is full', /recovery\.html#a-disk-is-full$/],
   ['openCluster', /functions\/synod\.openCluster\.html$/],
