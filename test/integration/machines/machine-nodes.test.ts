@@ -202,7 +202,7 @@ test('a client of a machine is told that the cluster runs only kv', async () => 
 });
 
 more('nodes compare their plain states', async () => {
-  await startAll(define('init: () => ({}), query() {}, apply(s) { s.id = crypto.randomUUID(); }'));
+  await startAll(define('init: () => ({}), query() {}, apply(s) { s.id = String(process.hrtime.bigint()); }'));
   await nodes[0].propose('k', 0);
   await until(() => warnings.every((texts) => /have different states/.test(texts.join())));
 });

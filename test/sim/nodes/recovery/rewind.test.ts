@@ -53,11 +53,13 @@ test('a backup of a random time has every token once, and the state of that time
     const { world } = operator.around;
     operator.network.latencyMs = 10;
     const hosts = await startVoters(operator, 3);
-    const [first, order] = [hosts[0], operator.shuffled(hosts)];
+    const order = operator.shuffled(hosts);
     for (const [i, { id }] of order.entries()) world.skewsMs.set(id, -SKEW_MS * (i / 2));
     const [source] = order;
-    for (const [shard, { id }] of order.entries())
-      await first.execute(() => nodeOf(first).transferLeadership(shard, id));
+    for (const [shard, { id }] of order.entries()) {
+      const leader = hosts.find((host) => host.id === nodeOf(source).status().shards[shard].leader) as Host;
+      await leader.execute(() => nodeOf(leader).transferLeadership(shard, id));
+    }
     await operator.until('each shard has its own leader', () =>
       nodeOf(source)
         .status()
