@@ -218,8 +218,9 @@ export class GroupReporter {
     for (let n = 0; n < turn.unreported; n++) if (store.tick()) snapshots?.request();
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
-    const { leaderHint } = driver.replica.state;
+    const { leaderHint, promisedBallot } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {
+      status.setBallot(promisedBallot);
       status.setLeaderHint(leaderHint);
       this.#notifyClient();
     }
