@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Overview } from '../../../../src/api/status/overview.ts';
+import { PATIENCE_PER_WORK, VOTER_PATIENCE_MS } from '../../../../src/base/queueing.ts';
 import { lock } from '../../../../src/client/recipes/index.ts';
 import { kv } from '../../../../src/index.ts';
 import { effort } from '../../../support/effort.ts';
@@ -13,6 +14,8 @@ import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
 const test = suite('sim nodes: unequal hosts');
 
 const LOAD_MS = 15_000;
+/** The lag of a voter that sets the pace. A read there waits for two: that of the batch before it, and its own. */
+const LAG_MS = 2000;
 const KEYS = seedsFrom(0, 12).map((number) => `key-${number}`);
 const SHAPES = [
   { costMs: 15, callers: 24, shards: 2 },
@@ -30,14 +33,14 @@ class Scene {
   readonly operator;
   readonly world;
   readonly hosts;
-  readonly #shape;
+  readonly shape;
   #isOver = false;
 
   constructor(operator: Operator, hosts: Host[], shape: (typeof SHAPES)[0]) {
     this.operator = operator;
     this.world = operator.around.world;
     this.hosts = hosts;
-    this.#shape = shape;
+    this.shape = shape;
   }
 
   setSlowness(slowness: number[]): void {
@@ -47,7 +50,7 @@ class Scene {
 
   /** Runs `during` while the callers at `host` saturate the machine. None of their calls may fail. */
   async saturate(host: Host, during: () => Promise<unknown>): Promise<void> {
-    const { costMs, callers } = this.#shape;
+    const { costMs, callers } = this.shape;
     const loop = async (node: CostlyNode): Promise<void> => {
       while (!this.#isOver) await this.calls.make((id) => node.propose(`key-${id % 1000}`, { ms: costMs }));
     };
@@ -66,7 +69,7 @@ class Scene {
     const ms = this.world.now - began;
     const ends = this.calls.endings.map(({ atMs }) => atMs).filter((atMs) => atMs > began);
     const pauseMs = Math.max(...[...ends, began + ms].map((atMs, i) => atMs - (ends[i - 1] ?? began)));
-    return { ms, pauseMs, rate: (ends.length * this.#shape.costMs) / ms };
+    return { ms, pauseMs, rate: (ends.length * this.shape.costMs) / ms };
   }
 
   /** Returns how long calls to all shards take at `host`. */
@@ -147,13 +150,13 @@ for (const slowness of [1.2, 2])
             await scene.world.sleep((2 * LOAD_MS) / 3);
             const made = [];
             for (; made.length < 200; await scene.world.sleep(20))
-              made.push(reads.make((id) => node.read(`key-${id}`, { ms: 0.1 }, { timeout: 3000 })));
+              made.push(reads.make((id) => node.read(`key-${id}`, { ms: 0.1 }, { timeout: 2 * LAG_MS })));
             await Promise.all(made);
           }),
         );
         expectWithin(reads.with('ok').length, reads.sent, reads.sent, 'the count of answered reads');
         expectWithin(rate * slowness, 0.85, 1.15, 'the rate');
-        expectWithin(await scene.probe(slow), 0, 2000, 'the lag');
+        expectWithin(await scene.probe(slow), 0, LAG_MS, 'the lag');
         assert.is(await scene.title(other), `Serving, node ${slow.id} sets the pace`);
       });
       assert.not(held.signal.aborted);
@@ -168,7 +171,9 @@ scenario('a far slower voter delays the others once', [1, 1, 1], async (scene, [
   };
   const workMs = await burst(3000);
   scene.setSlowness([1, 1, 10]);
-  expectWithin(workMs - (await burst(3000)), -500, 1000, 'the first delay');
+  // The leader's patience, and what the voter can earn during the burst (voter-pace.ts).
+  const patienceMs = VOTER_PATIENCE_MS + 1.5 * scene.shape.costMs + (PATIENCE_PER_WORK * 3000) / 10;
+  expectWithin(workMs - (await burst(3000)), -500, patienceMs, 'the first delay');
   assert.is(await scene.title(other), `Serving, node ${slow.id} is left behind`);
   await scene.operator.until('it has caught up', async () => (await scene.title(other)) === 'Serving', 60_000);
   expectWithin(workMs - (await burst(3000)), -500, 250, 'the second delay');
