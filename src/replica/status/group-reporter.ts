@@ -219,8 +219,8 @@ export class GroupReporter {
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
     const { leaderHint, promisedBallot } = driver.replica.state;
+    status.setBallot(promisedBallot);
     if (status.leaderHint !== leaderHint) {
-      status.setBallot(promisedBallot);
       status.setLeaderHint(leaderHint);
       this.#notifyClient();
     }

@@ -14,7 +14,7 @@ import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
 const test = suite('sim nodes: unequal hosts');
 
 const LOAD_MS = 15_000;
-/** The lag of a voter that sets the pace. A read there waits for two: that of the batch before it, and its own. */
+/** The lag that is allowed at a voter that sets the pace. A read waits for two (read-queue.ts): the earlier batch's, and its own. */
 const LAG_MS = 2000;
 const KEYS = seedsFrom(0, 12).map((number) => `key-${number}`);
 const SHAPES = [
