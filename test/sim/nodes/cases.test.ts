@@ -455,7 +455,7 @@ test('removing the last voter with old code switches no shard that still needs i
 
 for (const isRestarted of [false, true])
   test(`a new member with later code does not repeat a migration of ${isRestarted ? 'restarted' : 'running'} peers`, async () => {
-    const releases = [0, 1, 3].map((version) => urlOf({ kind: 'plain', version, defect: 'none' }));
+    const releases = [0, 1, 3].map((version) => urlOf({ kind: 'plain', version, defect: 'edited migrations' }));
     const script: Script = async (operator) => {
       const [key] = KEYS;
       operator.hasMachine = true;

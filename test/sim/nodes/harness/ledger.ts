@@ -9,9 +9,10 @@ export interface Release {
   version: number;
   /**
    * With `changed rules`, commands give other results although the version is the same. With `changed state`, a plain
-   * ledger gives the same replies but also keeps an account that no client sees.
+   * ledger gives the same replies but also keeps an account that no client sees. With `edited migrations`, which
+   * only scripts use, the steps to earlier versions change nothing.
    */
-  defect: (typeof DEFECTS)[number];
+  defect: (typeof DEFECTS)[number] | 'edited migrations';
 }
 
 export interface LedgerCommand {

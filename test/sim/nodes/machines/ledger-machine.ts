@@ -57,6 +57,7 @@ function fired(before: Account, timer: Timer<string>, { logTimeMs }: ApplyContex
 /** Runs the steps that an account of version `from` lacks, up to version `to`. */
 function migrated(account: Account, from: number, to: number): Account {
   if (release.defect === 'failing migration' && to === version) throw new Error(MIGRATION_FAILURE);
+  if (release.defect === 'edited migrations' && to < version) return account;
   const steps = Array.from({ length: to - from }, (_, index) => from + 1 + index);
   return { ...account, versions: [...account.versions, ...steps] };
 }

@@ -98,10 +98,11 @@ test('W5: a get goes to the worker once the grant is withdrawn', () => {
 });
 
 test('W5: a get needs the floor applied, and demands that state from the replica', () => {
-  const outcomes = [FLOOR - 1, FLOOR].map(holder).map(({ seen, isLocal }) => [isLocal(GET_A), seen[0]]);
+  // An answer raises `seen` too, so it is checked after the holder's first read, which has none.
+  const outcomes = [FLOOR - 1, FLOOR].map(holder).map(({ seen, isLocal }) => [seen[0], isLocal(GET_A)]);
   assert.equal(outcomes, [
-    [false, 0],
-    [true, FLOOR],
+    [0, false],
+    [FLOOR, true],
   ]);
 });
 
