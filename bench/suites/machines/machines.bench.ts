@@ -34,14 +34,14 @@ const define = (fields: string) => (entry: string) =>
 
 /** Each routing key of the migration case holds this many keys. */
 const KEYS_PER_OWNER = 100;
-const accounts = (version: number) =>
+const accounts = (version: number, steps = '') =>
   define(`name: 'accounts', version: ${version}, state: 'store', query: (s) => s.get('0'),
     apply(s, count) { for (let i = 0; i < count; i++) s.put(String(i), 5); },
-    migrations: { 2(s) { for (const { key, value } of s.list()) s.put(key, value * 100); } }`);
+    migrations: { ${steps} }`);
 
 const MACHINES = {
   accounts1: accounts(1),
-  accounts2: accounts(2),
+  accounts2: accounts(2, '2(s) { for (const { key, value } of s.list()) s.put(key, value * 100); }'),
   timed: define(`state: 'store', query: (s) => s.get('late') ?? null,
     onTimer: (s, { value }) => s.put('late', Date.now() - value),
     apply(s, { from, to, amount, timers, delayMs }, context) {
