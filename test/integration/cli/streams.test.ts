@@ -49,9 +49,11 @@ withTool('bash')(
     const [peerPort, port] = await freePorts(2);
     writeFileSync(join(cwd, 'access'), `app: { role: write, token: 'sha256:${digestOf('secret')}' }`);
     writeFileSync(join(cwd, 'crash.cjs'), CRASH_ON_REQUEST);
-    const line = `exec "$NODE" --require ./crash.cjs "$MAIN" node --id 1 --members 1@127.0.0.1:${peerPort} --bootstrap \
+    // A second read of the named pipe would wait forever.
+    const line = `mkfifo key-pipe; cat "$3" > key-pipe &
+    exec "$NODE" --require ./crash.cjs "$MAIN" node --id 1 --members 1@127.0.0.1:${peerPort} --bootstrap \
     --directory data --shards 1 --client-listen ${port} --client-access <(cat access) \
-    --tls-ca "$1" --tls-cert "$2" --tls-key <(cat "$3")`;
+    --tls-ca "$1" --tls-cert "$2" --tls-key key-pipe`;
     const child = spawn('bash', ['-c', line, 'bash', ca, certificate, key], { cwd, env });
     const closed = once(child, 'close');
     let log = '';
