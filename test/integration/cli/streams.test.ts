@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validFor } from '../../../src/cli/commands/cert-authority.ts';
+import { linuxPart, loadNative } from '../../../src/platform/addon/binding.ts';
 import { digestOf } from '../../../src/server/auth.ts';
 import { signBelow, TestCertificates } from '../../support/certificates.ts';
 import { freePorts } from '../../support/node-process.ts';
@@ -16,6 +17,8 @@ import { until } from '../../support/until.ts';
 const test = suite('integration/cli/streams');
 const withTool = (name: string) =>
   process.platform === 'linux' && spawnSync(name, ['--version']).status === 0 ? test : test.skip;
+/** Without the addon, a node has no thread of its own. */
+const withThread = linuxPart(loadNative('auto').binding) === undefined ? test.skip : withTool('bash');
 const env = {
   PATH: process.env['PATH'],
   NODE: process.execPath,
@@ -39,7 +42,7 @@ const statusAt = (port: number, token: string): Promise<number> =>
     () => 0,
   );
 
-withTool('bash')(
+withThread(
   "a node's restarted thread keeps what came from pipes, and a certificate whose file is unusable",
   async () => {
     const certificates = await TestCertificates.make();
@@ -73,7 +76,7 @@ withTool('bash')(
   },
 );
 
-test("a node's restarted thread keeps the last valid access rules while their file is invalid", async () => {
+withThread("a node's restarted thread keeps the last valid access rules while their file is invalid", async () => {
   const cwd = mkdtempSync(join(tmpdir(), 'synod-access-'));
   const [peerPort, port] = await freePorts(2);
   const admit = (token: string): void =>
