@@ -36,7 +36,7 @@ function localize(text: string, ordinal: number): string {
     .replace('[::]:7101', `127.0.0.1:${ports[ordinal]}`)
     .replace(/(\[::\]|127\.0\.0\.1):7200/, `127.0.0.1:${ports[4 + ordinal]}`)
     .replace('[::]:7301', `127.0.0.1:${ports[8 + ordinal]}`)
-    .replace('https:', 'http:')
+    .replace(/https:(\S+)(?: --tls-\w+ \S+)*/, 'http:$1')
     .replaceAll('/tls/', 'certs/')
     .replace(/^\/data$/, `data-${ordinal}`);
 }
