@@ -5,10 +5,11 @@ const KEYS = 'api/partitions';
 const ATOMIC = 'client/atomic-calls';
 const QUERY = 'machine/indexes/query-indexes';
 const MACHINE = 'machine/store-backed/store-machine';
+const REQUESTS = ['unit/client/machine-call'];
 const STORIES = ['sim/nodes/tenants/tenants'];
 
-const mutation = (file: string, find: string, replace: string, why: string): Mutation =>
-  m(file, find, replace, `tenants: ${why}`, STORIES);
+const mutation = (file: string, find: string, replace: string, why: string, killers = STORIES): Mutation =>
+  m(file, find, replace, `tenants: ${why}`, killers);
 
 export const PARTITION_MUTATIONS: readonly Mutation[] = [
   mutation(
@@ -62,6 +63,7 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     'protocol.isPartitioned ? key : tagOrNone(key)',
     'protocol.isPartitioned ? key.slice(partitionOf(key).length) || key : tagOrNone(key)',
     "a command's id belongs to its local key",
+    REQUESTS,
   ),
   mutation(
     ATOMIC,
@@ -74,6 +76,7 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     'routeHashOf(key)',
     'routeHashOf(key.slice(partitionOf(key).length) || "k")',
     'resharding separates an id from its partition',
+    REQUESTS,
   ),
   mutation(
     MACHINE,

@@ -4,6 +4,7 @@ import { type Mutation, m } from './mutation.ts';
 const PROGRESS = ['unit/client/remote/progress.test'];
 const OVERLOAD = ['unit/client/remote/overload.test'];
 const [WINDOW, WRITES] = ['client/remote/request-window', 'client/remote/write-queue'];
+const OWN = ['unit/client/remote/request-window'];
 const HTTP = ['unit/client/remote/http-client.test'];
 const MIXED = ['unit/client/remote/mixed-writes.test'];
 const BUDGET = ['unit/server/http/loop-budget.test'];
@@ -81,12 +82,12 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     OVERLOAD,
   ),
   m(WINDOW, 'isServing ?', 'true ?', 'load: an outage is reported as overload', OVERLOAD),
-  m(WINDOW, 'return isRecent &&', 'return', 'load: one early answer makes an outage overload', OVERLOAD),
-  m(WINDOW, 'ageMs > otherMs', 'false', 'load: one kind of write starves the other', OVERLOAD),
-  m(WINDOW, 'this.neighbor.#lateAtMs > batch.madeAt', 'true', 'load: a slow command gets puts refused', OVERLOAD),
+  m(WINDOW, 'return isRecent &&', 'return', 'load: one early answer makes an outage overload', OWN),
+  m(WINDOW, 'ageMs > otherMs', 'false', 'load: one kind of write starves the other', OWN),
+  m(WINDOW, 'this.neighbor.#lateAtMs > batch.madeAt', 'true', 'load: a slow command gets puts refused', OWN),
   m(WRITES, 'if (this.#hasStalled)', 'if (false)', 'load: stalled groups pile up', OVERLOAD),
   m(WINDOW, 'hasPaused &&', 'false &&', 'load: a latency outlasts a pause', OVERLOAD),
-  m(WINDOW, ', this.#rounds[2])', ')', 'load: any gap is a pause', ['unit/client/remote/request-window']),
+  m(WINDOW, ', this.#rounds[2])', ')', 'load: any gap is a pause', OWN),
   m(WINDOW, '4 * ms < this.#latencyMs', 'false', 'load: cheap calls inherit the latency of costly ones', OVERLOAD),
   m(WINDOW, 'this.#guess.learn(batch.signalUse, wasSent)', 'void 0', 'load: calls with signals get nothing', OVERLOAD),
   m(WRITES, '!this.#reachesCommand()', 'true', 'mix: a put before a command costs a round trip', MIXED),

@@ -43,6 +43,17 @@ test("the fingerprint is the hash of the codec's bytes for what the caller passe
   }
 });
 
+test("with partitions, an id belongs to the whole key, and is routed by the key's partition", () => {
+  const definition = { state: 'store', transactions: 'partitioned' } as const;
+  const fingerprint = createHash('sha256').update('5').digest().subarray(0, 8);
+  for (const key of ['{a}k', '{b}k', '{a}other']) {
+    const payload = typedProtocol(definition).encodeCommand(key, 5);
+    const [id, route] = [hashCommandId('order', key), routeHashOf(key.slice(0, 3))];
+    const expected = encodeRequest(id, fingerprint, IDS_KEPT_MS_DEFAULT, payload, route).slice();
+    assert.equal(sent(definition, true, key, 5), expected, key);
+  }
+});
+
 test('a command without a schema is encoded once', () => {
   let calls = 0;
   sent({ state: 'store' }, true, 'k', {

@@ -224,6 +224,8 @@ scripted(
 );
 
 scripted('session and stale reads do not go backward when the old shards open again', async (operator) => {
+  // Another client's later command would record that the last increment was chosen.
+  operator.around.callInstead = async () => true;
   const hosts = await operator.bootstrap([1, 2, 3]);
   const [first, , third] = hosts;
   await deploy(operator, hosts.slice(0, 2), ROLLING);

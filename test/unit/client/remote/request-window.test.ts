@@ -1,6 +1,8 @@
 /** The window of a remote client's requests to one shard. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { PROGRESS_GAP_MS_MAX } from '../../../../src/base/queueing.ts';
+import type { Batch } from '../../../../src/client/remote/batcher.ts';
 import { RequestWindow } from '../../../../src/client/remote/request-window.ts';
 
 const test = suite('client/remote/request-window');
@@ -60,6 +62,41 @@ test('a pause ends the load although the other kind of write has continued', () 
 
 test('a wait behind the other kind of write is not a pause', () => {
   assert.ok(isLoadedAfterNeighbor(1000));
+});
+
+const batchOf = (timeoutMs: number): Batch => ({ madeAt: now, timeoutMs, target: { shard: 0 } }) as Batch;
+
+test('a refusal names overload only while the last answer is recent', () => {
+  const window = new RequestWindow(4096, 1);
+  const waiting = batchOf(10_000);
+  now += 10;
+  window.onAnswer(1, 0, batchOf(10_000));
+  assert.ok(window.refusalOf(waiting).overloaded);
+  now += 2 * PROGRESS_GAP_MS_MAX;
+  assert.not(window.refusalOf(waiting).overloaded);
+});
+
+/** True if a batch with 200 ms left is refused after it has waited for four requests of its neighbor, of 300 ms each. */
+function isTooLateBehindNeighbor(hasNeighborRefused: boolean): boolean {
+  const [window, neighbor] = [new RequestWindow(4096, 1), new RequestWindow(4096, 1)];
+  window.neighbor = neighbor;
+  const waiting = batchOf(1400);
+  window.offer(waiting, 1);
+  for (let i = 0; i < 4; i++) {
+    const batch = batchOf(10_000);
+    now += 300;
+    neighbor.onAnswer(1, batch.madeAt, batch);
+  }
+  if (hasNeighborRefused) neighbor.refusalOf(batchOf(100));
+  return window.isTooLate(waiting, 0);
+}
+
+test('while the other kind of write is refused, a batch needs as much time as that kind', () => {
+  assert.ok(isTooLateBehindNeighbor(true));
+});
+
+test('slow writes of the other kind do not get a batch refused while none of them is', () => {
+  assert.not(isTooLateBehindNeighbor(false));
 });
 
 test.run();

@@ -90,6 +90,16 @@ test('the rules of 0.8 apply from the start, even if a member is down or outdate
   assert.equal([first.setup.agreement.rules, setup.agreement.rules], [RULES_08, RULES_08]);
 });
 
+test('an outdated member does not agree to a version switch, although it has the same machine', async () => {
+  const isAgreedWith = async (rules: object): Promise<boolean> => {
+    const { rollout, setup, announced } = await rolloutOf();
+    rollout.onHandshake(1, { ...announced, activeRules: RULES_06 });
+    rollout.onHandshake(3, { ...announced, activeRules: RULES_06, ...rules });
+    return setup.agreement.isAgreed;
+  };
+  assert.equal([await isAgreedWith({}), await isAgreedWith({ rules: RULES_07 })], [true, false]);
+});
+
 test('an upgraded node reports once that the new rules have begun, and a new or restarted one does not', async () => {
   const reportsFrom = async (storedRules: number): Promise<number[]> => {
     let reports = 0;
