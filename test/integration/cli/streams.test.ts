@@ -53,7 +53,7 @@ withThread(
     writeFileSync(join(cwd, 'access'), `app: { role: write, token: 'sha256:${digestOf('secret')}' }`);
     writeFileSync(join(cwd, 'crash.cjs'), CRASH_ON_REQUEST);
     // A second read of the named pipe would wait forever.
-    const line = `mkfifo key-pipe; cat "$3" > key-pipe &
+    const line = `mkfifo key-pipe; timeout 60 cp "$3" key-pipe > /dev/null 2>&1 &
     exec "$NODE" --require ./crash.cjs "$MAIN" node --id 1 --members 1@127.0.0.1:${peerPort} --bootstrap \
     --directory data --shards 1 --client-listen ${port} --client-access <(cat access) \
     --tls-ca "$1" --tls-cert "$2" --tls-key key-pipe`;

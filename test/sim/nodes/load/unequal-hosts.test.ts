@@ -14,7 +14,10 @@ import { at, Calls, type CostlyNode, onCostlyNodes } from './costly-scene.ts';
 const test = suite('sim nodes: unequal hosts');
 
 const LOAD_MS = 15_000;
-/** The lag that is allowed at a voter that sets the pace. A read waits for two (read-queue.ts): the earlier batch's, and its own. */
+/**
+ * The lag that is allowed at a voter that sets the pace. A read there waits up to twice as long: for the previous batch,
+ * and then for its own (replica/requests/read-queue.ts).
+ */
 const LAG_MS = 2000;
 const KEYS = seedsFrom(0, 12).map((number) => `key-${number}`);
 const SHAPES = [

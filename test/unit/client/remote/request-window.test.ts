@@ -95,7 +95,7 @@ test('while the other kind of write is refused, a batch needs as much time as th
   assert.ok(isTooLateBehindNeighbor(true));
 });
 
-test('slow writes of the other kind do not get a batch refused while none of them is', () => {
+test('a batch is not refused for slow writes of the other kind unless one of those is refused', () => {
   assert.not(isTooLateBehindNeighbor(false));
 });
 

@@ -98,7 +98,7 @@ test('W5: a get goes to the worker once the grant is withdrawn', () => {
 });
 
 test('W5: a get needs the floor applied, and demands that state from the replica', () => {
-  // An answer raises `seen` too, so it is checked after the holder's first read, which has none.
+  // An answer raises `seen` too, so it is checked after the holder's first read, which gets no local answer.
   const outcomes = [FLOOR - 1, FLOOR].map(holder).map(({ seen, isLocal }) => [seen[0], isLocal(GET_A)]);
   assert.equal(outcomes, [
     [0, false],
