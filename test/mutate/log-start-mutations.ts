@@ -6,6 +6,7 @@ const LOSS = ['sim/nodes/recovery/recorded-loss'];
 const NAMES = ['unit/storage/snapshot/file-store'];
 
 export const LOG_START_MUTATIONS: readonly Mutation[] = [
+  m('coordinator/peers', "['joining', 'rejoining']", "['rejoining']", 'a later member reports its loss late', LOSS),
   m(
     'storage/wal/recovery',
     'firstBase > this.#start',

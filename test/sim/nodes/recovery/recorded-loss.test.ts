@@ -95,20 +95,35 @@ test('a loss is reported until the peers have repaired it', async () => {
   });
 });
 
+/** Returns the first entries of `withLostRecords` that a node reports until it has replayed its addition. */
+async function lossesWhileJoining(operator: Operator, host: Host): Promise<(number | undefined)[]> {
+  const losses = new Set<number | undefined>();
+  await operator.until('the node has joined', () => {
+    const status = host.node?.status();
+    if (status?.shards[0].role !== 'joining') return losses.size > 0;
+    losses.add(status.withLostRecords?.[0]);
+    return false;
+  });
+  return [...losses];
+}
+
 test('a standby that lost its disk repairs the loss too, and its directory then gives a backup', async () => {
   await expectToPass([1], async (operator) => {
     const voters = await prepare(operator);
     const standby = new Host(4, { members: MEMBERS, join: true }, operator.around);
     Object.assign(standby, { hasClient: false, isFaulty: true });
     await start(operator, voters);
+    operator.network.latencyMs = 60;
     standby.start();
-    assert.ok(await operator.request(voters[0], { voters, standbys: [standby] }, 30_000));
-    await operator.until('the standby is open', () => standby.node !== undefined);
+    const added = operator.request(voters[0], { voters, standbys: [standby] }, 30_000);
+    assert.equal(await lossesWhileJoining(operator, standby), [undefined]);
+    assert.ok(await added);
     await standby.execute(() => kv(standby.node as Node).put('balance', 'newer'));
     await close([standby]);
     standby.commandLine = { members: [...MEMBERS, standby.id], lostReplicas: 'rejoin' };
     standby.wipe();
-    await start(operator, [standby]);
+    standby.start();
+    assert.equal(await lossesWhileJoining(operator, standby), [0]);
     await standby.execute(() => kv(standby.node as Node).get('balance'));
     await operator.until('the loss is repaired', () => standby.node?.status().withLostRecords === undefined);
     await close([standby]);
