@@ -344,8 +344,8 @@ export async function acceptUntilItVotes(operator: Operator, accepted: Host, oth
   await operator.start([accepted, ...others]);
   await operator.until('the accepted node has a leader', async () => {
     const shards = accepted.node?.status().shards ?? [];
-    // A copy from before a change rightly refuses to start if its settings name no member that could confirm the change.
-    const namesNoPeer = accepted.commandLine.members.every((id) => id === accepted.id);
+    // A copy from before a change rightly refuses to start if its settings name no running member that could confirm it.
+    const namesNoPeer = others.every(({ id }) => !accepted.commandLine.members.includes(id));
     if (accepted.failure !== undefined && namesNoPeer) accepted.commandLine = { members: idsOf(operator.members) };
     if (accepted.process === undefined) accepted.start();
     return shards.some(({ leader }) => leader > 0) && accepted.node?.status().withoutVote?.length === 0;
