@@ -29,6 +29,11 @@ for (const [seeds, only] of SELECTED)
     await expectToPass(seeds, { episodes: 1, only });
   });
 
+test("a node that starts during another process's offline backup keeps its own clock", async () => {
+  const [{ counts }] = await expectToPass([21_619_001_285]);
+  assert.ok(counts['offline backup during another episode'] > 0);
+});
+
 test('random stories pass every oracle, and use nearly every feature', async () => {
   const results = await expectToPass(seedsFrom(1, 16));
   const expected = FEATURES.filter((name) => name !== 'partitioned machine');

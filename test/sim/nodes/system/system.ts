@@ -28,6 +28,7 @@ import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
 import { Network, SimServer, simulateListener } from './network.ts';
 import { SimBroadcastChannel, SimPool, SimPort, Waits } from './threads.ts';
+import { showToolSources } from './tool-sources.ts';
 import { type Process, SHORT_INTERVAL_MS, Timer, type World } from './world.ts';
 
 /** The wall-clock time at which every run starts. */
@@ -71,6 +72,7 @@ let skipsCollections = false;
 
 function forgetRun(): void {
   ReplicaOracle.current = undefined;
+  showToolSources(true);
   // A tool that was killed has left its own `Date` in place. Installing another one removes it.
   installEnvironment(undefined)();
 }

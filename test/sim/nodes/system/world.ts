@@ -9,6 +9,7 @@
 import { Prng } from '../../../../src/base/prng.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import type { Disk } from './disk.ts';
+import { showToolSources } from './tool-sources.ts';
 
 const realSetImmediate = setImmediate;
 /** Node runs promise callbacks between two immediates, so one pass of its event loop can run this many events. */
@@ -225,6 +226,7 @@ export class World {
     this.now = time;
     this.checkDeadline();
     this.current = thread;
+    showToolSources(thread === thread.process.main);
     this.events += 1;
     try {
       run();
