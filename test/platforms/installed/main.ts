@@ -4,7 +4,7 @@
  * Node.js releases. Each release is installed with micromamba. Run `npm run binaries` first.
  */
 import * as assert from 'node:assert/strict';
-import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { useFrameworks } from './frameworks.ts';
 import { install, installNode, manual, pack, readmeExample, run, Steps, webpackSettings, withFolder } from './kit.ts';
@@ -15,7 +15,8 @@ import { useYarn } from './yarn.ts';
 
 const RELEASES = ['20', '22', '24', 'latest'];
 const SYSTEMS = ['darwin', 'linux', 'linuxmusl', 'win32'];
-const PACKAGES_MAX = 8;
+/** The only indirect dependency: piscina's optional addon, with its binary for this system. */
+const INDIRECT = '@napi-rs/nice';
 const BYTES_MAX = 13.5e6;
 
 const BODY = `
@@ -39,8 +40,12 @@ function main(releases: readonly string[]): void {
     writeFileSync(join(app, 'app.mjs'), IMPORTED);
     writeFileSync(join(app, 'app.cjs'), REQUIRED);
     const modules = join(app, 'node_modules');
-    steps.check(`${packagesIn(modules)} packages, ${(bytesIn(modules) / 1e6).toFixed(1)} MB, in ${seconds} s`, () => {
-      assert.ok(packagesIn(modules) <= PACKAGES_MAX && bytesIn(modules) <= BYTES_MAX);
+    const [packages, bytes] = [packagesIn(modules), bytesIn(modules)];
+    steps.check(`${packages.length} packages, ${(bytes / 1e6).toFixed(1)} MB, in ${seconds} s`, () => {
+      const { dependencies } = JSON.parse(readFileSync(join(modules, 'synod', 'package.json'), 'utf8'));
+      const direct = packages.filter((name) => !name.startsWith(INDIRECT));
+      assert.deepEqual(direct.sort(), ['synod', ...Object.keys(dependencies)].sort());
+      assert.ok(bytes <= BYTES_MAX);
     });
     usePrebuilt(steps, app);
     steps.check("the README's example runs", () => {
@@ -152,10 +157,11 @@ function bundle(steps: Steps, folder: string, app: string): void {
   });
 }
 
-function packagesIn(modules: string): number {
+function packagesIn(modules: string): string[] {
   const folders = readdirSync(modules).filter((name) => !name.startsWith('.'));
-  const scoped = folders.filter((name) => name.startsWith('@')).map((name) => readdirSync(join(modules, name)).length);
-  return folders.length - scoped.length + scoped.reduce((sum, count) => sum + count, 0);
+  return folders.flatMap((name) =>
+    name.startsWith('@') ? readdirSync(join(modules, name)).map((one) => `${name}/${one}`) : name,
+  );
 }
 
 function bytesIn(folder: string): number {

@@ -1,6 +1,6 @@
 /** The packed package in a traced build of Nitro 3.0.0, whose tracer follows only imports. */
 import * as assert from 'node:assert/strict';
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { install, ROOT, run, type Steps } from './kit.ts';
 
@@ -23,9 +23,9 @@ export function useNitro(steps: Steps, folder: string, tarball: string): void {
   steps.check('a build of Nitro has every dependency, and runs outside its project', () => {
     run(app, 'npx', 'nitro', 'build', '--preset', 'node-middleware');
     cpSync(join(app, '.output'), deployed, { recursive: true, dereference: true });
-    const traced = readdirSync(join(deployed, 'server', 'node_modules'));
+    const traced = join(deployed, 'server', 'node_modules');
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-    for (const name of Object.keys(dependencies)) assert.ok(traced.includes(name), `the build lacks ${name}`);
+    for (const name of Object.keys(dependencies)) assert.ok(existsSync(join(traced, name)), `the build lacks ${name}`);
     const output = run(deployed, process.execPath, 'server/index.mjs');
     assert.match(output, /value: hello/);
   });
