@@ -346,7 +346,8 @@ export async function acceptUntilItVotes(operator: Operator, accepted: Host, oth
     const shards = accepted.node?.status().shards ?? [];
     // A copy from before a change rightly refuses to start if its settings name no running member that could confirm it.
     const namesNoPeer = others.every(({ id }) => !accepted.commandLine.members.includes(id));
-    if (accepted.failure !== undefined && namesNoPeer) accepted.commandLine = { members: idsOf(operator.members) };
+    const isRefused = accepted.failure?.code === 'ERR_SYNOD_DIRECTORY_MISMATCH';
+    if (isRefused && namesNoPeer) accepted.commandLine = { members: idsOf(operator.members) };
     if (accepted.process === undefined) accepted.start();
     return shards.some(({ leader }) => leader > 0) && accepted.node?.status().withoutVote?.length === 0;
   });

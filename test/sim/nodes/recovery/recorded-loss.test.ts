@@ -95,7 +95,7 @@ test('a loss is reported until the peers have repaired it', async () => {
   });
 });
 
-/** Returns the first entries of `withLostRecords` that a node reports until it has replayed its addition. */
+/** Returns the distinct values of `withLostRecords[0]` that a node reports while it is `joining`. */
 async function lossesWhileJoining(operator: Operator, host: Host): Promise<(number | undefined)[]> {
   const losses = new Set<number | undefined>();
   await operator.until('the node has joined', () => {

@@ -1,5 +1,5 @@
 /**
- * An offline tool installs its clock and random numbers for its whole process (machine/environment/determinism.ts).
+ * An offline tool installs its clock and random numbers for its whole thread (machine/environment/determinism.ts).
  * Simulated processes share their globals, so a node's machine that is created meanwhile would adopt the tool's sources,
  * and read the host's clock once the tool has ended.
  */
@@ -8,7 +8,7 @@ const globals = globalThis as { [SOURCES]?: unknown };
 
 let hidden: unknown;
 
-/** Tools run on a main thread, and the machines of nodes on other threads. */
+/** Shows or hides a tool's sources. Tools run on a main thread, and the machines of nodes on other threads. */
 export function showToolSources(isShown: boolean): void {
   if (isShown && hidden !== undefined) {
     globals[SOURCES] = hidden;
