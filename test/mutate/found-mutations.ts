@@ -94,7 +94,7 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
   ),
   simulator(
     'nodes/episodes/episodes',
-    'accepted.failure !== undefined && namesNoPeer',
+    'isRefused && namesNoPeer',
     'false',
     'found: the simulated operator keeps settings that name no peer',
     ['sim/nodes/recovery/after-accept'],
