@@ -3,7 +3,7 @@
  * by action: A2, A3 (promises), A5, A6, A7, A17 (PREPARE), A9, A10, A11, A12, A13, A14, A16 (ACCEPT). The preconditions
  * A1, A4, A8 and A15 hold throughout.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ACCEPTOR_WINDOW_SLOTS } from '../../src/base/limits.ts';

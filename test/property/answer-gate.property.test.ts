@@ -1,5 +1,5 @@
 /** An answer gate under any order of commits, confirmations, ticks and snapshots. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { GatedGroup } from '../support/gated-group.ts';

@@ -4,7 +4,7 @@
  * depend only on the log.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, CommandBatch, Replies, Reply, StateMachine } from '../../src/api/state-machine.ts';

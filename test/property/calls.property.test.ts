@@ -6,7 +6,7 @@
  * Each call must settle exactly once. A rejected command must not have been applied, a successful one must have been
  * applied once, and the handle must stay usable.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { CallOptions } from '../../src/api/options.ts';

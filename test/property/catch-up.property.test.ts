@@ -2,7 +2,7 @@
  * Checks what a replica serves to lagging peers, and how snapshots affect it, for any state and request: K1, K2, K3,
  * K4, K6, K7, K8, K9, K10, K11, K12.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Acceptor } from '../../src/paxos/acceptor.ts';

@@ -2,7 +2,7 @@
  * Writes sequences of message frames and log records, and reads them back in any order. Corruption that a checksum
  * covers must always be detected.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { highWord, lowWord } from '../../src/base/bits.ts';

@@ -8,7 +8,7 @@
  * (M5, M7, M14, M17, Y5), and takes only chosen values from other epochs (M19). A leader that proposed a stop-sign
  * confirms no read (M11, H3, Q4). An idle replica quiesces only when it has caught up (Z1, Z2, Z4).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Quorums } from '../../src/paxos/quorum.ts';

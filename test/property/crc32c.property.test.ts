@@ -1,5 +1,5 @@
 /** CRC-32C must equal its bit-by-bit definition, and be continuable across any split. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import { crc32c } from '../../src/base/crc32c.ts';
 

@@ -1,5 +1,5 @@
 /** Feeds arbitrary bytes to the receiving side of a connection. It must never throw or deliver an invalid frame. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { REASONS, type Reason } from '../../src/api/status/link-reasons.ts';

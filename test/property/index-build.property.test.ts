@@ -1,6 +1,6 @@
 /** A build in bulk ends with the entries of a model, whatever changes during its scan and its load. */
 import { deepStrictEqual as same } from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import type { IndexDefinition } from '../../src/api/typed-kinds.ts';
 import { draft, entryByte, entryLength, makeRecord, packRecord } from '../../src/machine/indexes/record.ts';

@@ -1,6 +1,6 @@
 /** A handle's `list` and `count` agree with a filter over the values as they were written, or refuse a wrong type. */
 import { rejects, deepStrictEqual as same } from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';

@@ -1,6 +1,6 @@
 /** Every answer of an index equals a sorted scan of the store, and a replica with indexes stays equal to one without. */
 import { deepStrictEqual as same } from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import type { IndexDefinition, IndexPart } from '../../src/api/typed-kinds.ts';

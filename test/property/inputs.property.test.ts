@@ -1,5 +1,5 @@
 /** Gives a replica the inputs of its node in any order, and compares its behavior with the latest value of each. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Replica } from '../../src/paxos/replica.ts';

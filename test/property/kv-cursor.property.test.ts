@@ -1,6 +1,6 @@
 /** The seven users of the kv cursor give the expected answers, and refuse what does not fit. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {

@@ -1,5 +1,5 @@
 /** Compares the indexes of the kv machine with a model, on enough keys for a tree with several levels. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import { effort } from '../support/effort.ts';
 import { checkScript, scripts } from '../support/kv-index-scripts.ts';

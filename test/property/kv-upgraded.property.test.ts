@@ -2,7 +2,7 @@
  * Compares an upgraded kv machine with a model of plain maps: transactions, ranges, history, expiry, and snapshots at
  * any point.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../src/api/state-machine.ts';

@@ -1,5 +1,5 @@
 /** Compares the kv machine with a plain map: every single-key operation, expiry, and snapshots at any point. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type KvReply, kv } from '../../src/api/wire/kv/single-key.ts';

@@ -3,7 +3,7 @@
  * Whatever a reader confirms must equal what the client wrote, in order and without gaps, starting at the oldest
  * uncompleted command.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { fromWords } from '../../src/base/bits.ts';

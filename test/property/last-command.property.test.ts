@@ -2,7 +2,7 @@
  * Tests a leadership transfer with a last command (P21) while clients keep sending. Every command must still be applied
  * once and in order.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { GroupRunner } from '../../src/replica/worker/group-runner.ts';

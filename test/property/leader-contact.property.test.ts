@@ -2,7 +2,7 @@
  * Compares a leader's heartbeat rounds with a list of all responses: Q2 (confirmed rounds), Q3 (contact), Q5 (payloads)
  * and X5 (read requests that wait for a round).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';

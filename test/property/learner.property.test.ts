@@ -3,7 +3,7 @@
  * the watermark, the outbox and every open slot must match the table: L1, L2, L5, L6. The preconditions L3 and L4 hold
  * throughout.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Acceptor } from '../../src/paxos/acceptor.ts';

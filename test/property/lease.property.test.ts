@@ -3,7 +3,7 @@
  * message timing and any clock drift within the bound (B2, B3, G2, G3, G4). It also compares read indexes with a model
  * of requests and rounds (X2, X4).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';

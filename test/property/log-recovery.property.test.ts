@@ -3,7 +3,7 @@
  * power cuts and recoveries. Every durable record must be recovered, none may be invented, and a discarded record must
  * never reappear.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { WalWriter } from '../../src/storage/wal/writer.ts';

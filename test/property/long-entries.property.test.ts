@@ -1,5 +1,5 @@
 /** An index with short and long entries answers as a sorted list of its values does. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeIndexQuery, PARTS_BYTES_MAX, storedKeyAt } from '../../src/api/wire/kv/index-format.ts';

@@ -3,7 +3,7 @@
  * through direct access, and through direct access with slots that pause at random.
  */
 import { deepStrictEqual } from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeTrim, readOutcome } from '../../src/api/wire/kv/message-commands.ts';

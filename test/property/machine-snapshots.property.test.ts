@@ -2,7 +2,7 @@
  * A snapshot must hold the state at the time of the call, whatever is applied while it is read. A restored machine must
  * behave like the original.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../src/api/state-machine.ts';

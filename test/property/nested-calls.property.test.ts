@@ -3,7 +3,7 @@
  * both codecs.
  */
 import { deepStrictEqual } from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';

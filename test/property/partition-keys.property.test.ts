@@ -1,5 +1,5 @@
 /** Callers check whole keys as text and shards as bytes. Both must accept the same keys, and split them alike. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {

@@ -1,5 +1,5 @@
 /** Wherever a slot pauses, and whatever the thread does meanwhile, a machine reaches the same state and replies. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeTrim } from '../../src/api/wire/kv/message-commands.ts';

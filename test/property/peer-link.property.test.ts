@@ -3,7 +3,7 @@
  * once, in order within its stream, and never over a connection opened after it was sent. Once the network is quiet,
  * every frame sent on the last connection must have arrived, and all ring space must be free.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../src/base/crc32c.ts';

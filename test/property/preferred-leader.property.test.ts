@@ -1,5 +1,5 @@
 /** Follows the leadership of a group from any leader, for any mix of distant, unfit, lagging and preferred members. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';

@@ -4,7 +4,7 @@
  * (values of others), P9, P10, P11 (phase 2), P13 (durability), P14, P15 (stepping down), P16 (time). The precondition
  * P8 holds throughout.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Acceptor } from '../../src/paxos/acceptor.ts';

@@ -2,7 +2,7 @@
  * Checks read grants on real cores, with messages that are lost, repeated and delayed without limit, and with clocks at
  * the limits of their drift. Ticks are independent of the clocks, so no election timeout hides a mistake.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';

@@ -2,7 +2,7 @@
  * Tests read indexes under any order of requests, losses and responses. A read must never use the response to an
  * earlier request (X1, X2, X6).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';

@@ -1,5 +1,5 @@
 /** Overlapping confirmations of reads: their spacing, the grants that they carry, and the batches of a read queue. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, Reply } from '../../src/api/state-machine.ts';

@@ -1,5 +1,5 @@
 /** A build from earlier snapshots, plus the changes since then, must equal a build of the final state. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { routeHashOf, shardOf } from '../../src/api/routing.ts';

@@ -3,7 +3,7 @@
  * they must equal a model that has one clock and no shards.
  */
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HASH_RANGE, hashOfAsciiKey, shardOf } from '../../src/api/routing.ts';

@@ -2,7 +2,7 @@
  * Compares ring ranges with a plain list. Every record must be read once, in order and intact, and must not be
  * overwritten while in flight.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_FRAME } from '../../src/rings/layout.ts';

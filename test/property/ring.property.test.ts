@@ -1,5 +1,5 @@
 /** The ring against a plain array queue: any sequence of calls, any sizes, positions near every wrap. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_COMMAND } from '../../src/rings/layout.ts';

@@ -1,5 +1,5 @@
 /** Compares the session table with a plain list of sessions, and with a second table that gets the same commands. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../src/base/limits.ts';

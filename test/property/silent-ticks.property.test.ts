@@ -1,5 +1,5 @@
 /** The ticks that a worker may put off do nothing, whatever has happened to the group before. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';

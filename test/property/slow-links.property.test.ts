@@ -1,5 +1,5 @@
 /** Three cores, joined by links that keep their order and carry one value at a time, each at its own speed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import * as M from '../../src/paxos/message.ts';

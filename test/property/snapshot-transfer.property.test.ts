@@ -3,7 +3,7 @@
  * a prefix of the snapshot (V1, V2). The receiver reaches the snapshot's state at the end and not before (V3, V4), with
  * no intermediate state (V6). No more is sent than was requested (V5).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../src/base/crc32c.ts';

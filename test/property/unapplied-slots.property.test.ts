@@ -1,5 +1,5 @@
 /** Simulates a follower that lags behind random commands, expiries, leases, parked keys and jumps of the calendar. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { calendar, encodeAtomic, encodeOnce, type Item, item, leased } from '../../src/api/wire/kv/encode.ts';

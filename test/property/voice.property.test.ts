@@ -3,7 +3,7 @@
  * requires H1). A member that lost its state takes the highest promise of all others as its floor, and rejoins only
  * above it, after learning everything (J2, J3; requires J1). An unverified member votes only above that floor (J4).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';

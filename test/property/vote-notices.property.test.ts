@@ -2,7 +2,7 @@
  * Checks vote notices on real cores, with stalled disks, doubts, grants, transfers and stop-signs, and with messages that
  * are lost, repeated and delayed without limit.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { popcount } from '../../src/base/bits.ts';

@@ -1,5 +1,5 @@
 /** Tests that the linearizability checkers accept correct histories and reject incorrect ones. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { judgeRegister, judgeUniqueWrites, type RegisterOperation } from './linearizability.ts';

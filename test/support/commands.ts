@@ -1,5 +1,5 @@
 /** Commands of fast-check's model-based tests as plain functions. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Creates a command that prints as `label` and runs only if `check` allows it. */
 export function command<Model extends object, Real>(

@@ -1,5 +1,5 @@
 /** Generates every command of the kv machine, well-formed and damaged. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { calendar, encodeAtomic, encodeOnce, encodeUpgrade, item, leased } from '../../src/api/wire/kv/encode.ts';
 import { IDEMPOTENT_GUARDED } from '../../src/api/wire/kv/layout.ts';
 import { leaseKey, parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';

@@ -3,7 +3,7 @@
  * `kv-histories-4250dadc.br` holds these notes for the C++ machine of release 0.12, so the streams must never change.
  */
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   encodeAtomic,
   encodeChanges,

@@ -3,7 +3,7 @@
  * that are prefixes of others. `checkScript` plays one and checks it against a model, which is a map that is sorted
  * for each query.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as assert from 'uvu/assert';
 import { readHistory, readRange } from '../../src/api/wire/kv/decode.ts';
 import { encodeAtomic, encodeHistory, encodeRange, encodeUpgrade, item } from '../../src/api/wire/kv/encode.ts';

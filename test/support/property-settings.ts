@@ -1,6 +1,6 @@
 /** Gives the property tests of a file their seed and their time limit. The runner calls it before it loads the file. */
 import { randomInt } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { effort } from './effort.ts';
 
 /** Returns the line that names the seed. It must be printed first, because an endless loop cannot be interrupted. */

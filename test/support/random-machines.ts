@@ -2,7 +2,7 @@
  * Random store-backed machines with their logs. The machine interprets each command as a short program, and replies with
  * everything that it has read. Routing keys, names and ids are few, so that the commands of a batch often meet.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { bytes, type Codec, json, text } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';
 import { calendar, encodeAtomic, encodeHistory, item } from '../../src/api/wire/kv/encode.ts';

@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SynodError } from '../../src/base/errors.ts';
 import { REPLY_BYTES_MAX } from '../../src/base/limits.ts';
 import { RedisListener } from '../../src/server/resp/listener.ts';

@@ -2,7 +2,7 @@
  * Runs random store calls against a map. After each step, the listing, the count and the events of a watch must agree
  * with the map.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as assert from 'uvu/assert';
 import type { Host } from '../../src/store/kv-calls.ts';
 import { kv } from '../../src/store/open.ts';

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { serialize } from 'node:v8';
 import { brotliCompressSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { earlyScripts, latestScripts, play, type Recording, STREAMS } from '../../support/kv-histories.ts';
 
 const [checkout, fixture] = process.argv.slice(2);

@@ -1,7 +1,7 @@
 /** Tests when a thread spins before it sleeps, with a scripted addon and with the real one. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadNative, type NativeBinding } from '../../../src/platform/addon/binding.ts';

@@ -1,5 +1,5 @@
 /** Chunks are joined in a buffer of about their size. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { GrowingBytes } from '../../../src/base/growing-bytes.ts';

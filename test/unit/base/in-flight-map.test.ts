@@ -1,5 +1,5 @@
 /** The map behaves like a `Map`, also across its replacements. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { InFlightMap } from '../../../src/base/in-flight-map.ts';

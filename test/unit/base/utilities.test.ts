@@ -1,6 +1,6 @@
 /** Tests the small utilities of `base`, with one suite for each. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { remembers } from '../../../src/base/generation-stamp.ts';

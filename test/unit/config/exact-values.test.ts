@@ -1,5 +1,5 @@
 /** No source of settings may change a number, or take a path that only a shell would expand. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { findJsonProblem, isRounded } from '../../../src/config/exact-values.ts';

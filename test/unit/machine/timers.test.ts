@@ -1,5 +1,5 @@
 /** The timers of `defineMachine` machines, compared with a model, on replicas that are and are not restored. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type ApplyContext, defineMachine, type Timer } from '../../../src/machine/define-machine.ts';

@@ -1,5 +1,5 @@
 /** The leader's end of a lease: from when it counts, whose grants it needs, and which clocks it believes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Lease } from '../../../src/paxos/lease.ts';

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isPersistent } from '../../../src/api/calls.ts';

@@ -1,5 +1,5 @@
 /** A client with any number of watches gets exactly their changes, and downloads no other values. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PAGE_HEADER_BYTES } from '../../../src/api/wire/kv/layout.ts';

@@ -1,6 +1,6 @@
 /** Packed puts have the results, the state and the history of the same puts sent one by one. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes } from '../../../src/api/codecs/codecs.ts';

@@ -1,5 +1,5 @@
 /** The index of watched ranges agrees with a scan of them. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { KeyRange } from '../../../src/store/keyspace.ts';

@@ -1,5 +1,5 @@
 /** Frames. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ACCEPT, HEARTBEAT, M_TO, MESSAGE_KINDS, PROMISE_VOTE } from '../../../src/paxos/message.ts';

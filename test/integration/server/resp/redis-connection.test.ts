@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { promisify } from 'node:util';
 import { createKeyv } from '@keyv/redis';
 import { RedisStore } from 'connect-redis';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { suite } from 'uvu';

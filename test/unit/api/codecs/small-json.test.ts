@@ -1,7 +1,7 @@
 /** The fast path for small JSON values agrees with the built-ins wherever it gives a result. */
 
 import { deepStrictEqual } from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-rules.ts';

@@ -1,7 +1,7 @@
 /** Tests the codec for values that JSON cannot represent. */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';

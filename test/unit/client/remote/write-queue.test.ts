@@ -1,6 +1,6 @@
 /** A client's writes to one shard apply in call order, whatever happens to the requests that carry them. */
 import { setImmediate as turn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isUrgent, URGENT } from '../../../../src/api/calls.ts';

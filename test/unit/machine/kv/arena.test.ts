@@ -1,5 +1,5 @@
 /** Tests the arena of the kv machine: pages never move, and freed blocks are reused. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ARENA_PAGE_BITS, ARENA_PAGE_MASK, ARENA_PAGE_WORDS, KvArena } from '../../../../src/machine/kv/arena.ts';

@@ -1,5 +1,5 @@
 /** Size classes of blocks, and the order of keys by their bytes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CLASSES, classOf, classWords, compareKeys, lastWord } from '../../../../src/machine/kv/block.ts';

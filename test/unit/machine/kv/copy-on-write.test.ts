@@ -1,5 +1,5 @@
 /** Tests the point-in-time view of memory that changes while the view is read. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CopyOnWriteView, UNIT_WORDS } from '../../../../src/machine/kv/copy-on-write.ts';

@@ -1,5 +1,5 @@
 /** Compares the kv machine's hash table with a plain map, under random puts, resizes, expiries and removals. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { UNIT_WORDS } from '../../../../src/machine/kv/copy-on-write.ts';

@@ -1,5 +1,5 @@
 /** What version 3 of the kv machine answers. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {

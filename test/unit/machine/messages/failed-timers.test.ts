@@ -1,6 +1,6 @@
 /** What becomes of a timer whose handler throws. */
 import { throws } from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DONE, encodeOperation, OP_REMOVE, OP_RETRY } from '../../../../src/api/wire/kv/message-commands.ts';

@@ -1,6 +1,6 @@
 /** Which keys a handler can reach, and which of its results become commands, under the latest rules and those of 0.12. */
 import { throws } from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';

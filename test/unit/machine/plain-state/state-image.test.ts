@@ -1,6 +1,6 @@
 /** The image and the fingerprint of a plain state. */
 import { deepStrictEqual } from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Codec, json } from '../../../../src/api/codecs/codecs.ts';

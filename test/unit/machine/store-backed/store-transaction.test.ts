@@ -1,5 +1,5 @@
 /** The transaction of a store-backed machine, compared with a Map. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';

@@ -1,5 +1,5 @@
 /** `state.list` between the writes of one command: its results, and the work that it asks of the kv machine. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';

@@ -1,5 +1,5 @@
 /** Whom a leader leaves asleep for a lone command. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Configuration } from '../../../../src/paxos/configuration.ts';

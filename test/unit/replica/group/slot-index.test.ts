@@ -1,5 +1,5 @@
 /** Where each slot's value stands. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SlotIndex } from '../../../../src/replica/group/slot-index.ts';

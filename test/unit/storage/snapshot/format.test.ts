@@ -1,5 +1,5 @@
 /** The block format of snapshots: written data is read back, and damaged or foreign data is rejected. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';

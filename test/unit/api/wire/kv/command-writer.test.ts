@@ -1,5 +1,5 @@
 /** The reused buffer holds the same bytes as the allocating encoders produce, whatever it held before. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { commandWriter } from '../../../../../src/api/wire/kv/command-writer.ts';

@@ -1,5 +1,5 @@
 /** Checks the decoders against replies that are built by hand from the documented layout. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RangePage, readAtomic, readHistory, readPage, readRange } from '../../../../../src/api/wire/kv/decode.ts';
