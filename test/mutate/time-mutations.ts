@@ -8,6 +8,13 @@ const GUARD_TESTS = [`unit/${GUARD}.test`];
 const HEADER_TESTS = ['unit/replica/apply/batch-header.test'];
 
 export const TIME_MUTATIONS: readonly Mutation[] = [
+  m(
+    'replica/apply/applier',
+    'this.#logTime[0], this.#stampMs[0]',
+    'this.#logTime[0], this.#command.calendarMs ?? 0',
+    "the history's date depends on the member's machine",
+    ['unit/replica/apply/history-date'],
+  ),
   m('replica/apply/applier', 'termOf(tag) !== this.term', 'false', "a deposed leader's batch moves log time", [
     'sim/log-time.test',
   ]),
