@@ -164,8 +164,8 @@ function make(): { model: Model; real: Real } {
 
 const test = suite('property: acceptor');
 
-test('an acceptor promises, votes and responds like the model (A2, A3, A5, A6, A7, A9, A10, A11, A12, A13, A14, A16, A17)', () => {
-  followsModel(
+test('an acceptor promises, votes and responds like the model (A2, A3, A5, A6, A7, A9, A10, A11, A12, A13, A14, A16, A17)', async () => {
+  await followsModel(
     [
       ballot.map(promise),
       fc.tuple(ballot, fc.nat(4), fc.integer({ min: 1, max: 3 })).map((args) => prepare(...args)),

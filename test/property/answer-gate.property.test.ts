@@ -7,7 +7,7 @@ import { GatedGroup } from '../support/gated-group.ts';
 const test = suite('property answer gate');
 const event = fc.constantFrom('commit', 'commit', 'confirm', 'outrun', 'ticks', 'snapshot', 'serve', 'serve', 'idle');
 
-test('T23: only a confirmed state is answered from, and a growing log does not starve the callers', () => {
+test('T23: only a confirmed state is answered from, and a growing log does not starve the callers', async () => {
   const property = fc.property(fc.array(event, { size: 'medium' }), (events) => {
     const group = new GatedGroup();
     const { state, confirmation, questions } = group;
@@ -30,7 +30,7 @@ test('T23: only a confirmed state is answered from, and a growing log does not s
       confirm();
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test.run();

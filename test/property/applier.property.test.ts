@@ -146,8 +146,8 @@ const cuts = fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength
 
 const test = suite('property: applier');
 
-test("the machine sees each session's commands once and in order, despite duplicates and gaps", () => {
-  fc.assert(
+test("the machine sees each session's commands once and in order, despite duplicates and gaps", async () => {
+  await fc.assert(
     fc.property(log, cuts, ({ items, expected }, lengths) => {
       const rig = new Rig().run(items, lengths);
       assert.equal(
@@ -159,8 +159,8 @@ test("the machine sees each session's commands once and in order, despite duplic
   );
 });
 
-test('replicas agree on the digest and the replies however they split the same log', () => {
-  fc.assert(
+test('replicas agree on the digest and the replies however they split the same log', async () => {
+  await fc.assert(
     fc.property(log, cuts, cuts, ({ items }, first, second) => {
       const rigs = [new Rig().run(items, first), new Rig().run(items, second)] as const;
       assert.is(rigs[0].applier.digest, rigs[1].applier.digest);
@@ -171,8 +171,8 @@ test('replicas agree on the digest and the replies however they split the same l
   );
 });
 
-test('applying in batches gives the same digest, replies and state as applying one command at a time', () => {
-  fc.assert(
+test('applying in batches gives the same digest, replies and state as applying one command at a time', async () => {
+  await fc.assert(
     fc.property(log, cuts, cuts, ({ items }, first, second) => {
       const [one, many] = [new Rig().run(items, first), new Rig(new BatchLedger()).run(items, second)];
       assert.is(many.applier.digest, one.applier.digest);
@@ -183,8 +183,8 @@ test('applying in batches gives the same digest, replies and state as applying o
   );
 });
 
-test('S16: a snapshot captures the machine, sessions, replies and digest at one point, and a replica can resume from it', () => {
-  fc.assert(
+test('S16: a snapshot captures the machine, sessions, replies and digest at one point, and a replica can resume from it', async () => {
+  await fc.assert(
     fc.property(log, fc.nat(120), cuts, ({ items }, at, lengths) => {
       const whole = new Rig().run(items, lengths);
       const first = new Rig().run(items.slice(0, at), lengths);
@@ -204,8 +204,8 @@ test('S16: a snapshot captures the machine, sessions, replies and digest at one 
   );
 });
 
-test('swapping two applied commands changes the digest', () => {
-  fc.assert(
+test('swapping two applied commands changes the digest', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 2, max: 30 }), fc.nat(), (count, place) => {
       const items = Array.from({ length: count }, (_, i) => ({
         session: i % 2,

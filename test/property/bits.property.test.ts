@@ -13,8 +13,8 @@ const nearWordEdge = fc.oneof(
   fc.tuple(fc.constantFrom(2 ** 31, 2 ** 32, 2 ** 52), fc.integer({ min: -4, max: 4 })).map(([a, b]) => a + b),
 );
 
-test('a number below 2^53 survives being split into words', () => {
-  fc.assert(
+test('a number below 2^53 survives being split into words', async () => {
+  await fc.assert(
     fc.property(nearWordEdge, (value) => {
       const words = Int32Array.of(lowWord(value), highWord(value));
       assert.is(fromWords(words[0], words[1]), value);
@@ -22,8 +22,8 @@ test('a number below 2^53 survives being split into words', () => {
   );
 });
 
-test('align returns the smallest multiple that is not less than its argument', () => {
-  fc.assert(
+test('align returns the smallest multiple that is not less than its argument', async () => {
+  await fc.assert(
     fc.property(fc.nat({ max: 2 ** 30 }), exponent, (value, bits) => {
       const aligned = align(value, 2 ** bits);
       assert.ok(aligned >= value && aligned - value < 2 ** bits);
@@ -32,8 +32,8 @@ test('align returns the smallest multiple that is not less than its argument', (
   );
 });
 
-test('popcount counts the set bits, and a power of two has exactly one', () => {
-  fc.assert(
+test('popcount counts the set bits, and a power of two has exactly one', async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.integer(),

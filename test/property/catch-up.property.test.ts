@@ -44,8 +44,8 @@ function make({ commit, truncation, votes }: Shape) {
 
 const test = suite('property: catch-up');
 
-test('K8, K9: a lagging replica fetches a bounded range from its own watermark, from each member that is ahead in turn', () => {
-  fc.assert(
+test('K8, K9: a lagging replica fetches a bounded range from its own watermark, from each member that is ahead in turn', async () => {
+  await fc.assert(
     fc.property(shape, fc.array(fc.nat(90), { minLength: 2, maxLength: 2 }), (given, told) => {
       const { state, catchUp } = make(given);
       told.forEach((commit, n) => {
@@ -74,8 +74,8 @@ test('K8, K9: a lagging replica fetches a bounded range from its own watermark, 
   );
 });
 
-test('K1, K3, K10: a fetch returns exactly the requested slots between truncation point and watermark, or a snapshot offer', () => {
-  fc.assert(
+test('K1, K3, K10: a fetch returns exactly the requested slots between truncation point and watermark, or a snapshot offer', async () => {
+  await fc.assert(
     fc.property(shape, fc.nat(45), fc.nat(30), (given, first, count) => {
       const { state, catchUp } = make(given);
       catchUp.onFetch(message(FETCH, { slot: first, aux: first + count }));
@@ -89,8 +89,8 @@ test('K1, K3, K10: a fetch returns exactly the requested slots between truncatio
   );
 });
 
-test('K11: a snapshot is offered beside the log only if it is cheaper, and never replaces the log', () => {
-  fc.assert(
+test('K11: a snapshot is offered beside the log only if it is cheaper, and never replaces the log', async () => {
+  await fc.assert(
     fc.property(fc.nat(20_000), fc.nat(5e6), (skipped, bytes) => {
       const { state, catchUp } = make({ commit: 0, truncation: 0, votes: [] });
       const first = FAR_SLOTS - 1;
@@ -104,8 +104,8 @@ test('K11: a snapshot is offered beside the log only if it is cheaper, and never
   );
 });
 
-test('K12: a version switch is served only until a snapshot covers it, and every fetch gets an answer', () => {
-  fc.assert(
+test('K12: a version switch is served only until a snapshot covers it, and every fetch gets an answer', async () => {
+  await fc.assert(
     fc.property(fc.nat(39), fc.nat(40), fc.nat(39), (switchSlot, watermark, first) => {
       const { state, catchUp } = make({ commit: 40, truncation: 0, votes: [] });
       state.switchEnd = switchSlot + 1;
@@ -121,8 +121,8 @@ test('K12: a version switch is served only until a snapshot covers it, and every
   );
 });
 
-test("K2: a vote's value is sent only for the requested vote, and a chosen value is sent as learned", () => {
-  fc.assert(
+test("K2: a vote's value is sent only for the requested vote, and a chosen value is sent as learned", async () => {
+  await fc.assert(
     fc.property(shape, fc.nat(50), fc.boolean(), fc.boolean(), (given, slot, isNamed, isPromised) => {
       const { state, catchUp } = make(given);
       const [voted, promised] = [isNamed ? BALLOT : BALLOT - 1, isPromised ? state.promisedBallot : BALLOT + 1];
@@ -136,8 +136,8 @@ test("K2: a vote's value is sent only for the requested vote, and a chosen value
   );
 });
 
-test('K7: a damaged snapshot changes what is offered, never what is truncated', () => {
-  fc.assert(
+test('K7: a damaged snapshot changes what is offered, never what is truncated', async () => {
+  await fc.assert(
     fc.property(shape, fc.nat(45), fc.nat(45), (given, watermark, older) => {
       const { state, catchUp } = make(given);
       fc.pre(watermark >= given.truncation && watermark <= given.commit);
@@ -156,8 +156,8 @@ test('K7: a damaged snapshot changes what is offered, never what is truncated', 
   );
 });
 
-test('K4: the log is never truncated beyond the snapshot or beyond the chosen slots', () => {
-  fc.assert(
+test('K4: the log is never truncated beyond the snapshot or beyond the chosen slots', async () => {
+  await fc.assert(
     fc.property(shape, fc.nat(45), fc.nat(45), (given, watermark, truncation) => {
       const { state, catchUp } = make(given);
       const isAllowed = watermark >= given.truncation && watermark <= given.commit && truncation <= watermark;
@@ -169,8 +169,8 @@ test('K4: the log is never truncated beyond the snapshot or beyond the chosen sl
   );
 });
 
-test('K6: installing a snapshot keeps the promise and every vote at or above its watermark (requires K5)', () => {
-  fc.assert(
+test('K6: installing a snapshot keeps the promise and every vote at or above its watermark (requires K5)', async () => {
+  await fc.assert(
     fc.property(shape, fc.integer({ min: 1, max: 12 }), (given, ahead) => {
       const { state, catchUp } = make(given);
       const promised = state.promisedBallot;

@@ -172,7 +172,7 @@ const fields = fc.record({
 
 const test = suite('property/codec');
 
-test('frames and records round-trip, and corruption is detected', () => {
+test('frames and records round-trip, and corruption is detected', async () => {
   const commands = [
     fc.tuple(fc.integer({ min: 1, max: MESSAGE_KINDS - 1 }), fc.nat(4095), fields).map((args) => writeFrame(...args)),
     pick.map(readFrame),
@@ -183,7 +183,7 @@ test('frames and records round-trip, and corruption is detected', () => {
     pick.map(readRecord),
     fc.tuple(pick, fc.nat(511)).map((args) => damageRecord(...args)),
   ];
-  followsModel(commands, () => ({ model: { frames: [], records: [] }, real: new Real() }), 500);
+  await followsModel(commands, () => ({ model: { frames: [], records: [] }, real: new Real() }), 500);
 });
 
 test.run();

@@ -85,13 +85,13 @@ const GROUPS: readonly [name: string, quorums: Quorums, runs: number][] = [
 ];
 
 for (const [name, quorums, numRuns] of GROUPS) {
-  test(`${name}: one value is chosen per slot, no durable state is lost, and progress resumes after the faults`, () => {
+  test(`${name}: one value is chosen per slot, no durable state is lost, and progress resumes after the faults`, async () => {
     let chosen = 0;
     let leaderships = 0;
     let reads = 0;
     let rejoined = 0;
     let changes = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(schedule, (events) => {
         const cluster = new FaultyCore(quorums);
         for (const item of events) apply(cluster, item);
@@ -102,7 +102,7 @@ for (const [name, quorums, numRuns] of GROUPS) {
         rejoined += cluster.forgotten;
         changes += cluster.oracle.epochs.length - 1;
       }),
-      { numRuns, includeErrorInReport: true },
+      { numRuns },
     );
     assert.ok(chosen > numRuns && leaderships > numRuns && reads > 0, `${chosen} ${leaderships} ${reads}: not vacuous`);
     assert.ok(changes > numRuns / 10 || quorums.memberCount < 3, `${changes} changes of members: not vacuous`);

@@ -15,8 +15,8 @@ function slowCrc32c(bytes: Uint8Array): number {
   return ~crc;
 }
 
-test('the checksum equals its definition at any offset and length', () => {
-  fc.assert(
+test('the checksum equals its definition at any offset and length', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(20), (bytes, skip) => {
       const offset = Math.min(skip, bytes.length);
       return crc32c(bytes, offset, bytes.length - offset, 0) === slowCrc32c(bytes.subarray(offset));
@@ -24,8 +24,8 @@ test('the checksum equals its definition at any offset and length', () => {
   );
 });
 
-test('the checksum can be continued across any split', () => {
-  fc.assert(
+test('the checksum can be continued across any split', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), fc.integer(), (bytes, at, seed) => {
       const split = Math.min(at, bytes.length);
       const head = crc32c(bytes, 0, split, seed);
@@ -34,8 +34,8 @@ test('the checksum can be continued across any split', () => {
   );
 });
 
-test('the checksum detects any flipped bit', () => {
-  fc.assert(
+test('the checksum detects any flipped bit', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), fc.nat(), fc.nat(7), (bytes, at, bit) => {
       const before = crc32c(bytes, 0, bytes.length, 0);
       bytes[at % bytes.length] ^= 1 << bit;

@@ -11,8 +11,8 @@ import { FuzzTarget, fuzzFrames } from '../faults/fuzz/frame-fuzz.ts';
 
 const test = suite('property/frame-fuzz');
 
-test('any bytes in any chunks are accepted, rejected or left waiting for more', () => {
-  fc.assert(
+test('any bytes in any chunks are accepted, rejected or left waiting for more', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 20 }), (chunks) => {
       const target = new FuzzTarget();
       for (const chunk of chunks) if (!target.feed(chunk)) target.connect();
@@ -22,8 +22,8 @@ test('any bytes in any chunks are accepted, rejected or left waiting for more', 
   );
 });
 
-test('any body with a valid header and checksum delivers only valid frames', () => {
-  fc.assert(
+test('any body with a valid header and checksum delivers only valid frames', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 64, maxLength: 640 }), fc.boolean(), (bytes, isNote) => {
       const body = bytes.subarray(0, bytes.length - (bytes.length % 64));
       const headers = new BurstHeaders(1, 17, STREAM_CONTROL);
@@ -36,8 +36,8 @@ test('any body with a valid header and checksum delivers only valid frames', () 
   );
 });
 
-test('mutated frames are rejected for many different reasons, and valid ones among them are delivered', () => {
-  fc.assert(
+test('mutated frames are rejected for many different reasons, and valid ones among them are delivered', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 31 - 1 }), (seed) => {
       // Most rejections have one reason, and 2000 frames would occasionally meet no other.
       const { target } = fuzzFrames(seed, 10_000);
@@ -61,8 +61,8 @@ const hello = fc.record<Omit<Hello, 'wireVersion'>>({
   refusal: fc.constantFrom(undefined, ...(Object.keys(REASONS) as Reason[])),
 });
 
-test('any hello round-trips, and is rejected if any byte changes', () => {
-  fc.assert(
+test('any hello round-trips, and is rejected if any byte changes', async () => {
+  await fc.assert(
     fc.property(hello, fc.nat(HELLO_BYTES - 1), fc.integer({ min: 1, max: 255 }), (said, at, change) => {
       const bytes = encodeHello(said);
       assert.equal(decodeHello(bytes), { ...said, wireVersion: 1 });
@@ -72,8 +72,8 @@ test('any hello round-trips, and is rejected if any byte changes', () => {
   );
 });
 
-test('random bytes are rejected as a hello, with a reason', () => {
-  fc.assert(
+test('random bytes are rejected as a hello, with a reason', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: HELLO_BYTES, maxLength: HELLO_BYTES }), (bytes) => {
       assert.type(decodeHello(bytes), 'string');
     }),

@@ -10,7 +10,7 @@ import { IndexedReplica, type Row, times, type Write } from '../support/indexed-
 
 const test = suite('builds of indexes against a model');
 
-test('the sorter orders records of any length, also if they differ only in trailing zeros', () => {
+test('the sorter orders records of any length, also if they differ only in trailing zeros', async () => {
   const text = fc.string({ unit: fc.constantFrom('\0', '\0', 'a', '\x80', '\xff'), maxLength: 9 });
   const property = fc.property(
     fc.array(text, { minLength: 1, maxLength: 70, size: 'max' }),
@@ -36,7 +36,7 @@ test('the sorter orders records of any length, also if they differ only in trail
       same(taken, entries.sort());
     },
   );
-  fc.assert(property, { numRuns: effort(25, 1000), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(25, 1000), endOnFailure: true });
 });
 
 const KEYS = 1200;
@@ -56,7 +56,7 @@ const round = fc.record({
   steps: fc.integer({ min: 1, max: 100 }),
 });
 
-test('writes, deletes, expiry, a migration, a snapshot and a resumed index in a build leave the entries of the model', () => {
+test('writes, deletes, expiry, a migration, a snapshot and a resumed index in a build leave the entries of the model', async () => {
   const property = fc.property(
     fc.array(round, { minLength: 5, maxLength: 20 }),
     fc.record({ resumedAt: fc.nat(60), migratedAt: fc.nat(80), restoredAt: fc.nat(120) }),
@@ -101,7 +101,7 @@ test('writes, deletes, expiry, a migration, a snapshot and a resumed index in a 
       for (const { entries } of replica.indexes.all) same([entries.count, entries.bytes], [0, 0]);
     },
   );
-  fc.assert(property, { numRuns: effort(12, 500), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(12, 500), endOnFailure: true });
 });
 
 test.run();

@@ -70,7 +70,7 @@ const story = fc
   });
 
 test('every type of part, missing fields and bounds of other types, under both codecs', async () => {
-  const property = fc.asyncProperty(story, async ({ isJson, shards, writes, queries }) => {
+  const property = fc.property(story, async ({ isJson, shards, writes, queries }) => {
     const indexes = { both: { of: 'v', by: ({ a, b }: Record<string, Part>) => [a, b] } };
     const host = new IndexedShards(indexes, shards, isJson ? json : structured);
     const index = host.index('both');

@@ -115,7 +115,7 @@ function compare(replica: IndexedReplica, pick: number): void {
   }
 }
 
-test('indexes agree with a scan through every kind of write, pause and rebuild, and change no result', () => {
+test('indexes agree with a scan through every kind of write, pause and rebuild, and change no result', async () => {
   const property = fc.property(
     fc.array(slot, { minLength: 5, maxLength: 14 }),
     fc.integer({ min: 1, max: 50 }),
@@ -143,10 +143,10 @@ test('indexes agree with a scan through every kind of write, pause and rebuild, 
       same(Buffer.concat(replica.image()).equals(Buffer.concat(plain.image())), true, 'the snapshots differ');
     },
   );
-  fc.assert(property, { numRuns: effort(20, 300), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(20, 300), endOnFailure: true });
 });
 
-test('a tree equals a sorted map while it grows and shrinks, even if keys share hashes', () => {
+test('a tree equals a sorted map while it grows and shrinks, even if keys share hashes', async () => {
   const sweep = fc.record({
     from: fc.nat(1500),
     count: fc.integer({ min: 1, max: 1500 }),
@@ -208,7 +208,7 @@ test('a tree equals a sorted map while it grows and shrinks, even if keys share 
       same([tree.bytes, tree.leafOf(recordOf('')).next?.id], [0, undefined]);
     },
   );
-  fc.assert(property, { numRuns: effort(5, 100), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(5, 100), endOnFailure: true });
 });
 
 test.run();

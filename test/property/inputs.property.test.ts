@@ -81,12 +81,12 @@ const STEPS: Record<string, (replica: Replica, model: Model, flag: boolean, n: n
 
 const test = suite('property/inputs');
 
-test('a replica acts on the latest value of each input, whatever came before', () => {
+test('a replica acts on the latest value of each input, whatever came before', async () => {
   const steps = fc.array(fc.tuple(fc.constantFrom(...Object.keys(STEPS)), fc.boolean(), fc.nat(99)), {
     maxLength: 30,
     size: 'max',
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(99), steps, (serial, drawn) => {
       const replica = loneReplica();
       const model = { ...FIRST, serial };
@@ -96,7 +96,7 @@ test('a replica acts on the latest value of each input, whatever came before', (
         drain(replica.outbox);
       }
     }),
-    { numRuns: 200, includeErrorInReport: true },
+    { numRuns: 200 },
   );
 });
 

@@ -174,22 +174,22 @@ for (const [what, [payload, ...expected]] of Object.entries(ANSWERS))
     assert.equal([keys, name, affirmed.join(' ')], [expected[0]?.map(latin1), expected[1], expected[2]]);
   });
 
-test('no whole or damaged command makes a user of the cursor throw', () => {
-  fc.assert(
+test('no whole or damaged command makes a user of the cursor throw', async () => {
+  await fc.assert(
     fc.property(fc.oneof(command, damage(command)), (payload) => assert.not.throws(() => answersOf(payload))),
     RUNS,
   );
 });
 
-test('a malformed command in a run hides no protected key after it', () => {
-  fc.assert(
+test('a malformed command in a run hides no protected key after it', async () => {
+  await fc.assert(
     fc.property(damage(single), (first) => answersOf(runOf([first, kv.delete(TIMER)])).isProtected),
     RUNS,
   );
 });
 
-test('a truncated transaction may grow the state, may write any key, and is not read locally', () => {
-  fc.assert(
+test('a truncated transaction may grow the state, may write any key, and is not read locally', async () => {
+  await fc.assert(
     fc.property(atomic, fc.nat(), fc.boolean(), (whole, cut, isInRun) => {
       const part = whole.slice(0, 1 + (cut % (whole.length - 1)));
       const { keys, mayGrow, isShort } = answersOf(isInRun ? runOf([part]) : part);

@@ -6,8 +6,8 @@ import { checkScript, scripts } from '../support/kv-index-scripts.ts';
 
 const test = suite('property: kv indexes');
 
-test('ranges, counts and the order of expiry agree with a sorted map', () => {
-  fc.assert(fc.property(scripts(4000), checkScript), { numRuns: effort(8, 40) });
+test('ranges, counts and the order of expiry agree with a sorted map', async () => {
+  await fc.assert(fc.property(scripts(4000), checkScript), { numRuns: effort(8, 40) });
 });
 
 test.run();

@@ -92,8 +92,8 @@ class Pair {
 
 const test = suite('property: upgraded key-value machine');
 
-test('every command and query agrees with a model of plain maps, across snapshots', () => {
-  fc.assert(
+test('every command and query agrees with a model of plain maps, across snapshots', async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 25 }),
       key,

@@ -149,8 +149,8 @@ const step: fc.Arbitrary<Step> = fc.record({
 
 const test = suite('property: key-value machine');
 
-test('every command and query agrees with a plain map, across snapshots', () => {
-  fc.assert(
+test('every command and query agrees with a plain map, across snapshots', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const pair = new Pair();
       for (const one of steps) pair.step(one);

@@ -238,10 +238,10 @@ const starts = fc
   .tuple(fc.constantFrom(2 ** 20, 2 ** 31, 2 ** 32), fc.integer({ min: -200, max: 20 }))
   .map(([wrap, units]) => wrap + units * 8);
 
-test('a confirmed run equals what the client wrote, for any route and any speed of the other readers', () => {
+test('a confirmed run equals what the client wrote, for any route and any speed of the other readers', async () => {
   let confirmed = 0;
   let withdrawn = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(starts, fc.constantFrom(1, 2 ** 31 - 5, 2 ** 32 - 5, 2 ** 45), steps, (start, first, list) => {
       const world = replay(start, first, list);
       confirmed += world.confirmed;

@@ -14,9 +14,9 @@ const LAST = 999_999;
 
 const test = suite('property: last command');
 
-test('P21: a last command is applied once, after all other commands of its leader', () => {
+test('P21: a last command is applied once, after all other commands of its leader', async () => {
   const plan = fc.record({ before: fc.nat(200), after: fc.nat(200), turns: fc.nat(4), to: fc.constantFrom(1, 2) });
-  fc.assert(
+  await fc.assert(
     fc.property(plan, ({ before, after, turns, to }) => {
       const cluster = new InThreadCluster(3, () => new ListMachine());
       cluster.ticks(20);

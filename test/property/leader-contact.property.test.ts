@@ -83,10 +83,10 @@ class Ledger {
 
 const test = suite('property: leader-contact');
 
-test('Q2, Q3, X5: a quorum that answers a heartbeat round or a later one confirms it, contact lasts one timeout, and reads wait for their round', () => {
+test('Q2, Q3, X5: a quorum that answers a heartbeat round or a later one confirms it, contact lasts one timeout, and reads wait for their round', async () => {
   let confirmations = 0;
   let replies = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20, maxLength: 120 }), (steps) => {
       const { state, contact, reads } = make();
       const ledger = new Ledger();
@@ -132,9 +132,9 @@ test('Q2, Q3, X5: a quorum that answers a heartbeat round or a later one confirm
   assert.ok(confirmations > 300 && replies > 100, `${confirmations} confirmations, ${replies} replies`);
 });
 
-test("Q5: the leader keeps each member's newest vote payload, in whatever order responses arrive", () => {
+test("Q5: the leader keeps each member's newest vote payload, in whatever order responses arrive", async () => {
   const answers = fc.array(fc.tuple(fc.integer({ min: 1, max: MEMBERS - 1 }), fc.integer({ min: 1, max: 20 })));
-  fc.assert(
+  await fc.assert(
     fc.property(answers, (rounds) => {
       const { state, contact } = make();
       for (let round = 1; round <= 20; round++) contact.beginRound(BALLOT);
@@ -149,8 +149,8 @@ test("Q5: the leader keeps each member's newest vote payload, in whatever order 
   );
 });
 
-test('Q6: responses to commit notices confirm no round and give no lease', () => {
-  fc.assert(
+test('Q6: responses to commit notices confirm no round and give no lease', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(MEMBERS - 1)), (senders) => {
       const { state, contact } = make();
       for (const from of senders) {

@@ -143,8 +143,8 @@ const ballot = fc.integer({ min: 1, max: 5 }).map((round) => makeBallot(round, 2
 const slot = fc.nat(SLOTS - 1);
 const test = suite('property: learner');
 
-test('a learner learns the same slots as the model, and advances its watermark only over those (L1, L2, L5, L6)', () => {
-  followsModel(
+test('a learner learns the same slots as the model, and advances its watermark only over those (L1, L2, L5, L6)', async () => {
+  await followsModel(
     [
       fc.tuple(ballot, slot).map((args) => vote(...args)),
       fc.tuple(ballot, fc.nat(SLOTS)).map((args) => hear(...args)),

@@ -138,9 +138,9 @@ const step = fc.tuple(
 
 const test = suite('property lease');
 
-test('B2, B3, G2, G3, G4: no other leader is elected while a lease is held', () => {
+test('B2, B3, G2, G3, G4: no other leader is elected while a lease is held', async () => {
   let held = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(3, 4, 5), fc.array(step, { minLength: 50, maxLength: 400 }), (count, steps) => {
       const group = new Group(count);
       for (const each of steps) group.act(each);
@@ -151,8 +151,8 @@ test('B2, B3, G2, G3, G4: no other leader is elected while a lease is held', () 
   assert.ok(held > 1000, 'leases were held');
 });
 
-test('G3: a replica that restarts with the same lease settings waits until every lease that it granted has expired', () => {
-  fc.assert(
+test('G3: a replica that restarts with the same lease settings waits until every lease that it granted has expired', async () => {
+  await fc.assert(
     fc.property(
       fc.double({ min: 0, max: 200, noNaN: true }),
       fc.double({ min: 0, max: 150, noNaN: true }),
@@ -170,9 +170,9 @@ test('G3: a replica that restarts with the same lease settings waits until every
   );
 });
 
-test('X2, X4: a read index covers everything that was chosen before its reads arrived', () => {
+test('X2, X4: a read index covers everything that was chosen before its reads arrived', async () => {
   let answered = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.integer({ min: 0, max: 10 }), fc.nat(50)), { minLength: 60, maxLength: 300 }),
       (steps) => {

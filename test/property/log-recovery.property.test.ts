@@ -157,10 +157,10 @@ const commands = fc.commands(
   { maxCommands: 60, size: 'max' },
 );
 
-test('a log matches its model across power cuts', () => {
+test('a log matches its model across power cuts', async () => {
   let crashes = 0;
   let recovered = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (sequence) => {
       const model: Model = { settled: [], fresh: [], nextSlot: 1, crashes: 0 };
       fc.modelRun(() => ({ model, real: new Real() }), sequence);
@@ -175,8 +175,8 @@ test('a log matches its model across power cuts', () => {
   );
 });
 
-test('a flipped bit below the durable floor is always detected, and never loses a record silently', () => {
-  fc.assert(
+test('a flipped bit below the durable floor is always detected, and never loses a record silently', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(3000), { minLength: 1, maxLength: 12 }), fc.nat(), fc.nat(7), (sizes, pick, bit) => {
       const fixture = open(new TestMedium());
       const { log, device, medium } = fixture;

@@ -17,7 +17,7 @@ const write = fc.tuple(fc.nat(25), fc.option(fc.tuple(title, fc.nat(2)), { nil: 
 const page = fc.record({ from: title, to: title, offset: fc.nat(6), limit: fc.nat(9), reverse: fc.boolean() });
 const compare = (one: string, other: string): number => Number(one > other) - Number(one < other);
 
-test('order, ranges, counts and pages, before and after a build', () => {
+test('order, ranges, counts and pages, before and after a build', async () => {
   const property = fc.property(
     fc.array(write, { size: 'medium' }),
     fc.nat(40),
@@ -50,7 +50,7 @@ test('order, ranges, counts and pages, before and after a build', () => {
       }
     },
   );
-  fc.assert(property, { numRuns: effort(30, 500) });
+  await fc.assert(property, { numRuns: effort(30, 500) });
 });
 
 test('parts of any length have an entry, which sorts by their start', () => {

@@ -64,7 +64,7 @@ const counter = defineMachine({
   query: (state) => state.get('count'),
 });
 
-function compareStories(): void {
+async function compareStories(): Promise<void> {
   const gaps = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 });
   const property = fc.property(stories, gaps, (story, gaps) => {
     const machine = defineMachine(definitionOf(codecsOf()[story.codec]) as never) as Defined;
@@ -100,7 +100,7 @@ function compareStories(): void {
     for (const image of images) assert.ok(image.equals(expected), 'the snapshots differ');
   });
   // Shrinking a story takes minutes, and the runner would report a hang instead of the seed.
-  fc.assert(property, { numRuns: effort(40, 100), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(40, 100), endOnFailure: true });
 }
 
 // Each round is a test of its own, because the runner measures progress in finished tests.
@@ -124,7 +124,7 @@ const bankCalls = fc.record({
   id: fc.option(fc.nat(200), { freq: 2 }),
 });
 
-test('transactions among single commands give the same results with the look-ahead', () => {
+test('transactions among single commands give the same results with the look-ahead', async () => {
   const batches = fc.array(fc.array(bankCalls, { maxLength: 90, size: 'max' }), { minLength: 3, maxLength: 5 });
   const property = fc.property(batches, fc.integer({ min: 1, max: 40 }), (batches, gap) => {
     const replicas = [openIndirect(bankWith()), open(bankWith()), open(bankWith(), sliceOf([gap]))];
@@ -142,7 +142,7 @@ test('transactions among single commands give the same results with the look-ahe
     const [expected, ...images] = replicas.map(imageOf);
     for (const image of images) assert.ok(image.equals(expected), 'the snapshots differ');
   });
-  fc.assert(property, { numRuns: effort(25, 1000), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(25, 1000), endOnFailure: true });
 });
 
 /** Returns how many reads of the commands were prefetched. */

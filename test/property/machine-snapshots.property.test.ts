@@ -52,8 +52,8 @@ const bytesOf = (chunks: Iterable<Uint8Array>): string =>
 const test = suite('property: snapshots of the ready-made machines');
 
 for (const [name, [make, command]] of Object.entries(MACHINES)) {
-  test(`${name}: a snapshot holds the state of the moment at which it began (S16)`, () => {
-    fc.assert(
+  test(`${name}: a snapshot holds the state of the moment at which it began (S16)`, async () => {
+    await fc.assert(
       fc.property(steps, steps, (before, after) => {
         const machine = make();
         const calls = new MachineCalls(machine);

@@ -29,8 +29,8 @@ function make(prng: Prng, mark: number): Uint8Array {
 }
 
 if (binding !== undefined)
-  test('native copies and checksums equal the portable ones, across garbage collections', () => {
-    fc.assert(
+  test('native copies and checksums equal the portable ones, across garbage collections', async () => {
+    await fc.assert(
       fc.property(fc.nat(), (seed) => {
         const prng = new Prng(seed);
         const bulk = makeNativeBulk(binding);

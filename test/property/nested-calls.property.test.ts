@@ -91,9 +91,9 @@ function check(log: Transaction[][], isJson: boolean): void {
   deepStrictEqual([shard.read(SINK), shard.countJobs('jobs')], [model.sink, model.jobs]);
 }
 
-test('replies, data, timers, messages and jobs agree with a model that copies the state', () => {
+test('replies, data, timers, messages and jobs agree with a model that copies the state', async () => {
   const property = fc.property(batches, fc.boolean(), check);
-  fc.assert(property, { numRuns: effort(80, 4000) });
+  await fc.assert(property, { numRuns: effort(80, 4000) });
 });
 
 test.run();

@@ -20,8 +20,8 @@ const text = fc
   .array(fc.constantFrom('a', 'b', ':', '\0', 'ü', '😀', '{', '}', '\ud800', 'é'.repeat(255)), { maxLength: 3 })
   .map((parts) => parts.join(''));
 
-test('a name and a local key are accepted only if they come back unchanged from every form of the key', () => {
-  fc.assert(
+test('a name and a local key are accepted only if they come back unchanged from every form of the key', async () => {
+  await fc.assert(
     fc.property(text, text, (name, local) => {
       const key = `{${name}}${local}`;
       const bytes = Buffer.from(`..${key}`);

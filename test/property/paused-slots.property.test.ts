@@ -65,11 +65,11 @@ const imageOf = ({ applier, machine }: MessageShard): Buffer =>
     ...Array.from(machine.snapshot(), (chunk) => chunk.slice()),
   ]);
 
-test('commands, timers, messages and deferred messages give the same image with and without pauses', () => {
+test('commands, timers, messages and deferred messages give the same image with and without pauses', async () => {
   const order = fc.record({ timers: fc.nat(12), sends: fc.nat(12), hops: fc.nat(2), fails: fc.boolean() });
   const step = fc.record({ orders: fc.array(order, { maxLength: 12 }), source: fc.nat(1), relays: fc.boolean() });
   let pauses = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 10 }), fc.integer({ min: 1, max: 5 }), (steps, sliceMs) => {
       const create = (shard: number): MessageShard => new MessageShard(MACHINE, shard).withLatestRules();
       const [whole, others] = [

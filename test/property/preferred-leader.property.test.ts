@@ -24,8 +24,8 @@ const groups = fc.constantFrom(3, 5).chain((members) =>
 
 const test = suite('property/preferred-leader');
 
-test('leadership avoids distant members and comes to rest (C5, C6, C7, C10)', () => {
-  fc.assert(
+test('leadership avoids distant members and comes to rest (C5, C6, C7, C10)', async () => {
+  await fc.assert(
     fc.property(groups, ({ members, first, preferred, distant, unfit, behind, areAvailable }) => {
       const all = Array.from({ length: members }, (_, member) => member);
       const has = (mask: number, member: number): boolean => member >= 0 && (mask & (1 << member)) !== 0;

@@ -339,8 +339,8 @@ const answers = fc.record({
 
 const test = suite('property: proposer');
 
-test('a proposer behaves like the model (P1, P2, P3, P4, P5, P6, P7, P9, P10, P11, P12, P13, P14, P15, P16, P17)', () => {
-  followsModel(
+test('a proposer behaves like the model (P1, P2, P3, P4, P5, P6, P7, P9, P10, P11, P12, P13, P14, P15, P16, P17)', async () => {
+  await followsModel(
     [
       fc.constant(campaign()),
       fc.constant(persist()),
@@ -373,9 +373,9 @@ test('P6: a new leader fills a slot that it left unfinished earlier, even if no 
   assert.equal([real.state.role, model.proposals.get(2)?.isAwaited], [LEADER, false]);
 });
 
-test('P18: a member that may have lost votes counts in phase 1 only if all members promise', () => {
+test('P18: a member that may have lost votes counts in phase 1 only if all members promise', async () => {
   const members = fc.uniqueArray(fc.integer({ min: 1, max: MEMBERS - 1 }), { maxLength: MEMBERS - 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(members, fc.nat(2 ** MEMBERS - 1), (promising, doubtful) => {
       const state = makeState(0, MEMBERS);
       const proposer = new Proposer(state, new Acceptor(state), new Learner(state));

@@ -111,16 +111,16 @@ function play(members: number, prng: Prng): number {
 
 const test = suite('property: read grants');
 
-test('a holder has received every slot from its floor on that any member has committed', () => {
+test('a holder has received every slot from its floor on that any member has committed', async () => {
   let held = 0;
   const property = fc.property(fc.constantFrom(3, 5), fc.noShrink(fc.nat()), (members, seed) => {
     held += play(members, new Prng(seed));
   });
-  fc.assert(property, { numRuns: effort(150, 1500) });
+  await fc.assert(property, { numRuns: effort(150, 1500) });
   assert.ok(held > 5000, `grants were held at ${held} checks`);
 });
 
-test('F4, F5: a silent holder delays a write by at most a lease, and one that only asks by half a lease more', () => {
+test('F4, F5: a silent holder delays a write by at most a lease, and one that only asks by half a lease more', async () => {
   const property = fc.property(fc.nat(200), fc.boolean(), (afterMs, asks) => {
     const group = new GrantGroup().grantTo(1, 2);
     const noVotes: Filter = (one) => one[M.M_FROM] !== 2 || one[M.M_KIND] !== M.ACCEPTED;
@@ -129,7 +129,7 @@ test('F4, F5: a silent holder delays a write by at most a lease, and one that on
     assert.ok(first > 0 && first <= (asks ? 1.5 : 1) * GRANTS.leaseMs + TICK_MS);
     assert.equal([second, group.holders], [0, 0b010]);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test.run();

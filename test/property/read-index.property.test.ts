@@ -13,9 +13,9 @@ import { CoreGroup, without } from '../support/core-group.ts';
 
 const test = suite('property: read-index');
 
-test('X1, X2, X6, X13: local and relayed reads get an index that the leader issued after they arrived', () => {
+test('X1, X2, X6, X13: local and relayed reads get an index that the leader issued after they arrived', async () => {
   const step = fc.tuple(fc.constantFrom('read', 'pass on', 'answer', 'answer', 'lose', 'wait', 'stray'), fc.nat(9));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), fc.boolean(), (steps, isFar) => {
       const state = makeState();
       state.roundTripsUs.fill(isFar ? 60_000 : 100);
@@ -70,10 +70,10 @@ test('X1, X2, X6, X13: local and relayed reads get an index that the leader issu
   );
 });
 
-test('X7, X8, X9: across leader changes, an index covers all that any member had committed before the read', () => {
+test('X7, X8, X9: across leader changes, an index covers all that any member had committed before the read', async () => {
   const step = fc.tuple(fc.constantFrom('read', 'write', 'transfer', 'deliver', 'lose', 'isolate'), fc.nat(59));
   let answered = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(3, 5), fc.array(step, { minLength: 80, maxLength: 200 }), (members, steps) => {
       const group = new CoreGroup(members);
       const reads = new Set<{ member: number; serial: number; needs: number }>();
@@ -102,16 +102,17 @@ test('X7, X8, X9: across leader changes, an index covers all that any member had
   assert.ok(answered > 100, `${answered} reads were answered`);
 });
 
-test('X10: in any order of messages, a follower reaches its read index without a tick', () => {
-  fc.assert(
-    fc.property(fc.boolean(), fc.infiniteStream(fc.nat(20)), (isHeld, order) => {
+test('X10: in any order of messages, a follower reaches its read index without a tick', async () => {
+  const orders = fc.iterator(fc.nat(20), { minLength: Number.POSITIVE_INFINITY });
+  await fc.assert(
+    fc.property(fc.boolean(), orders, (isHeld, order) => {
       const group = new CoreGroup(3);
       const follower = group.replicas[1];
       group.propose();
       if (isHeld) group.replicas[0].holdReads();
       const serial = group.act(1, () => follower.requestReadIndex(READ_BY_ROUND));
       while (group.network.length > 0)
-        group.deliver(group.network.splice(order.next().value % group.network.length, 1)[0]);
+        group.deliver(group.network.splice(order.next().value! % group.network.length, 1)[0]);
       assert.is(follower.reads.answered(READ_BY_ROUND), serial);
       assert.ok(follower.commitWatermark >= follower.reads.indexOf(READ_BY_ROUND));
     }),

@@ -97,14 +97,14 @@ function play(prng: Prng): number {
 
 const test = suite('property: read pipeline');
 
-test('X15: every query is answered in order, after a confirmation that began once it had arrived', () => {
+test('X15: every query is answered in order, after a confirmation that began once it had arrived', async () => {
   let queries = 0;
   const property = fc.property(fc.noShrink(fc.nat()), (seed) => void (queries += play(new Prng(seed))));
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
   assert.ok(queries > 2000, `${queries} queries`);
 });
 
-test('X14: the spacing of a leader follows the last member that a majority needs', () => {
+test('X14: the spacing of a leader follows the last member that a majority needs', async () => {
   const property = fc.property(
     fc.array(fc.integer({ min: 1, max: 5 * FAR_US }), { minLength: 1, maxLength: 6 }),
     (trips) => {
@@ -114,10 +114,10 @@ test('X14: the spacing of a leader follows the last member that a majority needs
       assert.is(readSpacingUs(state), needed < FAR_US ? 0 : Math.floor(needed / CONFIRMATIONS_PER_ROUND_TRIP));
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-test('O6: a follower that asks in every tick gets a grant, however many of its requests are in flight', () => {
+test('O6: a follower that asks in every tick gets a grant, however many of its requests are in flight', async () => {
   const property = fc.property(fc.integer({ min: 1, max: 8 }), (delayTicks) => {
     const group = new NoticeGroup();
     const delayed: Float64Array[][] = [];
@@ -132,7 +132,7 @@ test('O6: a follower that asks in every tick gets a grant, however many of its r
     }
     assert.ok(group.replicas[1].grant.endMs > 0);
   });
-  fc.assert(property, { numRuns: 15 });
+  await fc.assert(property, { numRuns: 15 });
 });
 
 test.run();

@@ -99,8 +99,8 @@ const withImages = fc.oneof(
 
 const test = suite('property: reply store');
 
-test('every stored reply is returned unchanged and in order, from any reader position', () => {
-  fc.assert(
+test('every stored reply is returned unchanged and in order, from any reader position', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 200 }), (steps, repeats) => {
       const model = new Model();
       for (let round = 0; round < repeats; round++) {
@@ -116,8 +116,8 @@ test('every stored reply is returned unchanged and in order, from any reader pos
   );
 });
 
-test('S16, S18: a store restored from a snapshot keeps and evicts the same replies as the original', () => {
-  fc.assert(
+test('S16, S18: a store restored from a snapshot keeps and evicts the same replies as the original', async () => {
+  await fc.assert(
     fc.property(fc.array(withImages, { maxLength: 40 }), fc.integer({ min: 1, max: 60 }), (steps, repeats) => {
       const model = new Model();
       // Append more than fits, so that the ring wraps around.
@@ -137,9 +137,9 @@ test('S16, S18: a store restored from a snapshot keeps and evicts the same repli
   );
 });
 
-test('S18: replies stored in bulk are kept and evicted as if stored one by one', () => {
+test('S18: replies stored in bulk are kept and evicted as if stored one by one', async () => {
   const lengths = fc.array(fc.constantFrom(0, 4, 8, 16, 16, 16, 24, 900, 7000), { minLength: 1, maxLength: 64 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(lengths, { minLength: 1, maxLength: 12 }),
       fc.integer({ min: 1, max: 120 }),

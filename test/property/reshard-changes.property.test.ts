@@ -234,11 +234,11 @@ class World {
 
 const test = suite('property: resharding with changes');
 
-test('a build plus its changes equals a build of the final state', () => {
+test('a build plus its changes equals a build of the final state', async () => {
   const count = fc.integer({ min: 1, max: 6 });
   const steps = fc.array(step, { maxLength: 50, size: 'max' });
   const rounds = fc.array(steps, { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(count, count, steps, steps, rounds, fc.boolean(), (from, to, before, after, later, isPlanned) => {
       const world = new World(from);
       for (const next of before) world.run(next);

@@ -186,9 +186,9 @@ class World {
 
 const test = suite('property: resharding');
 
-test('a store equals its model after any chain of shard counts', () => {
+test('a store equals its model after any chain of shard counts', async () => {
   const counts = fc.integer({ min: 1, max: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       counts,
       fc.boolean(),
@@ -206,9 +206,9 @@ test('a store equals its model after any chain of shard counts', () => {
   );
 });
 
-test('the hash of an ASCII key in bytes is that of the string, and other keys are left to the string path', () => {
+test('the hash of an ASCII key in bytes is that of the string, and other keys are left to the string path', async () => {
   const text = fc.string({ unit: fc.constantFrom('{', '}', 'a', '|', '\0', '\x7f', 'é'), minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.boolean(), (route, byTag) => {
       const bytes = Buffer.from(`{${route}}`);
       const expected = route.includes('é') ? -1 : shardOf(route, { shards: HASH_RANGE, byTag });

@@ -19,8 +19,8 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('discard' as const), size: fc.constant(0) }),
 );
 
-test('any sequence of puts, reads and releases keeps records whole, in order and untouched while in flight', () => {
-  fc.assert(
+test('any sequence of puts, reads and releases keeps records whole, in order and untouched while in flight', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), fc.constantFrom(0, 0x7fff_fe00, -1024), (steps, start) => {
       const ring = createRing(CAPACITY);
       const words = new Int32Array(ring);

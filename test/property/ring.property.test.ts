@@ -154,17 +154,17 @@ const starts = fc
   .tuple(fc.constantFrom(2 ** 20, 2 ** 31, 2 ** 32), fc.integer({ min: -40, max: 8 }))
   .map(([wrap, units]) => wrap + units * 64);
 
-test('any sequence of calls behaves like a bounded queue', () => {
-  fc.assert(
+test('any sequence of calls behaves like a bounded queue', async () => {
+  await fc.assert(
     fc.property(starts, fc.constantFrom<RecordAlignment>(8, 64), commands, (start, alignment, list) =>
       fc.modelRun(() => ({ model: new Model(start, alignment), real: new Real(start, alignment) }), list),
     ),
-    { numRuns: 600, includeErrorInReport: true },
+    { numRuns: 600 },
   );
 });
 
-test('any bytes published to a ring yield records or an error, without reading beyond the published range', () => {
-  fc.assert(
+test('any bytes published to a ring yield records or an error, without reading beyond the published range', async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ minLength: CAPACITY, maxLength: CAPACITY }),
       fc.array(fc.integer({ min: 0, max: 300 }), { minLength: 1, maxLength: 8 }),

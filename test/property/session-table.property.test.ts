@@ -151,12 +151,12 @@ const commandsOf = (nonce: fc.Arbitrary<number>, elapsedMs: fc.Arbitrary<number>
 
 const test = suite('property: session table');
 
-test('a session table behaves like a plain list of sessions (E2)', () => {
+test('a session table behaves like a plain list of sessions (E2)', async () => {
   const commands = commandsOf(fc.integer({ min: 1, max: 12 }), fc.nat(SESSION_EXPIRY_MS));
-  followsModel(commands, () => ({ model: new Model(), real: new SessionTable() }));
+  await followsModel(commands, () => ({ model: new Model(), real: new SessionTable() }));
 });
 
-test('a full session table behaves like the list when sessions expire', () => {
+test('a full session table behaves like the list when sessions expire', async () => {
   const nonce = fc.integer({ min: SESSIONS_MAX - 19, max: SESSIONS_MAX + 40 });
   const commands = commandsOf(nonce, fc.constantFrom(0, 1, SESSION_EXPIRY_MS / 2, SESSION_EXPIRY_MS));
   const full = (): { model: Model; real: SessionTable } => {
@@ -168,15 +168,15 @@ test('a full session table behaves like the list when sessions expire', () => {
     }
     return pair;
   };
-  followsModel(commands, full, 40);
+  await followsModel(commands, full, 40);
 });
 
-test('tables that receive the same commands assign the same ids', () => {
+test('tables that receive the same commands assign the same ids', async () => {
   const commands = fc.commands(commandsOf(fc.integer({ min: 1, max: 12 }), fc.nat(1000)), {
     maxCommands: 60,
     size: 'max',
   });
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (list) => {
       const ids = [new Model(), new Model()].map((model) => {
         fc.modelRun(() => ({ model, real: new SessionTable() }), list);

@@ -38,12 +38,12 @@ function play(members: number, prng: Prng): number {
 
 const test = suite('property: silent ticks');
 
-test('Z6: silent ticks emit no action, and there are none beside a read grant', () => {
+test('Z6: silent ticks emit no action, and there are none beside a read grant', async () => {
   let checked = 0;
   const property = fc.property(fc.constantFrom(3, 5), fc.noShrink(fc.nat()), (members, seed) => {
     checked += play(members, new Prng(seed));
   });
-  fc.assert(property, { numRuns: effort(100, 2000) });
+  await fc.assert(property, { numRuns: effort(100, 2000) });
   assert.ok(checked > 5000, `${checked} ticks were checked`);
 });
 

@@ -50,14 +50,14 @@ class SlowGroup extends CoreGroup {
   }
 }
 
-const check = <T>(property: fc.IProperty<T>): void => fc.assert(property, { numRuns: effort(30, 500) });
+const check = <T>(property: fc.Property<T>): Promise<void> => fc.assert(property, { numRuns: effort(30, 500) });
 const speeds = (most: number) => fc.array(fc.integer({ min: 1, max: most }), { minLength: 2, maxLength: 2 });
 const pauses = fc.array(fc.nat(20), { minLength: 1, maxLength: 8 });
 
 const test = suite('property: slow links');
 
-test('a live link carries each value once, however slow it is (P30, K13)', () => {
-  check(
+test('a live link carries each value once, however slow it is (P30, K13)', async () => {
+  await check(
     fc.property(speeds(60), pauses, (valueTicks, gaps) => {
       const group = new SlowGroup(valueTicks);
       for (const gap of gaps) {
@@ -71,9 +71,9 @@ test('a live link carries each value once, however slow it is (P30, K13)', () =>
   );
 });
 
-test('a loss that leaves evidence is repaired without a timeout (P29, N11)', () => {
+test('a loss that leaves evidence is repaired without a timeout (P29, N11)', async () => {
   const losses = fc.constantFrom('no room', 'new link', 'gap');
-  check(
+  await check(
     fc.property(losses, fc.integer({ min: 2, max: 4 }), fc.nat(), (loss, count, pick) => {
       const group = new SlowGroup([1, 1]);
       const slot = pick % (loss === 'gap' ? count - 1 : count);
@@ -87,8 +87,8 @@ test('a loss that leaves evidence is repaired without a timeout (P29, N11)', () 
   );
 });
 
-test('a transfer under load makes its successor the next leader (C8, C9)', () => {
-  check(
+test('a transfer under load makes its successor the next leader (C8, C9)', async () => {
+  await check(
     fc.property(speeds(30), pauses, fc.constantFrom(1, 2), (valueTicks, gaps, successor) => {
       const group = new SlowGroup(valueTicks);
       for (const gap of gaps) {

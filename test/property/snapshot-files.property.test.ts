@@ -183,9 +183,9 @@ class Disk {
 
 const test = suite('property/snapshot-files');
 
-test('every listed snapshot is complete, after any I/O failure or crash', () => {
+test('every listed snapshot is complete, after any I/O failure or crash', async () => {
   let failures = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), (seed) => {
       const root = mkdtempSync(join(parent, 'synod-snapshots-'));
       try {

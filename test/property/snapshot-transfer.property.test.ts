@@ -118,8 +118,8 @@ const step = fc.tuple(
 
 const test = suite('property: snapshot-transfer');
 
-test('V1, V2, V3, V4, V5, V6: a snapshot arrives intact and once, whatever happens to its frames', () => {
-  fc.assert(
+test('V1, V2, V3, V4, V5, V6: a snapshot arrives intact and once, whatever happens to its frames', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
       const transfer = new Transfer();
       transfer.offer();

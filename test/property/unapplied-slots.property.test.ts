@@ -56,7 +56,7 @@ function drawCommand(prng: Prng, nowMs: number): Uint8Array {
 
 const test = suite('property: unapplied slots');
 
-test('W7: a get that a holder may answer has the answer that it has after all received slots', () => {
+test('W7: a get that a holder may answer has the answer that it has after all received slots', async () => {
   const counts = { answered: 0, stale: 0 };
   const property = fc.property(fc.noShrink(fc.nat()), (seed) => {
     const prng = new Prng(seed);
@@ -75,7 +75,7 @@ test('W7: a get that a holder may answer has the answer that it has after all re
       follower.apply(prng.range(0, 4), prng.chance(0.9));
     }
   });
-  fc.assert(property, { numRuns: effort(40, 400) });
+  await fc.assert(property, { numRuns: effort(40, 400) });
   assert.ok(counts.answered > 10_000 && counts.stale > 1000, JSON.stringify(counts));
 });
 

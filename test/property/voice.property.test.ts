@@ -109,12 +109,12 @@ function makeForgetful(): { model: WayBack; real: Replica } {
 const test = suite('property: voice');
 const peer = fc.integer({ min: 1, max: MEMBERS - 1 });
 
-test('H2: a heartbeat is answered at the promised ballot, and one with a lower ballot is rejected', () => {
+test('H2: a heartbeat is answered at the promised ballot, and one with a lower ballot is rejected', async () => {
   const beat = fc.tuple(fc.integer({ min: 1, max: 9 }), peer, fc.nat(99)).map((args) => heartbeat(...args));
-  followsModel([beat], () => ({ model: { ballot: 0 }, real: makeReplica() }));
+  await followsModel([beat], () => ({ model: { ballot: 0 }, real: makeReplica() }));
 });
 
-test('J2, J3: a member that lost its state votes again only above the promises of all others, after it has caught up', () => {
+test('J2, J3: a member that lost its state votes again only above the promises of all others, after it has caught up', async () => {
   back.count = 0;
   const told = fc.record({
     from: peer,
@@ -123,13 +123,13 @@ test('J2, J3: a member that lost its state votes again only above the promises o
     end: fc.nat(2),
     isCurrent: fc.constantFrom(true, true, true, false),
   });
-  followsModel([told.map(statusReply), told.map(statusReply), fc.constant(learnNext())], makeForgetful);
+  await followsModel([told.map(statusReply), told.map(statusReply), fc.constant(learnNext())], makeForgetful);
   assert.ok(back.count > 30, `${back.count} came back`);
 });
 
-test('J4: an unverified member votes only after all others reported their promises, and only above those', () => {
+test('J4: an unverified member votes only after all others reported their promises, and only above those', async () => {
   const rounds = fc.tuple(fc.nat(6), fc.nat(6), fc.nat(6));
-  fc.assert(
+  await fc.assert(
     fc.property(rounds, fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 8 }), (told, answers, round) => {
       const replica = makeReplica();
       recoverUnverified(stateOf(replica));

@@ -111,16 +111,16 @@ function play(members: number, prng: Prng): number {
 
 const test = suite('property: vote notices');
 
-test('every learned slot is chosen, and lies below the read index of the newest leader', () => {
+test('every learned slot is chosen, and lies below the read index of the newest leader', async () => {
   let ahead = 0;
   const property = fc.property(fc.constantFrom(3, 3, 3, 5), fc.noShrink(fc.nat()), (members, seed) => {
     ahead += play(members, new Prng(seed));
   });
-  fc.assert(property, { numRuns: effort(100, 1500) });
+  await fc.assert(property, { numRuns: effort(100, 1500) });
   assert.ok(ahead > 500, `a follower was ahead of its leader at ${ahead} checks`);
 });
 
-test('L10, P25: a notice is sent exactly if the caller is fit and the last lease read is a second old', () => {
+test('L10, P25: a notice is sent exactly if the caller is fit and the last lease read is a second old', async () => {
   const property = fc.property(fc.nat(2 * NOTICE_PAUSE_MS), fc.boolean(), (afterMs, isBurdened) => {
     const group = new NoticeGroup();
     group.act(0, ({ notices }) => notices.onLeaseRead());
@@ -128,10 +128,10 @@ test('L10, P25: a notice is sent exactly if the caller is fit and the last lease
     group.replicas[1].inputs.setBurdened(isBurdened);
     assert.is(group.write().length > 0, afterMs >= NOTICE_PAUSE_MS && !isBurdened);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
-test('P28: whichever votes are lost, one heartbeat round lets the leader commit all that it has announced', () => {
+test('P28: whichever votes are lost, one heartbeat round lets the leader commit all that it has announced', async () => {
   const property = fc.property(fc.array(fc.boolean(), { minLength: 1, maxLength: 40 }), (losses) => {
     const group = new NoticeGroup();
     for (const isLost of losses) {
@@ -143,7 +143,7 @@ test('P28: whichever votes are lost, one heartbeat round lets the leader commit 
     group.settle(without(2));
     assert.equal(group.commits, [losses.length, losses.length, 0]);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test.run();

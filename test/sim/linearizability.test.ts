@@ -67,8 +67,8 @@ const histories = fc
     });
   });
 
-test('every history of a true register passes', () => {
-  fc.assert(
+test('every history of a true register passes', async () => {
+  await fc.assert(
     fc.property(histories, (operations) => judgeRegister(operations) === 'linearizable'),
     { numRuns: 300 },
   );
@@ -95,9 +95,9 @@ const anything = fc
     });
   });
 
-test('search and zones agree on every history', () => {
+test('search and zones agree on every history', async () => {
   const verdicts = new Map<string, number>();
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (operations) => {
       const verdict = judgeRegister(operations);
       verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1);
@@ -108,8 +108,8 @@ test('search and zones agree on every history', () => {
   assert.ok((verdicts.get('linearizable') ?? 0) > 100 && (verdicts.get('violation') ?? 0) > 100, 'both happen');
 });
 
-test('a stale read after everything else is found', () => {
-  fc.assert(
+test('a stale read after everything else is found', async () => {
+  await fc.assert(
     fc.property(histories, fc.nat(40), (operations, pick) => {
       const writes = operations.filter(({ isRead, respondedAt }) => !isRead && respondedAt !== NEVER);
       const old = writes[pick % Math.max(1, writes.length)];

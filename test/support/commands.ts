@@ -11,13 +11,13 @@ export function command<Model extends object, Real>(
 }
 
 /** Runs generated lists of commands, each on a fresh model and a fresh implementation. */
-export function followsModel<Model extends object, Real>(
+export async function followsModel<Model extends object, Real>(
   commands: fc.Arbitrary<fc.Command<Model, Real>>[],
   make: () => { model: Model; real: Real },
   numRuns = 300,
-): void {
-  fc.assert(
+): Promise<void> {
+  await fc.assert(
     fc.property(fc.commands(commands, { maxCommands: 60, size: 'max' }), (list) => fc.modelRun(make, list)),
-    { numRuns, includeErrorInReport: true },
+    { numRuns },
   );
 }

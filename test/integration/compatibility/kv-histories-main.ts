@@ -22,8 +22,8 @@ const engine = {
   },
 };
 const scripts = [
-  ...fc.sample(earlyScripts, { seed: 1, numRuns: 40 }),
-  ...fc.sample(latestScripts, { seed: 2, numRuns: 40 }),
+  ...(await fc.sample(earlyScripts, { seed: 1, numRuns: 40 })),
+  ...(await fc.sample(latestScripts, { seed: 2, numRuns: 40 })),
 ];
 const recording: Recording = {
   scripts: scripts.map((steps) => ({ steps, ...play(engine, steps) })),

@@ -67,8 +67,8 @@ test('a park that is shorter than a spin only sleeps', () => {
   assert.equal(new Counted().parks(3, SPIN_SIGNALED, SPIN_US), [0, 3]);
 });
 
-test('a park always sleeps unless a spin saw the doorbell ring', () => {
-  fc.assert(
+test('a park always sleeps unless a spin saw the doorbell ring', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.constantFrom(SPIN_SIGNALED, SPIN_IN_VAIN, SPIN_DISPLACED), { maxLength: 300 }),
       (results) => {

@@ -118,7 +118,7 @@ EXPIRE k 216000 GT|EXPIRE k 302400 LT|TTL k|TTL k|COPY k k REPLACE|EXISTS k`.spl
   // Times to live are compared in hours. A repeated relative time depends on the clock, so each gets its own.
   const inHours = (replies: string) => replies.replace(/^:(\d{4,})/gm, (_, s) => `:${Math.round(s / 3600)} h`);
   try {
-    for (const [shard, drawn] of fc.sample(lines, { seed: 1, numRuns: shards }).entries()) {
+    for (const [shard, drawn] of (await fc.sample(lines, { seed: 1, numRuns: shards })).entries()) {
       const script = ['EVAL', "return redis.call('TTL', KEYS[1])", '1', `${tags.get(shard)}a`];
       const commands = [['SET a 1 EXAT S', 3] as const, ['TTL a', 0] as const, ...drawn].map(([line, days], i) =>
         line

@@ -6,7 +6,7 @@ import { GrowingBytes } from '../../../src/base/growing-bytes.ts';
 
 const test = suite('base/growing-bytes');
 
-test('it returns what was added, also after a chunk was overwritten or more was added than expected', () => {
+test('it returns what was added, also after a chunk was overwritten or more was added than expected', async () => {
   const property = fc.property(fc.array(fc.uint8Array()), fc.nat(100), (chunks, expectedMax) => {
     const [bytes, joined] = [new GrowingBytes(expectedMax), Buffer.concat(chunks)];
     for (const chunk of chunks) {
@@ -18,7 +18,7 @@ test('it returns what was added, also after a chunk was overwritten or more was 
     bytes.add(Uint8Array.of(1, 2));
     assert.equal([taken, [...bytes.take()]], [joined, [1, 2]]);
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
 test('single bytes take at most twice their size, and no more than was expected', () => {

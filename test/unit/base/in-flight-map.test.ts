@@ -6,7 +6,7 @@ import { InFlightMap } from '../../../src/base/in-flight-map.ts';
 
 const test = suite('base/in-flight-map');
 
-test('it keeps the entries and their order through thousands of deletions', () => {
+test('it keeps the entries and their order through thousands of deletions', async () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.boolean()), { minLength: 1 });
   const property = fc.property(steps, (pattern) => {
     const [map, model] = [new InFlightMap<number, number>(), new Map<number, number>()];
@@ -21,7 +21,7 @@ test('it keeps the entries and their order through thousands of deletions', () =
     }
     assert.equal([map.size, map.entries(), map.values()], [model.size, [...model], [...model.values()]]);
   });
-  fc.assert(property, { numRuns: 20 });
+  await fc.assert(property, { numRuns: 20 });
 });
 
 test.run();

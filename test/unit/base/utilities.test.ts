@@ -56,10 +56,10 @@ suggestTest.run();
 
 const utf8Test = suite('base/utf8');
 
-utf8Test('every string is encoded to the same bytes as by TextEncoder', () => {
+utf8Test('every string is encoded to the same bytes as by TextEncoder', async () => {
   const lengths = { maxLength: 2 * SHORT_LENGTH, size: 'max' } as const;
   const texts = fc.oneof(fc.string({ ...lengths, unit: 'binary-ascii' }), fc.string({ unit: 'binary' }));
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => assert.equal(encodeUtf8(text), new TextEncoder().encode(text))),
     { examples: [['\x7f'], ['\x80'], ['a\ud800']] },
   );

@@ -14,8 +14,8 @@ const outcomeOf = ({ options, ...sources }: ConfigSources<NodeOptions>): Promise
     (error: Error) => error.message,
   );
 
-test('the shortest text of a fraction is exact, and one with further digits is not', () => {
-  fc.assert(
+test('the shortest text of a fraction is exact, and one with further digits is not', async () => {
+  await fc.assert(
     fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (value) => {
       // Zero with a further digit is another number, which is exact.
       fc.pre(value !== 0);

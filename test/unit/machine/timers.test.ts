@@ -43,7 +43,7 @@ const MACHINES = {
 };
 
 for (const [kind, machine] of Object.entries(MACHINES)) {
-  test(`${kind}: the latest timer of each name fires once and in order, whether or not the replica was restored`, () => {
+  test(`${kind}: the latest timer of each name fires once and in order, whether or not the replica was restored`, async () => {
     const step = fc.record({
       key: fc.constantFrom('a', 'b'),
       name: fc.constantFrom('x', 'y', 'é'),
@@ -75,7 +75,7 @@ for (const [kind, machine] of Object.entries(MACHINES)) {
         assert.is(restored.applier.digest, steady.applier.digest);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 12 });
+    await fc.assert(property, { seed: 1, numRuns: 12 });
   });
 
   test(`${kind}: a handler that throws is reported, and does not block the others`, () => {

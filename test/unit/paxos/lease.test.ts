@@ -166,9 +166,9 @@ test('a drift bound of 100 % is rejected', () => {
   assert.throws(() => make(3, { ...LEASE, leaseMs: -1 }), /negative/);
 });
 
-test('writeEnd gives the last whole millisecond up to which the lease holds, and 0 without a lease', () => {
+test('writeEnd gives the last whole millisecond up to which the lease holds, and 0 without a lease', async () => {
   const grants = fc.array(fc.tuple(fc.integer({ min: 1, max: 4 }), fc.nat(60), fc.constantFrom(0, 0, 0, 500)));
-  fc.assert(
+  await fc.assert(
     fc.property(grants, (steps) => {
       const { state, lease, at, grant } = make(5);
       const end = new Float64Array(1);

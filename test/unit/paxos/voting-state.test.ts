@@ -20,8 +20,8 @@ test('a loss outweighs the doubt about a copy, and ends with a recovered promise
   assert.equal([after('loss', 'copy', 'floor'), after('loss', 'promise', 'copy')], ['lost', 'asking']);
 });
 
-test('only verification makes a copy trusted', () => {
-  fc.assert(
+test('only verification makes a copy trusted', async () => {
+  await fc.assert(
     fc.property(events, (later) => {
       assert.is.not(after('copy', ...later), 'trusted');
       assert.is(after('copy', ...later, 'verified'), 'trusted');
@@ -29,8 +29,8 @@ test('only verification makes a copy trusted', () => {
   );
 });
 
-test('T10: a proven rollback is remembered until verification, and allows votes only between two voters', () => {
-  fc.assert(
+test('T10: a proven rollback is remembered until verification, and allows votes only between two voters', async () => {
+  await fc.assert(
     fc.property(events, (later) => {
       assert.match(after('rollback', ...later), /^(rolledBack|pair)/);
       assert.is(after('rollback', ...later, 'epoch', 'otherVoters', 'floor'), 'rolledBack');

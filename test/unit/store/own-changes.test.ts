@@ -34,7 +34,7 @@ function watching(cluster: KvCluster, keys: string[], beforeRead: () => unknown 
   let place: FeedCursor = { after: 0, skip: 0 };
   const own = new OwnChanges(KvCalls.of(host), 'any');
   const readAll = async () => {
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const page = await own.read(place, index);
       for (const { key, value } of page.changes)
         index.find(key, (name) => seen.changes.push(`${name}=${Buffer.from(value)}`));
@@ -112,7 +112,7 @@ test('a key of the greatest length is found among many watches', async () => {
 test('no change is lost or repeated, whatever is written between the queries', async () => {
   const write = fc.record({ key: fc.nat(399), size: fc.constantFrom(0, 1, 1, 1, 1, 9000) });
   const bursts = fc.array(fc.array(write, { maxLength: 250, size: 'max' }), { minLength: 1, maxLength: 4 });
-  const property = fc.asyncProperty(bursts, async (given) => {
+  const property = fc.property(bursts, async (given) => {
     const cluster = new KvCluster();
     const store = kv(cluster.process());
     const [left, expected, present] = [[...given], [] as string[], new Set<number>()];

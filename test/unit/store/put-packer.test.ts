@@ -55,7 +55,7 @@ const call = fc.record({
 test('any mix of calls in one job gives the same results with and without packs', async () => {
   let packed = 0;
   const calls = fc.array(call, { minLength: 20, maxLength: 80 });
-  const property = fc.asyncProperty(
+  const property = fc.property(
     calls,
     fc.constantFrom(1024, 65_536),
     fc.boolean(),
@@ -84,7 +84,7 @@ test('any mix of calls in one job gives the same results with and without packs'
       if (host.longest > 0) packed += 1;
     },
   );
-  await fc.assert(property, { seed: 40, numRuns: 60, endOnFailure: true, includeErrorInReport: true });
+  await fc.assert(property, { seed: 40, numRuns: 60, endOnFailure: true });
   assert.ok(packed > 10);
 });
 

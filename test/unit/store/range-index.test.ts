@@ -11,7 +11,7 @@ const key = fc.array(fc.constantFrom(0, 1, 200, 255), { maxLength: 3 }).map((byt
 const contains = ({ from, to }: KeyRange, one: Uint8Array): boolean =>
   Buffer.compare(from, one) <= 0 && (to.length === 0 || Buffer.compare(one, to) < 0);
 
-test('after any additions and deletions, it finds exactly the ranges of a key, and its cover includes them', () => {
+test('after any additions and deletions, it finds exactly the ranges of a key, and its cover includes them', async () => {
   const entries = fc.array(fc.record({ from: key, to: key, isDeleted: fc.boolean() }), { maxLength: 80, size: 'max' });
   const property = fc.property(entries, fc.array(key, { minLength: 10 }), (given, keys) => {
     const index = new RangeIndex<number>();
@@ -39,7 +39,7 @@ test('after any additions and deletions, it finds exactly the ranges of a key, a
       }
     }
   });
-  fc.assert(property, { seed: 38, numRuns: 200 });
+  await fc.assert(property, { seed: 38, numRuns: 200 });
 });
 
 test.run();

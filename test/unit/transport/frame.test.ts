@@ -26,8 +26,8 @@ const any = fc.record({
 
 const test = suite('transport/frame');
 
-test('every message round-trips, including 53-bit numbers', () => {
-  fc.assert(
+test('every message round-trips, including 53-bit numbers', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: MESSAGE_KINDS - 1 }), any, fc.nat(4095), (kind, fields, group) => {
       const words = new Int32Array(40);
       const original = message(kind, fields);

@@ -56,7 +56,7 @@ withRedis('seeded pipelines get the same replies as from redis-server', async ()
     maxLength: 60,
   });
   try {
-    const property = fc.asyncProperty(steps, fc.constantFrom('HELLO 2', 'HELLO 3'), async (lines, hello) => {
+    const property = fc.property(steps, fc.constantFrom('HELLO 2', 'HELLO 3'), async (lines, hello) => {
       const input = pipeline(hello, 'FLUSHALL', ...lines.flat().map(distinct));
       const [actual, expected] = await Promise.all([exchange(ours.port, input), exchange(port, input)]);
       assert.fixture(actual.slice(actual.indexOf('+OK')), expected.slice(expected.indexOf('+OK')));
@@ -447,7 +447,7 @@ test('many clients are served up to the connection limit, and a silent one must 
   await guarded.close();
 });
 
-test('the parser gives the same result for any chunking of valid or damaged input', () => {
+test('the parser gives the same result for any chunking of valid or damaged input', async () => {
   const parse = (input: Buffer, step: number): unknown[] => {
     const [parser, requests] = [new RequestParser(), [] as unknown[]];
     try {
@@ -474,7 +474,7 @@ test('the parser gives the same result for any chunking of valid or damaged inpu
       assert.equal(parse(damaged, step), parse(damaged, input.length));
     },
   );
-  fc.assert(property, { seed: 1, numRuns: effort(300, 3000) });
+  await fc.assert(property, { seed: 1, numRuns: effort(300, 3000) });
 });
 
 test.run();

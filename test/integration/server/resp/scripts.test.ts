@@ -123,11 +123,12 @@ withRedis('seeded scripts get the same replies as from redis-server', async () =
   try {
     for (const hello of ['HELLO 2', 'HELLO 3'])
       await compare(hello, ['SCRIPT FLUSH', ...cache, ...broken, ...SCRIPTS.map((one) => run(one))]);
-    const property = fc.asyncProperty(steps, fc.constantFrom('HELLO 2', 'HELLO 3'), (lines, hello) =>
+    const property = fc.property(steps, fc.constantFrom('HELLO 2', 'HELLO 3'), (lines, hello) =>
       compare(hello, ['SELECT 0', ...lines.flat(), run(expiry, 'a'), run(expiry, 'b'), run(expiry, 'c\xff')]),
     );
+    // This reporter keeps the original error as the cause, so that uvu can show how the replies differ.
     await fc
-      .assert(property, { seed: 1, numRuns: effort(25, 150), endOnFailure: true })
+      .assert(property, { seed: 1, numRuns: effort(25, 150), endOnFailure: true, plugins: [fc.defaultReporter()] })
       .catch((error) => Promise.reject(error.cause ?? error));
   } finally {
     stop();
@@ -208,7 +209,7 @@ test('50 callers at three nodes increment one key, and the slowest node is not s
   const propose = far.target.propose.bind(far.target);
   let isLoaded = true;
   far.target.propose = async (...call) => {
-    for (const seen = near.cluster.commands; isLoaded && near.cluster.commands < seen + 2; ) await turn();
+    for (const seen = near.cluster.commands; isLoaded && near.cluster.commands < seen + 2;) await turn();
     return propose(...call);
   };
   const clients = Array.from({ length: 50 }, (_, i) => new Redis(nodes[i < 5 ? 2 : i % 2].url));

@@ -7,7 +7,7 @@ import { copyPlainJson, isSameJson } from '../../../../src/api/codecs/json-copy.
 
 const test = suite('api/codecs/json-copy');
 
-test('a copy equals what JSON gives, with the same order of names, or is left to the codec', () => {
+test('a copy equals what JSON gives, with the same order of names, or is left to the codec', async () => {
   // Random names would fill the table of api/codecs/json-names, which the other tests of this process share.
   const key = fc.constantFrom('__proto__', 'toString', '1', '0', '', 'type', 'a', 'é"', 'n'.repeat(99));
   const values = fc.anything({ key, withDate: true, withMap: true, withBoxedValues: true, withSparseArray: true });
@@ -18,7 +18,7 @@ test('a copy equals what JSON gives, with the same order of names, or is left to
     copied += 1;
     deepStrictEqual([copy, JSON.stringify(copy)], [JSON.parse(JSON.stringify(value)), JSON.stringify(value)]);
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
   assert.ok(copied > 50);
 });
 

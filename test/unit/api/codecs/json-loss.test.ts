@@ -142,7 +142,7 @@ test('a schema may restore an instance whose constructor creates functions, but 
   assert.throws(() => lossy.encode({ parts: [new Date(0)] }), /JSON cannot keep/);
 });
 
-test('an accepted value is read back, and the fast paths accept no other', () => {
+test('an accepted value is read back, and the fast paths accept no other', async () => {
   const all = { withDate: true, withMap: true, withBigInt: true, withBoxedValues: true, withSparseArray: true };
   const normal = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null) return value === 0 ? 0 : value;
@@ -156,7 +156,7 @@ test('an accepted value is read back, and the fast paths accept no other', () =>
     assert.throws(() => json.encode(value), /JSON cannot keep/);
     assert.equal([writeSmallJson(value), copyPlainJson(value)], [undefined, undefined]);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test('machineOptions have the same check', () => {

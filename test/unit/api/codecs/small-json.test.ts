@@ -30,7 +30,7 @@ test('typical commands take the fast path', () => {
   }
 });
 
-test('any text is either read as JSON.parse reads it or left to it', () => {
+test('any text is either read as JSON.parse reads it or left to it', async () => {
   const tokens = [...'{}[]",:-019.e\\ é', '"a"', '"b":', '""', '"__proto__":', 'true', 'tru', 'null', '999999999'];
   const texts = fc.oneof(
     fc.json({ maxDepth: 2 }),
@@ -40,18 +40,18 @@ test('any text is either read as JSON.parse reads it or left to it', () => {
     const value = read(text, rest);
     if (value !== undefined) deepStrictEqual(value, JSON.parse(text));
   };
-  fc.assert(fc.property(texts, fc.constantFrom(...tokens), check), RUNS);
+  await fc.assert(fc.property(texts, fc.constantFrom(...tokens), check), RUNS);
   for (const text of ['-0', '01', '-', '', '{"a":1,"a":2}', '{"__proto__":{}}', '{"":1}', '[1,]', '{"a', '1.5'])
     check(text, '"');
 });
 
-test('any value is either written as JSON.stringify writes it or left to it', () => {
+test('any value is either written as JSON.stringify writes it or left to it', async () => {
   const values = fc.anything({ maxDepth: 2, maxKeys: 3, withMap: true, withDate: true, withBoxedValues: true });
   const check = (value: unknown): void => {
     const text = write(value);
     if (text !== undefined) assert.is(text, JSON.stringify(value));
   };
-  fc.assert(fc.property(values, check), RUNS);
+  await fc.assert(fc.property(values, check), RUNS);
   const cycle: unknown[] = [];
   cycle.push(cycle);
   for (const value of [
@@ -101,18 +101,18 @@ test('a name that differs from the expected one in any one character is recogniz
         deepStrictEqual(read(`{"${name}":1}`) ?? { [name]: 1 }, { [name]: 1 });
 });
 
-test('a decimal fraction is the same double as that of JSON.parse', () => {
+test('a decimal fraction is the same double as that of JSON.parse', async () => {
   const digits = fc.stringMatching(/^[0-9]{1,9}$/);
   const check = (sign: string, whole: string, fraction: string): void => {
     const text = `${sign}${Number(whole)}.${fraction}`;
     const isShort = `${Number(whole)}${fraction}`.length <= 15;
     assert.ok(Object.is(read(text), isShort ? JSON.parse(text) : undefined), text);
   };
-  fc.assert(fc.property(fc.constantFrom('', '-'), digits, digits, check), RUNS);
+  await fc.assert(fc.property(fc.constantFrom('', '-'), digits, digits, check), RUNS);
   for (const text of ['1.', '.5', '-.5', '1.e1', '01.5', '+1', ' 1']) assert.is(read(text), undefined);
 });
 
-test('objects with similar, odd and ever new names come back unchanged', () => {
+test('objects with similar, odd and ever new names come back unchanged', async () => {
   const names = fc.oneof(
     fc.constantFrom('', 'a', 'ab', 'abc', 'abd', 'type', '0', '7', '__proto__', 'toString', 'a"', 'n'.repeat(70)),
     fc.stringMatching(/^[a-c]{1,9}$/),
@@ -128,7 +128,9 @@ test('objects with similar, odd and ever new names come back unchanged', () => {
       assert.is(JSON.stringify(value), text);
     }
   };
-  fc.assert(fc.property(fc.array(fc.tuple(names, values), { maxLength: 60, size: 'max' }), check), { numRuns: 500 });
+  await fc.assert(fc.property(fc.array(fc.tuple(names, values), { maxLength: 60, size: 'max' }), check), {
+    numRuns: 500,
+  });
 });
 
 test('a value of any length up to the limit is written, wherever its last name falls', () => {

@@ -8,9 +8,9 @@ import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 
 const test = suite('api/codecs/structured-codec');
 
-test('every value round-trips and has one encoding', () => {
+test('every value round-trips and has one encoding', async () => {
   const value = fc.anything({ withBigInt: true, withDate: true, withMap: true, withSet: true, maxDepth: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(value, (one) => {
       const bytes = structured.encode(one);
       const back = structured.decode(bytes);

@@ -54,7 +54,7 @@ for (const [protocol, options] of [
       maxLength: 20,
     });
     const writes = fc.array(write, { minLength: 10, maxLength: 30 });
-    const property = fc.asyncProperty(writes, faults, async (calls, planned) => {
+    const property = fc.property(writes, faults, async (calls, planned) => {
       const cluster = new KvCluster();
       const { store, intercept } = await open(cluster);
       const left = [...planned];

@@ -6,8 +6,8 @@ import { ARENA_PAGE_BITS, ARENA_PAGE_MASK, ARENA_PAGE_WORDS, KvArena } from '../
 
 const test = suite('machine/kv/arena');
 
-test('blocks do not overlap, cross a page or exceed the arena', () => {
-  fc.assert(
+test('blocks do not overlap, cross a page or exceed the arena', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.integer({ min: 4, max: 19 }), fc.boolean()), { maxLength: 60 }), (steps) => {
       const arena = new KvArena();
       const live = new Map<number, number>();

@@ -22,9 +22,9 @@ test('a size class fits its block and wastes at most half, or a fifth with fine 
   }
 });
 
-test('keys compare bytewise, whatever bytes follow them', () => {
+test('keys compare bytewise, whatever bytes follow them', async () => {
   const key = fc.uint8Array({ maxLength: 10, max: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(key, key, (one, other) => {
       const order = compareKeys(wordsOf(one, 0x77), 0, one.length, wordsOf(other, 0), 0, other.length);
       assert.is(Math.sign(order), Buffer.compare(one, other));

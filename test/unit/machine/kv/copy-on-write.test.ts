@@ -13,8 +13,8 @@ const filled = (pages: number): Int32Array[] =>
 
 const test = suite('machine/kv/copy-on-write');
 
-test('a view returns the words as of its start, whatever changes between reads', () => {
-  fc.assert(
+test('a view returns the words as of its start, whatever changes between reads', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.array(fc.tuple(fc.nat(2 * PAGE_WORDS - 64), fc.integer({ min: 1, max: 60 })), { maxLength: 30 }), {
         minLength: 3,

@@ -56,8 +56,8 @@ const step = fc.record({
 
 const test = suite('machine/kv/hash-table');
 
-test('the table behaves like a map under any sequence of changes', () => {
-  fc.assert(
+test('the table behaves like a map under any sequence of changes', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
       const store = new KvHashTable();
       const model = new Map<string, { values: number[]; expiry: number; revision: number }>();

@@ -141,10 +141,10 @@ test('a guard skips operations, and splice and move change values', () => {
   assert.equal(statuses(0, item.guard(item.empty(A, B)), item.guard(item.uniform(B, A))), [KV_OK, KV_CONFLICT]);
 });
 
-test('counters add like 64-bit integers', () => {
+test('counters add like 64-bit integers', async () => {
   const { run } = open();
   const int64 = fc.oneof(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), fc.bigInt(-(2n ** 32n), 2n ** 32n));
-  fc.assert(
+  await fc.assert(
     fc.property(int64, int64, (one, other) => {
       const [, sum] = run(0, item.put(A, bytes(`${one}`)), item.add(A, bytes(`${other}`)));
       if (BigInt.asIntN(64, one + other) === one + other) assert.is(text(sum.value), `${one + other}`);

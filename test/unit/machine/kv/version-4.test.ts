@@ -45,9 +45,9 @@ test('PUTS is malformed before the upgrade, which cannot be nested or undone and
   assert.is(readInfo(new MachineCalls(restored).query(encodeInfo())).version, 4);
 });
 
-test('PUTS gives the revisions, keys and history of its single puts', () => {
+test('PUTS gives the revisions, keys and history of its single puts', async () => {
   const put = fc.tuple(fc.constantFrom('a', 'bc', 'déf', 'k'.repeat(1024)), fc.uint8Array({ maxLength: 90 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(put, { minLength: 1, maxLength: 256 }), fc.constantFrom(0, 7), (puts, timeMs) => {
       const [packed, single] = [open(), open()];
       for (const { calls } of [packed, single]) calls.apply(kv.put('a', 'expires', 5), 0);

@@ -40,7 +40,7 @@ const KEYS = ['ann', 'an'];
 const NAMES = ['a', 'na'];
 const STEPS = ['set', 'cancel', 'refused', 'retry', 'remove', 'break', 'repair', 'restart'] as const;
 
-test('a failed timer stays until it is retried, removed, set again or canceled, and takes effect once', () => {
+test('a failed timer stays until it is retried, removed, set again or canceled, and takes effect once', async () => {
   const step = fc.tuple(fc.constantFrom(...STEPS, 'set'), fc.constantFrom(...KEYS), fc.constantFrom(...NAMES));
   const run = (steps: [(typeof STEPS)[number], string, string][]): void => {
     const shard = new MessageShard(machine, 0, 1).withLatestRules();
@@ -67,7 +67,7 @@ test('a failed timer stays until it is retried, removed, set again or canceled, 
       assert.equal([shard.messages.failed, shard.read(key)], [failed.size, sums.get(key) ?? 0]);
     }
   };
-  fc.assert(fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), run), { numRuns: 25 });
+  await fc.assert(fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), run), { numRuns: 25 });
 });
 
 test('earlier rules drop the timer, and so does a kind that has been removed', () => {

@@ -75,11 +75,11 @@ function send(shard: MessageShard, from: string, to: string, message?: object, o
   return outcome;
 }
 
-test('no key with a brace is taken from a caller, a payload or a handler', () => {
+test('no key with a brace is taken from a caller, a payload or a handler', async () => {
   const shard = open(true);
   const part = fc.constantFrom('', 'ann', 'ü', '{', '}', '{ann}');
   const keys = fc.tuple(part, fc.constantFrom('{', '}'), part).map((parts) => parts.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(keys, (to) => {
       const command = { type: 'send', to: 'ann' };
       throws(() => shard.propose(to, command), { code: KEY, message: /encodeURIComponent/ });

@@ -19,7 +19,7 @@ const roundTrip = <State>(state: State, codec: Codec<unknown> = json) =>
 const hashOf = (state: unknown) => finishSteps(fingerprintState(state)).hash;
 const RUNS = { seed: 1, numRuns: 200 };
 
-test('every plain value is restored exactly, with an equal fingerprint', () => {
+test('every plain value is restored exactly, with an equal fingerprint', async () => {
   const values = fc.anything({
     ...{ withBigInt: true, withMap: true, withSet: true, withTypedArray: true, withNullPrototype: true },
     stringUnit: 'binary',
@@ -33,18 +33,18 @@ test('every plain value is restored exactly, with an equal fingerprint', () => {
       assert.is(hashOf(restored), hashOf(state));
     }
   };
-  fc.assert(fc.property(values, check), RUNS);
+  await fc.assert(fc.property(values, check), RUNS);
   for (const state of [...rare, rare]) check(state);
 });
 
-test('an image in the format of the codec, as earlier releases wrote it, is restored', () => {
+test('an image in the format of the codec, as earlier releases wrote it, is restored', async () => {
   const check = (text: string): void => {
     const state = JSON.parse(JSON.stringify(JSON.parse(text))) as unknown;
     deepStrictEqual(finishSteps(decodeState([json.encode(state)], json)), state);
     const rich = new Map([[new Set([1n]), [state, new Date(1), Uint8Array.of(1), undefined, Number.NaN]]]);
     deepStrictEqual(finishSteps(decodeState([structured.encode(rich)], structured)), rich);
   };
-  fc.assert(fc.property(fc.json({ stringUnit: 'grapheme' }), check), RUNS);
+  await fc.assert(fc.property(fc.json({ stringUnit: 'grapheme' }), check), RUNS);
 });
 
 test('an image is not changed by a codec that reuses its Buffer', () => {
@@ -163,9 +163,9 @@ test('an image that the codec cannot decode is refused when it is written', () =
   assert.throws(() => finishSteps(encodeState({ call() {} }, oneWay)), /a function/);
 });
 
-test('the stepwise JSON reader agrees with JSON.parse, and reads large images', () => {
+test('the stepwise JSON reader agrees with JSON.parse, and reads large images', async () => {
   const text = fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: fc.constantFrom('\\', '"', ']', ',') }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), text, (value, key) => {
       const written = `{"__proto__":${JSON.stringify([value, { [key]: key }, 1e21])}}`;
       assert.is(JSON.stringify(finishSteps(readJsonState(Buffer.from(written)))), written);

@@ -10,7 +10,7 @@ const test = suite('machine/store-backed/store-transaction');
 const begin = (transaction: StoreTransaction): void =>
   transaction.begin(Buffer.from('t'), 0, 1, { logTimeMs: 0 }, true);
 
-test('reads see pending and committed writes, and never those of an abandoned transaction', () => {
+test('reads see pending and committed writes, and never those of an abandoned transaction', async () => {
   const value = fc.oneof(
     fc.integer(),
     fc.string({ unit: 'grapheme' }),
@@ -46,7 +46,7 @@ test('reads see pending and committed writes, and never those of an abandoned tr
       committed = model;
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 60 });
+  await fc.assert(property, { seed: 1, numRuns: 60 });
 });
 
 test('an invalid key or an oversized command is refused before anything is written', () => {

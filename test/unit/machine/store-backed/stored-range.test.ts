@@ -21,7 +21,7 @@ function storing(names: string[], kv = new KvMachine()): StoreTransaction {
   return transaction;
 }
 
-test('lists between writes agree with a sorted map', () => {
+test('lists between writes agree with a sorted map', async () => {
   const unit = fc.constantFrom('a', 'b', '\uffff', '😀');
   const name = fc.string({ unit, maxLength: 3 });
   const step = fc.record({
@@ -55,7 +55,7 @@ test('lists between writes agree with a sorted map', () => {
       if (expected.length > 0) remove(expected[0].key);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 150 });
+  await fc.assert(property, { seed: 1, numRuns: 150 });
 });
 
 for (const reverse of [false, true])

@@ -7,8 +7,8 @@ import { equalBytes, makePortableBulk } from '../../../../src/platform/memory/bu
 
 const test = suite('platform/memory/bulk-copy');
 
-test('two copies are equal, and no longer so after any one byte changed', () => {
-  fc.assert(
+test('two copies are equal, and no longer so after any one byte changed', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), fc.nat(), (bytes, at) => {
       const copy = bytes.slice();
       assert.ok(equalBytes(bytes, 0, copy, 0, bytes.length));

@@ -137,11 +137,11 @@ test('a frame without a hash is neither refused nor answered', () => {
   assert.equal(member.sent, []);
 });
 
-test('equal logs raise no alarm wherever their chains start, and end up with one chain', () => {
+test('equal logs raise no alarm wherever their chains start, and end up with one chain', async () => {
   const log = 'abcdefgh';
   const first = fc.nat(log.length);
   const steps = fc.array(fc.tuple(fc.nat(2), fc.nat(1), fc.constantFrom(...STAMPED)));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.tuple(first, first, first), steps, (firsts, exchanges) => {
       const members = firsts.map((slot, self) => new Member(self, log, { first: slot }));
       for (const [from, hop, kind] of exchanges)

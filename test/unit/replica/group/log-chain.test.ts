@@ -20,8 +20,8 @@ test('the hash is part of the snapshot format, and never changes', () => {
   assert.is(chainOf([1, 2, 3]).hashAt(3), -1192992905);
 });
 
-test('one different value changes every later hash, and no earlier one', () => {
-  fc.assert(
+test('one different value changes every later hash, and no earlier one', async () => {
+  await fc.assert(
     fc.property(logs, fc.nat(), (crcs, n) => {
       const slot = n % crcs.length;
       const [one, other] = [chainOf(crcs), chainOf(crcs.with(slot, ~crcs[slot]))];
@@ -34,8 +34,8 @@ test('the order of the values counts', () => {
   assert.is.not(chainOf([1, 2]).hashAt(2), chainOf([2, 1]).hashAt(2));
 });
 
-test('a snapshot at any slot of a truncated log gives the hashes before and after it', () => {
-  fc.assert(
+test('a snapshot at any slot of a truncated log gives the hashes before and after it', async () => {
+  await fc.assert(
     fc.property(logs, fc.nat(), fc.nat(), (crcs, a, b) => {
       const snapshot = b % crcs.length;
       const [whole, part] = [chainOf(crcs), chainOf(crcs, a % (snapshot + 1))];

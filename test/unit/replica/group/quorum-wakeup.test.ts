@@ -102,7 +102,7 @@ test('all members are woken for a large value, after an open slot, and in a new 
   assert.is(send(4, SPARED_BYTES_MAX), 0b100);
 });
 
-test('the woken members form a quorum, and none sleeps through more than a few slots', () => {
+test('the woken members form a quorum, and none sleeps through more than a few slots', async () => {
   const spells = fc.array(fc.tuple(fc.subarray([1, 2, 3, 4]), fc.nat(3 * SPARED_SLOTS_MAX)));
   const holds = fc.property(spells, (drawn) => {
     const { state, send, choose } = leaderOf([1, 2, 3, 4, 5]);
@@ -115,7 +115,7 @@ test('the woken members form a quorum, and none sleeps through more than a few s
       assert.ok(slept <= SPARED_SLOTS_MAX);
     }
   });
-  fc.assert(holds);
+  await fc.assert(holds);
 });
 
 test('a driver sends to all members, and tells its transport which need no wake-up', () => {

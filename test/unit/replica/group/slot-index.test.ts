@@ -41,13 +41,13 @@ test('a very high slot costs no more than the first one, and forgotten slots are
   assert.equal([index.get(late + 2 ** 21), index.oldest(late, late + 9000)], [9, Number.POSITIVE_INFINITY]);
 });
 
-test('any sequence of sets and removals matches a plain map', () => {
+test('any sequence of sets and removals matches a plain map', async () => {
   const step = fc.tuple(
     fc.constantFrom('set', 'set', 'set', 'forget'),
     fc.nat(60_000),
     fc.integer({ min: 1, max: 1e9 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), fc.constantFrom(0, 5e9), (steps, base) => {
       const index = new SlotIndex();
       const model = new Map<number, number>();

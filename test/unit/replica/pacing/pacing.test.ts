@@ -43,9 +43,9 @@ function makeLeader(members = 3, voters = 2 ** members - 1, lacksSlots = false) 
   };
 }
 
-test('a majority, and every voter that is half as fast, keeps a small backlog at its full speed', () => {
+test('a majority, and every voter that is half as fast, keeps a small backlog at its full speed', async () => {
   const speed = fc.constantFrom(0.1, 0.3, 0.5, 0.7, 0.9, 1);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(speed, { minLength: 1, maxLength: 4 }), (speeds) => {
       const run = makeLeader(speeds.length + 1);
       const ofMajority = speeds.toSorted((a, b) => b - a)[Math.ceil(speeds.length / 2) - 1];

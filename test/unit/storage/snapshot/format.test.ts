@@ -87,10 +87,10 @@ function verify(bytes: Uint8Array, sizes: readonly number[], name = NAME): void 
   }
 }
 
-test('a growing snapshot is verified in parts of any size, and any flipped bit is detected', () => {
+test('a growing snapshot is verified in parts of any size, and any flipped bit is detected', async () => {
   const whole = write([new Uint8Array(3 * SNAPSHOT_BLOCK_BYTES + 5).fill(7), new Uint8Array(0), new Uint8Array(300)]);
   const sizes = fc.array(fc.nat(whole.length), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, fc.nat(whole.length * 8 - 1), (parts, bit) => {
       verify(whole, parts);
       const bytes = whole.slice();
@@ -116,9 +116,9 @@ test('verification rejects a snapshot that is truncated, extended, unfinished or
   assert.throws(() => verify(whole, [], { ...NAME, group: 4 }), /another cluster or shard, or another version/);
 });
 
-test('any flipped bit is reported as damage, with the shard and slot', () => {
+test('any flipped bit is reported as damage, with the shard and slot', async () => {
   const whole = write([new Uint8Array(300).fill(9), new Uint8Array(5)]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(whole.length * 8 - 1), (bit) => {
       const bytes = whole.slice();
       bytes[bit >> 3] = bytes[bit >> 3] ^ (1 << (bit & 7));

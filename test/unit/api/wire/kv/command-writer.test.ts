@@ -17,21 +17,21 @@ const anyValue = fc.oneof(
 
 const test = suite('api/wire/kv/command-writer');
 
-test('a put equals kv.put, for strings and bytes', () => {
+test('a put equals kv.put, for strings and bytes', async () => {
   const property = fc.property(anyKey, anyValue, (key, value) => {
     assert.ok(same(commandWriter.singleKey(KV_PUT, key, value), kv.put(key, value)));
     assert.ok(same(commandWriter.singleKey(KV_PUT, encode(key), encode(value)), kv.put(key, value)));
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
-test('a conditional operation equals encodeAtomic', () => {
+test('a conditional operation equals encodeAtomic', async () => {
   const property = fc.property(anyKey, anyValue, fc.maxSafeNat(), fc.boolean(), (key, value, number, isChecked) => {
     const checks = isChecked ? [item.revision(encode(key), number)] : [];
     const put = item.put(encode(key), encode(value), number);
     assert.ok(same(commandWriter.conditional(checks[0], { ...put, key, value }), encodeAtomic(checks, [put])));
   });
-  fc.assert(property, { seed: 2 });
+  await fc.assert(property, { seed: 2 });
 });
 
 test('an empty, overlong or ill-formed key is rejected', () => {

@@ -60,14 +60,14 @@ test('an error reply has only a header', () => {
   assert.equal(readHistory(answer(4, 0, 0, 0)), { status: 4, revision: 0, hasMore: false, changes: [] });
 });
 
-test('a page returns strings of every script and length, in any order of access', () => {
+test('a page returns strings of every script and length, in any order of access', async () => {
   const text = fc.oneof(fc.string({ maxLength: 300, size: 'max' }), fc.string({ unit: 'binary' }));
   const inWords = (one: string) => Buffer.concat([Buffer.from(one)], (Buffer.byteLength(one) + 3) & ~3);
   const entryOf = (texts: string[]) => [
     answer(...texts.map((one) => Buffer.byteLength(one)), -1, 0),
     ...texts.map(inWords),
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(text, text), { maxLength: 40, size: 'max' }), (entries) => {
       const page = new RangePage(Buffer.concat([answer(0, entries.length, 0, 0, 0, 0), ...entries.flatMap(entryOf)]));
       for (const [key, value] of entries) {
