@@ -4,6 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';
 import { copyPlainJson, isSameJson } from '../../../../src/api/codecs/json-copy.ts';
+import { deepen } from '../../../support/deepen.ts';
 
 const test = suite('api/codecs/json-copy');
 
@@ -12,7 +13,7 @@ test('a copy equals what JSON gives, with the same order of names, or is left to
   const key = fc.constantFrom('__proto__', 'toString', '1', '0', '', 'type', 'a', 'é"', 'n'.repeat(99));
   const values = fc.anything({ key, withDate: true, withMap: true, withBoxedValues: true, withSparseArray: true });
   let copied = 0;
-  const property = fc.property(fc.oneof(values, fc.anything({ key })), (value) => {
+  const property = fc.property(deepen(fc.oneof(values, fc.anything({ key })), key), (value) => {
     const copy = copyPlainJson(value);
     if (copy === undefined) return;
     copied += 1;

@@ -13,6 +13,7 @@ import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { RULES_08 } from '../../../../src/base/rules.ts';
 import { jsonObject } from '../../../../src/config/value-types.ts';
+import { deepen } from '../../../support/deepen.ts';
 
 const test = suite('api/codecs/json-loss');
 
@@ -150,7 +151,7 @@ test('an accepted value is read back, and the fast paths accept no other', async
     const fields = Object.entries(value).filter(([, member]) => member !== undefined);
     return [Object.prototype.toString.call(value), fields.map(([name, member]) => [name, normal(member)])];
   };
-  const property = fc.property(fc.anything(all), (value) => {
+  const property = fc.property(deepen(fc.anything(all)), (value) => {
     if (textFormOf(json)?.toText(value) !== undefined)
       return assert.equal(normal(json.decode(json.encode(value))), normal(value));
     assert.throws(() => json.encode(value), /JSON cannot keep/);

@@ -5,11 +5,12 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
+import { deepen } from '../../../support/deepen.ts';
 
 const test = suite('api/codecs/structured-codec');
 
 test('every value round-trips and has one encoding', async () => {
-  const value = fc.anything({ withBigInt: true, withDate: true, withMap: true, withSet: true, maxDepth: 3 });
+  const value = deepen(fc.anything({ withBigInt: true, withDate: true, withMap: true, withSet: true, maxDepth: 3 }));
   await fc.assert(
     fc.property(value, (one) => {
       const bytes = structured.encode(one);

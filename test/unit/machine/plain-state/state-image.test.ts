@@ -10,6 +10,7 @@ import { fingerprintState } from '../../../../src/machine/plain-state/state-fing
 import { decodeState, encodeState, stateProblem } from '../../../../src/machine/plain-state/state-image.ts';
 import { readJsonState } from '../../../../src/machine/plain-state/state-json-reader.ts';
 import { VALUES_PER_STEP } from '../../../../src/machine/plain-state/state-walk.ts';
+import { deepen } from '../../../support/deepen.ts';
 
 const test = suite('machine/plain-state/state-image');
 
@@ -33,7 +34,7 @@ test('every plain value is restored exactly, with an equal fingerprint', async (
       assert.is(hashOf(restored), hashOf(state));
     }
   };
-  await fc.assert(fc.property(values, check), RUNS);
+  await fc.assert(fc.property(deepen(values), check), RUNS);
   for (const state of [...rare, rare]) check(state);
 });
 
@@ -44,7 +45,8 @@ test('an image in the format of the codec, as earlier releases wrote it, is rest
     const rich = new Map([[new Set([1n]), [state, new Date(1), Uint8Array.of(1), undefined, Number.NaN]]]);
     deepStrictEqual(finishSteps(decodeState([structured.encode(rich)], structured)), rich);
   };
-  await fc.assert(fc.property(fc.json({ stringUnit: 'grapheme' }), check), RUNS);
+  const texts = deepen(fc.jsonValue({ stringUnit: 'grapheme' })).map((value) => JSON.stringify(value));
+  await fc.assert(fc.property(texts, check), RUNS);
 });
 
 test('an image is not changed by a codec that reuses its Buffer', () => {
@@ -166,7 +168,7 @@ test('an image that the codec cannot decode is refused when it is written', () =
 test('the stepwise JSON reader agrees with JSON.parse, and reads large images', async () => {
   const text = fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: fc.constantFrom('\\', '"', ']', ',') }));
   await fc.assert(
-    fc.property(fc.jsonValue(), text, (value, key) => {
+    fc.property(deepen(fc.jsonValue()), text, (value, key) => {
       const written = `{"__proto__":${JSON.stringify([value, { [key]: key }, 1e21])}}`;
       assert.is(JSON.stringify(finishSteps(readJsonState(Buffer.from(written)))), written);
     }),
