@@ -144,7 +144,7 @@ class Player {
     for (let left = due.length; left >= 0; left -= REMOVALS_MAX) {
       const { revision } = readRange(this.#call('query', encodeRange(bytesOf('z'), bytesOf('z'))));
       this.#call('apply', kv.get('z'));
-      for (let count = 0, hasMore = true; hasMore; ) {
+      for (let count = 0, hasMore = true; hasMore;) {
         const page = readHistory(this.#call('query', encodeHistory(revision + count)));
         expired.push(...page.changes.map(textOf));
         count += page.changes.length;
