@@ -47,7 +47,7 @@ export const queueMicrotask = onceProven(
 
 const { nextTick: importedTick } = process;
 /** Stands in for `process.nextTick`. */
-export const nextTick = onceProven(unfaked(importedTick, 'nextTick') as Call, setImmediate as Call);
+export const nextTick = onceProven(unfaked(importedTick, 'nextTick') as Call, setImmediate as unknown as Call);
 
 const builtinNow: () => number = Object.getPrototypeOf(builtinPerformance).now;
 

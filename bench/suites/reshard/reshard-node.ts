@@ -33,4 +33,4 @@ const found = await kv(node).count('', { timeout: READY_MS });
 if (found !== Number(count)) throw new Error(`Node ${id} has ${found} keys instead of ${count}.`);
 await report({});
 await node.close();
-process.disconnect();
+process.disconnect?.();

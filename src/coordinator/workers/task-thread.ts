@@ -8,7 +8,7 @@
 import type { MessagePort, Worker } from 'node:worker_threads';
 import { helperFlags } from '../../platform/helper-flags.ts';
 import { endThreads } from '../../platform/thread-end.ts';
-import { makeThreadPool, type ThreadPool, threadFile } from '../../platform/thread-pool.ts';
+import { makeThreadPool, type ThreadPool, threadFile, transferListOf } from '../../platform/thread-pool.ts';
 
 /** The longest wait for a task to stop at close. After that its thread is terminated. */
 export const CLOSE_MS_MAX = 5000;
@@ -79,7 +79,11 @@ export class PoolThread implements TaskThread {
   }
 
   run(entry: URL, data: { control: MessagePort }): Promise<void> {
-    return this.#pool.run(data, { filename: threadFile(entry), name: 'run', transferList: [data.control] });
+    return this.#pool.run(data, {
+      filename: threadFile(entry),
+      name: 'run',
+      transferList: transferListOf(data.control),
+    });
   }
 
   terminate(id: number): Promise<unknown> {

@@ -31,7 +31,7 @@ export class SharedUplink implements Disposable {
       const flow = { near, far, queued: Buffer.alloc(0) };
       this.#flows.add(flow);
       const end = (): void => this.#end(flow);
-      near.on('data', (data) => (flow.queued = Buffer.concat([flow.queued, data])));
+      near.on('data', (data: Buffer) => (flow.queued = Buffer.concat([flow.queued, data])));
       near.on('error', end).on('close', end);
       far.on('error', end).pipe(near);
     });

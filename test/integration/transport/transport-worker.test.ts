@@ -3,6 +3,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { transferListOf } from '../../../src/platform/thread-pool.ts';
 import { AtomicsWaker, Doorbell } from '../../../src/rings/doorbell.ts';
 import {
   WORKER_DOORBELL_WORD,
@@ -45,7 +46,7 @@ class ThreadNode {
     port1.on('message', (message: TransportMessage) => this.messages.push(message));
     this.#port = port1;
     const data = { ...this.node.data, ownerEpoch: this.epoch, control: port2 };
-    this.run = this.#pool.run(data, { name: 'run', transferList: [port2] });
+    this.run = this.#pool.run(data, { name: 'run', transferList: transferListOf(port2) });
     this.run.catch(() => {});
   }
 
@@ -140,7 +141,7 @@ test('a task of an older epoch does not touch the rings', async () => {
   const pool = new Piscina({ filename: ENTRY.href, minThreads: 1, maxThreads: 1, atomics: 'disabled' });
   const data = { ...a.node.data, ownerEpoch: stale, control: port2 };
   try {
-    await pool.run(data, { name: 'run', transferList: [port2] });
+    await pool.run(data, { name: 'run', transferList: transferListOf(port2) });
     assert.unreachable();
   } catch (error) {
     assert.match(String(error), /does not own the rings/);

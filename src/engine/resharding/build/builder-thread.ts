@@ -14,7 +14,7 @@ import { collectGarbage } from '../../../platform/memory/gc-pressure.ts';
 import { moduleUrl } from '../../../platform/module-url.ts';
 import { endThreads } from '../../../platform/thread-end.ts';
 import { postOutput, type ThreadOutput, writeOutput } from '../../../platform/thread-output.ts';
-import { makeThreadPool, threadFile } from '../../../platform/thread-pool.ts';
+import { makeThreadPool, threadFile, transferListOf } from '../../../platform/thread-pool.ts';
 import { cannotReshard } from '../refusals.ts';
 
 /** Under `ulimit -v`, the heap takes at most this share of the free address space. V8 aborts if it finds none. */
@@ -104,7 +104,9 @@ export async function runOnBuilder<Input, Progress, Result>(
       own.on('message', handle);
       onStart?.((sequel) => own.postMessage(sequel));
       pool.on('error', onFailure);
-      pool.run({ input, port } satisfies BuilderTask<Input>, { name, transferList: [port] }).catch(onFailure);
+      pool
+        .run({ input, port } satisfies BuilderTask<Input>, { name, transferList: transferListOf(port) })
+        .catch(onFailure);
       threads = [...pool.threads];
     });
     onResult?.(result);

@@ -194,7 +194,10 @@ function pooledIds(fill: (pool: Buffer) => unknown): () => string {
 }
 
 test('a command cannot use a pool of random bytes, but queries, unreplicated code and the old rules can', () => {
-  const fills = [(pool: Buffer) => crypto.randomFillSync(pool), (pool: Buffer) => crypto.getRandomValues(pool)];
+  const fills = [
+    (pool: Buffer) => crypto.randomFillSync(pool),
+    (pool: Buffer) => crypto.getRandomValues(pool as Buffer<ArrayBuffer>),
+  ];
   for (const fill of fills)
     onWorker(() => {
       const nextId = pooledIds(fill);
