@@ -214,6 +214,15 @@ export function environmentProblem(globals: Globals): string | undefined {
 const problem = environmentProblem(globalThis);
 if (problem !== undefined) throw new Error(problem);
 
+/** The major release in `engines` of package.json. Package managers only warn about that field. */
+const NODE_MAJOR_MIN = 26;
+const nodeVersion = (globalThis as { process?: { versions?: { node?: string } } }).process?.versions?.node ?? '';
+if (Number.parseInt(nodeVersion, 10) < NODE_MAJOR_MIN)
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `Synod needs Node.js ${NODE_MAJOR_MIN} or later, but this is Node.js ${nodeVersion}. Upgrade Node.js, and start the program again.`,
+  );
+
 /**
  * The error message of an `inspect` query that reaches a replica while it installs a snapshot. Unlike other query
  * failures, this failure is temporary.
