@@ -12,10 +12,9 @@ const REASONS: Readonly<Record<string, string>> = {
   ETIMEDOUT: `micromamba did not finish in ${INSTALL_MINUTES_MAX} minutes. Check the network, and try again.`,
 };
 
-/** Installs packages into the new folder `prefix`. `platform`, such as `win-64`, defaults to this machine's. */
-export function installAt(prefix: string, packages: readonly string[], platform?: string): void {
+/** Installs packages into the new folder `prefix`. */
+export function installAt(prefix: string, packages: readonly string[]): void {
   const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
-  if (platform !== undefined) args.push('--platform', platform);
   try {
     execFileSync('micromamba', [...args, ...packages], {
       stdio: ['ignore', 'ignore', 'inherit'],

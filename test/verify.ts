@@ -80,10 +80,6 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'installs the package as users do; needs micromamba',
     command: ['platforms/installed/main.js'],
   },
-  examples: {
-    summary: "runs the manual's examples uncompiled on Node.js 24 and 26; needs micromamba",
-    command: ['platforms/installed/examples.js'],
-  },
   shop: {
     summary: 'runs the example project from the tarball, in a browser',
     command: ['platforms/installed/shop.js'],
@@ -107,7 +103,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     command: ['platforms/kubernetes/main.js'],
   },
   windows: {
-    summary: 'runs the package on Windows, under Wine; needs micromamba',
+    summary: 'runs the package on Windows, under Wine',
     command: ['platforms/installed/windows.js'],
   },
   arm64: { summary: 'runs the package on emulated arm64', command: ['platforms/installed/arm64.js'] },

@@ -20,25 +20,20 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: .ci/run --part=${{ matrix.part }}/${{ strategy.job-total }}
 
   test:
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { os: ubuntu-24.04, node: 22 }
-          - { os: ubuntu-24.04, node: 24 }
-          - { os: ubuntu-24.04, node: 26 }
-          - { os: ubuntu-24.04-arm, node: 24 }
-          - { os: macos-14, node: 24 }
+        os: [ubuntu-24.04-arm, macos-14]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - run: npm ci
       - run: npm test -- --short

@@ -38,7 +38,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
       # The checks install system packages and create network namespaces, which needs root.
       - run: sudo env "PATH=$PATH" .ci/release "$CHECK"

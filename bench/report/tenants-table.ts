@@ -26,16 +26,14 @@ export function tenantsTable(rows: readonly Row[]): string[] {
     const layouts = own.filter((row) => row['setup'] === setup);
     const { sqlitePerSecond, sqliteCpuUs } = layouts[0];
     const sqlite = ['  SQLite, no replicas', cell(sqlitePerSecond, rounded), '', '', cell(sqliteCpuUs, timeText)];
-    return [setup, ...layouts.map(cellsOf), ...(sqlitePerSecond === undefined ? [] : [[...sqlite, '', '', '']])];
+    return [setup, ...layouts.map(cellsOf), [...sqlite, '', '', '']];
   });
-  const missing = own[0]['sqliteMissing'];
   return [
     '',
     ...table([HEADER, ...body]),
     '',
     "Each line has the right sums. The CPU time is that of all processes, and includes the callers'.",
     "The busiest thread is shown as a share of its process's CPU time. Further cores can help only as far as it is small.",
-    ...(missing === undefined ? [] : [`SQLite is optional and was left out, because ${String(missing)}.`]),
     ...warnings(own),
   ];
 }

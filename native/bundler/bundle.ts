@@ -43,7 +43,9 @@ async function bundle(entries: readonly string[]): Promise<void> {
     splitting: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
+    // The input is JavaScript already, and esbuild does not know the `target` of tsconfig.json.
+    tsconfigRaw: {},
     packages: 'external',
     ignoreAnnotations: true,
     legalComments: 'none',

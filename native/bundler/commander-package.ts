@@ -4,24 +4,22 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Plugin } from 'esbuild';
 
+const ENTRY = fileURLToPath(import.meta.resolve('commander'));
+
 export function inlineCommander(joined: string): Plugin {
   return {
     name: 'inline-commander',
     setup(build) {
       build.onResolve({ filter: /^commander$/ }, () => {
-        const path = fileURLToPath(import.meta.resolve('commander'));
         mkdirSync(joined, { recursive: true });
-        copyFileSync(join(dirname(path), 'LICENSE'), join(joined, 'commander-LICENSE'));
-        return { path };
+        copyFileSync(join(dirname(ENTRY), 'LICENSE'), join(joined, 'commander-LICENSE'));
+        return { path: ENTRY };
       });
-      // An ES module has no `require`.
-      build.onResolve({ filter: /^node:/ }, ({ path, kind }) =>
-        kind === 'require-call' ? { path, namespace: 'required' } : undefined,
+      // Commander needs child_process only for subcommands that are separate programs.
+      build.onResolve({ filter: /^node:child_process$/ }, ({ path, importer }) =>
+        importer.startsWith(dirname(ENTRY)) ? { path, namespace: 'unused' } : undefined,
       );
-      build.onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
-        // Commander needs child_process only for subcommands that are separate programs.
-        contents: path === 'node:child_process' ? '' : `import builtin from '${path}'; module.exports = builtin;`,
-      }));
+      build.onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: 'export default {};' }));
     },
   };
 }

@@ -1,7 +1,6 @@
 /**
- * Ships the Lua of Redis scripts inside this package. It runs on Node.js 20 but declares 22, so package managers would
- * skip or refuse it as a dependency. For the same reason, its entry in the lock file has no `engines`, of which `npm ci`
- * would warn. Its files are copied unchanged, because its code loads the WebAssembly from beside itself.
+ * Ships the Lua of Redis scripts inside this package. As a dependency, it would take twice the space and lack some
+ * licence notices. Its files are copied unchanged, because its code loads the WebAssembly from beside itself.
  */
 import { appendFileSync, copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

@@ -5,8 +5,8 @@ import { readSoftLimit } from './process-limits.ts';
 
 /** Under a limit, a thread reserves this much for compiled code. V8's default is up to 512 MiB. */
 export const CODE_RANGE_MB = 128;
-/** From V8 14 (Node.js 26) on, each thread reserves this much for tables of its own. */
-const TABLES_MB = Number.parseInt(process.versions.v8, 10) >= 14 ? 256 : 0;
+/** Each thread reserves this much for V8's tables. */
+const TABLES_MB = 256;
 /** A thread's code range and tables, its arena of `malloc`, its stack and its first heap. */
 const THREAD_BYTES = (2 * CODE_RANGE_MB + TABLES_MB) * 2 ** 20;
 /** The state leaves this much for threads that start later, and for the heaps to grow. */

@@ -1,6 +1,6 @@
 /**
- * Counts the cores that this process can keep busy. `os.availableParallelism` follows the affinity mask, but it ignores
- * a container's CPU limit in Node.js 20, and a limit below one core in some later releases.
+ * Counts the cores that this process can keep busy. `os.availableParallelism` follows the affinity mask, but it may
+ * ignore a container's CPU limit if that is below one core.
  */
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';

@@ -46,7 +46,7 @@ function toBytes(directory: string, counts: StatsFs): VolumeSpace | undefined {
 }
 
 /**
- * Linux counts blocks in `f_frsize`, which only recent releases of Node.js report. `f_bsize` is the preferred size of a
+ * Linux counts blocks in `f_frsize`, which Node.js 26.0 does not report. `f_bsize` is the preferred size of a
  * transfer. The two are equal on local disks, but virtiofs reports 4 KiB and 1 MiB.
  */
 function blockBytes(directory: string, { frsize, bsize, type }: StatsFs & { frsize?: number }): number {

@@ -15,7 +15,7 @@ export function walletSources(): string[] {
   return [...tutorialText().matchAll(/```ts\n(\/\/ wallet\.ts\n.*?)```/gs)].map(([, text]) => text);
 }
 
-/** Returns each version as JavaScript, which every supported release of Node.js can load. */
+/** Returns each version as JavaScript. */
 export function compiledWallets(): string[] {
-  return walletSources().map((source) => transformSync(source, { loader: 'ts', target: 'node20' }).code);
+  return walletSources().map((source) => transformSync(source, { loader: 'ts' }).code);
 }

@@ -14,6 +14,6 @@ export function saveExample(directory: string, page: string, file: string): stri
   if (block === undefined) throw new Error(`${page} has no example named ${file}.`);
   const source = block.replaceAll("'synod'", JSON.stringify(SYNOD)).replaceAll(".ts'", ".mjs'");
   const path = join(directory, file.replace(/\.ts$/, '.mjs'));
-  writeFileSync(path, transformSync(source, { loader: 'ts', target: 'node20' }).code);
+  writeFileSync(path, transformSync(source, { loader: 'ts' }).code);
   return pathToFileURL(path).href;
 }

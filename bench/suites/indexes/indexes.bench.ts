@@ -22,7 +22,7 @@ import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { KvPort } from '../../../src/machine/kv-port.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { freeDeadBuffers } from '../../../src/platform/memory/gc-pressure.ts';
-import { compareCpuTimes, type Loads, type Pair } from '../../harness/cpu-rounds.ts';
+import { compareCpuTimes, type Loads } from '../../harness/cpu-rounds.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
@@ -40,7 +40,6 @@ import {
   openSqlite,
   orderOf,
   PAGE,
-  SQLITE_MISSING,
 } from './orders.ts';
 import { restart } from './restart.ts';
 import { openSqliteTenants, openTenants } from './tenants.ts';
@@ -64,12 +63,6 @@ export function indexesCases(): BenchCase[] {
 
 const countOf = ({ smoke, keys }: Settings): number => (smoke ? BATCH : keys);
 
-async function compareCpu(loads: Loads, pairs: Pair[], settings: Settings, rounds?: number): Promise<Figures> {
-  const figures = await compareCpuTimes(loads, pairs, settings, rounds);
-  const lacksSqlite = Object.entries(loads).some(([name, load]) => name.startsWith('sqlite') && load === undefined);
-  return lacksSqlite ? { ...figures, sqliteMissing: SQLITE_MISSING } : figures;
-}
-
 async function writes({ settings }: Context): Promise<Figures> {
   const count = countOf(settings);
   const [own, earlier] = await versionsOf(settings);
@@ -82,7 +75,7 @@ async function writes({ settings }: Context): Promise<Figures> {
   for (const [name, orders] of Object.entries({ base, lone, kinds, indexed, sqlite }))
     loads[name] = orders && (() => orders.change('status'));
   loads['otherField'] = () => indexed.change('units');
-  return await compareCpu(
+  return await compareCpuTimes(
     loads,
     [
       ['lone', 'base'],
@@ -100,9 +93,9 @@ async function reads({ settings }: Context): Promise<Figures> {
   await using few = await openOrders(own, 'indexed', countOf(settings));
   await using many = await openOrders(own, 'indexed', 10 * countOf(settings));
   await using sqlite = openSqlite(countOf(settings));
-  const lists = { page: few.page, tenfoldPage: many.page, sqlitePage: sqlite?.page };
-  const counts = { count: few.count, tenfoldCount: many.count, sqliteCount: sqlite?.count };
-  return await compareCpu(
+  const lists = { page: few.page, tenfoldPage: many.page, sqlitePage: sqlite.page };
+  const counts = { count: few.count, tenfoldCount: many.count, sqliteCount: sqlite.count };
+  return await compareCpuTimes(
     { ...lists, ...counts },
     [
       ['tenfoldPage', 'page'],
@@ -130,7 +123,7 @@ async function pages({ settings }: Context): Promise<Figures> {
   await using sqlite = openJsonSqlite(count);
   const loads: Loads = {};
   for (const [name, orders] of Object.entries({ base, page, sqlite })) loads[name] = orders && withCallers(orders);
-  const figures = await compareCpu(
+  const figures = await compareCpuTimes(
     loads,
     [
       ['page', 'sqlite'],
@@ -154,7 +147,7 @@ async function live({ settings }: Context): Promise<Figures> {
   await using few = await openLivePages(own, livePagesOf(settings) / 10);
   await using many = await openLivePages(own, livePagesOf(settings));
   const before = [await few.queries(), await many.queries()];
-  const figures = await compareCpu({ few: few.changeOne, many: many.changeOne }, [['many', 'few']], settings);
+  const figures = await compareCpuTimes({ few: few.changeOne, many: many.changeOne }, [['many', 'few']], settings);
   for (const [at, [name, { answerMs, queries }]] of Object.entries({ few, many }).entries()) {
     figures[`${name}QueriesPerWrite`] = ((await queries()) - before[at]) / answerMs.length;
     figures[`${name}AnswerMs`] = median(answerMs.sort((one, other) => one - other));
@@ -169,7 +162,7 @@ async function beside({ settings }: Context): Promise<Figures> {
   await using one = await openLivePages(own, 1, countOf(settings));
   await using many = await openLivePages(own, livePagesOf(settings), countOf(settings));
   const before = await many.queries();
-  const figures = await compareCpu(
+  const figures = await compareCpuTimes(
     { base: base?.changeOthers, none: none.changeOthers, one: one.changeOthers, many: many.changeOthers },
     [
       ['one', 'base'],
@@ -185,8 +178,8 @@ async function tenant({ settings }: Context): Promise<Figures> {
   const [own] = await versionsOf(settings);
   await using page = await openTenants(own, countOf(settings));
   await using sqlite = openSqliteTenants(countOf(settings));
-  const loads = { page: withCallers(page), sqlite: sqlite && withCallers(sqlite) };
-  return await compareCpu(loads, [['page', 'sqlite']], settings);
+  const loads = { page: withCallers(page), sqlite: withCallers(sqlite) };
+  return await compareCpuTimes(loads, [['page', 'sqlite']], settings);
 }
 
 async function offset({ settings }: Context): Promise<Figures> {
@@ -194,7 +187,7 @@ async function offset({ settings }: Context): Promise<Figures> {
   const [own] = await versionsOf(settings);
   await using orders = await openOrders(own, 'indexed', count, 1);
   const loads = { lastPage: () => orders.pageAt(count - PAGE), firstPage: () => orders.pageAt(0) };
-  return await compareCpu(loads, [['lastPage', 'firstPage']], settings);
+  return await compareCpuTimes(loads, [['lastPage', 'firstPage']], settings);
 }
 
 /** Returns the unbuilt index of a shard on this thread. */
@@ -232,11 +225,11 @@ async function build({ settings }: Context): Promise<Figures> {
   };
   const database = fillSqlite(count);
   const sqlite = (): number => {
-    database?.exec(`DROP INDEX IF EXISTS byStatus; ${CREATE_INDEX}`);
+    database.exec(`DROP INDEX IF EXISTS byStatus; ${CREATE_INDEX}`);
     return count;
   };
-  const loads = { build: () => rebuild(few), tenfold: () => rebuild(many), sqlite: database && sqlite };
-  const figures = await compareCpu(
+  const loads = { build: () => rebuild(few), tenfold: () => rebuild(many), sqlite };
+  const figures = await compareCpuTimes(
     loads,
     [
       ['tenfold', 'build'],
@@ -245,6 +238,6 @@ async function build({ settings }: Context): Promise<Figures> {
     settings,
     BUILD_ROUNDS,
   );
-  database?.close();
+  database.close();
   return { ...figures, ...memory };
 }

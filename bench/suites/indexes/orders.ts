@@ -1,4 +1,5 @@
 /** The orders that the suite measures, in Synod and in SQLite. Both keep them in memory, without replicas. */
+import { DatabaseSync } from 'node:sqlite';
 import type { Index, Machine } from '../../../src/index.ts';
 import { HeapMeter } from '../../../src/platform/allocation-meter.ts';
 import type { Version } from '../calls/setup.ts';
@@ -114,31 +115,17 @@ export async function openOrders(
   };
 }
 
-/** The types of Node.js 20 lack `node:sqlite`. */
-interface DatabaseSync {
-  exec(sql: string): void;
-  prepare(sql: string): { run(...values: unknown[]): void; all(...values: unknown[]): unknown[] };
-  close(): void;
-}
-
-export const SQLITE_MISSING = 'node:sqlite needs Node.js 22.13 or later';
 export const CREATE_INDEX = 'CREATE INDEX byStatus ON orders (status, at)';
 
-/** Returns undefined if this Node.js lacks SQLite. */
-export function openDatabase(): DatabaseSync | undefined {
-  const sqlite = process.getBuiltinModule('node:sqlite') as
-    | { DatabaseSync: new (path: string) => DatabaseSync }
-    | undefined;
-  if (sqlite === undefined) return undefined;
-  const database = new sqlite.DatabaseSync(':memory:');
+export function openDatabase(): DatabaseSync {
+  const database = new DatabaseSync(':memory:');
   database.exec('PRAGMA temp_store = MEMORY');
   return database;
 }
 
 /** Returns a table of orders without the index. */
-export function fillSqlite(count: number): DatabaseSync | undefined {
+export function fillSqlite(count: number): DatabaseSync {
   const database = openDatabase();
-  if (database === undefined) return undefined;
   database.exec('CREATE TABLE orders (key TEXT PRIMARY KEY, status TEXT, at INT, sku TEXT, units INT) WITHOUT ROWID');
   const insert = database.prepare('INSERT INTO orders VALUES (:key, :status, :at, :sku, :units)');
   database.exec('BEGIN');
@@ -148,9 +135,8 @@ export function fillSqlite(count: number): DatabaseSync | undefined {
 }
 
 /** SQLite runs on the caller's thread, with typed columns, prepared statements and one transaction per batch. */
-export function openSqlite(count: number): Orders | undefined {
+export function openSqlite(count: number): Orders {
   const database = fillSqlite(count);
-  if (database === undefined) return undefined;
   database.exec(CREATE_INDEX);
   const page = database.prepare(
     `SELECT * FROM orders WHERE status = 'open' AND at >= ? ORDER BY at, key LIMIT ${PAGE}`,
@@ -179,9 +165,8 @@ export function openSqlite(count: number): Orders | undefined {
 }
 
 /** SQLite holds the same JSON texts as Synod, with an index on two of their fields. A page parses its values. */
-export function openJsonSqlite(count: number): Pick<Orders, 'page' | typeof Symbol.asyncDispose> | undefined {
+export function openJsonSqlite(count: number): Pick<Orders, 'page' | typeof Symbol.asyncDispose> {
   const database = openDatabase();
-  if (database === undefined) return undefined;
   database.exec('CREATE TABLE orders (key TEXT PRIMARY KEY, value TEXT)');
   const insert = database.prepare('INSERT INTO orders VALUES (?, ?)');
   database.exec('BEGIN');

@@ -36,9 +36,8 @@ export async function openTenants({ build, dist }: Version, count: number): Prom
 }
 
 /** Like `openJsonSqlite`, with the tenant as the first column of the index. */
-export function openSqliteTenants(count: number): Pages | undefined {
+export function openSqliteTenants(count: number): Pages {
   const database = openDatabase();
-  if (database === undefined) return undefined;
   database.exec('CREATE TABLE orders (key TEXT PRIMARY KEY, tenant TEXT, value TEXT)');
   const insert = database.prepare('INSERT INTO orders VALUES (?, ?, ?)');
   database.exec('BEGIN');

@@ -2,17 +2,9 @@
  * The wholesaler in SQLite, on the callers' thread, with typed columns and prepared statements. The calls of one turn of
  * the event loop share a transaction, and so a flush.
  */
+import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ORDERS_KEPT, RESTOCK_BELOW, RESTOCK_UNITS, type Shop, type Sums } from './shop.ts';
-
-/** The types of Node.js 20 lack `node:sqlite`. */
-interface Statement {
-  run(...values: (string | number)[]): void;
-  get(...values: (string | number)[]): Record<string, unknown> | undefined;
-}
-interface Sqlite {
-  DatabaseSync: new (path: string) => { exec(sql: string): void; prepare(sql: string): Statement };
-}
 
 /** The cache holds all data. */
 const SCHEMA = `
@@ -44,10 +36,10 @@ const STATEMENTS = {
 
 /** @param path A file, or ':memory:'. */
 export function sqliteShop(path: string): Shop {
-  const database = new (process.getBuiltinModule('node:sqlite') as Sqlite).DatabaseSync(path);
+  const database = new DatabaseSync(path);
   database.exec(SCHEMA);
   const prepared = Object.entries(STATEMENTS).map(([name, text]) => [name, database.prepare(text)]);
-  const sql: Record<keyof typeof STATEMENTS, Statement> = Object.fromEntries(prepared);
+  const sql: Record<keyof typeof STATEMENTS, StatementSync> = Object.fromEntries(prepared);
   let committed: Promise<void> | undefined;
   const transact = async <T>(work: () => T): Promise<T> => {
     if (committed === undefined) database.exec('BEGIN');

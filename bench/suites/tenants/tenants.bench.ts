@@ -16,7 +16,6 @@ import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
 import type { Progress, Step } from '../../harness/step.ts';
 import { type Ask, startTasks } from '../../loads/instance-process.ts';
 import { type Closers, closing } from '../calls/setup.ts';
-import { SQLITE_MISSING } from '../indexes/orders.ts';
 import { combine } from '../service/service.ts';
 import { type Layout, layoutsFor, SETUPS, type Setup, type TenantsPlan } from './cases.ts';
 import type { Tasks } from './instance.ts';
@@ -31,7 +30,6 @@ const [OPEN_SECONDS, TURN_SECONDS] = [2, 0.25];
 /** The sums are read this often, because the last messages may still be on their way. */
 const [CHECKS_MAX, CHECK_PAUSE_MS] = [10, 500];
 
-const hasSqlite = (): boolean => process.getBuiltinModule('node:sqlite') !== undefined;
 const callersOf = ({ given, inFlight, smoke }: Settings): number =>
   given.includes('inFlight') ? inFlight : smoke ? SMOKE_CALLERS : CALLERS;
 
@@ -61,9 +59,7 @@ export function tenantsSteps(settings: Settings, isSelected: (name: string) => b
     };
     const turns = (1 + WARM_UP_TIMES * SETUPS[setup].processes) * settings.seconds;
     const each = OPEN_SECONDS + turns + (settings.smoke ? 0 : ROUNDS * TURN_SECONDS);
-    return names.length === 0
-      ? []
-      : [{ suite: SUITE, names, seconds: (names.length + Number(hasSqlite())) * each, run }];
+    return names.length === 0 ? [] : [{ suite: SUITE, names, seconds: (names.length + 1) * each, run }];
   });
 }
 
@@ -77,20 +73,19 @@ async function measure(
 ): Promise<Figures[]> {
   const { settings } = context;
   const entrants: Entrant[] = [];
-  for (const layout of hasSqlite() ? [...layouts, undefined] : layouts) {
+  for (const layout of [...layouts, undefined]) {
     const entrant = await start(setup, layout, context, stack);
     if (!settings.smoke) await entrant.round?.(1000 * settings.seconds * WARM_UP_TIMES * entrant.instances.length);
     entrants.push(entrant);
   }
   await runRounds(entrants, settings, settings.smoke ? undefined : progress);
   for (const entrant of entrants) await check(entrant);
-  const sqlite = entrants.at(layouts.length);
+  const sqlite = entrants[layouts.length];
   const oneShard = layouts[0].shards === 1 ? entrants[0] : undefined;
   return layouts.map((layout, at) => ({
     ...{ setup: SETUPS[setup].title, ...layout, replicas: SETUPS[setup].processes, inFlight: callersOf(settings) },
     ...figuresBeside(entrants[at], { oneShard, sqlite }),
     ...cpuFigures(entrants[at], oneShard),
-    ...(sqlite === undefined && { sqliteMissing: SQLITE_MISSING }),
   }));
 }
 

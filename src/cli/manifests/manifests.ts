@@ -112,7 +112,7 @@ function parseDeployment(kind: string, values: FlagValues): Deployment {
 export function containerFile(): string {
   return `# Build it in the directory of the package tarball: npm run binaries && npm pack, then docker build -t synod -f Containerfile .
 # npm run binaries needs Linux and micromamba.
-FROM node:22-bookworm-slim
+FROM node:26-slim
 COPY synod-*.tgz /tmp/
 RUN npm install --global --omit=optional /tmp/synod-*.tgz && rm -rf /tmp/* \\
  && mkdir /data && chown ${NOBODY_UID}:${NOBODY_UID} /data

@@ -6,7 +6,6 @@
 import { explainAllocation } from '../../platform/address-space.ts';
 import { helperFlags } from '../../platform/helper-flags.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
-import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool, threadFile } from '../../platform/thread-pool.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 import { withQuotaCode } from '../../storage/quota-error.ts';
@@ -69,7 +68,7 @@ export class SnapshotPublisher {
    */
   async close(): Promise<void> {
     // The pool reports its timeout as an error.
-    await endThreads(() => this.#pool.close());
+    await this.#pool.close();
     await this.#failure?.ended;
   }
 }

@@ -7,7 +7,6 @@
 
 import type { MessagePort, Worker } from 'node:worker_threads';
 import { helperFlags } from '../../platform/helper-flags.ts';
-import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool, threadFile, transferListOf } from '../../platform/thread-pool.ts';
 
 /** The longest wait for a task to stop at close. After that its thread is terminated. */
@@ -70,7 +69,7 @@ export class PoolThread implements TaskThread {
 
   /** Ends a thread that no task has joined. */
   discard(): Promise<void> {
-    return endThreads(() => this.#pool.destroy());
+    return this.#pool.destroy();
   }
 
   join(onError: (error: unknown) => void): void {
@@ -86,9 +85,9 @@ export class PoolThread implements TaskThread {
     });
   }
 
-  terminate(id: number): Promise<unknown> {
+  async terminate(id: number): Promise<void> {
     this.#noteThreads();
-    return endThreads(() => this.#threads.get(id)?.terminate());
+    await this.#threads.get(id)?.terminate();
   }
 
   reap(): Promise<unknown> {
@@ -98,8 +97,7 @@ export class PoolThread implements TaskThread {
 
   async leave(hasEnded: boolean): Promise<void> {
     this.#tasks -= 1;
-    if (this.#tasks === 0)
-      await endThreads(() => (hasEnded ? this.#pool.close({ force: true }) : this.#pool.destroy()));
+    if (this.#tasks === 0) await (hasEnded ? this.#pool.close({ force: true }) : this.#pool.destroy());
     else if (!hasEnded) await terminateAll(this.#pool.threads);
   }
 
@@ -113,8 +111,8 @@ export class PoolThread implements TaskThread {
   }
 }
 
-function terminateAll(threads: readonly Worker[]): Promise<void> {
-  return endThreads(() => Promise.all(threads.map((thread) => thread.terminate())));
+async function terminateAll(threads: readonly Worker[]): Promise<void> {
+  await Promise.all(threads.map((thread) => thread.terminate()));
 }
 
 /** Its tasks need no terminating: while the supervisor runs, they do not, and they stop at their next iteration. */

@@ -5,14 +5,12 @@ import { findImportCycle } from '../environment/pinned-code.ts';
 const TYPESCRIPT_FILE = /\.[cm]?tsx?(?=$|[?#])/;
 const LOADER_CODE = /FILE_EXTENSION|NOT_FOUND|DIR_IMPORT|TYPESCRIPT|TYPE_STRIPPING/;
 
-interface Runtime {
-  version: string;
-  /** `typescript` is missing or false if Node.js does not run TypeScript files. */
-  features: object;
-}
-
 /** Returns undefined unless `cause` may be due to TypeScript. */
-export function typeScriptRemedy(url: string, cause: unknown, runtime: Runtime = process): string | undefined {
+export function typeScriptRemedy(
+  url: string,
+  cause: unknown,
+  stripsTypes = Boolean(process.features.typescript),
+): string | undefined {
   const { code = '', name, message = '' } = Object(cause) as Partial<NodeJS.ErrnoException>;
   const isTypeScript = TYPESCRIPT_FILE.test(url) || /FILE_EXTENSION.*"\.[cm]?tsx?"|TYPESCRIPT/.test(code + message);
   if (!isTypeScript || !(name === 'SyntaxError' || LOADER_CODE.test(code))) return undefined;
@@ -20,8 +18,8 @@ export function typeScriptRemedy(url: string, cause: unknown, runtime: Runtime =
   const compile =
     'compile the machine and pass the path of the result: ' +
     `npx esbuild ${file} --bundle --packages=external --format=esm --outfile=machine.mjs`;
-  if (!Reflect.get(runtime.features, 'typescript'))
-    return `Worker threads cannot load TypeScript on Node.js ${runtime.version}. Use Node.js 22.18 or later with its type stripping, or ${compile}`;
+  if (!stripsTypes)
+    return `Worker threads cannot load TypeScript while type stripping is off. Run Node.js without --no-strip-types, or ${compile}`;
   if (/TYPE_STRIPPING/.test(code)) return `Node.js does not load TypeScript from node_modules, so ${compile}`;
   const rule = /NOT_FOUND|DIR_IMPORT/.test(code)
     ? 'each relative import must name its .ts file'

@@ -34,12 +34,7 @@ export const costOf = (files: readonly Pick<RewindFile, 'bytes'>[]): number =>
   files.reduce((sum, { bytes }) => sum + Math.max(bytes, FILE_BYTES_MIN), 0);
 
 function groupBy<Key>(files: readonly RewindFile[], keyOf: (file: RewindFile) => Key): RewindFile[][] {
-  const groups = new Map<Key, RewindFile[]>();
-  for (const file of files) {
-    const key = keyOf(file);
-    if (groups.get(key)?.push(file) === undefined) groups.set(key, [file]);
-  }
-  return [...groups.values()];
+  return [...Map.groupBy(files, keyOf).values()];
 }
 
 function chainsOf(files: readonly RewindFile[]): Chain[] {

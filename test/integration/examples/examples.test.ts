@@ -110,12 +110,12 @@ test('the transfer example moves money exactly once', async () => {
 });
 
 test('a machine with a plain state', async () => {
-  await manual.save('ledger', manual.text('A ledger'));
+  manual.save('ledger', manual.text('A ledger'));
   await manual.run('A ledger 2');
 });
 
 test("the tutorial's wallet, its test, and its clients", async () => {
-  const machine = await manual.save('wallet', manual.text('Wallet'));
+  const machine = manual.save('wallet', manual.text('Wallet'));
   await manual.run('Simulating faults');
   await using wallets = await openTestCluster({ machine });
   const target = (wallets as unknown as { inBytes: Cluster }).inBytes;
@@ -126,7 +126,7 @@ test("the tutorial's wallet, its test, and its clients", async () => {
     await manual.run('Machine sessions', {}, { [NODES]: endpoint.url });
     const imports = "import { openClient } from 'synod/client';\nimport machine from './wallet.ts';";
     const disposing = `${imports}\nawait using client = openClient({ url: '${endpoint.url}', machine });`;
-    await import(await manual.save('disposing', disposing));
+    await import(manual.save('disposing', disposing));
     assert.equal(await wallets.read('bob', null as never), 20);
   } finally {
     await endpoint.close(10);
@@ -134,8 +134,8 @@ test("the tutorial's wallet, its test, and its clients", async () => {
 });
 
 test('the fast wallets keep their rules and balances, and allocate nothing per payment', async () => {
-  const machine = await manual.save('fast-wallets', manual.text('The raw wallets'));
-  const { sendPayments } = await import(await manual.save('send-payments', manual.text('Sending payments')));
+  const machine = manual.save('fast-wallets', manual.text('The raw wallets'));
+  const { sendPayments } = await import(manual.save('send-payments', manual.text('Sending payments')));
   await manual.run('Running the raw wallets');
   using files = new MachineModules();
   const open = () => openCluster({ directory: files.data, durability: 'fs', replicas: 1, shards: 1, machine });

@@ -1,13 +1,9 @@
-/**
- * The TypeScript blocks of the manual as modules of a project that has Synod installed. Node.js 24 and later run them as
- * they are written. For an earlier release they are compiled.
- */
+/** The TypeScript blocks of the manual, as they are written, as modules of a project that has Synod installed. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { format } from 'node:util';
-import { transform } from 'esbuild';
 import * as assert from 'uvu/assert';
 import { walletSources } from '../../support/tutorial-wallets.ts';
 import { makeProject, ROOT } from './project.ts';
@@ -23,7 +19,6 @@ export const EXCERPT_PAGES = [
   'using',
   'client',
 ];
-const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
 /** The names that the examples expect the surrounding application to define. */
 const AROUND = `
 declare const cluster: import('synod').Cluster, signal: AbortSignal, index: Map<string, string>;
@@ -66,10 +61,9 @@ export class Manual {
   }
 
   /** Writes a module whose name, without an extension, is `name`. Returns its URL. */
-  async save(name: string, text: string): Promise<string> {
-    const path = join(this.#home, `${name}.${RUNS_UNCOMPILED ? 'ts' : 'js'}`);
-    const compile = () => transform(text.replaceAll(".ts'", ".js'"), { loader: 'ts', target: 'node20' });
-    writeFileSync(path, RUNS_UNCOMPILED ? text : (await compile()).code);
+  save(name: string, text: string): string {
+    const path = join(this.#home, `${name}.ts`);
+    writeFileSync(path, text);
     return pathToFileURL(path).href;
   }
 
@@ -88,7 +82,7 @@ export class Manual {
     this.#runs += 1;
     const run = `example${this.#runs}`;
     Reflect.set(globalThis, run, scope);
-    const url = await this.save(run, `const { ${Object.keys(scope)} } = ${run};\n${text}`);
+    const url = this.save(run, `const { ${Object.keys(scope)} } = ${run};\n${text}`);
     const exports = await import(url).finally(() => Reflect.deleteProperty(globalThis, run));
     const expected = [...text.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => line);
     assert.equal(printed, expected, name);

@@ -8,7 +8,6 @@
  */
 import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { transformSync } from 'esbuild';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { EXCERPT_PAGES } from './manual.ts';
@@ -29,14 +28,12 @@ function programsOf(page: string) {
     .filter(({ language }) => language === 'js' || !EXCERPT_PAGES.includes(page));
 }
 
-/** Node.js 20 cannot load TypeScript, so those files are compiled and renamed. */
-const compiled = (text: string): string => text.replaceAll(/\.ts\b/g, '.mjs');
-
 const test = suite('integration/examples/programs');
 
 let home = '';
 test.before.each(() => {
   home = makeProject();
+  writeFileSync(join(home, 'package.json'), '{ "type": "module" }');
   symlinkSync(join(ROOT, 'node_modules', 'keyv'), join(home, 'node_modules', 'keyv'));
 });
 test.after.each(() => rmSync(home, { recursive: true, force: true }));
@@ -54,11 +51,8 @@ for (const page of pages.filter((name) => name !== 'tutorial')) {
         );
         continue;
       }
-      const name = compiled(file ?? 'program.mjs');
-      writeFileSync(
-        join(home, name),
-        language === 'ts' ? transformSync(compiled(text), { loader: 'ts', target: 'node20' }).code : text,
-      );
+      const name = file ?? (language === 'ts' ? 'program.ts' : 'program.mjs');
+      writeFileSync(join(home, name), text);
       if (file !== undefined && /^export /m.test(text)) continue;
       const { status, stdout, stderr } = runIn(home, name);
       assert.is(status, 0, `${text}${stdout}${stderr}`);

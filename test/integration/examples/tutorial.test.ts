@@ -6,7 +6,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { transformSync } from 'esbuild';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
@@ -15,7 +14,6 @@ import { installTarball } from '../../support/tarball.ts';
 import { tutorialText } from '../../support/tutorial-wallets.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
-const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
 /** The first block installs packages. These commands give the same result without a network. */
 const install = (unpacked: string): string => `
 mv '${unpacked}'/node_modules/* node_modules
@@ -29,22 +27,19 @@ const page = tutorialText();
 const [, ...blocks] = [...page.matchAll(/```(\w+)\n(.*?)```/gs)].map(([, language, text]) => ({ language, text }));
 
 const save = (name: string, text: string): string => `cat > ${name} <<'END'\n${text}END`;
-const compiled = (text: string): string => text.replaceAll(/\.ts\b/g, '.js');
 
 function commandsFor({ language, text }: { language: string; text: string }): string {
   if (language === 'json') return save('tsconfig.json', text);
   if (language === 'sh') {
     // A loaded machine starts slowly, a killed process has a status other than 0, and a report matters only on failure.
-    const script = text
+    return text
       .replaceAll('--retry 30', '--retry 120')
       .replace(/(kill -9.*)/, '$1 || true')
       .replace(/(node --test.*)/, '$1 > report.txt || { cat report.txt; false; }');
-    return RUNS_UNCOMPILED ? script : (/^cp .*\n/.exec(script)?.[0] ?? '') + compiled(script);
   }
   const name = /^(?:\/\/|#) (\S+)/.exec(text)?.[1];
   assert.ok(name, `a block begins with the name of its file:\n${text}`);
-  if (language !== 'ts' || RUNS_UNCOMPILED) return save(name, text);
-  return `${save(name, text)}\n${save(compiled(name), transformSync(compiled(text), { loader: 'ts' }).code)}`;
+  return save(name, text);
 }
 
 const test = suite('examples/tutorial');

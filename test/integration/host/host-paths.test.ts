@@ -68,11 +68,10 @@ function outputOf(source: (src: URL) => string, flags: string[] = []): string {
 }
 
 test('a directory that the permission model forbids is reported with the flag', () => {
-  const flag = process.allowedNodeEnvironmentFlags.has('--permission') ? '--permission' : '--experimental-permission';
   const output = outputOf(
     (src) => `import { prepareDirectory } from '${src}storage/datadir/files.js';
       try { prepareDirectory('data'); } catch (error) { console.log(error.code, error.message); }`,
-    [flag, '--allow-fs-read=*'],
+    ['--permission', '--allow-fs-read=*'],
   );
   assert.match(output, /^ERR_SYNOD_DIRECTORY .* without --permission/);
 });

@@ -14,7 +14,7 @@ test('they compile without skipLibCheck, and offer no internal member', () => {
   const { exports } = JSON.parse(readFileSync(`${ROOT}package.json`, 'utf8'));
   const entries = ['.', './client', './recipes', './testing'].map((name) => exports[name].types);
   const flags =
-    '--ignoreConfig --noEmit --strict --listFiles --module nodenext --lib es2023,esnext.disposable --types node';
+    '--ignoreConfig --noEmit --strict --listFiles --module nodenext --lib es2026,esnext.disposable --types node';
   const { status, stdout } = spawnSync(
     process.execPath,
     [`${ROOT}node_modules/typescript/bin/tsc`, ...flags.split(' '), ...entries],

@@ -48,7 +48,7 @@ test('the generated client compiles in strict mode and talks to a node', async (
   mkdirSync('generated', { recursive: true });
   writeFileSync('generated/api.d.ts', astToString(await openapiTS(structuredClone(description))));
   writeFileSync('generated/program.ts', PROGRAM);
-  const flags = ['--strict', '--module', 'nodenext', '--target', 'es2022', '--skipLibCheck'];
+  const flags = ['--strict', '--module', 'nodenext', '--target', 'esnext', '--skipLibCheck'];
   execFileSync('npx', ['tsc', ...flags, 'generated/program.ts'], { stdio: 'inherit' });
   const { run } = await import(/* @vite-ignore */ `${process.cwd()}/generated/program.js`);
   const expected = { value: 'hello', code: 'ERR_SYNOD_PRECONDITION', host: '127.0.0.1', kind: 'node' };

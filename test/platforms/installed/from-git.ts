@@ -1,5 +1,5 @@
 /**
- * `npm run verify -- git [npm10 npm11 npm12 pnpm yarn]`: each package manager clones the last commit of this repository,
+ * `npm run verify -- git [npm11 npm12 pnpm yarn]`: each package manager clones the last commit of this repository,
  * builds it and installs it. npm runs the manual's commands. This takes a few minutes per manager, so CI does not run it.
  */
 import { writeFileSync } from 'node:fs';

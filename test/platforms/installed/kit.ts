@@ -70,9 +70,9 @@ export function install(folder: string, ...packages: string[]): void {
   run(folder, 'npm', 'install', '--no-audit', '--no-fund', ...packages);
 }
 
-/** Installs a release of Node.js, such as `22` or `latest`, into a new folder, and returns the path of its binary. */
+/** Installs a release of Node.js, such as `20`, into a new folder, and returns the path of its binary. */
 export function installNode(folder: string, release: string): string {
-  installAt(folder, [release === 'latest' ? 'nodejs' : `nodejs=${release}`]);
+  installAt(folder, [`nodejs=${release}`]);
   return join(folder, 'bin', 'node');
 }
 

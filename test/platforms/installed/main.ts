@@ -1,7 +1,7 @@
 /**
- * `npm run verify -- installed [22 24]` installs the packed package into an empty folder. It checks the size, runs
- * the README's commands on each npm, package linters, bundlers and Yarn 4, and runs the package on all or the named
- * Node.js releases. Each release is installed with micromamba. Run `npm run binaries` first.
+ * `npm run verify -- installed` installs the packed package into an empty folder. It checks the size, runs the README's
+ * commands on each npm, package linters, bundlers and Yarn 4. It also checks the refusal of an unsupported Node.js, which
+ * it installs with micromamba. Run `npm run binaries` first.
  */
 import * as assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,8 @@ import { useTarballCommands } from './readme-commands.ts';
 import { validateManifests } from './schemas.ts';
 import { useYarn } from './yarn.ts';
 
-const RELEASES = ['20', '22', '24', 'latest'];
+/** The oldest release on which a program may still run before its upgrade. */
+const UNSUPPORTED_NODE = '20';
 const SYSTEMS = ['darwin', 'linux', 'linuxmusl', 'win32'];
 /** The only indirect dependency: piscina's optional addon, with its binary for this system. */
 const INDIRECT = '@napi-rs/nice';
@@ -29,7 +30,7 @@ await cluster.close();
 const IMPORTED = `import { kv, openCluster } from 'synod';\n${BODY}`;
 const REQUIRED = `const { kv, openCluster } = require('synod');\n(async () => {${BODY}})().catch((error) => {\n  console.log(error.message);\n});\n`;
 
-function main(releases: readonly string[]): void {
+function main(): void {
   const steps = new Steps();
   withFolder((folder) => {
     const tarball = pack(folder);
@@ -54,7 +55,7 @@ function main(releases: readonly string[]): void {
     });
     useTarballCommands(steps, folder);
     lint(steps, folder, tarball);
-    for (const release of releases) runOn(steps, join(folder, `node-${release}`), app, release);
+    load(steps, folder, app);
     observe(steps, app, tarball);
     bundle(steps, folder, app);
     useFrameworks(steps, folder, tarball);
@@ -87,19 +88,21 @@ function lint(steps: Steps, folder: string, tarball: string): void {
   steps.check('publint finds nothing', () => {
     assert.match(tool('publint@0.3.25', 'publint', '--strict'), /All good/);
   });
-  // CommonJS gets the same ES module by require(), as every supported Node.js allows.
+  // CommonJS gets the same ES module by require().
   steps.check('its types resolve', () => {
     tool('@arethetypeswrong/cli@0.18.5', 'attw', '--profile', 'esm-only');
   });
 }
 
-function runOn(steps: Steps, folder: string, app: string, release: string): void {
-  const node = installNode(folder, release);
-  const version = run(app, node, '--version').trim();
-  steps.check(`Node.js ${version}: import, require, and without the addon`, () => {
-    assert.equal(run(app, node, 'app.mjs'), 'hello\n');
-    assert.equal(run(app, node, 'app.cjs'), 'hello\n');
-    assert.equal(run(app, node, 'app.mjs', 'off'), 'hello\n');
+function load(steps: Steps, folder: string, app: string): void {
+  steps.check('import, require, and without the addon', () => {
+    for (const args of [['app.mjs'], ['app.cjs'], ['app.mjs', 'off']])
+      assert.equal(run(app, process.execPath, ...args), 'hello\n');
+  });
+  steps.check(`on Node.js ${UNSUPPORTED_NODE}, the library and the command name the release that they need`, () => {
+    const node = installNode(join(folder, 'node'), UNSUPPORTED_NODE);
+    for (const program of ['app.mjs', 'app.cjs', 'node_modules/.bin/synod'])
+      assert.throws(() => run(app, node, program), /Synod needs Node\.js 26 or later/);
   });
 }
 
@@ -169,5 +172,4 @@ function bytesIn(folder: string): number {
   return files.reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
 }
 
-const asked = process.argv.slice(2);
-main(asked.length === 0 ? RELEASES : asked);
+main();

@@ -3,12 +3,11 @@ import * as assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { installCached } from '../../../native/conda-forge.ts';
 import { install, ROOT, readmeExample, run, type Steps } from './kit.ts';
 
 /** An installation from git compiles the sources and the addon. npm prints nothing meanwhile, so its output cannot show progress. */
 export const INSTALL_MS_MAX = 15 * 60_000;
-export const NPM_RELEASES: readonly string[] = ['10', '11', '12'];
+export const NPM_RELEASES: readonly string[] = ['11', '12'];
 const GIT_PLACEHOLDER = 'git+file:///path/to/synod';
 
 /** Runs shell commands that must all succeed, and returns their output. */
@@ -25,9 +24,7 @@ function commandsWith(page: string, text: string): string {
 /** Installs the newest npm of a major release into `folder`, and returns a shell in which `npm` is that one. */
 function shellWithNpm(folder: string, release: string): Shell {
   install(folder, `npm@${release}`);
-  // npm 12 does not support Node.js 20.
-  const node = release === '12' ? installCached(['nodejs=24']) : dirname(process.execPath);
-  const PATH = [join(folder, 'node_modules', '.bin'), node, process.env['PATH']].join(delimiter);
+  const PATH = [join(folder, 'node_modules', '.bin'), dirname(process.execPath), process.env['PATH']].join(delimiter);
   const shell: Shell = (cwd, commands, env) =>
     execFileSync('sh', ['-ec', commands], {
       cwd,

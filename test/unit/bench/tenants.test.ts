@@ -68,7 +68,6 @@ test('the table has a line for each layout and for SQLite, or says why that is m
       ['SQLite, no replicas', '300', '50 µs'],
     ],
   );
-  assert.match(tenantsTable([{ ...row, sqliteMissing: 'it is absent' }]).join('\n'), /SQLite is .* it is absent/);
 });
 
 test.run();

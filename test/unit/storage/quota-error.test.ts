@@ -1,4 +1,4 @@
-/** An exceeded quota counts as a full disk. The errors have the forms in which Node.js 20 reports one. */
+/** An exceeded quota counts as a full disk. The errors have the forms in which Node.js reports one. */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { constants } from 'node:os';

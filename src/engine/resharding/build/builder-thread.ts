@@ -12,7 +12,6 @@ import { planMemory } from '../../../config/memory-budget.ts';
 import { explainAllocation, freeAddressSpace } from '../../../platform/address-space.ts';
 import { collectGarbage } from '../../../platform/memory/gc-pressure.ts';
 import { moduleUrl } from '../../../platform/module-url.ts';
-import { endThreads } from '../../../platform/thread-end.ts';
 import { postOutput, type ThreadOutput, writeOutput } from '../../../platform/thread-output.ts';
 import { makeThreadPool, threadFile, transferListOf } from '../../../platform/thread-pool.ts';
 import { cannotReshard } from '../refusals.ts';
@@ -26,7 +25,7 @@ const ADDRESS_SPACE_SHARE = 0.4;
 const TABLE_BYTES_MAX = 512 * 2 ** 20;
 /** Refusing a little early keeps a task just below the limit from collecting garbage at every step. */
 const FULL_SHARE = 0.9;
-/** The default of Node.js 20. With a larger one, promoting its objects can overrun the heap, which aborts the process. */
+/** With a larger young generation, such as V8's default, promoting its objects can overrun the heap, which aborts the process. */
 const YOUNG_GENERATION_MB = 48;
 
 const withReserve = (usable: number): number => Math.min(3 * usable, usable + TABLE_BYTES_MAX);
@@ -116,7 +115,7 @@ export async function runOnBuilder<Input, Progress, Result>(
     own.removeAllListeners('message');
     own.close();
     // The pool does not wait for a thread that it has discarded after a failure.
-    await endThreads(() => Promise.all([pool.destroy(), ...threads.map((thread) => thread.terminate())]));
+    await Promise.all([pool.destroy(), ...threads.map((thread) => thread.terminate())]);
   }
 }
 

@@ -5,7 +5,6 @@
  */
 import { checkRoomForThreads } from '../../../platform/address-space.ts';
 import { moduleUrl } from '../../../platform/module-url.ts';
-import { endThreads } from '../../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool, threadFile } from '../../../platform/thread-pool.ts';
 import { CommandError } from '../replies.ts';
 import { type Outcome, PROGRESS_JOB, PROGRESS_SERIAL, PROGRESS_TASK, type Task } from './protocol.ts';
@@ -44,7 +43,7 @@ export class ScriptThread {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await endThreads(() => this.#pool?.destroy());
+    await this.#pool?.destroy();
   }
 
   async #drain(): Promise<void> {
@@ -108,7 +107,7 @@ export class ScriptThread {
   }
 
   #discard(): void {
-    endThreads(() => this.#pool?.destroy()).catch(() => {});
+    this.#pool?.destroy().catch(() => {});
     this.#pool = undefined;
     this.#progress = newProgress();
   }

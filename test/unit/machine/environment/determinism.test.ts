@@ -33,11 +33,7 @@ test('references that a library takes in a thread of Synod follow the command', 
   assert.equal(globalsNow(), before);
 });
 
-// biome-ignore lint/suspicious/noExplicitAny: reason: the types of Node.js 20 do not have Temporal
-const { Temporal } = globalThis as { Temporal?: any };
-
-// `npm run verify -- examples` runs this on Node.js 26.
-(Temporal === undefined ? test.skip : test)("Temporal.Now follows the command's clock and the machine's zone", () => {
+test("Temporal.Now follows the command's clock and the machine's zone", () => {
   const { instant } = Temporal.Now;
   const uninstall = installEnvironment('Pacific/Chatham');
   try {

@@ -134,14 +134,13 @@ test('running out of file descriptors produces an error that names the limit', a
 test('a machine in TypeScript that cannot be loaded names a setup that works', async () => {
   const error = await refusal(moduleOf('typed.ts', "import './missing.js';"));
   assert.match(error.message, /Worker threads .*npx esbuild typed\.ts/);
-  const remedy = (code: string, features: object, file = 'a.ts') =>
-    String(typeScriptRemedy(`file:///app/${file}`, { code }, { version: 'v20.1.0', features }));
-  const strips = { typescript: 'strip' };
-  assert.match(remedy('ERR_UNKNOWN_FILE_EXTENSION', {}), /cannot load TypeScript on Node\.js v20\.1\.0.*22\.18/);
-  assert.match(remedy('ERR_MODULE_NOT_FOUND', strips), /must name its \.ts file.*tsx/);
-  assert.match(remedy('ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX', strips, 'a.mjs'), /parameter properties.*tsx/);
-  assert.match(remedy('ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING', strips), /from node_modules, so compile/);
-  assert.is(remedy('ERR_MODULE_NOT_FOUND', strips, 'a.mjs'), 'undefined');
+  const remedy = (code: string, stripsTypes: boolean, file = 'a.ts') =>
+    String(typeScriptRemedy(`file:///app/${file}`, { code }, stripsTypes));
+  assert.match(remedy('ERR_UNKNOWN_FILE_EXTENSION', false), /cannot load TypeScript .*without --no-strip-types/);
+  assert.match(remedy('ERR_MODULE_NOT_FOUND', true), /must name its \.ts file.*tsx/);
+  assert.match(remedy('ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX', true, 'a.mjs'), /parameter properties.*tsx/);
+  assert.match(remedy('ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING', true), /from node_modules, so compile/);
+  assert.is(remedy('ERR_MODULE_NOT_FOUND', true, 'a.mjs'), 'undefined');
 });
 
 test('a module that failed to load is loaded once it is corrected', async () => {
