@@ -55,7 +55,7 @@ export class KeyvSynod extends EventEmitter {
   }
 
   /**
-   * The namespace of the entries, which Keyv assigns. `clear` and `iterator` cover only this namespace. Replacing a
+   * The namespace of the entries, which Keyv 5 assigns. `clear` and `iterator` cover only this namespace. Replacing a
    * chosen namespace throws `ERR_SYNOD_CONFIG`, because two Keyv instances would then share their entries.
    */
   get namespace(): string | undefined {

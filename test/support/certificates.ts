@@ -1,6 +1,7 @@
 /** Valid and invalid certificates for tests. They are created once per process, and written to the test's directory. */
 import { createPrivateKey, webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generate } from 'selfsigned';
@@ -57,14 +58,24 @@ export class TestCertificates {
   }
 }
 
+/**
+ * The library registers its algorithms in the global container of tsyringe, where they would mix with those of the older
+ * copy that selfsigned has loaded. So tsyringe is loaded anew for it.
+ */
+function importX509(): Promise<typeof import('@peculiar/x509')> {
+  const require = createRequire(import.meta.resolve('@peculiar/x509'));
+  for (const file of Object.keys(require.cache)) if (file.includes('tsyringe')) delete require.cache[file];
+  require('tsyringe');
+  return import('@peculiar/x509');
+}
+
 /** Returns a revocation list. It always has an entry, because the standard forbids an empty list. */
 export async function makeList(
   authority: Signed,
   revoked: string[] = [],
   { notBefore, notAfter } = validFor(1),
 ): Promise<string> {
-  // Its version follows that of selfsigned, so that the process has one copy of its global registry of algorithms.
-  const { X509Certificate, X509CrlGenerator } = await import('@peculiar/x509');
+  const { X509Certificate, X509CrlGenerator } = await importX509();
   const signingAlgorithm = { name: 'ECDSA', hash: 'SHA-256', namedCurve: 'P-256' };
   const der = createPrivateKey(authority.key).export({ type: 'pkcs8', format: 'der' });
   const list = await X509CrlGenerator.create({

@@ -25,15 +25,24 @@ test('invalid arguments are rejected at once', async () => {
   assert.throws(() => expressSessionStore(cluster as never, cluster), /express-session module/);
 });
 
-test('a second Keyv cannot take over the namespace of an adapter', async () => {
+test('two instances of Keyv 6 that share an adapter keep their entries apart', async () => {
   await using cluster = await openTestCluster();
   const store = new KeyvSynod(cluster);
-  const first = new Keyv({ store });
-  first.namespace = 'users';
-  await first.set('ann', 1);
-  for (const options of [{ namespace: 'prices' }, {}])
-    assert.throws(() => new Keyv({ store, ...options }), /separate KeyvSynod/);
-  assert.is(await new Keyv({ store, namespace: 'users' }).get('ann'), 1);
+  const [users, prices] = ['users', 'prices'].map((namespace) => new Keyv({ store, namespace }));
+  await Promise.all([users.set('ann', 1), prices.set('ann', 2)]);
+  assert.equal([await users.get('ann'), await prices.get('ann')], [1, 2]);
+  await prices.clear();
+  assert.equal([await users.get('ann'), await prices.get('ann')], [1, undefined]);
+});
+
+test('the namespace that Keyv 5 has assigned to an adapter cannot be taken over', async () => {
+  await using cluster = await openTestCluster();
+  const store = new KeyvSynod(cluster);
+  const assign = (namespace: string) => Object.assign(store, { namespace });
+  assign('keyv');
+  await assign('users').set('ann', '1');
+  for (const namespace of ['prices', 'keyv']) assert.throws(() => assign(namespace), /separate KeyvSynod/);
+  assert.is(await assign('users').get('ann'), '1');
 });
 
 test('a session expires with its cookie, and touch extends it without overwriting it', async () => {
