@@ -1,7 +1,7 @@
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import { createCache } from 'cache-manager';
-import Keyv from 'keyv';
-import Keyv6 from 'keyv6';
+import Keyv6 from 'keyv';
+import Keyv5 from 'keyv5';
 import { kv } from 'synod';
 import { KeyvSynod } from 'synod/keyv';
 import { openTestCluster } from 'synod/testing';
@@ -9,6 +9,10 @@ import * as vitest from 'vitest';
 import { KINDS, openHost } from './hosts.mjs';
 
 const { afterAll, beforeAll, describe, expect, test } = vitest;
+const VERSIONS = [
+  [5, Keyv5],
+  [6, Keyv6],
+];
 
 /** One of Keyv's tests gives two namespaces to one adapter, which KeyvSynod refuses. This opens another, as its error advises. */
 function adapterPerNamespace(open) {
@@ -29,15 +33,13 @@ describe.each(KINDS)('%s', (kind) => {
   });
   afterAll(() => opened.close());
 
+  // This suite and cache-manager are written for Keyv 5.
   describe("Keyv's own suite", () => {
-    keyvTestSuite(vitest, Keyv, store);
-    keyvIteratorTests(vitest, Keyv, () => adapterPerNamespace(store));
+    keyvTestSuite(vitest, Keyv5, store);
+    keyvIteratorTests(vitest, Keyv5, () => adapterPerNamespace(store));
   });
 
-  test.each([
-    [5, Keyv],
-    [6, Keyv6],
-  ])('Keyv %i clears and iterates one namespace only', async (version, Class) => {
+  test.each(VERSIONS)('Keyv %i clears and iterates one namespace only', async (version, Class) => {
     const open = (namespace) => new Class({ store: store(), namespace: `v${version}${namespace}` });
     const [outer, inner] = [open('a'), open('a/b')];
     await kv(opened.host).put('unrelated', 'kept');
@@ -52,14 +54,25 @@ describe.each(KINDS)('%s', (kind) => {
   });
 
   test('cache-manager computes a wrapped value once', async () => {
-    const cache = createCache({ stores: [new Keyv({ store: store(), namespace: 'manager' })] });
+    const cache = createCache({ stores: [new Keyv5({ store: store(), namespace: 'manager' })] });
     let calls = 0;
     const load = () => cache.wrap('answer', () => ++calls, 3_600_000);
     expect([await load(), await load()]).toEqual([1, 1]);
   });
 });
 
-test('an expired entry is removed from the store', async () => {
+test('a second Keyv 5 cannot take over the namespace of an adapter', async () => {
+  await using cluster = await openTestCluster();
+  const store = new KeyvSynod(cluster);
+  const first = new Keyv5({ store });
+  first.namespace = 'users';
+  await first.set('ann', 1);
+  for (const options of [{ namespace: 'prices' }, {}])
+    expect(() => new Keyv5({ store, ...options })).toThrow(/separate KeyvSynod/);
+  expect(await new Keyv5({ store, namespace: 'users' }).get('ann')).toBe(1);
+});
+
+test.each(VERSIONS)('an expired entry of Keyv %i is removed from the store', async (_, Keyv) => {
   const cluster = await openTestCluster();
   await new Keyv({ store: new KeyvSynod(cluster) }).set('x', 1, 60_000.5);
   expect(await kv(cluster).count('keyv/')).toBe(1);

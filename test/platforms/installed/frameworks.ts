@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { install, manual, run, type Steps } from './kit.ts';
 
-const TOOLS = ['vite@8.4.6', 'vitest@4.1.12', 'jest@30.5.2', 'next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
+const TOOLS = ['vite@8.4.6', 'vitest@5.1.2', 'jest@30.5.2', 'next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
 
 const GREET = `
 import { kv, openCluster } from 'synod';

@@ -90,7 +90,7 @@ function lint(steps: Steps, folder: string, tarball: string): void {
   });
   // CommonJS gets the same ES module by require().
   steps.check('its types resolve', () => {
-    tool('@arethetypeswrong/cli@0.18.5', 'attw', '--profile', 'esm-only');
+    tool('@arethetypeswrong/cli@0.18.6', 'attw', '--profile', 'esm-only');
   });
 }
 
@@ -137,7 +137,7 @@ function observe(steps: Steps, app: string, tarball: string): void {
 
 function bundle(steps: Steps, folder: string, app: string): void {
   const tools = join(folder, 'tools');
-  install(tools, 'esbuild@0.28.2', 'webpack@5.114.5', 'webpack-cli@7.3.4');
+  install(tools, 'esbuild@0.28.2', 'webpack@5.114.6', 'webpack-cli@8.1.2');
   const tool = (name: string): string => join(tools, 'node_modules', '.bin', name);
   const esbuild = tool('esbuild');
   const build = (...flags: string[]) => run(app, esbuild, '--bundle', '--platform=node', '--log-level=error', ...flags);

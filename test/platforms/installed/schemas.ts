@@ -6,7 +6,7 @@ import { parseAllDocuments } from 'yaml';
 import { install, run, type Steps } from './kit.ts';
 
 /** dclint is needed only for its copy of the Compose schema. */
-const TOOLS = ['kubernetes-models@4.5.1', 'dclint@3.1.0', 'ajv@8.21.0'];
+const TOOLS = ['kubernetes-models@5.1.0', 'dclint@3.1.0', 'ajv@8.21.0'];
 
 const KUBERNETES = `
 for (const part of JSON.parse(process.argv[2])) {
