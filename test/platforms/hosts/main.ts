@@ -53,9 +53,10 @@ function checkHosts(project: string): void {
       assert.ok(runsOf(project, "state.put('order'") > 0);
       assert.equal(runsOf(project, "return 'never'"), 0);
     });
-  steps.check("the tutorial's tests pass as TypeScript under Vitest", () =>
-    assert.match(vitest('tutorial/', '--reporter=json'), /"numPassedTests":3,/),
-  );
+  steps.check("the tutorial's tests pass as TypeScript under Vitest", () => {
+    vitest('tutorial/', '--reporter=json', '--outputFile=tutorial.json');
+    assert.match(readFileSync(join(project, 'tutorial.json'), 'utf8'), /"numPassedTests":3,/);
+  });
   steps.check('a mock reaches a machine in TypeScript under Jest', () =>
     node(
       '--experimental-vm-modules',
