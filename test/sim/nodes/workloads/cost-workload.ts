@@ -22,7 +22,9 @@ export class CostWorkload implements Workload {
     this.#prng = prng;
     this.#ledger = ledger;
     if (!clients.features.has('costs')) return;
-    const { world } = clients.operator.around;
+    const { world, settings } = clients.operator.around;
+    // A simulated replay reports its end at once, and takes its time afterwards, when the transport starts on that thread.
+    settings.startTimeoutMs = 30_000;
     const [costs, costMs] = [prng.fork('calls'), prng.pick(COSTS_MS)];
     const shares: number[] = [];
     world.costOf = () => costMs * (shares[world.current.process.host] ??= costs.pick(HOST_SHARES)) * costs.float();
