@@ -94,7 +94,7 @@ async function main(): Promise<void> {
   const isAlone = options.jobs === 1 || batches.length === 1;
   const work = async (): Promise<void> => {
     for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
-      for (let next = 0; next < batch.length; )
+      for (let next = 0; next < batch.length;)
         next += await runFiles(batch.slice(next), options, totals, isAlone ? 'inherit' : 'pipe');
     }
   };

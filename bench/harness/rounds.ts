@@ -70,7 +70,7 @@ export async function runRounds(turns: readonly Contender[], settings: Settings,
 
 /** Keeps the snapshots and log rewrites that one turn has started from slowing the next contender. */
 async function untilDiskIsQuiet(directory: string): Promise<void> {
-  for (const end = performance.now() + QUIET_MS_MAX; performance.now() < end; ) {
+  for (const end = performance.now() + QUIET_MS_MAX; performance.now() < end;) {
     const before = diskBytesOf(directory);
     if (before === null) return;
     await pause(LOOK_MS);

@@ -52,7 +52,7 @@ export class CommandNodes implements AsyncDisposable {
     const options = { env: this.#environment, stdio: 'ignore' } as const;
     const child = spawn(process.execPath, this.#flags[index], options);
     this.#processes[index] = child;
-    for (const end = performance.now() + READY_MS_MAX; child.exitCode === null && performance.now() < end; ) {
+    for (const end = performance.now() + READY_MS_MAX; child.exitCode === null && performance.now() < end;) {
       const answer = await fetch(`${this.urls[index]}/readyz`).catch(() => undefined);
       await answer?.body?.cancel();
       if (answer?.ok === true) return;

@@ -62,7 +62,7 @@ export class LogLoad {
   /** Appends `count` values and waits until all are durable. */
   run({ log, sleeper }: Pick<LogTarget, 'log' | 'sleeper'>, count: number): void {
     const alone = this.#depth === 1;
-    for (let appended = 0; appended < count; ) {
+    for (let appended = 0; appended < count;) {
       const hasAppended = this.#tail - this.#head < this.#depth && this.#append(log, alone);
       if (hasAppended) appended++;
       this.submissions += log.submit(alone);

@@ -120,7 +120,7 @@ export class NodesUnderLoad {
    */
   async #lead(isHere: boolean): Promise<void> {
     const end = performance.now() + START_MS_MAX;
-    for (let shard = 0; performance.now() < end; ) {
+    for (let shard = 0; performance.now() < end;) {
       const leader = this.node.status().shards[shard]?.leader;
       if (leader === undefined) return;
       if (leader !== 0 && (leader === this.node.id) === isHere) shard += 1;

@@ -77,7 +77,7 @@ export async function runBenchmark(
 
 async function ready(output: NodeJS.ReadableStream): Promise<void> {
   const signal = AbortSignal.timeout(START_MS_MAX);
-  for (let text = ''; !text.includes('Ready to accept connections'); )
+  for (let text = ''; !text.includes('Ready to accept connections');)
     text += String((await once(output, 'data', { signal }))[0]);
   output.resume();
 }

@@ -211,7 +211,7 @@ async function* listShard<Entry>(calls: KvCalls, route: string, source: Source<E
   const all = source.range;
   const start = await calls.range(route, { ...all, limit: 1, flags: RANGE_REVERSE | RANGE_KEYS });
   if (start.entries.length === 0) return;
-  for (let range = { from: all.from, to: Uint8Array.of(...start.entries[0].key, 0), flags: 0 }; ; ) {
+  for (let range = { from: all.from, to: Uint8Array.of(...start.entries[0].key, 0), flags: 0 }; ;) {
     const { entries } = await calls.range(route, range);
     if (entries.length === 0) return;
     range = { ...range, from: entries[entries.length - 1].key, flags: RANGE_AFTER };

@@ -96,7 +96,7 @@ const perSecond = (calls = 0, ms: number): number => Math.ceil((1000 * calls) / 
 /** Returns a shard's largest owners. */
 async function scan(ask: Ask, shard: number, form: Routing, limit: number): Promise<OwnerSize[]> {
   let kept: OwnerSize[] = [];
-  for (let from: string | null = ''; from !== null; ) {
+  for (let from: string | null = ''; from !== null;) {
     const step: Scanned = await ask(shard, { step: 'scan', from, limit, form });
     const sums = new Map(kept.map((size) => [size[0], size]));
     for (const [owner, bytes, values] of step.sizes) {

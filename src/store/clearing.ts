@@ -20,7 +20,7 @@ export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options
   let count = 0;
 
   async function clearShard(route: string, visible: readonly KeyRange[]): Promise<void> {
-    for (let left = visible; left.length > 0; ) {
+    for (let left = visible; left.length > 0;) {
       const operations = left.map(({ from, to }) => item.clear(from, to));
       const { results } = await store.guarded(route, { checks: [], operations }, next());
       for (const { revision: deleted } of results) count += deleted;

@@ -234,7 +234,7 @@ export class TransactionReads {
     const { byKey, lowest, highest } = this.#indexWith(key);
     const ranges = [{ from: lowest, to: keyAfter(highest) }];
     const [own, last] = [binaryText(key), this.#last];
-    for (let place = { after: Math.min(last, readAt), skip: 0 }; place.after < until; ) {
+    for (let place = { after: Math.min(last, readAt), skip: 0 }; place.after < until;) {
       const page = await this.#attempts.wait((step) => this.#calls.changes(route, place, ranges, step, true));
       if (page.status !== KV_OK) return false;
       for (const change of page.changes) {

@@ -63,7 +63,7 @@ export class TurnQueue {
   }
 
   #admit(count: number): void {
-    for (let left = count; left > 0 && this.#first !== undefined; ) {
+    for (let left = count; left > 0 && this.#first !== undefined;) {
       const { caller, admit, next } = this.#first;
       this.#first = next;
       if (caller === undefined) continue;

@@ -499,7 +499,7 @@ export class Watcher implements Watch<Event> {
 
   /** It resumes once the entries of the yielded page have been delivered. */
   async *#listRange(shard: Shard, { from, to }: KeyRange): AsyncGenerator<RangePage> {
-    for (let next: Uint8Array | undefined = from; next !== undefined && !this.#isOver; ) {
+    for (let next: Uint8Array | undefined = from; next !== undefined && !this.#isOver;) {
       const range: KeyRange = { from: next, to };
       const page: RangePage = await this.#retry(() => this.#store.calls.page(shard.route, range, persistent()));
       if (!page.isAtEnd) yield page;

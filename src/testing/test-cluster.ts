@@ -87,7 +87,7 @@ export async function openTestCluster<M = unknown>(
 async function awaitDelivery(cluster: Cluster): Promise<void> {
   const keys = keysOfShards(await cluster.routing);
   const deadline = performance.now() + (cluster.timeoutMs || Number.POSITIVE_INFINITY);
-  for (let sentBefore = -1; ; ) {
+  for (let sentBefore = -1; ;) {
     const shards = await Promise.all(keys.map(async (key) => readSummary(await cluster.read(key, encodeSummary()))));
     const sum = (figure: 'sent' | 'pending'): number => shards.reduce((total, shard) => total + shard[figure], 0);
     if (sum('pending') === 0 && sum('sent') === sentBefore) return;
@@ -112,7 +112,7 @@ const setCalendar = (calls: KvCalls, key: string, unixMs: number): Promise<unkno
  */
 async function applyDue(calls: KvCalls, key: string, hasTimers: boolean, timeoutMs: number): Promise<void> {
   const operations = hasTimers ? [item.first(DUE_RANGE.from, DUE_RANGE.to)] : [];
-  for (let waiting = { revision: 0, sinceMs: 0 }; ; ) {
+  for (let waiting = { revision: 0, sinceMs: 0 }; ;) {
     const [first] = (await calls.atomic(key, { operations })).results;
     if (first?.status !== KV_OK) return;
     if (first.revision !== waiting.revision) waiting = { revision: first.revision, sinceMs: performance.now() };

@@ -55,7 +55,7 @@ export class LinkEnd {
     const filled = this.#binding.linkPoll(this.link, this.#targetId, 0, size);
     if (filled < 0) return filled;
     const marks: number[] = [];
-    for (let at = 0; at < filled; ) {
+    for (let at = 0; at < filled;) {
       const length = this.words[at >> 2];
       if (this.words[(at >> 2) + 1] !== this.words[(at + ENTRY_BYTES) >> 2]) throw new Error('tag and payload differ');
       marks.push(this.words[(at + ENTRY_BYTES) >> 2]);

@@ -214,7 +214,7 @@ export class Simulator {
       this.#heal();
       this.#settle();
       // Send new requests to the healed cluster. With no faults left, a request that hangs now would hang forever.
-      for (let end = this.#tick + ASK_TICKS; this.#tick < end && this.#violation === ''; ) this.#step(false, true);
+      for (let end = this.#tick + ASK_TICKS; this.#tick < end && this.#violation === '';) this.#step(false, true);
       this.#settle();
       if (this.#violation === '') this.#judge();
     } catch (error) {

@@ -100,7 +100,7 @@ function writePages(
   bytes: Uint8Array,
   before: (page: number) => Uint8Array,
 ): void {
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     const page = Math.floor((offset + done) / PAGE_BYTES);
     const at = (offset + done) % PAGE_BYTES;
     const size = Math.min(bytes.length - done, PAGE_BYTES - at);

@@ -31,7 +31,7 @@ class Line {
   readonly queue: { to: EventEmitter; bytes: Buffer }[] = [];
 
   tick(): void {
-    for (let credit = TICK_MS * this.bytesPerMs; credit > 0 && this.queue.length > 0; ) {
+    for (let credit = TICK_MS * this.bytesPerMs; credit > 0 && this.queue.length > 0;) {
       const [first] = this.queue;
       const part = first.bytes.subarray(0, credit);
       first.bytes = first.bytes.subarray(part.length);

@@ -52,7 +52,7 @@ export interface Document {
 export function documentOf({ size, shape, seed }: Input): Document {
   const random = randomOf(seed);
   const members: [string, object][] = [];
-  for (let length = 20; length < size; ) {
+  for (let length = 20; length < size;) {
     const [id, name] = [`id-${random(1e7).toString(16)}`, WORDS[random(WORDS.length)]];
     const fields = { name, quantity: 1 + random(9), price: random(1e5) / 100 };
     members.push([id, shape === 'records' ? { id, ...fields } : fields]);

@@ -62,7 +62,7 @@ export async function compareSides(sides: readonly [Side, Side], { seconds, smok
   };
   const isSettling = ([a, b, c, d]: number[]): boolean => c + d < SETTLING_SHARE * (a + b);
   const warmEndMs = performance.now() + WARM_TIMES_MAX * 1000 * seconds;
-  for (let isCold = !smoke; isCold && performance.now() < warmEndMs; )
+  for (let isCold = !smoke; isCold && performance.now() < warmEndMs;)
     isCold = (await takeTurns(WARM_ROUNDS)).some(isSettling);
   const [own, other] = await takeTurns(smoke ? 1 : ROUNDS);
   return { cpuUs: middle(own), otherCpuUs: middle(other), times: middle(own.map((us, round) => us / other[round])) };

@@ -108,7 +108,7 @@ export const singlePut: CallsCase = async (context, stack) => {
   stack.push(() => disk.close());
   const floorQ: Measure = async (ms) => {
     const times = new Histogram();
-    for (const end = performance.now() + ms; times.count === 0 || performance.now() < end; )
+    for (const end = performance.now() + ms; times.count === 0 || performance.now() < end;)
       times.record(disk.append(files));
     return times.quantile(0.5);
   };

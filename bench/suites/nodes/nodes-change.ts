@@ -176,7 +176,7 @@ class Writers {
 
   /** Waits until ten more writes per writer, on average, have been acknowledged. */
   async progress(): Promise<void> {
-    for (const target = this.acknowledged + 10 * WRITERS; this.acknowledged < target; ) await sleep(1);
+    for (const target = this.acknowledged + 10 * WRITERS; this.acknowledged < target;) await sleep(1);
   }
 
   async stop(): Promise<void> {

@@ -105,7 +105,7 @@ async function untilQuiesced(nodes: readonly NodeProcess[]): Promise<number> {
   const beganMs = performance.now();
   const frames = async (): Promise<number> =>
     (await Promise.all(nodes.map((node) => node.links()))).flat().reduce((sum, { framesIn }) => sum + framesIn, 0);
-  for (let before = await frames(), isResting = false; !isResting; ) {
+  for (let before = await frames(), isResting = false; !isResting;) {
     await pause(LOOK_MS);
     const now = await frames();
     isResting = now - before <= (LOOK_MS / 1e3) * REST_FRAMES_PER_SECOND || performance.now() - beganMs > REST_MS_MAX;

@@ -141,7 +141,7 @@ async function catchUpInProcess(context: Context): Promise<Figures> {
   return await measureReturn(load, context, {
     leave: () => link(false),
     comeBack: async () => {
-      for (link(true); isBehind(); ) await pause(20);
+      for (link(true); isBehind();) await pause(20);
     },
     shards: async () => cluster.status().shards.map(({ replicas }) => replicas[0]),
   });

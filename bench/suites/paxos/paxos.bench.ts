@@ -55,7 +55,7 @@ function core({ settings }: Context, pipeline: number): Subject {
   return {
     operation: 'commands',
     window() {
-      for (let slots = 0; slots < WINDOW_SLOTS; ) {
+      for (let slots = 0; slots < WINDOW_SLOTS;) {
         const before = slots;
         slots += cluster.propose(Math.min(pipeline, WINDOW_SLOTS - slots), valueBytes);
         if (Math.floor(slots / SLOTS_PER_TICK) > Math.floor(before / SLOTS_PER_TICK)) cluster.tick();

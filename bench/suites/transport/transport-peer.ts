@@ -47,7 +47,7 @@ function echo(socket: Socket): void {
   let answer = 0;
   socket.on('error', () => {});
   socket.on('data', (chunk: Buffer) => {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (left === 0) {
         const taken = chunk.subarray(at, at + 8 - header.length);
         header = Buffer.concat([header, taken]);

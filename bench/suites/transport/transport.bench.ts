@@ -175,7 +175,7 @@ function stream(carrierName: string, world: World, size: number, isUnbatched: bo
     operation: 'frames',
     isAsync: true,
     async window() {
-      for (let sent = 0; sent < count; ) {
+      for (let sent = 0; sent < count;) {
         // Only the last frame of the timed batch asks for a response, which confirms that all frames have arrived.
         while (sent < count && node.offer(sent >= count - 1 ? ANSWER_BIT | 1 : 0, frame)) {
           sent += 1;

@@ -201,7 +201,7 @@ async function waitForPlace(
     `waiting to be added to the cluster; run: synod member add ${own === undefined ? id : formatMember(own)}`,
   );
   try {
-    for (let turnsLeft = TURNS_MAX; ; ) {
+    for (let turnsLeft = TURNS_MAX; ;) {
       const [newest, ...others] = await probeMembers(config, material, directory);
       if (newest !== undefined && isTaken(newest.set, id, incarnation)) {
         // Wait until all responding members know that this node was added. A member that does not know yet would refuse

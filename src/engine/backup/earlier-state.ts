@@ -149,7 +149,7 @@ function describeLimit(node: NodeHistory, timeMs: number): string {
 /** Lowers `ends` until the shards agree about every message. Returns false if that needs a state that cannot be reached. */
 async function alignMessages(replayer: ShardReplayer, history: GenerationHistory, ends: Slot[]): Promise<boolean> {
   const entries: MessageEntry[][] = [];
-  for (let moved = new Set(ends.keys()); moved.size > 0; ) {
+  for (let moved = new Set(ends.keys()); moved.size > 0;) {
     for (const shard of moved) {
       if (history.shards[shard].basesOf(ends[shard]).length === 0) return false;
       entries[shard] = readEntries(await runReplay(replayTo(replayer, history, shard, ends[shard])));

@@ -128,7 +128,7 @@ export class BackupReader {
     return {
       size: bytes,
       read: (_offset, target, size) => {
-        for (let done = 0; done < size; ) {
+        for (let done = 0; done < size;) {
           if (this.#from === this.#end && !this.#fill()) throw cutShort(this.#name);
           const count = Math.min(size - done, this.#end - this.#from);
           target.set(this.#buffer.subarray(this.#from, this.#from + count), done);
@@ -153,7 +153,7 @@ export class BackupReader {
   /** Returns the next line without its newline, or undefined if the input ends first. */
   #line(): Uint8Array | undefined {
     const parts: Uint8Array[] = [];
-    for (let length = 0; length <= LINE_BYTES_MAX; ) {
+    for (let length = 0; length <= LINE_BYTES_MAX;) {
       if (this.#from === this.#end && !this.#fill()) return undefined;
       const at = this.#buffer.subarray(0, this.#end).indexOf(NEW_LINE, this.#from);
       const end = at < 0 ? this.#end : at;

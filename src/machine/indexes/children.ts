@@ -16,7 +16,7 @@ export class Children<Child extends { readonly low: Int32Array }> {
     const prefixes = this.#prefixes;
     const count = Math.min(PREFIX_WORDS, entryWords(record, 0));
     let low = 0;
-    for (let high = this.all.length - 1; low < high; ) {
+    for (let high = this.all.length - 1; low < high;) {
       const middle = (low + high + 1) >> 1;
       const at = middle * PREFIX_WORDS;
       let i = 0;

@@ -69,7 +69,7 @@ export class Leaf {
   #rankInSorted(source: Int32Array, from: number): number {
     const { words } = this;
     let low = 0;
-    for (let high = this.#sorted; low < high; ) {
+    for (let high = this.#sorted; low < high;) {
       const middle = (low + high) >> 1;
       if (compareRecords(words, words[middle] & POSITION_MASK, source, from) < 0) low = middle + 1;
       else high = middle;

@@ -11,7 +11,7 @@ export interface LongEntry {
 /** Returns the first position below `length` that `precedes` is false for, or `length`. */
 export function bisect(length: number, precedes: (position: number) => boolean): number {
   let low = 0;
-  for (let high = length; low < high; ) {
+  for (let high = length; low < high;) {
     const middle = (low + high) >> 1;
     if (precedes(middle)) low = middle + 1;
     else high = middle;

@@ -105,7 +105,7 @@ export class RangeReader {
     let rank = first + (isReverse ? total - 1 - offset : offset);
     // The number of long entries that precede the next entry of the tree.
     let passed = this.#longBefore(isReverse ? rank + 1 : rank);
-    for (let left = wanted; left > 0; ) {
+    for (let left = wanted; left > 0;) {
       const next = isReverse ? passed - 1 : passed;
       const run =
         next < 0 || next === this.#long.length ? left : Math.min(left, step * (this.#rankOfLong(next) - rank));

@@ -94,7 +94,7 @@ export class BlockOrder {
   /** Returns the index of the first of the sorted addresses in `leaf[from, to)` that does not come before `sought`. */
   lowerBound(leaf: Int32Array, from: number, to: number, length: number): number {
     let low = from;
-    for (let high = to; low < high; ) {
+    for (let high = to; low < high;) {
       const middle = (low + high) >> 1;
       if (this.compare(length, leaf[middle]) <= 0) high = middle;
       else low = middle + 1;

@@ -150,7 +150,7 @@ export class DroppedPartitions {
 
   /** Takes one step. */
   sweep(): void {
-    for (let left = SWEPT_PER_STEP; left > 0 && this.count > 0; ) {
+    for (let left = SWEPT_PER_STEP; left > 0 && this.count > 0;) {
       const [record] = blocksWith(this.#store, SWEEPS);
       left = this.#advance(record, left - 1);
     }

@@ -77,7 +77,7 @@ export class FreeExtents {
     }
     this.clear();
     const page = pageWords / BLOCK_ALIGNMENT;
-    for (let unit = 0; unit < 32 * free.length; ) {
+    for (let unit = 0; unit < 32 * free.length;) {
       const start = unit;
       const end = Math.min(start - (start % page) + page, 32 * free.length);
       while (unit < end && ((free[unit >> 5] >>> unit) & 1) !== 0)
@@ -91,7 +91,7 @@ export class FreeExtents {
 /** Marks the `size` words at `address` as free in the bitmap `free`, which has one bit per BLOCK_ALIGNMENT words. */
 export function markFree(free: Int32Array, address: number, size: number): void {
   const end = (address + size) / BLOCK_ALIGNMENT;
-  for (let unit = address / BLOCK_ALIGNMENT; unit < end; ) {
+  for (let unit = address / BLOCK_ALIGNMENT; unit < end;) {
     const isWhole = (unit & 31) === 0 && unit + 32 <= end;
     free[unit >> 5] = isWhole ? -1 : free[unit >> 5] | (1 << unit);
     unit += isWhole ? 32 : 1;

@@ -24,12 +24,12 @@ export function* kvImageChunks(chunks: Iterator<Uint8Array>): Generator<Uint8Arr
   // the hash table (8 bytes per slot) and then the entries' memory. In later formats it is the change history and then
   // the keys.
   const isDump = head[0] === DUMP_VERSION;
-  for (let left = isDump ? 8 * (head[3] + 1) + 4 * head[5] : head[6]; left > 0; ) {
+  for (let left = isDump ? 8 * (head[3] + 1) + 4 * head[5] : head[6]; left > 0;) {
     const chunk = next();
     left -= chunk.length;
     yield chunk;
   }
-  for (let left = isDump ? 0 : fromWords(head[8], head[9]); left > 0; ) {
+  for (let left = isDump ? 0 : fromWords(head[8], head[9]); left > 0;) {
     const chunk = next();
     left -= countRecords(chunk);
     yield chunk;

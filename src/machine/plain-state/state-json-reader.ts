@@ -51,7 +51,7 @@ class JsonReader {
   #string(): string {
     const bytes = this.#bytes;
     const from = this.#at - 1;
-    for (let isEscaped = true; isEscaped; ) {
+    for (let isEscaped = true; isEscaped;) {
       this.#at = this.#nextQuote() + 1;
       isEscaped = false;
       for (let at = this.#at - 2; bytes[at] === BACKSLASH; at--) isEscaped = !isEscaped;

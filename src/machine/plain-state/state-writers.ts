@@ -62,7 +62,7 @@ class ChunkWriter {
   }
 
   protected copy(content: Uint8Array): void {
-    for (let from = 0; from < content.length; ) {
+    for (let from = 0; from < content.length;) {
       this.reserve(1);
       const part = content.subarray(from, from + this.bytes.length - this.at);
       this.bytes.set(part, this.at);

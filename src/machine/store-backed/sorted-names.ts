@@ -16,7 +16,7 @@ export function compareNames(one: string, other: string): number {
 /** Returns the number of leading items for which `isBelow` holds. It must hold for none of the others. */
 function countBelow<Item>(items: readonly Item[], isBelow: (item: Item) => boolean): number {
   let low = 0;
-  for (let high = items.length; low < high; ) {
+  for (let high = items.length; low < high;) {
     const middle = (low + high) >> 1;
     if (isBelow(items[middle])) low = middle + 1;
     else high = middle;

@@ -51,7 +51,7 @@ export class StoredRange {
       after !== undefined && (reverse ? Buffer.compare(after, end) < 0 : Buffer.compare(after, prefix) >= 0);
     /** The hidden keys since the last visible one. */
     const run: Uint8Array[] = [];
-    for (let last = isInside ? after : undefined, count = 0; found < limit; ) {
+    for (let last = isInside ? after : undefined, count = 0; found < limit;) {
       count = Math.min(Math.max(limit - found, run.length > 0 ? 2 * count : 0), PAGE_ENTRIES_MAX);
       this.#port.call(
         'query',

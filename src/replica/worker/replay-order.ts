@@ -15,7 +15,7 @@ export interface Replay<Result> {
 /** Returns the results in the order of `replays`. It yields between steps. */
 export function* inLogOrder<Result>(replays: readonly Replay<Result>[]): Generator<void, Result[]> {
   const results: IteratorResult<void, Result>[] = [];
-  for (let end = 0; end < Number.POSITIVE_INFINITY; ) {
+  for (let end = 0; end < Number.POSITIVE_INFINITY;) {
     let lowest = Number.POSITIVE_INFINITY;
     for (let i = 0; i < replays.length; i++) {
       const { steps, nextPosition } = replays[i];

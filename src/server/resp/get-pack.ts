@@ -150,7 +150,7 @@ export class GetPack {
       for (let i = 0; i < prefix.length; i++) query[at++] = prefix[i];
       if (length > SHORT_BYTES) copyRange(input, from, query, at, length);
       else for (let i = 0; i < length; i++) query[at + i] = input[from + i];
-      for (at += length; at % 4 !== 0; ) query[at++] = 0;
+      for (at += length; at % 4 !== 0;) query[at++] = 0;
     }
     return query.subarray(0, at);
   }

@@ -35,7 +35,7 @@ export class Glob {
   matches(key: Uint8Array): boolean {
     const tokens = this.#tokens;
     let [next, afterStar, retryAt] = [0, -1, 0];
-    for (let at = 0; at < key.length; ) {
+    for (let at = 0; at < key.length;) {
       const token = tokens[next];
       if (token === STAR) {
         afterStar = ++next;

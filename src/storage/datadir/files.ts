@@ -136,7 +136,7 @@ export function unwritable(path: string, cause: unknown): SynodError {
  */
 export function writeWhole(descriptor: number, bytes: Uint8Array): void {
   try {
-    for (let done = 0; done < bytes.length; ) done += writeSync(descriptor, bytes, done);
+    for (let done = 0; done < bytes.length;) done += writeSync(descriptor, bytes, done);
   } catch (error) {
     throw withQuotaCode(error);
   }

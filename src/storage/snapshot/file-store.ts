@@ -139,7 +139,7 @@ export function openSnapshotFile(path: string): OpenSnapshot {
 }
 
 function readAll(file: number, path: string, offset: number, target: Uint8Array, size: number): void {
-  for (let done = 0; done < size; ) {
+  for (let done = 0; done < size;) {
     const got = readSync(file, target, done, size - done, offset + done);
     if (got === 0) throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', `${path} became shorter while it was read.`);
     done += got;

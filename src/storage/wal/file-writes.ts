@@ -11,7 +11,7 @@ export function writeAll(
   size: number,
   at: number,
 ): void {
-  for (let done = 0; done < size; ) {
+  for (let done = 0; done < size;) {
     const count = fs.writeSync(file, bytes, offset + done, size - done, at + done);
     if (count === 0)
       throw Object.assign(new Error('the disk accepted no bytes of the write'), { errno: -constants.errno.EIO });

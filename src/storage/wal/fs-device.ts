@@ -128,7 +128,7 @@ export class FsDevice implements WalDevice {
     const offset = position % LOG_SEGMENT_BYTES;
     try {
       const file = this.#file(position - offset);
-      for (let done = 0; done < size; ) {
+      for (let done = 0; done < size;) {
         const got = this.#fs.readSync(file, target, targetOffset + done, size - done, offset + done);
         if (got === 0)
           throw new SynodError('ERR_SYNOD_LOG_FAILED', `${this.#directory}: the log ends before position ${position}.`);

@@ -130,7 +130,7 @@ export class RecordReader {
 
   /** Copies a record that spans several blocks into the scratch buffer. Returns false if a part is not cached. */
   #join(cache: BlockCache, position: LogPosition, size: number): boolean {
-    for (let done = 0; done < size; ) {
+    for (let done = 0; done < size;) {
       const offset = cache.find(position + done);
       if (offset < 0) return false;
       const count = Math.min(cache.available, size - done);

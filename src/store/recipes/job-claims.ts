@@ -118,7 +118,7 @@ export class JobClaims {
 
   /** Resolves when a change after `revision` may have made a job available to claim, or when `signal` is aborted. */
   async waitForJob(revision: number, signal: AbortSignal): Promise<void> {
-    for (let place: FeedCursor = { after: revision, skip: 0 }; !signal.aborted; ) {
+    for (let place: FeedCursor = { after: revision, skip: 0 }; !signal.aborted;) {
       const page = await this.#nextChanges(place, signal);
       // If the change history is no longer available or spans several pages, attempting another claim is cheaper than
       // finding out whether a job became free.

@@ -373,7 +373,7 @@ export class QueueWorkers<Job> {
   async #record({ hold }: Claim, operations: Item[]): Promise<boolean> {
     const { calls, name } = this.#recipe;
     const checks = [item.revision(hold.heldKey.key, hold.token)];
-    for (let mayBeApplied = false; ; ) {
+    for (let mayBeApplied = false; ;) {
       try {
         const { failed } = await calls.atomic(name, { checks, operations });
         return failed.length === 0 || mayBeApplied;

@@ -27,7 +27,7 @@ export async function* waitingJobs<Job>(recipe: RecipeStore<unknown>): AsyncGene
   const { calls, handle, name } = recipe;
   const [range] = handle.keys.ranges('job/');
   const options = handle.checked('count', undefined);
-  for (let { from } = range, limit = PAGE_JOBS, hasMore = true; hasMore; ) {
+  for (let { from } = range, limit = PAGE_JOBS, hasMore = true; hasMore;) {
     const page = await calls.range(name, { from, to: range.to, limit }, options);
     if (page.entries.length === 0) return;
     const keys = page.entries.map(({ key }) => handle.keys.decode(key) as string);

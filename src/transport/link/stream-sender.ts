@@ -54,7 +54,7 @@ export class StreamSender {
     let bursts = 0;
     // Visit the workers' ring buffers round-robin. Stop when the channel is full, or after a full pass in which no ring
     // had anything to send.
-    for (let idle = 0; idle < this.#rings.length && channel.room() > 0; ) {
+    for (let idle = 0; idle < this.#rings.length && channel.room() > 0;) {
       const ring = this.#rings[this.#turn] as RangeConsumer;
       this.#turn = (this.#turn + 1) % this.#rings.length;
       if (this.#sendFrom(ring, channel)) {

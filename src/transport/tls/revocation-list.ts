@@ -59,7 +59,7 @@ function signedFields(der: Buffer, versionTag: number): Element[] {
 
 function split(bytes: Buffer): Element[] {
   const elements: Element[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const short = bytes.readUInt8(at + 1);
     const lengthBytes = short < LONG_LENGTH_BIT ? 0 : short - LONG_LENGTH_BIT;
     const start = at + 2 + lengthBytes;

@@ -67,7 +67,7 @@ export class FuzzTarget {
   /** Feeds bytes to the reader. Returns false once the connection has been rejected. */
   feed(chunk: Uint8Array): boolean {
     const reader = this.#reader;
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const next = reader.take(chunk, at);
       if (reader.violation !== undefined) return this.#verdict(reader.violation);
       if (reader.isComplete) {
@@ -84,7 +84,7 @@ export class FuzzTarget {
 
   #use({ header, body, bodyWords }: BurstReader): boolean {
     if (header.kind !== BURST_DATA) return true;
-    for (let offset = 0; offset < header.length; ) {
+    for (let offset = 0; offset < header.length;) {
       const taken = this.#router.route(STREAM_CONTROL, bodyWords, body, offset, header.length - offset);
       if (taken === UNSOUND) return false;
       offset += taken;
@@ -184,7 +184,7 @@ export function fuzzFrames(seed: number, frames: number): { target: FuzzTarget; 
   const prng = new Prng(seed).fork('lengths');
   let connections = 1;
   let hellos = 0;
-  for (let offered = 0; offered < frames; ) {
+  for (let offered = 0; offered < frames;) {
     const count = prng.range(1, 64);
     offered += count;
     const stream = mutator.next(count);

@@ -9,8 +9,8 @@ const one = new Uint8Array(Int32Array.of(1, 0).buffer);
 
 async function addByLane(handle: ThreadHandle, key: string, count: number): Promise<void> {
   const lane = handle.lane(key);
-  for (let sent = 0, done = 0; done < count; ) {
-    for (let at = 0; sent < count && at >= 0; ) {
+  for (let sent = 0, done = 0; done < count;) {
+    for (let at = 0; sent < count && at >= 0;) {
       at = lane.claim(one.length);
       if (at < 0) break;
       lane.memory.set(one, at);

@@ -214,7 +214,7 @@ class Load {
     const first = writer % urls.length;
     const mine = [...urls.slice(first), ...urls.slice(0, first)];
     const client = new HttpClient({ urls: mine, timeoutMs: TIMEOUT_MS, tls: {}, connections: 1 });
-    for (let n = 0; !this.#isOver; ) {
+    for (let n = 0; !this.#isOver;) {
       const key = `${writer}-${n}`;
       const reply = await client
         .post('/propose', { key, timeout: TIMEOUT_MS }, Buffer.concat([this.#mark, kv.put(key, key)]))

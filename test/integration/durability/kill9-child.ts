@@ -34,7 +34,7 @@ async function increment(key: string): Promise<void> {
 /** Writes a whole line, and retries while the pipe is full. */
 function tell(line: string): void {
   const bytes = Buffer.from(`${line}\n`);
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     try {
       done += writeSync(1, bytes, done);
     } catch (error) {

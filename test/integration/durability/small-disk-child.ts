@@ -16,7 +16,7 @@ const options = { directory: join(root, 'data'), durability, spinUs: 0, closeTim
 
 let cluster = await openCluster({ ...options, snapshotLogBytes: 0 });
 await kv(cluster).put('first', 'kept');
-for (let isFilled = false; !isFilled; ) {
+for (let isFilled = false; !isFilled;) {
   const code = await overwrite(2000);
   const fullReplicas = new Set(
     cluster
@@ -34,7 +34,7 @@ writeFileSync(join(root, 'ballast'), new Uint8Array(Math.max(0, bavail * bsize -
 
 cluster = await openCluster(options);
 // The first writes may be refused while the snapshots that free the disk are written.
-for (let done = 0; done < 50; ) if ((await overwrite(2000)) === undefined) done += 1;
+for (let done = 0; done < 50;) if ((await overwrite(2000)) === undefined) done += 1;
 const errors = new Set<string | undefined>();
 for (let round = 0; round < ROUNDS; round++) errors.add(await overwrite(30_000));
 errors.delete(undefined);

@@ -30,7 +30,7 @@ function listen() {
 
 /** Calls `write` until it is refused, eight calls at a time. Returns the error. */
 async function fill(write: (index: number) => Promise<unknown>): Promise<SynodError> {
-  for (let next = 0; next < 4000; ) {
+  for (let next = 0; next < 4000;) {
     const results = await Promise.allSettled(Array.from({ length: 8 }, () => write(next++)));
     const refused = results.find((result) => result.status === 'rejected');
     if (refused !== undefined) return refused.reason;

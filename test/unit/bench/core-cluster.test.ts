@@ -9,7 +9,7 @@ const SLOTS = 500;
 function driven(seed: number): CoreCluster {
   const cluster = new CoreCluster(3, seed, 256);
   cluster.elect();
-  for (let slots = 0; slots < SLOTS; ) {
+  for (let slots = 0; slots < SLOTS;) {
     const proposed = cluster.propose(Math.min(64, SLOTS - slots), 100);
     assert.ok(proposed > 0, 'a settled leader has room');
     slots += proposed;

@@ -73,7 +73,7 @@ export function readRun(reply: Uint8Array): RunAnswer {
   const status = wordAt(reply, 0);
   if (status === KV_MALFORMED) return { status, logTimeMs: 0, replies: [] };
   const replies: (Uint8Array | undefined)[] = [];
-  for (let at = KV_REPLY_BYTES; at < reply.length; ) {
+  for (let at = KV_REPLY_BYTES; at < reply.length;) {
     const length = wordAt(reply, at);
     replies.push(length < 0 ? undefined : reply.subarray(at + 4, at + 4 + length));
     at += 4 + align(Math.max(length, 0), 4);

@@ -63,7 +63,7 @@ export class DraftSnapshot {
 function writerAt(file: number, offset: number): (block: Uint8Array) => void {
   let synced = offset;
   return (block) => {
-    for (let done = 0; done < block.length; ) done += writeSync(file, block, done, block.length - done, offset + done);
+    for (let done = 0; done < block.length;) done += writeSync(file, block, done, block.length - done, offset + done);
     offset += block.length;
     if (offset - synced < SYNC_BYTES) return;
     fsyncSync(file);

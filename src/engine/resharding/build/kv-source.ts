@@ -45,7 +45,7 @@ export function* openKvImage(
   assert(version >= IMAGE_VERSION && version <= IMAGE_VERSION_LATEST, 'a kv image must have a known version');
   // Skip the change history that watches use. It cannot be merged, because the revisions of different shards have no
   // common order.
-  for (let left = words[6]; left > 0; ) left -= nextChunk(rest).length;
+  for (let left = words[6]; left > 0;) left -= nextChunk(rest).length;
   return { head: readKvHead(words), chunks: rest };
 }
 

@@ -45,7 +45,7 @@ export async function reshardAtStart(config: DurableConfig, held: HeldDirectory,
   if ([undefined, 'fewer logs'].includes(changeFrom(layout, config))) return;
   // The user's `canLead` may not allow any leader before the application has opened its node.
   const old = { ...configFor(layout as StoredLayout, config), canLead: undefined };
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     const machine = await prepareMachine(config, true);
     const before = machine.announced;
     const attempt = change(old.shards);

@@ -106,7 +106,7 @@ export class Preparation {
 
   /** Each round moves what has changed during the one before. They end when they are small or no longer shrink. */
   async #update(build: EarlyBuild): Promise<void> {
-    for (let before = Number.POSITIVE_INFINITY; !this.#isStopped; ) {
+    for (let before = Number.POSITIVE_INFINITY; !this.#isStopped;) {
       const bytes = await build.catchUp();
       if (bytes <= FEW_BYTES || bytes > 0.75 * before) return;
       before = bytes;

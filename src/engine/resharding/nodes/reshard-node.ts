@@ -477,7 +477,7 @@ export class NodeResharding {
 
   /** Keeps answering probes until `isNeeded` has been false for `polls` polls in a row, or the pause is overdue. */
   async #linger(about: AboutCluster, polls: number, isNeeded: (answers: Answer[]) => boolean): Promise<void> {
-    for (let left = polls; left > 0 && this.#ports.pause?.isOverdue !== true; ) {
+    for (let left = polls; left > 0 && this.#ports.pause?.isOverdue !== true;) {
       left = isNeeded(await this.#ask(about)) ? polls : left - 1;
       if (left > 0) await delay(polls > 1 ? POLL_MS : this.#pollMs);
     }

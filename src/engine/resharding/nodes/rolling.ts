@@ -158,7 +158,7 @@ export class RollingResharding {
   }
 
   async #watch(host: RollingHost): Promise<void> {
-    for (let changedAtMs = 0; !this.#closing.signal.aborted; ) {
+    for (let changedAtMs = 0; !this.#closing.signal.aborted;) {
       const coordinator = host.coordinator();
       const isDue = this.#hasNewLink || this.#verdict !== undefined || this.#wish?.needsChange === true;
       this.#hasNewLink = false;

@@ -57,7 +57,7 @@ async function offlineBackup(stage: Stage): Promise<void> {
   if (operator.hasMachine && prng.chance(0.3)) {
     await workloads.paused(async () => {
       // A node that is paused or restarted meanwhile may not log the digest in time.
-      for (let edges = -1; edges !== stage.overlapEdges || edges % 2 === 1; ) {
+      for (let edges = -1; edges !== stage.overlapEdges || edges % 2 === 1;) {
         edges = stage.overlapEdges;
         await workloads.ledger.call(source, KEYS[0], true);
         kept = await operator.catchUp(source);

@@ -69,7 +69,7 @@ function imageOf(applier: Applier): Uint8Array[] {
 function clearPadding(replies: Uint8Array): void {
   const words = new Int32Array(replies.buffer);
   const ringEnd = REPLIES_AT + words[0] - words[1];
-  for (let at = REPLIES_AT; at < replies.length; ) {
+  for (let at = REPLIES_AT; at < replies.length;) {
     const size = words[at >> 2];
     const next = size === 0 ? Math.max(ringEnd, at + RECORD_ALIGNMENT) : at + align(size, RECORD_ALIGNMENT);
     replies.fill(0, at + size, next);

@@ -26,7 +26,7 @@ export async function shrink(
   };
   await tryWithout(failure.parts.filter((part) => !/^(\d+|machine|standbys)$/.test(part)));
   // Leaving out a part changes the timing, so a part that was needed may no longer be.
-  for (let hasShrunk = true; hasShrunk; ) {
+  for (let hasShrunk = true; hasShrunk;) {
     hasShrunk = false;
     for (const part of smallest.result.parts) if (await tryWithout([part])) hasShrunk = true;
   }

@@ -47,7 +47,7 @@ scripted(
     const { operator, pages } = scene;
     await scene.begin(8);
     await scene.rounds(effort(12, 40));
-    for (const names = Object.keys(LIVE_EPISODES); names.length > 0; ) {
+    for (const names = Object.keys(LIVE_EPISODES); names.length > 0;) {
       const [name] = names.splice(operator.prng.range(0, names.length), 1);
       operator.count(name);
       await LIVE_EPISODES[name](scene);

@@ -32,7 +32,7 @@ export class SimFile {
   /** Returns the number of bytes read. */
   read(target: Uint8Array, position: number): number {
     const length = Math.max(0, Math.min(target.length, this.contents.size - position));
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const offset = (position + done) % PAGE;
       const count = Math.min(PAGE - offset, length - done);
       const part = this.contents.pages[(position + done - offset) / PAGE]?.subarray(offset, offset + count);
@@ -46,7 +46,7 @@ export class SimFile {
   write(bytes: Uint8Array, position: number, isDurable = false): void {
     if (!isDurable) this.#dirty();
     const { pages } = this.contents;
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const offset = (position + done) % PAGE;
       const index = (position + done - offset) / PAGE;
       const count = Math.min(PAGE - offset, bytes.length - done);

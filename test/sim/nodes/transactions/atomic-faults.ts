@@ -113,7 +113,7 @@ export async function injectAll(
   all: readonly Fault[],
   check?: () => Promise<void>,
 ): Promise<void> {
-  for (const faults = [...all]; faults.length > 0; ) {
+  for (const faults = [...all]; faults.length > 0;) {
     await awaitTransfers(operator);
     const [fault] = faults.splice(operator.prng.range(0, faults.length), 1);
     operator.count(fault.name);

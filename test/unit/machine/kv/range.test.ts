@@ -19,7 +19,7 @@ test('a page stops at its size limit, and its last key starts the next page', ()
   for (let n = 0; n < 40; n++) kv.run([item.put(bytes(`k${10 + n}`), new Uint8Array(10_000))]);
   const keys: string[] = [];
   let from: Uint8Array = NONE;
-  for (let hasMore = true; hasMore; ) {
+  for (let hasMore = true; hasMore;) {
     const page = ask(kv, encodeRange(from, NONE, 0, RANGE_AFTER));
     assert.ok(page.entries.length <= RANGE_BYTES_MAX / 10_000 && page.entries.length > 0);
     keys.push(...page.entries.map(({ key }) => text(key)));

@@ -45,7 +45,7 @@ function read(store: ReplyStore, first: number, bytesMax: number): ReadReply[] {
   const words = new Int32Array(target.buffer);
   const count = store.copy(first, target, words, 8, bytes);
   const replies: ReadReply[] = [];
-  for (let word = 2; replies.length < count; ) {
+  for (let word = 2; replies.length < count;) {
     const size = words[word + REPLY_SIZE_WORD];
     const status = words[word + REPLY_STATUS_WORD];
     replies.push({ size, status, first: words[word + 2], last: words[word + (size >> 2) - 1] });

@@ -27,7 +27,7 @@ function write(
 ): SnapshotTarget {
   const target = medium.create(watermark);
   const encoder = new SnapshotEncoder(nameOf(watermark), crc32c, (block) => append(target, block));
-  for (let from = 0; from < image.length; ) from = encoder.put(image, from);
+  for (let from = 0; from < image.length;) from = encoder.put(image, from);
   encoder.end();
   return target;
 }

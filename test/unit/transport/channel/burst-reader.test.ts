@@ -31,7 +31,7 @@ function read(bytes: Uint8Array, size: number) {
   const found: string[] = [];
   for (let from = 0; from < bytes.length; from += size) {
     const chunk = bytes.subarray(from, from + size);
-    for (let at = 0; at < chunk.length && reader.violation === undefined; ) {
+    for (let at = 0; at < chunk.length && reader.violation === undefined;) {
       at = reader.take(chunk, at);
       if (!reader.isComplete) continue;
       found.push(`${reader.header.kind}:${reader.header.length}:${reader.body[0]}`);

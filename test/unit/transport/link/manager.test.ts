@@ -90,7 +90,7 @@ class Net {
 
   /** Lets time pass, housekeeping as often as the agent does it. */
   pass(ms: number): void {
-    for (const end = this.ms + ms; this.ms < end; ) {
+    for (const end = this.ms + ms; this.ms < end;) {
       this.ms += 50;
       for (const manager of this.managers) manager.housekeep(this.ms);
     }
