@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { install, ROOT, run, runWithin, Steps, withFolder } from './kit.ts';
 import { checkInstallation, INSTALL_MS_MAX, installFromGit, NPM_RELEASES } from './readme-commands.ts';
 
-const OTHER_MANAGERS: Readonly<Record<string, string>> = { pnpm: '10.34.10', yarn: '1.22.22' };
+const OTHER_MANAGERS: Readonly<Record<string, string>> = { pnpm: '12.31.0', yarn: '1.22.22' };
 const MANAGERS = [...NPM_RELEASES.map((release) => `npm${release}`), ...Object.keys(OTHER_MANAGERS)];
 
 function addWith(folder: string, manager: string, url: string): void {
@@ -16,7 +16,7 @@ function addWith(folder: string, manager: string, url: string): void {
   install(tools, `${manager}@${OTHER_MANAGERS[manager]}`);
   const project = join(folder, 'project');
   checkInstallation(project, () => {
-    writeFileSync(join(project, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "synod@${url}"\n`);
+    writeFileSync(join(project, 'pnpm-workspace.yaml'), `allowBuilds:\n  "synod@${url}": true\n`);
     runWithin(INSTALL_MS_MAX, project, join(tools, 'node_modules', '.bin', manager), 'add', url);
   });
 }

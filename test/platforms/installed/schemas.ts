@@ -10,13 +10,14 @@ const TOOLS = ['kubernetes-models@5.1.0', 'dclint@3.1.0', 'ajv@8.21.0'];
 
 const KUBERNETES = `
 for (const part of JSON.parse(process.argv[2])) {
-  const Model = require('kubernetes-models/' + part.apiVersion + '/' + part.kind)[part.kind];
+  const Model = (await import('kubernetes-models/' + part.apiVersion + '/' + part.kind))[part.kind];
   new Model(part).validate();
 }
 `;
 const COMPOSE = `
-const Ajv = require('ajv');
-const { $schema, id, ...schema } = require('./node_modules/dclint/schemas/compose.schema.json');
+import Ajv from 'ajv';
+import compose from './node_modules/dclint/schemas/compose.schema.json' with { type: 'json' };
+const { $schema, id, ...schema } = compose;
 const ajv = new Ajv({ strict: false });
 if (!ajv.validate(schema, JSON.parse(process.argv[2])[0])) throw new Error(ajv.errorsText());
 `;
@@ -30,9 +31,9 @@ export function validateManifests(steps: Steps, folder: string, app: string): vo
   install(folder, ...TOOLS);
   for (const { kind, program, spoiled } of KINDS) {
     steps.check(`the ${kind} manifest fits its schema, and a spoiled one does not`, () => {
-      writeFileSync(join(folder, 'validate.cjs'), program);
+      writeFileSync(join(folder, 'validate.mjs'), program);
       const validate = (text: string) =>
-        run(folder, process.execPath, 'validate.cjs', JSON.stringify(parseAllDocuments(text)));
+        run(folder, process.execPath, 'validate.mjs', JSON.stringify(parseAllDocuments(text)));
       const manifest = run(app, join(app, 'node_modules', '.bin', 'synod'), 'manifests', kind);
       validate(manifest);
       assert.throws(
