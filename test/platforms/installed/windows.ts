@@ -47,7 +47,10 @@ function testWindows(steps: Steps, folder: string): void {
   const wine = (...args: string[]): string => runWine(join(folder, 'prefix'), app, node, args);
   mkdirSync(join(folder, 'prefix', 'drive_c'), { recursive: true });
   install(join(folder, 'app'), pack(folder));
-  wine('--version');
+  steps.check('Node.js starts under this Wine', () =>
+    assert.match(wine('--print', '6 * 7'), /^42\s*$/m, 'Install a later Wine. Node.js 26 aborts under Wine 8.0.'),
+  );
+  if (steps.failed > 0) return;
   cpSync(join(folder, 'app'), app, { recursive: true });
   writeFileSync(join(app, 'app.mjs'), PROGRAM);
   steps.check('acknowledged writes survive killing the process', () => {
