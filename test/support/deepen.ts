@@ -1,3 +1,4 @@
+/** Makes the generated values of a property nest more deeply. */
 import * as fc from 'fast-check';
 
 /**
