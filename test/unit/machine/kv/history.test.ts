@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import { type HistoryAnswer, readHistory } from '../../../../src/api/wire/kv/decode.ts';
 import { CHANGE_DELETE, CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/api/wire/kv/layout.ts';
 import { HISTORY_PERIOD_MS, KvHistory } from '../../../../src/machine/kv/history.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 
 function answer(history: KvHistory, after: number, skip: number, capacity: number): Uint8Array {
   const bytes = new Uint8Array(1 << 20);
@@ -98,6 +99,19 @@ test('redacted puts become deletions in their places, also in a ring that has wr
     const expected = revision % 2 === 0 ? [CHANGE_DELETE, 0] : [CHANGE_PUT, 1001];
     assert.equal([change.revision, kind, value.length], [revision, ...expected]);
   }
+});
+
+test("a batch's date ages the history only until the machine has a calendar", () => {
+  const [machine, startMs] = [new KvMachine(), Date.UTC(2030, 0, 1)];
+  const history = machine.records.upgrade(3, 0);
+  add(history, 1, 4);
+  machine.ageHistory(0, startMs);
+  assert.is(history.dueMs, startMs + HISTORY_PERIOD_MS);
+  machine.setCalendar(startMs, 0);
+  machine.ageHistory(1000, startMs + 5 * HISTORY_PERIOD_MS);
+  assert.is(history.dueMs, startMs + HISTORY_PERIOD_MS);
+  machine.ageHistory(HISTORY_PERIOD_MS, 0);
+  assert.is.not(history.dueMs, startMs + HISTORY_PERIOD_MS);
 });
 
 test.run();
