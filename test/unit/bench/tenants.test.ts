@@ -45,9 +45,7 @@ test('the sums show lost and repeated messages', async () => {
   for (const deliveries of [0, 2]) assert.match(String(await wrongSumWith(deliveries)), /^The sum units is/);
 });
 
-const hasSqlite = process.getBuiltinModule('node:sqlite') !== undefined;
-
-(hasSqlite ? test : test.skip)('SQLite stores what its calls have acknowledged', async () => {
+test('SQLite stores what its calls have acknowledged', async () => {
   const shop = sqliteShop(':memory:');
   const customers = new Customers(shop, new Prng(1));
   await Promise.all(Array.from({ length: 1000 }, () => customers.call()));
@@ -55,7 +53,7 @@ const hasSqlite = process.getBuiltinModule('node:sqlite') !== undefined;
   assert.is(wrongSum(await shop.sums(), [customers.acknowledged]), undefined);
 });
 
-test('the table has a line for each layout and for SQLite, or says why that is missing', () => {
+test('the table has a line for each layout and for SQLite', () => {
   const row = { name: 'bench', ok: true, suite: 'tenants', case: '', setup: 'Here', shards: 4, workers: 1 } as const;
   const own = { opsPerSecond: 900, spreadPercent: 2, cpuUs: 30, oneShardTimes: 1.5, oneShardCpuTimes: 1.1 };
   const sqlite = { sqlitePerSecond: 300, sqliteCpuUs: 50, sqliteTimes: 3 };

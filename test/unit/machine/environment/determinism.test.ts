@@ -33,7 +33,8 @@ test('references that a library takes in a thread of Synod follow the command', 
   assert.equal(globalsNow(), before);
 });
 
-test("Temporal.Now follows the command's clock and the machine's zone", () => {
+// Node.js can be built without `Temporal`.
+('Temporal' in globalThis ? test : test.skip)("Temporal.Now follows the command's clock and the machine's zone", () => {
   const { instant } = Temporal.Now;
   const uninstall = installEnvironment('Pacific/Chatham');
   try {
