@@ -8,9 +8,13 @@ const GUARD_TESTS = [`unit/${GUARD}.test`];
 const HEADER_TESTS = ['unit/replica/apply/batch-header.test'];
 
 export const TIME_MUTATIONS: readonly Mutation[] = [
-  m('machine/kv/machine', 'version >= 3 || calendarMs === 0', 'calendarMs === 0', 'the history ages by two calendars', [
-    'unit/machine/kv/history',
-  ]),
+  m(
+    'machine/kv/machine',
+    'calendarOffset === 0 ? calendarMs :',
+    'calendarMs !== 0 ? calendarMs :',
+    'the history ages by two calendars',
+    ['unit/machine/kv/history'],
+  ),
   m(
     'replica/apply/applier',
     'this.#logTime[0], this.#stampMs[0]',
