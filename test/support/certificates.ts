@@ -60,7 +60,7 @@ export class TestCertificates {
 
 /**
  * The library registers its algorithms in the global container of tsyringe, where they would mix with those of the older
- * copy that selfsigned has loaded. So tsyringe is loaded anew for it.
+ * copy that selfsigned has loaded. It therefore gets its own instance of tsyringe.
  */
 function importX509(): Promise<typeof import('@peculiar/x509')> {
   const require = createRequire(import.meta.resolve('@peculiar/x509'));
