@@ -28,6 +28,13 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     'a hash table slot changes without being copied for the snapshot in progress (S16)',
     MACHINES,
   ),
+  m(
+    'replica/snapshot/manager',
+    ' || this.#isNearlyFull(position, first)',
+    '',
+    'a small in-memory log fills while a dead worker holds the permit',
+    ['unit/replica/snapshot/manager'],
+  ),
   m('replica/snapshot/writer', 'this.releasable = 0;', '', 'the log is truncated up to a damaged snapshot (S16)', [
     'unit/replica/snapshot/manager',
   ]),

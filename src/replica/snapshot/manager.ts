@@ -88,9 +88,9 @@ export interface GroupSnapshotsOptions {
   /** An absolute limit on the WAL bytes kept for a lagging member. */
   heldBytesMax?: number;
   /**
-   * Once the WAL reaches this size, truncation is no longer deferred for lagging members. The other limits on the
-   * deferral, such as `heldBytesMax`, measure WAL growth, so a full WAL that has stopped growing would never reach
-   * them.
+   * Once the WAL reaches this size, truncation no longer waits for lagging members, nor a snapshot for other workers.
+   * The other limits on those waits, such as `heldBytesMax`, measure WAL growth, so a full WAL that has stopped growing
+   * would never reach them.
    */
   forceTruncationBytes?: number;
   /** Called at startup with the progress of restoring the state machine from a snapshot. */
@@ -421,8 +421,8 @@ export class SnapshotManager {
     const canWait = !isDue && !this.#isFinal && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
     const isQueued = isNew && isDue && !turn.isNext(groupId, this.#begunAtPosition);
-    this.#awaitsPermit =
-      isQueued || (isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, canWait)));
+    const isOverdue = this.#isOverdue(position) || this.#isNearlyFull(position, first);
+    this.#awaitsPermit = isQueued || (isNew && !(isOverdue ? turn.takeOverdue(groupId) : turn.take(groupId, canWait)));
     if (isBehind || this.#awaitsPermit) return;
     const isIdle = this.#isAskedIdle && !isDue;
     this.#isAsked = false;
@@ -448,6 +448,11 @@ export class SnapshotManager {
     return this.#schedule.overdueBytes(position) > allowed;
   }
 
+  #isNearlyFull(position: LogPosition, first: LogPosition): boolean {
+    const { forceTruncationBytes } = this.#options;
+    return forceTruncationBytes !== undefined && position - first >= forceTruncationBytes;
+  }
+
   /**
    * True if snapshots cannot keep up with writes: while this group's snapshot was waiting or being written, the WAL
    * grew by more than the manual's disk sizing allows for.
@@ -468,9 +473,9 @@ export class SnapshotManager {
     const { replica } = this.driver;
     const { snapshotWatermark, snapshotBytes, timing, truncationPoint } = replica.state;
     if (this.#heldFrom < 0) this.#heldFrom = position;
-    const { heldBytesMax = Number.POSITIVE_INFINITY, forceTruncationBytes = Number.POSITIVE_INFINITY } = this.#options;
+    const { heldBytesMax = Number.POSITIVE_INFINITY } = this.#options;
     const bound = Math.max(HELD_INTERVALS * this.#baseInterval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
-    const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < forceTruncationBytes;
+    const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && !this.#isNearlyFull(position, first);
     // Do not keep slots for lagging members while the group is quiesced (idle). A leader quiesces only if no member
     // lags, and ticks barely advance afterwards, so an old report of a lagging member would wrongly look recent.
     const lacked = replica.state.isQuiesced

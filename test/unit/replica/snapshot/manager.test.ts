@@ -15,6 +15,7 @@ import {
   SNAPSHOT_BYTES,
   SNAPSHOT_DISK_BYTES,
   SNAPSHOT_PUBLISHED_COUNT,
+  SNAPSHOT_TURN_BYTES,
   SNAPSHOT_WATERMARK,
 } from '../../../../src/rings/layout.ts';
 import { SNAPSHOT_FAILED } from '../../../../src/storage/snapshot/store.ts';
@@ -272,6 +273,20 @@ test('a group waits while another group of the worker takes a snapshot', () => {
   medium.settle();
   snapshots.work(0);
   assert.is(snapshots.writer.published, 1);
+});
+
+test('a nearly full in-memory log does not wait for a worker that has died with the permit', () => {
+  const block = new SharedArrayBuffer(SNAPSHOT_TURN_BYTES);
+  const [dead, turn] = [0, 1].map((worker) => new SnapshotThrottle(new Float64Array(1), 0, 1, { block, worker }));
+  assert.ok(dead.take(0));
+  const kit = new DriverKit(0, 1);
+  kit.lead();
+  const { snapshots, medium } = make(kit, new MemorySnapshots(), { turn, forceTruncationBytes: 10 * EVERY });
+  apply(kit, 2);
+  snapshots.work(11 * EVERY - 1, EVERY);
+  assert.is(medium.targets.length, 0);
+  snapshots.work(11 * EVERY, EVERY);
+  assert.is(medium.targets.length, 1);
 });
 
 test('after a start, groups queue by the first value that their snapshots lack, or else by their first work', () => {
