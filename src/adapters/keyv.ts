@@ -20,7 +20,20 @@ const REFUSALS: readonly string[] = ['ERR_SYNOD_PAYLOAD_TOO_LARGE', 'ERR_SYNOD_S
 /** Keyv 5 assigns this namespace at first, and the program may then choose another. */
 const DEFAULT_NAMESPACE = 'keyv';
 
+/** Keyv 6 assigns no namespace to this adapter. It puts the namespace and this text before each key instead. */
+const SEPARATOR = '::';
+
 const isInvalidKey = (error: unknown): boolean => (error as SynodError).code === 'ERR_SYNOD_KEY';
+
+/** Throws if a key that an instance without a namespace has found may belong to an instance that has one. */
+function refuseIfForeign(key: string): void {
+  if (!key.includes(SEPARATOR)) return;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `Keyv has no namespace, so its entries cannot be told from those of other namespaces, whose keys contain "${SEPARATOR}". ` +
+      "Give it a namespace. To delete the entries of all namespaces, pass the adapter's prefix to kv(cluster).clear().",
+  );
+}
 
 /**
  * Stores Keyv's entries under `<prefix><namespace>/<key>`. The default prefix is `'keyv/'`.
@@ -115,15 +128,30 @@ export class KeyvSynod extends EventEmitter {
     return this.#store.delete(this.#prefix() + key);
   }
 
-  /** Deletes all keys of the namespace. It is not atomic. */
+  /**
+   * Deletes all keys of the namespace. It is not atomic.
+   *
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no namespace and a key contains `::`. Nothing is deleted.
+   */
   async clear(): Promise<void> {
-    await this.#store.clear(this.#prefix());
+    const prefix = this.#prefix();
+    if (!this.namespace) for await (const { key } of this.#store.list(prefix, { keysOnly: true })) refuseIfForeign(key);
+    await this.#store.clear(prefix);
   }
 
-  /** Yields `[key, value]` for each entry of the namespace, in key order. */
-  async *iterator<Value>(): AsyncGenerator<(string | Awaited<Value> | undefined)[], void> {
+  /**
+   * Yields `[key, value]` for each entry of the namespace, in key order.
+   *
+   * @param namespace The namespace of the calling Keyv instance.
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no namespace and a key contains `::`.
+   */
+  async *iterator<Value>(namespace?: string): AsyncGenerator<(string | Awaited<Value> | undefined)[], void> {
     const prefix = this.#prefix();
-    for await (const { key, value } of this.#store.list(prefix)) yield [key.slice(prefix.length), value];
+    const hasNamespace = Boolean(this.namespace || namespace);
+    for await (const { key, value } of this.#store.list(prefix)) {
+      if (!hasNamespace) refuseIfForeign(key);
+      yield [key.slice(prefix.length), value];
+    }
   }
 
   /**

@@ -10,6 +10,7 @@ import * as assert from 'uvu/assert';
 import { KeyvSynod } from '../../../src/adapters/keyv.ts';
 import { expressSessionStore, fastifySessionStore, type StoredSession } from '../../../src/adapters/session.ts';
 import { synodDriver } from '../../../src/adapters/unstorage.ts';
+import type { SynodError } from '../../../src/base/errors.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -33,6 +34,28 @@ test('two instances of Keyv 6 that share an adapter keep their entries apart', a
   assert.equal([await users.get('ann'), await prices.get('ann')], [1, 2]);
   await prices.clear();
   assert.equal([await users.get('ann'), await prices.get('ann')], [1, undefined]);
+});
+
+test('Keyv 6 without a namespace neither deletes nor lists the entries of a namespace', async () => {
+  await using cluster = await openTestCluster();
+  const [plain, users] = [{}, { namespace: 'users' }].map(
+    (more) => new Keyv({ store: new KeyvSynod(cluster), ...more }),
+  );
+  await Promise.all([plain.set('ann', 1), users.set('ann', 2)]);
+  const errors: SynodError[] = [];
+  plain.on('error', (error) => errors.push(error));
+  await plain.clear();
+  assert.equal([await plain.get('ann'), await users.get('ann')], [1, 2]);
+  assert.equal(await Array.fromAsync(plain.iterator()), [['ann', 1]]);
+  assert.equal(
+    errors.map(({ code }) => code),
+    ['ERR_SYNOD_CONFIG', 'ERR_SYNOD_CONFIG'],
+  );
+  assert.match(errors[0].message, 'Give it a namespace');
+  assert.equal(await Array.fromAsync(users.iterator()), [['ann', 2]]);
+  await users.clear();
+  await plain.clear();
+  assert.equal([await kv(cluster).count('keyv/'), errors.length], [0, 2]);
 });
 
 test('the namespace that Keyv 5 has assigned to an adapter cannot be taken over', async () => {
