@@ -210,7 +210,8 @@ export class Router {
       : ' on this node, although other nodes may accept commands';
     return new SynodError(
       'ERR_SYNOD_DISK_FULL',
-      `${subject} has no space${others}. The command had no effect. Free disk space and retry.`,
+      `${subject} has no space${others}. The command had no effect. Free disk space and retry. ` +
+        "With durability 'memory', raise memoryLogBytes instead.",
     );
   }
 
