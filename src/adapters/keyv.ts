@@ -25,14 +25,19 @@ const SEPARATOR = '::';
 
 const isInvalidKey = (error: unknown): boolean => (error as SynodError).code === 'ERR_SYNOD_KEY';
 
-/** Throws if a key that an instance without a namespace has found may belong to an instance that has one. */
-function refuseIfForeign(key: string): void {
-  if (!key.includes(SEPARATOR)) return;
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    `Keyv has no namespace, so its entries cannot be told from those of other namespaces, whose keys contain "${SEPARATOR}". ` +
-      "Give it a namespace. To delete the entries of all namespaces, pass the adapter's prefix to kv(cluster).clear().",
-  );
+/** Yields the entries that belong to no namespace of Keyv 6. If it has skipped any, it throws at the end. */
+async function* withoutNamespace<Entry extends { key: string }>(entries: AsyncIterable<Entry>): AsyncGenerator<Entry> {
+  let hasSkipped = false;
+  for await (const entry of entries) {
+    if (entry.key.includes(SEPARATOR)) hasSkipped = true;
+    else yield entry;
+  }
+  if (hasSkipped)
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `Keyv has no namespace, so it has skipped the keys with "${SEPARATOR}", which may belong to other instances. ` +
+        "Give it a namespace. To delete the entries of all instances, pass the adapter's prefix to kv(cluster).clear().",
+    );
 }
 
 /**
@@ -44,6 +49,8 @@ function refuseIfForeign(key: string): void {
  */
 export class KeyvSynod extends EventEmitter {
   #namespace: string | undefined;
+  /** Keyv 5 assigns the namespace even if it has none, and Keyv 6 never does. */
+  #isAssigned = false;
   /**
    * Keyv 5 offers `iterator()` only if `opts.dialect` names a database on Keyv's fixed list. Synod is not on that list,
    * so this adapter reports etcd, the most similar one.
@@ -84,6 +91,7 @@ export class KeyvSynod extends EventEmitter {
         `This adapter already serves the namespace ${JSON.stringify(chosen)}. Create a separate KeyvSynod for each namespace.`,
       );
     this.#namespace = name;
+    this.#isAssigned = true;
   }
 
   /** Reads the string that Keyv stored. Resolves with undefined if the key is missing or has expired. */
@@ -131,27 +139,33 @@ export class KeyvSynod extends EventEmitter {
   /**
    * Deletes all keys of the namespace. It is not atomic.
    *
-   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no namespace and a key contains `::`. Nothing is deleted.
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if Keyv 6 has no namespace, and keys with `::` remain. The others are deleted.
    */
   async clear(): Promise<void> {
     const prefix = this.#prefix();
-    if (!this.namespace) for await (const { key } of this.#store.list(prefix, { keysOnly: true })) refuseIfForeign(key);
-    await this.#store.clear(prefix);
+    if (this.#isAssigned) {
+      await this.#store.clear(prefix);
+      return;
+    }
+    const keys: string[] = [];
+    try {
+      for await (const { key } of withoutNamespace(this.#store.list(prefix, { keysOnly: true }))) keys.push(key);
+    } finally {
+      await this.#store.deleteMany(keys);
+    }
   }
 
   /**
    * Yields `[key, value]` for each entry of the namespace, in key order.
    *
    * @param namespace The namespace of the calling Keyv instance.
-   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no namespace and a key contains `::`.
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` at the end, if Keyv 6 has no namespace and keys with `::` were skipped.
    */
   async *iterator<Value>(namespace?: string): AsyncGenerator<(string | Awaited<Value> | undefined)[], void> {
     const prefix = this.#prefix();
-    const hasNamespace = Boolean(this.namespace || namespace);
-    for await (const { key, value } of this.#store.list(prefix)) {
-      if (!hasNamespace) refuseIfForeign(key);
+    const all = this.#store.list(prefix);
+    for await (const { key, value } of this.#isAssigned || namespace ? all : withoutNamespace(all))
       yield [key.slice(prefix.length), value];
-    }
   }
 
   /**

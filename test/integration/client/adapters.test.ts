@@ -41,21 +41,30 @@ test('Keyv 6 without a namespace neither deletes nor lists the entries of a name
   const [plain, users] = [{}, { namespace: 'users' }].map(
     (more) => new Keyv({ store: new KeyvSynod(cluster), ...more }),
   );
-  await Promise.all([plain.set('ann', 1), users.set('ann', 2)]);
   const errors: SynodError[] = [];
   plain.on('error', (error) => errors.push(error));
+  await plain.set('gone', 1);
   await plain.clear();
-  assert.equal([await plain.get('ann'), await users.get('ann')], [1, 2]);
-  assert.equal(await Array.fromAsync(plain.iterator()), [['ann', 1]]);
+  assert.equal([await kv(cluster).count('keyv/'), errors], [0, []]);
+  await Promise.all([plain.clear(), users.set('ann', 2)]);
+  await plain.set('zoe', 1);
+  errors.length = 0;
+  assert.equal(await Array.fromAsync(plain.iterator()), [['zoe', 1]]);
+  await plain.clear();
+  assert.equal([await plain.get('zoe'), await Array.fromAsync(users.iterator())], [undefined, [['ann', 2]]]);
   assert.equal(
     errors.map(({ code }) => code),
     ['ERR_SYNOD_CONFIG', 'ERR_SYNOD_CONFIG'],
   );
   assert.match(errors[0].message, 'Give it a namespace');
-  assert.equal(await Array.fromAsync(users.iterator()), [['ann', 2]]);
-  await users.clear();
-  await plain.clear();
-  assert.equal([await kv(cluster).count('keyv/'), errors.length], [0, 2]);
+});
+
+test('Keyv 5 without a namespace lists and clears its keys with "::"', async () => {
+  const store = Object.assign(new KeyvSynod(new KvCluster().process()), { namespace: undefined });
+  await store.set('2001:db8::1', 'seen');
+  assert.equal(await Array.fromAsync(store.iterator()), [['2001:db8::1', 'seen']]);
+  await store.clear();
+  assert.is(await store.get('2001:db8::1'), undefined);
 });
 
 test('the namespace that Keyv 5 has assigned to an adapter cannot be taken over', async () => {
