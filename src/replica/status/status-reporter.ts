@@ -116,7 +116,9 @@ const FLUSH_US_MAX = 2 ** 30 - 1;
 
 function textOf(state: number, device: string): string {
   if (state === LOG_FULL)
-    return 'has no space. This replica rejects commands until disk space is freed; reads and elections continue.';
+    return device === 'memory'
+      ? 'has no space. This replica rejects commands until snapshots have shortened it. Raise memoryLogBytes.'
+      : 'has no space. This replica rejects commands until disk space is freed; reads and elections continue.';
   if (state === LOG_SLOW)
     return 'is much slower than those of the other members, so leadership is moving away. Check the disk.';
   if (state === LOG_FAILED)
