@@ -147,9 +147,11 @@ export class KeyvSynod extends EventEmitter {
       await this.#store.clear(prefix);
       return;
     }
+    // A weaker listing could miss an acknowledged write, which would then outlive the call.
+    const all = this.#store.list(prefix, { keysOnly: true, consistency: 'linearizable' });
     const keys: string[] = [];
     try {
-      for await (const { key } of withoutNamespace(this.#store.list(prefix, { keysOnly: true }))) keys.push(key);
+      for await (const { key } of withoutNamespace(all)) keys.push(key);
     } finally {
       await this.#store.deleteMany(keys);
     }

@@ -10,6 +10,7 @@ import * as assert from 'uvu/assert';
 import { KeyvSynod } from '../../../src/adapters/keyv.ts';
 import { expressSessionStore, fastifySessionStore, type StoredSession } from '../../../src/adapters/session.ts';
 import { synodDriver } from '../../../src/adapters/unstorage.ts';
+import type { ReadOptions } from '../../../src/api/options.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
@@ -57,6 +58,18 @@ test('Keyv 6 without a namespace neither deletes nor lists the entries of a name
     ['ERR_SYNOD_CONFIG', 'ERR_SYNOD_CONFIG'],
   );
   assert.match(errors[0].message, 'Give it a namespace');
+});
+
+test('clear() deletes the keys that a stale read would miss', async () => {
+  const [host, lagging] = [new KvCluster().process(), new KvCluster().process()];
+  const read = host.read.bind(host);
+  host.read = (key, query, options?: ReadOptions) =>
+    options?.consistency === 'stale' ? lagging.read(key, query) : read(key, query);
+  const store = new KeyvSynod(host, { consistency: 'stale' });
+  await store.set('k', 'v');
+  assert.equal([await store.get('k'), await kv(host).count('keyv/')], [undefined, 1]);
+  await store.clear();
+  assert.is(await kv(host).count('keyv/'), 0);
 });
 
 test('Keyv 5 without a namespace lists and clears its keys with "::"', async () => {
