@@ -6,6 +6,8 @@ const ATOMIC = 'client/atomic-calls';
 const QUERY = 'machine/indexes/query-indexes';
 const MACHINE = 'machine/store-backed/store-machine';
 const REQUESTS = ['unit/client/machine-call'];
+const COPIES = ['unit/machine/hosting/late-copies'];
+const REMOTE_COPIES = ['integration/machines/late-copies'];
 const STORIES = ['sim/nodes/tenants/tenants'];
 
 const mutation = (file: string, find: string, replace: string, why: string, killers = STORIES): Mutation =>
@@ -17,6 +19,32 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     'hasPartitions ? checkedWholeKey(key) :',
     "hasPartitions ? '{a}' + localKeyOf(checkedWholeKey(key)) :",
     'a payload loses its partition',
+  ),
+  mutation('machine/hosting/late-copies', 'number <= found', 'number < found', 'the last call applies again', COPIES),
+  mutation('machine/hosting/late-copies', 'Math.max(', 'Math.min(', 'a sender is forgotten before its ids', COPIES),
+  mutation(
+    'machine/hosting/request-records',
+    'mayBeCopy && wasDropped(',
+    'mayBeCopy && Boolean(',
+    'an overtaken call is refused',
+    COPIES,
+  ),
+  mutation(
+    'api/wire/kv/request-numbers',
+    'this.#last === NUMBER_MAX',
+    'this.#sender.length === 0',
+    'the numbers wrap around',
+    COPIES,
+  ),
+  mutation('client/remote/write-queue', 'this.#numbers.stamp(payload)', '', 'a late copy outlives a drop', [
+    'sim/nodes/tenants/drops',
+  ]),
+  mutation(
+    'client/remote/transport',
+    'this.takesNumbers = true',
+    '',
+    'an early client never numbers its calls',
+    REMOTE_COPIES,
   ),
   mutation(KEYS, 'if (isWholeKey(key))', 'if (isWholeKey(key) || /^[^{]/.test(key))', 'a key needs no partition'),
   mutation(KEYS, ' && !/\\p{Surrogate}/u.test(key)', '', 'a partition may have a lone surrogate'),

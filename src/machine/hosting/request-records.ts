@@ -20,6 +20,7 @@ import {
   ITEM_PUT,
   KV_ID_REUSED,
   KV_REPLY_EVICTED,
+  KV_SKIPPED,
   ONCE_HEADER_BYTES,
   ONCE_ID_BYTES,
   ONCE_REPLY_BYTES_MAX,
@@ -28,6 +29,7 @@ import {
 } from '../../api/wire/kv/layout.ts';
 import { RESERVED_PARTITION_ID, TAG_BYTES_MAX } from '../../api/wire/kv/partition-format.ts';
 import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../api/wire/kv/request.ts';
+import { keptBitsIn, NUMBER_WORD, numberIn } from '../../api/wire/kv/request-numbers.ts';
 import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
 import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../api/wire/typed-protocol.ts';
@@ -36,6 +38,7 @@ import { ROUTED_IDS_FROM, RULES_13 } from '../../base/rules.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
+import { noteNumber, wasDropped } from './late-copies.ts';
 
 const ID_AT = ONCE_HEADER_BYTES - ONCE_ID_BYTES;
 const KEPT_MS_WORD = 8;
@@ -76,8 +79,14 @@ function readEarlier(port: KvPort, logTimeMs: number): number {
   return sweep === 0 ? port.read(sharedKey, logTimeMs) : -1;
 }
 
-function keptMsOf({ words, offset }: HostedCommand): number {
-  return fromWords(words[(offset >> 2) + KEPT_MS_WORD], words[(offset >> 2) + KEPT_MS_WORD + 1]);
+function numberOf({ words, offset, rules = 0 }: HostedCommand): number {
+  return rules >= RULES_13 ? numberIn(words[(offset >> 2) + NUMBER_WORD]) : 0;
+}
+
+function keptMsOf(command: HostedCommand): number {
+  const word = (command.offset >> 2) + KEPT_MS_WORD;
+  const high = command.words[word + 1];
+  return fromWords(command.words[word], numberOf(command) === 0 ? high : keptBitsIn(high));
 }
 
 /** True if a command, whose sidecar mark has been skipped, is a well-formed request. */
@@ -100,11 +109,17 @@ export function applyRequest(
   for (let i = 0; i < ONCE_ID_BYTES / 4; i++) keyWords[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
   const hasPartition = rules >= RULES_13 && machine.isPartitioned === true && setPartitionKey(command);
   const key = hasPartition ? partitionKey : sharedKey;
+  const number = numberOf(command);
+  const mayBeCopy = hasPartition && number > 0 && !noteNumber(port, command, number, keptMs);
   let foundLength = port.read(key, logTimeMs);
   if (foundLength < 0 && hasPartition) foundLength = readEarlier(port, logTimeMs);
   if (foundLength >= 0) {
     const found = port.buffers.reply.bytes.subarray(KV_REPLY_BYTES, KV_REPLY_BYTES + foundLength);
     repeat(found, command.bytes.subarray(4 * fingerprintWord, 4 * fingerprintWord + FINGERPRINT_BYTES), reply);
+    return;
+  }
+  if (mayBeCopy && wasDropped(port, key.bytes.subarray(RESERVED_BYTES, key.length - ONCE_ID_BYTES), logTimeMs)) {
+    finish(reply, KV_SKIPPED, 0, 0);
     return;
   }
   command.offset += IDEMPOTENT_HEADER_BYTES;
@@ -126,7 +141,7 @@ export function applyRequest(
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
   const keptLength = isKept ? length : 0;
   port.begin(logTimeMs, true);
-  const route = rules >= ROUTED_IDS_FROM && !hasPartition ? words[(offset >> 2) + 1] : 0;
+  const route = rules >= ROUTED_IDS_FROM && !hasPartition && number === 0 ? words[(offset >> 2) + 1] : 0;
   const headBytes = route === 0 ? REPLY_AT : ROUTED_REPLY_AT;
   const recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
   const record = port.buffers.request.words;

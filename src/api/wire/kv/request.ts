@@ -4,7 +4,7 @@
  * recorded in the batch that every member supports requests.
  *
  *   request   sidecar mark │ the header of IDEMPOTENT (api/wire/kv/layout), with KV_REQUEST │ the command
- *   reply     KV_OK, 8 bytes │ the machine's reply,   or KV_ID_REUSED, KV_REPLY_EVICTED or KV_MALFORMED
+ *   reply     KV_OK, 8 bytes │ the machine's reply,   or KV_ID_REUSED, KV_REPLY_EVICTED, KV_SKIPPED or KV_MALFORMED
  */
 
 import { highWord } from '../../../base/bits.ts';

@@ -1,0 +1,41 @@
+/**
+ * Recognizes a copy of a remote client's request that arrives after a drop has removed its id. The shard keeps the highest
+ * number of each sender (api/wire/kv/request-numbers) outside all partitions, as long as the sender's ids, up to a day.
+ *
+ *   key     the prefix of ids │ the sender, which is shorter than an id
+ *   value   the highest number │ the longest time for which an id was to be kept
+ */
+import { ITEM_PUT, RESERVED_BYTES } from '../../api/wire/kv/layout.ts';
+import { partitionKey, RESERVED_GENERATION } from '../../api/wire/kv/partition-format.ts';
+import { SENDER_AT, SENDER_BYTES } from '../../api/wire/kv/request-numbers.ts';
+import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+import { KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
+import { KeyBuffer, type KvPort } from '../kv-port.ts';
+import { GENERATION_KEPT_MS } from '../messages/generations.ts';
+
+const VALUE_BYTES = 8;
+const FOUND_WORD = KV_REPLY_BYTES / 4;
+
+const senderKey = new KeyBuffer(reservedKey(0, SENDER_BYTES));
+const generationKey = new KeyBuffer(reservedKey(RESERVED_GENERATION, 0));
+
+/** Records the request's number. Returns false if the shard has already seen that number or a higher one. */
+export function noteNumber(port: KvPort, request: HostedCommand, number: number, idKeptMs: number): boolean {
+  const { bytes, offset, logTimeMs } = request;
+  for (let i = 0; i < SENDER_BYTES; i++) senderKey.bytes[RESERVED_BYTES + i] = bytes[offset + SENDER_AT + i];
+  const isKnown = port.read(senderKey, logTimeMs) >= 0;
+  const found = port.buffers.reply.words;
+  if (isKnown && number <= found[FOUND_WORD]) return false;
+  const keptMs = Math.max(Math.min(idKeptMs, GENERATION_KEPT_MS), isKnown ? found[FOUND_WORD + 1] : 0);
+  port.begin(logTimeMs, true);
+  const word = port.add(ITEM_PUT, senderKey, VALUE_BYTES, keptMs) >> 2;
+  port.buffers.request.words[word] = number;
+  port.buffers.request.words[word + 1] = keptMs;
+  port.commit();
+  return true;
+}
+
+/** True if the shard remembers a drop of the partition. `tag` is its name in braces. */
+export const wasDropped = (port: KvPort, tag: Uint8Array, logTimeMs: number): boolean =>
+  port.read(generationKey.set(partitionKey(RESERVED_GENERATION, tag)), logTimeMs) >= 0;

@@ -1,0 +1,80 @@
+/** A copy of a remote command with an id, which a slow node submits after the partition has been dropped. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { isRequest } from '../../../src/api/wire/kv/request.ts';
+import { openClient } from '../../../src/client/index.ts';
+import { openTestCluster } from '../../../src/testing/index.ts';
+import { openEndpoint } from '../../support/http-endpoint.ts';
+import { machine } from './tenant-machine.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: reason: the machine has no types
+type Any = any;
+
+const timeoutMs = 120_000;
+const KEY = '{a}user';
+const SIGN_UP = { put: { plan: 'free' } };
+
+/** `received` has the commands with an id that have reached the node. */
+async function serve(protocol: string): Promise<Any> {
+  const db: Any = await openTestCluster({ machine, shards: 2, timeoutMs });
+  const { rollout } = db.inBytes;
+  const received: Uint8Array[] = [];
+  const admit = rollout.gate.admit.bind(rollout.gate);
+  rollout.gate.admit = (payload: Uint8Array, ...rest: unknown[]) => {
+    if (isRequest(payload)) received.push(new Uint8Array(payload));
+    return admit(payload, ...rest);
+  };
+  const endpoint = await openEndpoint({
+    target: db.inBytes,
+    listen: { host: '127.0.0.1', port: 0 },
+    payloadBytesMax: 1 << 16,
+    timeoutMs,
+    ...(protocol === 'http' && { upgrade: false as const }),
+  });
+  const client = openClient({ url: endpoint.url, timeoutMs });
+  return {
+    ...{ db, rollout, client, received, url: endpoint.url },
+    submit: (copy: Uint8Array) => db.inBytes.propose(KEY, copy),
+    async [Symbol.asyncDispose]() {
+      await client.close();
+      await endpoint.close();
+      await db.close();
+    },
+  };
+}
+
+const test = suite('integration: late copies of remote commands');
+
+for (const protocol of ['resp', 'http'])
+  test(`${protocol}: no copy applies after a drop, and a new call with the same id does`, async () => {
+    await using node = await serve(protocol);
+    const { db, client, received, submit } = node;
+    await client.propose(KEY, SIGN_UP, { id: 'create' });
+    await client.proposeAtomic([[KEY, { put: { seats: 1 } }]], { id: 'seats' });
+    await client.propose(KEY, SIGN_UP, { id: 'create' });
+    assert.equal([client.protocol, received.length], [protocol, 3]);
+    await client.dropPartition('a');
+    for (const copy of received) await submit(copy);
+    assert.equal(await db.read(KEY, 'names'), []);
+    assert.equal(await client.propose(KEY, SIGN_UP, { id: 'create' }), ['plan']);
+  });
+
+test('a client that has connected before the rules of 0.13 began numbers its commands once they have', async () => {
+  await using node = await serve('resp');
+  const { db, rollout, client, received, submit } = node;
+  Object.defineProperty(rollout, 'takesNumbers', { value: false, configurable: true });
+  await client.routing;
+  delete rollout.takesNumbers;
+  await client.propose(KEY, SIGN_UP, { id: 'early' });
+  await client.propose(KEY, { put: { seats: 1 } }, { id: 'late' });
+  await db.dropPartition('a');
+  for (const copy of received) await submit(copy);
+  assert.equal(await db.read(KEY, 'names'), ['plan']);
+});
+
+test('other callers of /routing get only the routing', async () => {
+  await using node = await serve('http');
+  assert.equal(await (await fetch(`${node.url}/routing`)).json(), node.db.inBytes.routing);
+});
+
+test.run();
