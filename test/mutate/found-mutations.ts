@@ -134,4 +134,11 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     'found: without --join, a node that waits to be added ignores SIGTERM',
     ['integration/cli/synod-node'],
   ),
+  m(
+    'client/remote/write-queue',
+    'leavesIdUnused(result)',
+    'false',
+    'found: a refused command applies by its other copy',
+    ['integration/machines/late-copies'],
+  ),
 ];

@@ -36,7 +36,7 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     'the numbers wrap around',
     COPIES,
   ),
-  mutation('client/remote/write-queue', 'this.#numbers.stamp(payload)', '', 'a late copy outlives a drop', [
+  mutation('client/remote/write-queue', 'this.#numbers.stamp(command)', '', 'a late copy outlives a drop', [
     'sim/nodes/tenants/drops',
   ]),
   mutation(

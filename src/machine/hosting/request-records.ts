@@ -28,7 +28,7 @@ import {
   ROUTED_ID,
 } from '../../api/wire/kv/layout.ts';
 import { RESERVED_PARTITION_ID, TAG_BYTES_MAX } from '../../api/wire/kv/partition-format.ts';
-import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../api/wire/kv/request.ts';
+import { ID_UNUSED_AT, KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../api/wire/kv/request.ts';
 import { keptBitsIn, NUMBER_WORD, numberIn } from '../../api/wire/kv/request-numbers.ts';
 import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
@@ -136,6 +136,7 @@ export function applyRequest(
   const { length, digestedLength = 0 } = reply;
   if (reply.isRetryable === true) {
     finish(reply, KV_OK, length, digestedLength);
+    if (rules >= RULES_13) reply.bytes[reply.offset + ID_UNUSED_AT] = 1;
     return;
   }
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);

@@ -1,11 +1,13 @@
-/** A copy of a remote command with an id, which a slow node submits after the partition has been dropped. */
+/** A copy of a remote command with an id, which a slow node submits after a drop or a refusal. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isRequest } from '../../../src/api/wire/kv/request.ts';
 import { openClient } from '../../../src/client/index.ts';
+import { defineMachine } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { FaultProxy } from '../../support/fault-proxy.ts';
 import { openEndpoint } from '../../support/http-endpoint.ts';
-import { machine } from './tenant-machine.ts';
+import { machine as tenants } from './tenant-machine.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the machine has no types
 type Any = any;
@@ -15,7 +17,7 @@ const KEY = '{a}user';
 const SIGN_UP = { put: { plan: 'free' } };
 
 /** `received` has the commands with an id that have reached the node. */
-async function serve(protocol: string): Promise<Any> {
+async function serve(protocol: string, machine: Any = tenants): Promise<Any> {
   const db: Any = await openTestCluster({ machine, shards: 2, timeoutMs });
   const { rollout } = db.inBytes;
   const received: Uint8Array[] = [];
@@ -59,17 +61,40 @@ for (const protocol of ['resp', 'http'])
     assert.equal(await client.propose(KEY, SIGN_UP, { id: 'create' }), ['plan']);
   });
 
-test('a client that has connected before the rules of 0.13 began numbers its commands once they have', async () => {
+test('an idle client that has connected during an upgrade numbers its first command after it', async () => {
   await using node = await serve('resp');
   const { db, rollout, client, received, submit } = node;
   Object.defineProperty(rollout, 'takesNumbers', { value: false, configurable: true });
   await client.routing;
-  delete rollout.takesNumbers;
-  await client.propose(KEY, SIGN_UP, { id: 'early' });
-  await client.propose(KEY, { put: { seats: 1 } }, { id: 'late' });
+  const asked = Promise.withResolvers<void>();
+  const get = (): boolean => {
+    asked.resolve();
+    return true;
+  };
+  Object.defineProperty(rollout, 'takesNumbers', { get });
+  await asked.promise;
+  // The answer to this read follows that to the client's question.
+  await client.read(KEY, 'names');
+  await client.propose(KEY, SIGN_UP, { id: 'create' });
   await db.dropPartition('a');
-  for (const copy of received) await submit(copy);
-  assert.equal(await db.read(KEY, 'names'), ['plan']);
+  await submit(received[0]);
+  assert.equal(await db.read(KEY, 'names'), []);
+});
+
+test('a refusal that leaves the id unused is an unknown outcome while another copy is under way', async () => {
+  const strict = defineMachine({ state: 'store', apply: { known: () => 1 }, query: () => null });
+  await using node = await serve('resp', strict);
+  const proxy = await FaultProxy.open(Number(new URL(node.url).port));
+  const client: Any = openClient({ url: [`http://127.0.0.1:${proxy.port}`, node.url], timeoutMs });
+  const outcomeOf = (type: string) => client.propose('k', { type }, { id: type }).catch(({ code }: Any) => code);
+  try {
+    assert.is(await outcomeOf('later'), 'ERR_SYNOD_REJECTED');
+    proxy.block();
+    assert.equal(await Promise.all(['later', 'known'].map(outcomeOf)), ['ERR_SYNOD_OUTCOME_UNKNOWN', 1]);
+  } finally {
+    await client.close();
+    await proxy.close();
+  }
 });
 
 test('other callers of /routing get only the routing', async () => {

@@ -5,6 +5,8 @@
  *
  *   request   sidecar mark │ the header of IDEMPOTENT (api/wire/kv/layout), with KV_REQUEST │ the command
  *   reply     KV_OK, 8 bytes │ the machine's reply,   or KV_ID_REUSED, KV_REPLY_EVICTED, KV_SKIPPED or KV_MALFORMED
+ *
+ * From RULES_13 on, the byte ID_UNUSED_AT of a reply is 1 if the machine has refused the command for now, and kept no record.
  */
 
 import { highWord } from '../../../base/bits.ts';
@@ -17,10 +19,12 @@ import {
   sidecarPrefix,
 } from './layout.ts';
 import { startsWithMark } from './sidecar-mark.ts';
+import { KV_MALFORMED, KV_OK } from './single-key.ts';
 
 export const KV_REQUEST = 31;
 export const REQUEST_HEADER_BYTES = SIDECAR_PREFIX_BYTES + IDEMPOTENT_HEADER_BYTES;
 export const REQUEST_REPLY_HEADER_BYTES = 8;
+export const ID_UNUSED_AT = 4;
 export const REQUEST_FINGERPRINT_AT = SIDECAR_PREFIX_BYTES + ONCE_HEADER_BYTES;
 export const REQUEST_ID_AT = REQUEST_FINGERPRINT_AT - ONCE_ID_BYTES;
 
@@ -61,6 +65,10 @@ export function isRequest(payload: Uint8Array): boolean {
     payload.length >= REQUEST_HEADER_BYTES && payload[SIDECAR_PREFIX_BYTES] === KV_REQUEST && startsWithMark(payload)
   );
 }
+
+/** True if another copy of the request may still be applied after this reply. */
+export const leavesIdUnused = (reply: Uint8Array): boolean =>
+  reply[0] === KV_MALFORMED || (reply[0] === KV_OK && reply[ID_UNUSED_AT] === 1);
 
 /** Returns the command inside a request, or the payload itself if it is not a request. */
 export const withoutId = (payload: Uint8Array): Uint8Array =>
