@@ -41,7 +41,7 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
   ]),
   mutation(
     'client/remote/transport',
-    'this.takesNumbers = true',
+    'route.takesNumbers = true',
     '',
     'an early client never numbers its calls',
     REMOTE_COPIES,

@@ -13,7 +13,7 @@
 
 import { partitionEnd } from '../../api/partitions.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
-import { FIRST_ENTRY_AT, isAtomic, LENGTH_BYTES } from '../../api/wire/atomic-protocol.ts';
+import { ATOMIC_DONE, FIRST_ENTRY_AT, isAtomic, LENGTH_BYTES } from '../../api/wire/atomic-protocol.ts';
 import {
   FINGERPRINT_BYTES,
   IDEMPOTENT_HEADER_BYTES,
@@ -136,7 +136,8 @@ export function applyRequest(
   const { length, digestedLength = 0 } = reply;
   if (reply.isRetryable === true) {
     finish(reply, KV_OK, length, digestedLength);
-    if (rules >= RULES_13) reply.bytes[reply.offset + ID_UNUSED_AT] = 1;
+    // An empty transaction succeeds without a record.
+    if (rules >= RULES_13 && reply.bytes[at] !== ATOMIC_DONE) reply.bytes[reply.offset + ID_UNUSED_AT] = 1;
     return;
   }
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);

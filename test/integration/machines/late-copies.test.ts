@@ -13,6 +13,7 @@ import { machine as tenants } from './tenant-machine.ts';
 type Any = any;
 
 const timeoutMs = 120_000;
+const [REJECTED, UNKNOWN] = ['ERR_SYNOD_REJECTED', 'ERR_SYNOD_OUTCOME_UNKNOWN'];
 const KEY = '{a}user';
 const SIGN_UP = { put: { plan: 'free' } };
 
@@ -81,21 +82,24 @@ test('an idle client that has connected during an upgrade numbers its first comm
   assert.equal(await db.read(KEY, 'names'), []);
 });
 
-test('a refusal that leaves the id unused is an unknown outcome while another copy is under way', async () => {
-  const strict = defineMachine({ state: 'store', apply: { known: () => 1 }, query: () => null });
-  await using node = await serve('resp', strict);
-  const proxy = await FaultProxy.open(Number(new URL(node.url).port));
-  const client: Any = openClient({ url: [`http://127.0.0.1:${proxy.port}`, node.url], timeoutMs });
-  const outcomeOf = (type: string) => client.propose('k', { type }, { id: type }).catch(({ code }: Any) => code);
-  try {
-    assert.is(await outcomeOf('later'), 'ERR_SYNOD_REJECTED');
-    proxy.block();
-    assert.equal(await Promise.all(['later', 'known'].map(outcomeOf)), ['ERR_SYNOD_OUTCOME_UNKNOWN', 1]);
-  } finally {
-    await client.close();
-    await proxy.close();
-  }
-});
+for (const protocol of ['resp', 'http'])
+  test(`${protocol}: a refusal that leaves the id unused is an unknown outcome if another copy is under way`, async () => {
+    const strict = defineMachine({ state: 'store', apply: { known: () => 1 }, query: () => null });
+    await using node = await serve(protocol, strict);
+    const proxy = await FaultProxy.open(Number(new URL(node.url).port));
+    const client: Any = openClient({ url: [`http://127.0.0.1:${proxy.port}`, node.url], timeoutMs });
+    const outcomeOf = (type: string) => client.propose('k', { type }, { id: type }).catch(({ code }: Any) => code);
+    try {
+      assert.is(await outcomeOf('typo'), REJECTED);
+      proxy.block();
+      // Over HTTP, the silent node has only the first command.
+      const last = protocol === 'http' ? REJECTED : UNKNOWN;
+      assert.equal(await Promise.all(['typo', 'known', 'other typo'].map(outcomeOf)), [UNKNOWN, 1, last]);
+    } finally {
+      await client.close();
+      await proxy.close();
+    }
+  });
 
 test('other callers of /routing get only the routing', async () => {
   await using node = await serve('http');

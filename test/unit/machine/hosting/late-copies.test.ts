@@ -3,8 +3,10 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PromiseReceiver, type Sender } from '../../../../src/api/calls.ts';
+import { ATOMIC_DONE, joinEntries } from '../../../../src/api/wire/atomic-protocol.ts';
 import { encodeOperation } from '../../../../src/api/wire/kv/message-commands.ts';
 import { OP_DROP } from '../../../../src/api/wire/kv/partition-format.ts';
+import { encodeRequest, leavesIdUnused, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/api/wire/kv/request.ts';
 import { NUMBER_MAX, RequestNumbers } from '../../../../src/api/wire/kv/request-numbers.ts';
 import { RULES_08, RULES_13, rulesOf } from '../../../../src/base/rules.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';
@@ -106,6 +108,17 @@ test('a client takes a new sender when its numbers are used up', async () => {
   assert.equal([await first(), await last()], [1, UNKNOWN]);
   shard.drop();
   assert.is(await first(), UNKNOWN);
+});
+
+test('the reply to an empty transaction is final, although it uses no id', () => {
+  const request = encodeRequest(
+    new Uint8Array(16),
+    new Uint8Array(8),
+    1000,
+    joinEntries([], (entry) => entry),
+  );
+  const [reply] = new Shard().apply(request);
+  assert.equal([reply[REQUEST_REPLY_HEADER_BYTES], leavesIdUnused(reply)], [ATOMIC_DONE, false]);
 });
 
 test('earlier rules refuse a numbered request without effect', async () => {
