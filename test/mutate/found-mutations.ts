@@ -136,6 +136,13 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'client/remote/write-queue',
+    ' && index < entry.copiedEnd',
+    '',
+    'found: a copy makes the outcomes of its whole batch unknown',
+    ['integration/machines/late-copies'],
+  ),
+  m(
+    'client/remote/write-queue',
     'leavesIdUnused(result)',
     'false',
     'found: a refused command applies by its other copy',

@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isRequest } from '../../../src/api/wire/kv/request.ts';
+import { SynodError } from '../../../src/base/errors.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { defineMachine } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
@@ -100,6 +101,27 @@ for (const protocol of ['resp', 'http'])
       await proxy.close();
     }
   });
+
+test('http: a command that was sent only once gets its error, although another of its batch has a copy', async () => {
+  await using node = await serve('http');
+  const proxy = await FaultProxy.open(Number(new URL(node.url).port));
+  const client: Any = openClient({ url: [`http://127.0.0.1:${proxy.port}`, node.url], timeoutMs });
+  const outcomeOf = (id: string) => client.propose(KEY, SIGN_UP, { id }).catch(({ code }: Any) => code);
+  try {
+    await outcomeOf('first');
+    proxy.block();
+    const { gate } = node.rollout;
+    const { admit } = gate;
+    gate.admit = (...call: unknown[]) => {
+      if (node.received.length === 2) throw new SynodError('ERR_SYNOD_VALUE', 'Any words.');
+      return admit(...call);
+    };
+    assert.equal(await Promise.all(['copied', 'refused'].map(outcomeOf)), [['plan'], 'ERR_SYNOD_VALUE']);
+  } finally {
+    await client.close();
+    await proxy.close();
+  }
+});
 
 test('other callers of /routing get only the routing', async () => {
   await using node = await serve('http');
