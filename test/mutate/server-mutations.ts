@@ -79,8 +79,8 @@ export const SERVER_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'server/resp/server',
-    'isCurrent && now',
-    'this.#hello !== undefined && now',
+    'if (isCurrent &&',
+    'if (this.#hello !== undefined &&',
     'server: a handshake reports the shard count from before a resharding',
     ['unit/server/resp/run-connection.test'],
   ),
