@@ -34,7 +34,7 @@ import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
 import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../api/wire/typed-protocol.ts';
 import { fromWords } from '../../base/bits.ts';
-import { ROUTED_IDS_FROM, RULES_13 } from '../../base/rules.ts';
+import { NUMBERED_REQUESTS_FROM, ROUTED_IDS_FROM, RULES_13, UNUSED_ID_REPLIES_FROM } from '../../base/rules.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
@@ -80,7 +80,7 @@ function readEarlier(port: KvPort, logTimeMs: number): number {
 }
 
 function numberOf({ words, offset, rules = 0 }: HostedCommand): number {
-  return rules >= RULES_13 ? numberIn(words[(offset >> 2) + NUMBER_WORD]) : 0;
+  return rules >= NUMBERED_REQUESTS_FROM ? numberIn(words[(offset >> 2) + NUMBER_WORD]) : 0;
 }
 
 function keptMsOf(command: HostedCommand): number {
@@ -92,7 +92,8 @@ function keptMsOf(command: HostedCommand): number {
 /** True if a command, whose sidecar mark has been skipped, is a well-formed request. */
 export function holdsRequest(command: HostedCommand): boolean {
   if (command.length < IDEMPOTENT_HEADER_BYTES || command.bytes[command.offset] !== KV_REQUEST) return false;
-  return keptMsOf(command) > 0 && keptMsOf(command) <= KEPT_MS_MAX;
+  const keptMs = keptMsOf(command);
+  return keptMs > 0 && keptMs <= KEPT_MS_MAX;
 }
 
 /** Passes the request's command to `machine` if its id is new, and otherwise repeats the first reply. */
@@ -137,7 +138,8 @@ export function applyRequest(
   if (reply.isRetryable === true) {
     finish(reply, KV_OK, length, digestedLength);
     // An empty transaction succeeds without a record.
-    if (rules >= RULES_13 && reply.bytes[at] !== ATOMIC_DONE) reply.bytes[reply.offset + ID_UNUSED_AT] = 1;
+    if (rules >= UNUSED_ID_REPLIES_FROM && reply.bytes[at] !== ATOMIC_DONE)
+      reply.bytes[reply.offset + ID_UNUSED_AT] = 1;
     return;
   }
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);

@@ -47,6 +47,13 @@ async function serve(protocol: string, machine: Any = tenants): Promise<Any> {
   };
 }
 
+/** Opens a client that reaches the node through a proxy, and directly if that is silent. */
+async function connectTwice(url: string): Promise<Any> {
+  const proxy = await FaultProxy.open(Number(new URL(url).port));
+  const client = openClient({ url: [`http://127.0.0.1:${proxy.port}`, url], timeoutMs });
+  return { client, proxy, [Symbol.asyncDispose]: () => client.close().then(() => proxy.close()) };
+}
+
 const test = suite('integration: late copies of remote commands');
 
 for (const protocol of ['resp', 'http'])
@@ -87,40 +94,30 @@ for (const protocol of ['resp', 'http'])
   test(`${protocol}: a refusal that leaves the id unused is an unknown outcome if another copy is under way`, async () => {
     const strict = defineMachine({ state: 'store', apply: { known: () => 1 }, query: () => null });
     await using node = await serve(protocol, strict);
-    const proxy = await FaultProxy.open(Number(new URL(node.url).port));
-    const client: Any = openClient({ url: [`http://127.0.0.1:${proxy.port}`, node.url], timeoutMs });
+    await using twice = await connectTwice(node.url);
+    const { client, proxy } = twice;
     const outcomeOf = (type: string) => client.propose('k', { type }, { id: type }).catch(({ code }: Any) => code);
-    try {
-      assert.is(await outcomeOf('typo'), REJECTED);
-      proxy.block();
-      // Over HTTP, the silent node has only the first command.
-      const last = protocol === 'http' ? REJECTED : UNKNOWN;
-      assert.equal(await Promise.all(['typo', 'known', 'other typo'].map(outcomeOf)), [UNKNOWN, 1, last]);
-    } finally {
-      await client.close();
-      await proxy.close();
-    }
+    assert.is(await outcomeOf('typo'), REJECTED);
+    proxy.block();
+    // Over HTTP, the silent node has only the first command.
+    const last = protocol === 'http' ? REJECTED : UNKNOWN;
+    assert.equal(await Promise.all(['typo', 'known', 'other typo'].map(outcomeOf)), [UNKNOWN, 1, last]);
   });
 
 test('http: a command that was sent only once gets its error, although another of its batch has a copy', async () => {
   await using node = await serve('http');
-  const proxy = await FaultProxy.open(Number(new URL(node.url).port));
-  const client: Any = openClient({ url: [`http://127.0.0.1:${proxy.port}`, node.url], timeoutMs });
+  await using twice = await connectTwice(node.url);
+  const { client, proxy } = twice;
   const outcomeOf = (id: string) => client.propose(KEY, SIGN_UP, { id }).catch(({ code }: Any) => code);
-  try {
-    await outcomeOf('first');
-    proxy.block();
-    const { gate } = node.rollout;
-    const { admit } = gate;
-    gate.admit = (...call: unknown[]) => {
-      if (node.received.length === 2) throw new SynodError('ERR_SYNOD_VALUE', 'Any words.');
-      return admit(...call);
-    };
-    assert.equal(await Promise.all(['copied', 'refused'].map(outcomeOf)), [['plan'], 'ERR_SYNOD_VALUE']);
-  } finally {
-    await client.close();
-    await proxy.close();
-  }
+  await outcomeOf('first');
+  proxy.block();
+  const { gate } = node.rollout;
+  const { admit } = gate;
+  gate.admit = (...call: unknown[]) => {
+    if (node.received.length === 2) throw new SynodError('ERR_SYNOD_VALUE', 'Any words.');
+    return admit(...call);
+  };
+  assert.equal(await Promise.all(['copied', 'refused'].map(outcomeOf)), [['plan'], 'ERR_SYNOD_VALUE']);
 });
 
 test('other callers of /routing get only the routing', async () => {
