@@ -1,9 +1,10 @@
 /** Runs queries between the commands of a simulation, and throws if one of them changes a plain state. */
-import type { Command } from '../api/state-machine.ts';
+
 import { type CallerDefinition, typedProtocol } from '../api/wire/typed-protocol.ts';
 import { REPLY_BYTES_MAX } from '../base/limits.ts';
 import { emptyReply } from '../machine/command-batch.ts';
 import { isTable } from '../machine/definition/machine-definition.ts';
+import type { HostedCommand } from '../machine/hosted-machine.ts';
 import type { PlainMachine } from '../machine/plain-state/plain-machine.ts';
 import { describeChangingQuery, QueryCheck } from '../machine/plain-state/query-check.ts';
 
@@ -36,7 +37,7 @@ export class QueryTrials {
   }
 
   /** Runs one query on the state that `command` has left. */
-  runAfter(command: Command, machine: PlainMachine): void {
+  runAfter(command: HostedCommand, machine: PlainMachine): void {
     if (machine.plainState === undefined || this.#trials.length === 0) return;
     const { query, bytes, length } = this.#trials[command.number % this.#trials.length];
     const before = this.#check.before(machine.state);

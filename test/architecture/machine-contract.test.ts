@@ -14,22 +14,22 @@ const ADVICE =
 
 /** The members of each interface, including those of its nested object types. */
 const MEMBERS: Readonly<Record<string, string>> = {
-  HostedMachine: 'apply beginRun? endRun? window? user store setCalendar',
-  HostedCommand: 'calendarMs? allowsRequests? rules? takesSteps? steps?',
+  HostedMachine: 'apply applyBatch? useLatestStore beginRun? endRun? window? user store setCalendar',
+  HostedCommand: 'calendarMs? allowsRequests? rules takesSteps? steps?',
   HostedReply: 'digestedLength? writesDigest? isRetryable?',
   HostedOptions: 'shards?',
-  HostedBatch: 'rules?',
+  HostedBatch: 'rules',
   HostedStore:
-    'storeBytes storeHeldBytes storeHistoryBytes storeKeys storeRecords? takeEarliestDate extraPuts writtenBytes? trackChanges changes ageHistory? historyDueMs?',
+    'storeBytes storeHeldBytes storeHistoryBytes storeKeys storeRecords takeEarliestDate extraPuts writtenBytes trackChanges changes ageHistory historyDueMs',
   WorkTimer: 'stride charge',
   HostedIndexes:
     'all isBuilding progress isBusy historyBytes restores reset noteWrites noteKvCommand takeCause follow collect step setSuspended',
   HostedIndex: 'name state entries count bytes failures isIncomplete isCounted lacksRoom',
   UserMachine:
-    'declared plainState messages indexes? usesCalendar latestLevel hasTimers failedCommand timerFailure readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
+    'declared plainState messages indexes usesCalendar latestLevel hasTimers failedCommand timerFailure readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
   MessageSource:
     'outbox sent pending oldestMs targets oldestMsTo firstPending collect failed lost orphaned restores delaysTimers nextAdmission resumeInSteps',
-  Migration: 'fromVersion version isUnused slot logTimeMs calendarMs rules?',
+  Migration: 'fromVersion version isUnused slot logTimeMs calendarMs rules',
   Migrated: 'digest',
   PlainState: 'mustBeExact keepsOnlyData loss prepareImage fingerprint',
   Fingerprint: 'hash cost',

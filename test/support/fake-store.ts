@@ -6,6 +6,7 @@ export function fakeStore(members: Partial<HostedStore>): HostedStore {
   return {
     ...{ storeBytes: zero, storeHeldBytes: zero, storeHistoryBytes: zero, storeKeys: zero, extraPuts: zero },
     ...{ takeEarliestDate: zero, trackChanges: () => {}, changes: () => undefined },
+    ...{ storeRecords: zero, ageHistory: () => {}, historyDueMs: () => Infinity, writtenBytes: new Float64Array(1) },
     ...members,
   };
 }

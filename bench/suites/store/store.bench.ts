@@ -12,6 +12,7 @@ import { encodeUpgrade } from '../../../src/api/wire/kv/encode.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { REPLY_BYTES_MAX } from '../../../src/base/limits.ts';
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { type Cluster, kv, openCluster, type Store } from '../../../src/index.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import type { Settings } from '../../harness/flags.ts';
@@ -190,7 +191,10 @@ function memoryPerKey(settings: Settings): Figures {
   const before = process.memoryUsage().arrayBuffers;
   const machine = new KvMachine();
   const apply = (number: number, length: number): void =>
-    machine.apply({ bytes: command, words, offset: 0, length, session: 1, number, logTimeMs: 0, slot: number }, reply);
+    machine.apply(
+      { bytes: command, words, offset: 0, length, session: 1, number, logTimeMs: 0, slot: number, rules: LATEST_LEVEL },
+      reply,
+    );
   command.set(upgrade);
   apply(1, upgrade.length);
   command.set(put);

@@ -14,7 +14,7 @@ globals[JSON_RULES] ??= Object.seal({ areOld: false });
 export const jsonRules = globals[JSON_RULES];
 
 /** Selects the rules of a logged command. Pass the result to `leaveJsonRules` before any other code can run. */
-export function enterJsonRules(rules = 0): boolean {
+export function enterJsonRules(rules: number): boolean {
   const before = jsonRules.areOld;
   jsonRules.areOld = rules < EXACT_JSON_FROM;
   return before;

@@ -75,11 +75,11 @@ function setPartitionKey({ bytes, offset, length }: HostedCommand): boolean {
 
 /** Reads the record that a partition has from before RULES_13, unless a drop has yet to remove it. */
 function readEarlier(port: KvPort, logTimeMs: number): number {
-  const sweep = port.direct?.records.drops.find(partitionKey.bytes, RESERVED_BYTES, partitionKey.length) ?? 0;
+  const sweep = port.direct.records.drops.find(partitionKey.bytes, RESERVED_BYTES, partitionKey.length);
   return sweep === 0 ? port.read(sharedKey, logTimeMs) : -1;
 }
 
-function numberOf({ words, offset, rules = 0 }: HostedCommand): number {
+function numberOf({ words, offset, rules }: HostedCommand): number {
   return rules >= NUMBERED_REQUESTS_FROM ? numberIn(words[(offset >> 2) + NUMBER_WORD]) : 0;
 }
 
@@ -103,7 +103,7 @@ export function applyRequest(
   command: HostedCommand,
   reply: HostedReply,
 ): void {
-  const { words, offset, logTimeMs, rules = 0 } = command;
+  const { words, offset, logTimeMs, rules } = command;
   const keptMs = keptMsOf(command);
   const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
   const keyWords = sharedKey.words;

@@ -33,7 +33,7 @@ export class ValueBatch {
 
   /** Prefetches the values of the first `count` entries. */
   load(store: KvPort, count: number): void {
-    store.direct?.prefetch(this.#keys, count);
+    store.direct.prefetch(this.#keys, count);
   }
 
   /** Returns the length of the value of the entry `i`, or -1 if it has expired. */

@@ -75,7 +75,7 @@ export class IdempotencyTable {
    * If a ONCE or IDEMPOTENT command's idempotency key was seen before, writes the stored reply (or KV_ID_REUSED if the
    * request differs) and returns true. Returns false if the key is new.
    */
-  find({ words, offset, logTimeMs, rules = 0 }: HostedCommand, reply: Reply): boolean {
+  find({ words, offset, logTimeMs, rules }: HostedCommand, reply: Reply): boolean {
     const word = offset >> 2;
     const head = this.#head;
     copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#key, ID_WORD);

@@ -7,11 +7,13 @@
  * nothing is copied that exceeds the reply.
  * @hot
  */
+
 import { type BroadcastChannel, receiveMessageOnPort } from 'node:worker_threads';
-import type { Command, Reply } from '../../api/state-machine.ts';
+import type { Reply } from '../../api/state-machine.ts';
 import { KV_VERSION } from '../../api/wire/kv/layout.ts';
 import { KV_GET } from '../../api/wire/kv/single-key.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
+import type { HostedCommand } from '../hosted-machine.ts';
 import { KvHashTable } from './hash-table.ts';
 import { KvMachine } from './machine.ts';
 import {
@@ -100,7 +102,7 @@ export class ShardReader {
    * Runs a get, a transaction of gets or a short page of a range, which must begin at offset 0. Returns the answer's
    * length, or -1 if it does not fit or no replica could give it.
    */
-  query(query: Command, reply: Reply): number {
+  query(query: HostedCommand, reply: Reply): number {
     const views = this.#views;
     let floor = this.#seen[0];
     // This keeps the loads of HIGHEST from being made before the call.
@@ -114,7 +116,7 @@ export class ShardReader {
     return -1;
   }
 
-  #read(view: ReplicaView, floor: number, query: Command, reply: Reply): boolean {
+  #read(view: ReplicaView, floor: number, query: HostedCommand, reply: Reply): boolean {
     const { words, numbers } = view;
     const sequence = Atomics.load(words, SEQUENCE);
     const position = numbers[POSITION];

@@ -94,7 +94,7 @@ export class TransactionReader {
     this.rewind();
     for (let i = 0; i < this.checks + this.operations + this.others; i++) {
       if (!this.next() || (isQuery && !isReadingKind(this.kind))) return false;
-      if (this.kind === CHECK_GROUPS && (command.rules ?? 0) < JOB_GROUPS_FROM) return false;
+      if (this.kind === CHECK_GROUPS && command.rules < JOB_GROUPS_FROM) return false;
       if ((this.#isCheck && !this.isGuard) !== i < this.checks) return false;
     }
     return this.#next === this.#end;

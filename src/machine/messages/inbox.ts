@@ -112,7 +112,7 @@ export class Inbox {
     }
   }
 
-  #prepareCall({ logTimeMs, calendarMs = 0, slot, version = 0, rules = 0 }: HostedCommand, source: number): void {
+  #prepareCall({ logTimeMs, calendarMs = 0, slot, version = 0, rules }: HostedCommand, source: number): void {
     const call = this.#call;
     call.logTimeMs = logTimeMs;
     call.calendarMs = calendarMs;
@@ -129,7 +129,7 @@ export class Inbox {
     const key = channelKey(RESERVED_DELIVERED, source);
     const cursor = readCursor(store.get(key) ?? NO_CURSOR);
     if (target !== shard) return { status: MALFORMED, cursor, digest: 0 };
-    const { version = 0, rules = 0 } = batch;
+    const { version = 0, rules } = batch;
     const isEarly = previousMs !== FIRST_PENDING && isAfter(previousMs, first - 1, cursor);
     this.#prepareCall(batch, source);
     const message = new RecordReader(payload);
@@ -225,7 +225,7 @@ export class Inbox {
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
-    if (drafts.count === 0 || (this.#call.rules ?? 0) < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
+    if (drafts.count === 0 || this.#call.rules < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
     const { next } = this.#deferred;
     const admission = next !== undefined && next.rank <= rankOf(depth, atMs) ? 'wait' : backlog.admit(depth, atMs);
     if (admission === 'wait') return this.#defer(message, source, position);
@@ -268,7 +268,7 @@ export class Inbox {
     const { from, to, body, version } = message.message;
     const stamp = this.#parts.generations.stamp(to, 0, to.length, senderGeneration(message) || undefined);
     drafts.add(source, { kind, version, from: to, to: from, extra: Buffer.concat([json.encode(code), stamp]), body });
-    if ((this.#call.rules ?? 0) >= DEFERRED_MESSAGES_FROM) drafts.deepen(message, depth);
+    if (this.#call.rules >= DEFERRED_MESSAGES_FROM) drafts.deepen(message, depth);
     return drafts.commit(this.#call);
   }
 

@@ -30,7 +30,7 @@ export class MessageResults {
   readonly handle = (state: unknown, command: unknown, context: ApplyContext): unknown => {
     const { send, sender = '' } = context as StoreContext;
     const { definition } = this.#context;
-    const { version = 0, rules = 0 } = this.#context.call as HostedCommand;
+    const { version = 0, rules } = this.#context.call as HostedCommand;
     const drafts = this.#context.drafts as Drafts;
     drafts.jobId = undefined;
     const result = messageHandlerOf(definition, command)?.call(definition, state, command, context);

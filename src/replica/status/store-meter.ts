@@ -74,7 +74,7 @@ export class StoreMeter {
     const sizes = this.#sizes;
     const { store, user } = this.#machine;
     const bytes = store?.storeBytes() ?? 0;
-    this.#words[STATUS_KEYS_WORD] = (store?.storeKeys() ?? 0) - (store?.storeRecords?.() ?? 0);
+    this.#words[STATUS_KEYS_WORD] = (store?.storeKeys() ?? 0) - (store?.storeRecords() ?? 0);
     const history = store?.storeHistoryBytes() ?? 0;
     const buffers = history + Math.min(2 * history, LANE_BYTES_MAX) + (user?.indexes?.historyBytes ?? 0);
     this.#gauge.setBuffers(this.#words, STATUS_BUFFERS_SHARE_WORD, Math.floor(buffers / GAUGE_UNIT_BYTES));

@@ -3,6 +3,7 @@ import * as assert from 'uvu/assert';
 import { RawRing } from '../../../../bench/floors/raw-ring.ts';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
 import { KV_CONFLICT, KV_INCREMENT, KV_OK, KV_PUT, KV_SWAP } from '../../../../src/api/wire/kv/single-key.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { EncodedCommands } from '../../../../src/cli/load/command-table.ts';
 import { KEY_BYTES, makeKeyTables } from '../../../../src/cli/load/key-table.ts';
 import { createMachine } from '../../../../src/machine/kv/audit.ts';
@@ -47,7 +48,7 @@ function makeParts(keys = 64, payload = PAYLOAD, seed = 1): Parts {
     words,
     apply(number) {
       const reply = answer();
-      machine.apply(command(payload), reply);
+      machine.apply({ ...command(payload), rules: LATEST_LEVEL }, reply);
       mix.learn(number, replyBytes, reply.offset, reply.length);
       return replyWords[0];
     },

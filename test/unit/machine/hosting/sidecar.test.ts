@@ -2,12 +2,14 @@
  * Tests the kv sidecar of a user's machine. Neither machine sees the other's commands, and an unused sidecar changes
  * nothing.
  */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { encodeAtomic, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
 import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
 import { kv } from '../../../../src/api/wire/kv/single-key.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { ReplyRun } from '../../../../src/machine/command-batch.ts';
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { CounterMachine } from '../../../support/counter.ts';
@@ -111,7 +113,7 @@ test('a machine with applyBatch still gets batches, and replies are equal if a b
       logTimeMs: 0,
       slot: 0,
     };
-    machine.applyBatch?.({ ...common, count, offsets, lengths }, replies);
+    machine.applyBatch?.({ ...common, count, offsets, lengths, rules: LATEST_LEVEL }, replies);
     return [...replies.bytes.slice(0, replies.offset)];
   };
   run(make(), 2);

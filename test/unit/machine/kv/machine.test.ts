@@ -1,8 +1,10 @@
 /** The key-value machine: each operation, its replies, expiry by log time, snapshots. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KEY_BYTES_MAX } from '../../../../src/base/limits.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { createMachine, KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
@@ -138,6 +140,7 @@ test('a value that does not fit the reply is reported by its length, without an 
     number: 2,
     logTimeMs: 0,
     slot: 0,
+    rules: LATEST_LEVEL,
   };
   machine.apply(command, reply);
   assert.is(reply.length, 116);

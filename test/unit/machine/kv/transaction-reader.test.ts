@@ -1,8 +1,10 @@
 /** Tests the iteration over a command's items. A malformed command must be detected before anything is applied. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
 import { CHECK_PRESENT, ITEM_CLEAR, ITEM_PUT } from '../../../../src/api/wire/kv/layout.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { TransactionReader } from '../../../../src/machine/kv/transaction-reader.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
 
@@ -17,6 +19,7 @@ function open(payload: Uint8Array): { items: TransactionReader; isWhole: boolean
     number: 0,
     logTimeMs: 0,
     slot: 0,
+    rules: LATEST_LEVEL,
   };
   const items = new TransactionReader();
   return { items, isWhole: items.open(command) };

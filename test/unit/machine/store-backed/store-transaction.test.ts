@@ -1,8 +1,10 @@
 /** The transaction of a store-backed machine, compared with a Map. */
+
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { StoreTransaction } from '../../../../src/machine/store-backed/store-transaction.ts';
 
@@ -42,7 +44,7 @@ test('reads see pending and committed writes, and never those of an abandoned tr
       assert.equal(transaction.list('', { reverse: true }), [...expected].reverse());
       if (!isCommitted) continue;
       transaction.prepare();
-      transaction.commit();
+      transaction.commit(LATEST_LEVEL);
       committed = model;
     }
   });
@@ -73,7 +75,7 @@ test('keepTtl keeps a stored or pending expiry, and a plain put or a delete drop
   begin(transaction);
   for (const name of names.slice(0, 4)) transaction.put(name, 1, { ttlMs: 500 });
   transaction.prepare();
-  transaction.commit();
+  transaction.commit(LATEST_LEVEL);
   begin(transaction);
   transaction.put('dropped', 2);
   transaction.delete('deleted');
@@ -81,7 +83,7 @@ test('keepTtl keeps a stored or pending expiry, and a plain put or a delete drop
   for (const name of names) transaction.put(name, 3, { keepTtl: true });
   assert.equal(ttls(), [500, undefined, undefined, 900, undefined]);
   transaction.prepare();
-  transaction.commit();
+  transaction.commit(LATEST_LEVEL);
   assert.equal(ttls(), [500, undefined, undefined, 900, undefined]);
   begin(transaction);
   assert.throws(() => transaction.put('a', 1, { ttlMs: 5, keepTtl: true }), /either ttlMs or keepTtl/);
@@ -93,7 +95,7 @@ test('a list in reverse continues across the pages of the kv machine', () => {
   begin(transaction);
   for (const name of names) transaction.put(name, 'x'.repeat(2000));
   transaction.prepare();
-  transaction.commit();
+  transaction.commit(LATEST_LEVEL);
   const listed = transaction.list('', { reverse: true, after: '1290' }).map(({ key }) => key);
   assert.equal(listed, names.slice(0, 290).reverse());
 });
@@ -113,7 +115,7 @@ test('a long value that was read is stored and checked like any other, also afte
     change(value);
     transaction.put('v', value);
     transaction.prepare();
-    transaction.commit();
+    transaction.commit(LATEST_LEVEL);
     return transaction.get('v');
   };
   for (const length of [2000, 1500, 500, 2000, 5, 2000]) {

@@ -1,8 +1,10 @@
 /** `state.list` between the writes of one command: its results, and the work that it asks of the kv machine. */
+
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { StoreTransaction } from '../../../../src/machine/store-backed/store-transaction.ts';
 
@@ -16,7 +18,7 @@ function storing(names: string[], kv = new KvMachine()): StoreTransaction {
   begin();
   for (const name of names) transaction.put(name, 0);
   transaction.prepare();
-  transaction.commit();
+  transaction.commit(LATEST_LEVEL);
   begin();
   return transaction;
 }
