@@ -32,6 +32,8 @@ const CROWDED_SHARE = 1 / 4;
 export class Backlog {
   /** The limit for callers, and the most that one call may send. */
   readonly limit: number;
+  /** True before SEPARATE_FAILED_TIMERS_FROM. A failed timer needs no bound, because it replaces a pending one. */
+  countsTimers = false;
   readonly #outbox: Outbox;
   readonly #failed: FailedMessages;
 
@@ -41,12 +43,22 @@ export class Backlog {
     this.limit = limit;
   }
 
+  get #failedBytes(): number {
+    return this.#failed.bytes - (this.countsTimers ? 0 : this.#failed.timerBytes);
+  }
+
+  /** The number of failed records in the backlog, and how many of them are timers. */
+  get failures(): { count: number; timerCount: number } {
+    const { count, timerCount } = this.#failed;
+    return this.countsTimers ? { count, timerCount } : { count: count - timerCount, timerCount: 0 };
+  }
+
   get bytes(): number {
-    return this.#outbox.storedBytes + this.#outbox.deferredBytes + this.#failed.bytes;
+    return this.#outbox.storedBytes + this.#outbox.deferredBytes + this.#failedBytes;
   }
 
   get isOverflowing(): boolean {
-    return this.#outbox.deferredBytes + this.#failed.bytes >= 4 * this.limit;
+    return this.#outbox.deferredBytes + this.#failedBytes >= 4 * this.limit;
   }
 
   /** Timers rank last. They stay due instead of failing. */
@@ -59,12 +71,12 @@ export class Backlog {
     if (this.bytes < 2 * this.limit) return 'send';
     const { storedBytes, deferredRank } = this.#outbox;
     if (storedBytes >= this.limit / WINDOWS_PER_LIMIT || deferredRank < rankOf(depth, atMs)) return 'wait';
-    return this.#failed.bytes >= 4 * this.limit ? 'fail' : 'send';
+    return this.#failedBytes >= 4 * this.limit ? 'fail' : 'send';
   }
 
   /** False if a handler at this depth must not send what takes more room than its own message. */
   mayGrowAt(depth: number): boolean {
-    return depth < DEPTH_MAX || this.#outbox.deferredBytesAt(depth) + this.#failed.bytes < 4 * this.limit;
+    return depth < DEPTH_MAX || this.#outbox.deferredBytesAt(depth) + this.#failedBytes < 4 * this.limit;
   }
 
   /** Returns the depth of what a handler sends at `depth`, which takes `growth` bytes more than its own message. */

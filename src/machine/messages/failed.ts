@@ -21,6 +21,7 @@ export class FailedMessages {
   /** How many of them are timers. */
   timerCount = 0;
   bytes = 0;
+  timerBytes = 0;
   readonly #store: ReservedStore;
 
   constructor(store: ReservedStore) {
@@ -28,7 +29,7 @@ export class FailedMessages {
   }
 
   rebuild(): void {
-    this.count = this.timerCount = this.bytes = 0;
+    this.count = this.timerCount = this.bytes = this.timerBytes = 0;
     for (const { value } of this.#store.list(rangeOfKind(RESERVED_FAILED))) this.#note(value, 1);
   }
 
@@ -60,7 +61,10 @@ export class FailedMessages {
   #note(record: Uint8Array, sign: 1 | -1): void {
     // Stored data may hold a record that a caller wrote, and that was never counted.
     this.count = Math.max(0, this.count + sign);
-    if (record[KIND_AT] === FAILED_TIMER) this.timerCount += sign;
-    this.bytes += sign * (record.length + MESSAGE_OVERHEAD_BYTES);
+    const bytes = sign * (record.length + MESSAGE_OVERHEAD_BYTES);
+    this.bytes += bytes;
+    if (record[KIND_AT] !== FAILED_TIMER) return;
+    this.timerCount += sign;
+    this.timerBytes += bytes;
   }
 }

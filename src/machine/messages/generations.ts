@@ -73,6 +73,11 @@ export class Generations {
     return { tag, generation, atMs };
   }
 
+  /** Returns the generation of the partition of a whole key. */
+  of(key: Uint8Array): number {
+    return this.#dropOf(key, 0, key.length)?.generation ?? 0;
+  }
+
   /** Returns what follows `extra` in a message from the key `bytes[from, to)`. */
   stamp(bytes: Uint8Array, from: number, to: number, receiver?: number): Uint8Array {
     const sender = this.#dropOf(bytes, from, to)?.generation ?? 0;

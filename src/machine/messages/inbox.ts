@@ -47,7 +47,7 @@ import { emptyCommand } from '../command-batch.ts';
 import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
 import type { Backlog } from './backlog.ts';
 import { DeferredMessages } from './deferred.ts';
-import type { Drafts } from './drafts.ts';
+import { type Drafts, NO_HANDLER } from './drafts.ts';
 import type { FailedMessages } from './failed.ts';
 import { type Generations, readStamp, senderGeneration } from './generations.ts';
 import { MalformedWrite, type ReservedStore } from './reserved-store.ts';
@@ -83,6 +83,7 @@ const RESUMED_PER_BATCH = 500;
 const RECIPE_PREFIX = Uint8Array.from(ONCE_KEY.slice(0, -1));
 const NOT_TAKEN = 'onReturn is missing or threw';
 const OVERFLOWED = 'cannot wait, because failed or multiplying messages fill the backlog';
+const UNHANDLED_REPLY = 'it is a reply for which that key has no handler';
 const NO_CURSOR = new Uint8Array(0);
 
 export class Inbox {
@@ -221,7 +222,7 @@ export class Inbox {
     if (kind === MESSAGE_JOB) return this.#addJob(message);
     const turnedAway = this.#turnAway(message, source, position, depth);
     if (turnedAway !== undefined) return turnedAway;
-    if (kind === MESSAGE_FAILURE) return this.#keep(message, source, position, OVERFLOWED);
+    if (kind === MESSAGE_FAILURE) return this.#keep(message, source, position, reasonOfFailure(message));
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
@@ -278,7 +279,8 @@ export class Inbox {
     const extra = message.bytes.subarray(message.extraAt, readStamp(message).at);
     failed.add(failedId(source, shard, position), encodeMessage({ ...message.message, kind: MESSAGE_RETURN, extra }));
     this.lastFailure = `${describeFailure(message)}, and ${reason}.`;
-    const remedy = 'It is kept as failed, like any further ones. Retry or remove them with failedMessages.';
+    const remedy =
+      'It is kept as failed, like any further ones. Retry or remove them with failedMessages or synod failed.';
     recipient.warn(reason, () => `${this.lastFailure} ${remedy}`);
     return 1;
   }
@@ -303,6 +305,9 @@ export class Inbox {
     this.#parts.store.write(addJob(keyOf, { id, payload: bytes.subarray(bodyAt, end), delayMs, group }));
   }
 }
+
+const reasonOfFailure = ({ bytes, extraAt, bodyAt }: RecordReader): string =>
+  readUtf8(bytes, extraAt, bodyAt).includes(NO_HANDLER) ? UNHANDLED_REPLY : OVERFLOWED;
 
 function describeFailure({ bytes, fromAt, toAt, extraAt, bodyAt }: RecordReader): string {
   const [receiver, sender] = [readUtf8(bytes, fromAt, toAt), readUtf8(bytes, toAt, extraAt)].map((key) =>

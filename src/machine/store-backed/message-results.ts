@@ -1,12 +1,13 @@
 /**
- * Runs a handler of `onMessage` for a message, and decides whether its result goes back to the sender as a command. Any
- * other result is meant for `call`, and is dropped.
+ * Runs a handler of `onMessage` for a message, and decides whether its result goes back to the sender as a command. A
+ * result with a `type` is a reply, which is kept as failed if the sender has no handler for it. Any other result is meant
+ * for `call`, and is dropped.
  */
 import { kindOf, kindsOf, messageHandlerOf } from '../../api/kinds.ts';
 import { isPartitioned, localKeyOf } from '../../api/partitions.ts';
 import { hasTransactions } from '../../api/transactions-option.ts';
 import { isPromise } from '../../base/promises.ts';
-import { allowsTransactions, HANDLED_RESULTS_FROM } from '../../base/rules.ts';
+import { allowsTransactions, HANDLED_RESULTS_FROM, TYPED_RESULTS_FROM } from '../../base/rules.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import { type AnyDefinition, type ApplyContext, isTable, type StoreContext } from '../definition/machine-definition.ts';
 import { NewCommands } from '../definition/new-commands.ts';
@@ -38,16 +39,18 @@ export class MessageResults {
     // An arrow function returns the id from `enqueue` by accident.
     if (rules >= HANDLED_RESULTS_FROM && result === drafts.jobId) return undefined;
     if (rules < HANDLED_RESULTS_FROM || this.#isHandled(result, sender, version, rules)) send(sender, result);
+    else if (rules >= TYPED_RESULTS_FROM && typeof typeOf(result) === 'string') drafts.failReply(sender, result);
     return undefined;
   };
 
   #isHandled(result: unknown, sender: string, version: number, rules: number): boolean {
-    const type = (result as { type?: unknown } | null)?.type;
+    const type = typeOf(result);
     const kind = this.#kindAt(sender, version);
     if (typeof type !== 'string') return this.#takesUntyped(kind, rules);
     if (kind !== undefined && hasHandler(kind, type)) return !this.#isEarly(kind, result, version);
     // Without transactions, no `call` can have a use for the result.
-    if (!hasTransactions(this.#machine)) this.#context.warnOnce('result', () => describeDrop(type));
+    if (rules < TYPED_RESULTS_FROM && !hasTransactions(this.#machine))
+      this.#context.warnOnce('result', () => describeDrop(type));
     return false;
   }
 
@@ -64,7 +67,7 @@ export class MessageResults {
     return kindOf(kinds, isPartitioned(this.#machine) ? localKeyOf(key) : key, version)?.definition;
   }
 
-  /** Until a switch, the new code must drop what the previous code has no handler for. */
+  /** Until a switch, the new code must not use a handler that the previous code lacks. */
   #isEarly(kind: AnyDefinition, result: unknown, version: number): boolean {
     if (version >= (this.#machine.version ?? 0)) return false;
     const commands = this.#newCommands.get(kind) ?? new NewCommands(kind);
@@ -72,6 +75,8 @@ export class MessageResults {
     return commands.isEarly(result, version);
   }
 }
+
+const typeOf = (result: unknown): unknown => (result as { type?: unknown } | null)?.type;
 
 /** A single function as `apply` takes every type. */
 const hasHandler = (kind: AnyDefinition, type: string): boolean =>

@@ -1,10 +1,12 @@
 /**
  * The routing keys that one transaction has visited, in the order of their first visits. While a nested call runs, it also
- * logs how to undo each write, so that a throw discards exactly the writes of that call.
+ * logs how to undo each write, so that a throw discards exactly the writes of that call. It charges what it holds
+ * to the command's budget.
  */
 
 import { binaryText } from '../../base/binary-text.ts';
 import { readUtf8 } from '../../base/utf8.ts';
+import { commandBudget, ROUTE_COST, WRITE_COST } from '../definition/command-budget.ts';
 import { type Content, RouteWrites, type Write } from './route-writes.ts';
 
 /** Up to this many routing keys are searched linearly. With more, a `Map` is built. */
@@ -23,6 +25,10 @@ export class RouteTable {
   #logged = 0;
   /** The number of savepoints that are open. */
   #depth = 0;
+  /** Savepoints are numbered from 1 in each transaction. These have the number and the position of the open one at each depth. */
+  readonly #numbers = [0];
+  readonly #positions = [0];
+  #opened = 0;
 
   get keys(): string[] {
     return this.routes.slice(0, this.count).map(({ bytes, at, length }) => readUtf8(bytes, at, at + length));
@@ -33,7 +39,7 @@ export class RouteTable {
     if (this.count > KEPT_ROUTES_MAX) this.routes.length = KEPT_ROUTES_MAX;
     this.count = 1;
     this.#index = undefined;
-    this.#depth = 0;
+    this.#depth = this.#opened = 0;
     return this.routes[0];
   }
 
@@ -52,6 +58,7 @@ export class RouteTable {
   }
 
   #add(): RouteWrites {
+    commandBudget.adjust(ROUTE_COST);
     if (this.count === this.routes.length) this.routes.push(new RouteWrites());
     return this.routes[this.count++];
   }
@@ -61,39 +68,53 @@ export class RouteTable {
     if (route.count > 0 || this.count === 1 || route !== this.routes[this.count - 1]) return;
     route.clear(false);
     this.count -= 1;
+    commandBudget.adjust(-ROUTE_COST);
     if (this.count <= SEARCHED_ROUTES_MAX) this.#index = undefined;
     this.#index?.delete(idOfRoute(route));
   }
 
   write(route: RouteWrites, name: string, value: Content | undefined, ttlMs: number, entry: number): void {
-    if (this.#depth > 0) {
-      const pending = route.find(name);
+    commandBudget.charge(WRITE_COST, sizeOf(name, value));
+    const pending = route.find(name);
+    const savepoint = this.#numbers[this.#depth];
+    if (isNeededFor(savepoint, pending)) {
       this.#written[this.#logged] = route;
       this.#replaced[this.#logged++] = pending && { ...pending };
-    }
-    route.set(name, value, ttlMs, entry);
+    } else if (pending !== undefined) refund(pending);
+    route.set(pending, name, value, ttlMs, entry).savepoint = savepoint;
   }
 
-  /** Opens a savepoint, which `release` must close. */
+  /** Opens a savepoint, which `release` must close. Returns its position in the log. */
   savepoint(): number {
-    this.#depth += 1;
+    this.#numbers[++this.#depth] = ++this.#opened;
+    this.#positions[this.#depth] = this.#logged;
     return this.#logged;
   }
 
   /** Discards the writes since a savepoint. */
-  rollBack(savepoint: number): void {
-    while (this.#logged > savepoint) {
+  rollBack(position: number): void {
+    while (this.#logged > position) {
       const route = this.#written[--this.#logged];
       const replaced = this.#replaced[this.#logged];
+      refund(replaced === undefined ? route.writes[route.count - 1] : (route.find(replaced.name) as Write));
       if (replaced === undefined) route.removeNewest();
       else route.restore(replaced);
     }
   }
 
-  /** Closes the newest savepoint. An outer one can still discard its writes. */
+  /** Closes the newest savepoint. The log keeps only what an outer one needs to discard its writes. */
   release(): void {
-    this.#depth -= 1;
-    if (this.#depth === 0) this.#logged = 0;
+    const position = this.#positions[this.#depth];
+    const outer = this.#numbers[--this.#depth];
+    const end = this.#logged;
+    this.#logged = position;
+    for (let i = position; i < end; i++) {
+      const replaced = this.#replaced[i];
+      if (isNeededFor(outer, replaced)) {
+        this.#written[this.#logged] = this.#written[i];
+        this.#replaced[this.#logged++] = replaced;
+      } else if (replaced !== undefined) refund(replaced);
+    }
     if (this.#logged === 0 && this.#written.length > KEPT_ROUTES_MAX) this.#written.length = this.#replaced.length = 0;
   }
 
@@ -102,5 +123,14 @@ export class RouteTable {
     for (let i = 0; i < this.count; i++) this.routes[i].clear(recycles);
   }
 }
+
+/** True if a savepoint must log the write that replaces `pending`. It logs only the first write of each name. */
+const isNeededFor = (savepoint: number, pending: Write | undefined): boolean => (pending?.savepoint ?? 0) < savepoint;
+
+/** An invalid name is refused only when the writes are encoded. */
+const sizeOf = (name: string, value: Content | undefined): number =>
+  (typeof name === 'string' ? name.length : 0) + (typeof value === 'object' ? value.length : 0);
+
+const refund = ({ name, value }: Write): void => commandBudget.refund(WRITE_COST, sizeOf(name, value));
 
 const idOfRoute = ({ bytes, at, length }: RouteWrites): string => binaryText(bytes, at, at + length);

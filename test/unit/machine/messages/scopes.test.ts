@@ -3,13 +3,15 @@ import { throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { encodeOperation, OP_RETRY } from '../../../../src/api/wire/kv/message-commands.ts';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
-import { LATEST_LEVEL, LATEST_RULES, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, LATEST_RULES, RULES_13, rulesOf, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { atomicProtocol } from '../../../../src/client/atomic-calls.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { Handlers } from '../../../../src/machine/definition/machine-definition.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
+import { withWarnings } from '../../../support/machine-warnings.ts';
 import { MessageShard } from '../../../support/message-shards.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the tests also pass values of the wrong types
@@ -143,15 +145,37 @@ test('a handler reaches the key that its message or return came from, and no oth
 });
 
 test("a result becomes a command only if the sender's kind has a handler for its type", () => {
-  for (const rules of [LATEST_RULES, TRANSACTION_RULES]) {
+  for (const rules of [LATEST_RULES, rulesOf(RULES_13, true), TRANSACTION_RULES]) {
     const shard = open(true, rules);
     const results = [5, null, 'note', { balance: 1 }, { type: 'gold' }, { type: 'toString' }, { type: 'rare' }];
     for (const result of results) send(shard, 'ann', 'bob', { type: 'answer', result });
-    // Under earlier rules, each goes on to the receiver's onReturn.
-    assert.equal(shard.read('ann'), rules === LATEST_RULES ? [] : results.map(() => 'bob'));
+    // Before 0.13, each goes on to the receiver's onReturn.
+    assert.equal(shard.read('ann'), rules === TRANSACTION_RULES ? results.map(() => 'bob') : []);
     send(shard, 'cy', 'bob', { type: 'answer', result: { type: 'note' } });
-    assert.equal([shard.read('cy'), shard.messages.failed], [['bob'], 0]);
+    assert.equal(shard.read('cy'), ['bob']);
+    // 0.13 drops the other replies.
+    assert.equal(
+      shard.failed().map(({ id: _id, ...failed }) => failed),
+      results
+        .slice(rules === LATEST_RULES ? 4 : 7)
+        .map((command) => ({ from: 'bob', to: 'ann', command, code: 'ERR_SYNOD_VALUE' })),
+    );
   }
+});
+
+test('a reply without a handler passes no schema, and is kept in the partition of the key that has returned it', () => {
+  const validate = (value: Any) => (value.type === 'send' ? { value } : { issues: [{ message: 'unknown' }] });
+  const command = { '~standard': { version: 1, vendor: 'test', validate } };
+  const [shard, warnings] = withWarnings(() => new MessageShard(machineWith('partitioned', 1, { command }), 0, 1));
+  shard.withLatestRules().switchTo(1);
+  for (const options of [undefined, { partition: 'b' }])
+    send(shard, '{a}ann', 'bob', { type: 'answer', result: { type: 'gold' } }, options);
+  assert.equal(
+    shard.failed().map(({ from, to }) => `${from} ${to}`),
+    ['{a}bob {a}ann', '{b}bob {a}ann'],
+  );
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], /it is a reply for which that key has no handler/);
 });
 
 test('a single function as apply gets a result without a type, unless that may be meant for call', () => {
@@ -202,7 +226,7 @@ test("the id that a message's handler returns from enqueue is not sent back, and
   }
 });
 
-test('until the switch, new code drops a result for which only it has a handler', () => {
+test('until the switch, new code keeps a reply for which only it has a handler as failed, and a retry delivers it', () => {
   const next = machineWith(true, 2, {
     onMessage: { gold: (state: Any) => note(state, 'gold') },
     requiredVersion: ({ type }: Any) => (type === 'gold' ? 2 : 1),
@@ -215,6 +239,9 @@ test('until the switch, new code drops a result for which only it has a handler'
   shard.switchTo(2);
   ask('gold');
   assert.equal(shard.read('ann'), ['bob', 'gold']);
+  shard.run(encodeOperation(OP_RETRY, [], shard.failed()[0].id));
+  deliver(shard);
+  assert.equal([shard.read('ann'), shard.messages.failed], [['bob', 'gold', 'gold'], 0]);
 });
 
 test.run();
