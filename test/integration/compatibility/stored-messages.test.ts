@@ -1,4 +1,4 @@
-/** Release 0.6 wrote these fixtures through stored-messages-main.ts. They must never be regenerated. */
+/** Releases 0.6 to 0.13 wrote these fixtures through stored-messages-main.ts. They must never be regenerated. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -15,7 +15,7 @@ const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 /** The number of the burst's timers that had their effect, as the writer printed it. */
 const FIRED_IN_06 = 557;
 
-const test = suite('messages stored by releases 0.6 and 0.7');
+const test = suite('messages stored by releases 0.6 to 0.13');
 const more = effort(test.skip, test);
 
 function open(scratch: MachineModules, form: string, change = {}, commit = 'd1b3956e') {
@@ -48,8 +48,8 @@ test('after a kill, pending messages and timers have their effect once, and ids 
 
 more('the same holds after a clean close', () => assertWhole('closed'));
 
-more('the same holds for releases 0.7 and 0.9 to 0.11', async () => {
-  for (const commit of ['fd9428e6', '6128d894', '9d2940ec', '39b2e097', '4250dadc'])
+more('the same holds for releases 0.7 and 0.9 to 0.13', async () => {
+  for (const commit of ['fd9428e6', '6128d894', '9d2940ec', '39b2e097', '4250dadc', 'afc8f294'])
     for (const form of ['killed', 'closed']) await assertWhole(form, {}, commit);
 });
 

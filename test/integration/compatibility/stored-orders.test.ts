@@ -1,4 +1,4 @@
-/** Releases 0.4 to 0.11 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
+/** Releases 0.4 to 0.13 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -23,8 +23,9 @@ const optionsFor = (folder: string, kind: Kind) => ({
   spinUs: 0,
 });
 
-const [RELEASE_04, RELEASE_05, RELEASE_06, RELEASE_07] = ['5b3e1354', '7886abf8', 'd1b3956e', 'fd9428e6'];
-const [RELEASE_09, RELEASE_010, RELEASE_011, RELEASE_012] = ['6128d894', '9d2940ec', '39b2e097', '4250dadc'];
+/** The commits of the releases 0.4 to 0.7 and 0.9 to 0.13. */
+const RELEASES = '5b3e1354 7886abf8 d1b3956e fd9428e6 6128d894 9d2940ec 39b2e097 4250dadc afc8f294'.split(' ');
+const [RELEASE_04, ...WITH_RESHARDING] = RELEASES;
 
 type Handle = Opened<Cluster | Node, UntypedMachine>;
 
@@ -81,20 +82,11 @@ async function openNodes(name: string, commit: string, change: object, check?: (
   }
 }
 
-const test = suite('data stored by releases 0.4 to 0.11');
+const test = suite('data stored by releases 0.4 to 0.13');
 const more = effort(test.skip, test);
 
 for (const end of ['closed', 'killed']) {
-  for (const commit of [
-    RELEASE_04,
-    RELEASE_05,
-    RELEASE_06,
-    RELEASE_07,
-    RELEASE_09,
-    RELEASE_010,
-    RELEASE_011,
-    RELEASE_012,
-  ]) {
+  for (const commit of RELEASES) {
     more(
       `a cluster of ${commit} that was ${end} opens with its state, ids, timers, time zone and Redis databases`,
       async () => {
@@ -108,7 +100,7 @@ for (const end of ['closed', 'killed']) {
       },
     );
 
-    const story = commit === RELEASE_012 && end === 'killed' ? test : more;
+    const story = commit === RELEASES.at(-1) && end === 'killed' ? test : more;
     story(`nodes of ${commit} that were ${end} open whole`, () => openNodes(`nodes-${end}`, commit, {}));
 
     more(`a backup of a node of ${commit} that was ${end} restores whole`, async () => {
@@ -122,7 +114,7 @@ for (const end of ['closed', 'killed']) {
   }
 }
 
-for (const commit of [RELEASE_05, RELEASE_06, RELEASE_07, RELEASE_09, RELEASE_010, RELEASE_011, RELEASE_012]) {
+for (const commit of WITH_RESHARDING) {
   for (const end of ['closed', 'killed']) {
     more(`nodes of ${commit} that were resharded and then ${end} open whole, with their later writes`, () =>
       openNodes(`resharded-${end}`, commit, { shards: NEW_SHARDS }, async (node) => {

@@ -1,4 +1,4 @@
-/** Releases 0.8 to 0.11 wrote these fixtures through stored-refusals-main.ts. They must never be regenerated. */
+/** Releases 0.8 to 0.13 wrote these fixtures through stored-refusals-main.ts. They must never be regenerated. */
 import { rejects } from 'node:assert';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,8 +12,10 @@ import { unpackFixture } from '../../support/stored-directory.ts';
 import { LOTS, ROUNDS, writeAuctions } from './stored-refusals.ts';
 
 const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
+const RELEASES_08_TO_12 = ['27dd90b7', '6128d894', '9d2940ec', '39b2e097', '4250dadc'];
+const RELEASE_13 = 'afc8f294';
 
-const test = suite('terms, refusals and the time of a restore stored by releases 0.8 to 0.11');
+const test = suite('terms, refusals and the time of a restore stored by releases 0.8 to 0.13');
 const more = effort(test.skip, test);
 
 function unpack({ root }: MachineModules, commit: string) {
@@ -34,12 +36,12 @@ async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>, round
   }
 }
 
-for (const commit of effort(['27dd90b7', '4250dadc'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097', '4250dadc'])) {
+for (const commit of effort(['27dd90b7', RELEASE_13], [...RELEASES_08_TO_12, RELEASE_13])) {
   test(`a restored node of ${commit} continues the terms of its snapshots, and keeps its refusals and the time of the restore`, async () => {
     using scratch = new MachineModules();
     const options = { ...unpack(scratch, commit), directory: scratch.data };
     const { format, restoredAt } = JSON.parse(readFileSync(join(scratch.data, 'node.json'), 'utf8'));
-    assert.equal([format, typeof restoredAt], [6, 'number']);
+    assert.equal([format, typeof restoredAt], [commit === RELEASE_13 ? 10 : 6, 'number']);
     const [port] = await freePorts(1);
     await using node = await openNode<UntypedMachine>({ ...options, id: 1, members: `1@127.0.0.1:${port}` });
     await assertWhole(node, ROUNDS);

@@ -3,13 +3,14 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { failedMessages, kv, restore } from '../../../src/index.ts';
+import { effort } from '../../support/effort.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
 import { until } from '../../support/until.ts';
 import { type Form, failedOf, partitionsOf, playRound, shardsOf, writeTenants } from './stored-tenants.ts';
 
 const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
-const test = suite('transactions and partitions stored by releases 0.11 and 0.12');
+const test = suite('transactions and partitions stored by releases 0.11 to 0.13');
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: source text has no types
 async function assertWhole(db: any, form: Form, rounds: number): Promise<void> {
@@ -41,12 +42,17 @@ async function assertWhole(db: any, form: Form, rounds: number): Promise<void> {
   for (const partition of partitions) await until(() => db.read(`${partition}account:1`, 'rang'));
 }
 
-for (const [form, release] of [
+const LATEST: [Form, string][] = [
+  ['one-shard', 'afc8f294'],
+  ['partitioned', '4250dadc'],
+];
+const EARLIER: [Form, string][] = [
   ['one-shard', '39b2e097'],
   ['partitioned', '0.12'],
   ['one-shard', '4250dadc'],
-  ['partitioned', '4250dadc'],
-] as const)
+];
+
+for (const [form, release] of effort(LATEST, [...EARLIER, ...LATEST]))
   test(`a killed ${form} cluster of ${release} opens whole, and so does its backup`, async () => {
     using scratch = new MachineModules();
     unpackFixture(`tenants-${form}-${release}.br`, scratch.root);
