@@ -30,6 +30,11 @@ const CHECKS: Readonly<Record<string, Check>> = {
     nodeFlags: ['--single-threaded-gc', '--max-semi-space-size=64', '--min-semi-space-size=64'],
     contracts: true,
   },
+  promises: {
+    summary: 'compares whole nodes with the model of what applications are promised',
+    command: ['sim/nodes/promises/main.js'],
+    contracts: true,
+  },
   cores: {
     summary: 'runs the integration tests, including the tutorial, with 16 cores reported',
     command: [

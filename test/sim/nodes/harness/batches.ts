@@ -1,6 +1,6 @@
 /**
  * Runs many seeds in child processes that are tuned for them. A seed that kills or blocks its process counts as a
- * failure, and the run goes on. This file is also the child's entry point.
+ * failure, and the run goes on. This file is also the entry point of a child that plays stories.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -42,20 +42,23 @@ function crashOf(seed: number, cause: string | number): NodesResult {
   return { seed, violation, virtualMs: 0, events: 0, counts: {}, trace: [], summary: [], parts: [], pairs: {} };
 }
 
-/** Passes each result to `onResult`, which returns false to stop. */
+/** Passes each result to `onResult`, which returns false to stop. Another `program` must call `serveBatch`. */
 export async function simulateInBatches(
   from: number,
   count: number,
   onResult: (result: BatchResult) => boolean,
   options: StoryOptions,
-  { jobs = 1, hasTraces = false } = {},
+  { jobs = 1, hasTraces = false, program = SELF } = {},
 ): Promise<void> {
   let isStopped = false;
   const work = async (batch: Batch): Promise<void> => {
     while (batch.from < batch.end && !isStopped) {
       const execArgv = [...process.execArgv, ...V8_FLAGS, ...COMPILER_FLAGS, ...HEAP_FLAGS];
       const end = Math.min(batch.end, batch.from + SEEDS_PER_PROCESS * batch.step);
-      const child = fork(SELF, [JSON.stringify({ ...batch, end })], { execArgv, env: { ...process.env, ...MALLOC } });
+      const child = fork(program, [JSON.stringify({ ...batch, end })], {
+        execArgv,
+        env: { ...process.env, ...MALLOC },
+      });
       const watchdog = setTimeout(() => child.kill('SIGKILL'), SILENCE_MS);
       const report = (result: NodesResult): void => {
         watchdog.refresh();
@@ -82,7 +85,14 @@ function* seedsOf({ from, end, step }: Batch): Iterable<number> {
   for (let seed = from; seed < end; seed += step) yield seed;
 }
 
-if (process.argv[1] === SELF) {
+/** Runs the batch that the parent has passed, and ends the process. */
+export async function serveBatch(
+  simulate: (
+    seeds: Iterable<number>,
+    onResult: (result: NodesResult) => boolean,
+    options: StoryOptions,
+  ) => Promise<void>,
+): Promise<void> {
   const batch = JSON.parse(process.argv[2]) as Batch;
   let sent: Promise<unknown> | undefined;
   let usedMs = 0;
@@ -97,7 +107,9 @@ if (process.argv[1] === SELF) {
     sent = new Promise((resolve) => process.send?.(message, resolve));
     return process.connected;
   };
-  await simulateNodes(seedsOf(batch), send, batch.options);
+  await simulate(seedsOf(batch), send, batch.options);
   await sent;
   process.exit(0);
 }
+
+if (process.argv[1] === SELF) await serveBatch(simulateNodes);

@@ -1,0 +1,211 @@
+/**
+ * What happens to the cluster between the calls. The model learns only how much real time passes, and how many leaders
+ * take over. A long stop is a step of all wall clocks, so it costs no simulated time.
+ */
+import type { Node } from '../../../../src/engine/node.ts';
+import type { Host } from '../harness/host.ts';
+import type { Operator } from '../harness/operator.ts';
+import type { Callers } from './callers.ts';
+import { HOUR_MS } from './generator.ts';
+import { CHANGE_MS, LATE_MS } from './tolerance.ts';
+
+export interface Scene {
+  operator: Operator;
+  callers: Callers;
+  /** The real time. */
+  now(): number;
+  /** Makes these many hosts the voters of a new cluster, without starting them. */
+  found(count: number, bootstrap: boolean): Host[];
+}
+
+interface Episode {
+  weight: number;
+  needsMajority?: boolean;
+  run(scene: Scene): Promise<void>;
+}
+
+/** Longer than the distance between two calendars in the log. */
+const CALENDAR_MS = 1300;
+
+export async function ready({ operator, callers, now }: Scene): Promise<void> {
+  await operator.ready();
+  callers.startedUpAt = now() + LATE_MS;
+}
+
+/** Runs a fault, often while a command and its messages are under way, and waits until the cluster is whole again. */
+async function disrupt(scene: Scene, fault: () => Promise<unknown>): Promise<void> {
+  const { operator, callers, now } = scene;
+  const { world } = operator.around;
+  await callers.sleepUntil(callers.jobsArriveAt);
+  await callers.clear(2 * callers.callMs);
+  const [from, stepMs] = [now(), world.wallStepMs];
+  const insisting = operator.prng.chance(0.5) ? callers.insist() : undefined;
+  if (insisting !== undefined) await operator.idle(callers.callMs / 2);
+  callers.model.postpone(CHANGE_MS);
+  await fault();
+  await ready(scene);
+  callers.model.outage({ from, to: now() }, world.wallStepMs - stepMs);
+  await (await insisting)?.();
+}
+
+/** Lets real time pass while no node runs. The stop often ends just before a deadline. */
+function skipTime({ operator, callers, now }: Scene): void {
+  const { prng, around } = operator;
+  // A timer that may have fired before the stop would set its own delays from either end of it.
+  if (callers.model.deadlines.some(({ from }) => from <= now())) return;
+  const far = callers.model.deadlines.filter(({ from }) => from > now() + 60_000);
+  const aimedMs = far.length > 0 && prng.chance(0.4) ? prng.pick(far).from - now() - prng.range(1500, 3000) : undefined;
+  const ms = Math.floor(aimedMs ?? prng.pick([0, 60_000, 30 * HOUR_MS, 100 * HOUR_MS, 1000 * HOUR_MS]) * prng.float());
+  around.trace(`${ms} ms pass`);
+  around.world.wallStepMs += ms;
+}
+
+/** Starts all nodes. Sometimes the power fails again while they catch up. */
+async function startAll(scene: Scene): Promise<void> {
+  const { operator, callers } = scene;
+  skipTime(scene);
+  for (const host of operator.members) host.start();
+  if (operator.prng.chance(0.8)) return;
+  await operator.idle(1000);
+  operator.count('second stop during a start');
+  for (const host of operator.members) host.kill(true);
+  callers.model.postpone(CHANGE_MS);
+  for (const host of operator.members) host.start();
+}
+
+function leaderOf({ members, prng }: Operator): { leader: Host; shard: number } {
+  const { shard, leader } = prng.pick((members[0].node as Node).status().shards);
+  return { leader: members.find(({ id }) => id === leader) ?? members[0], shard };
+}
+
+async function restart(operator: Operator, host: Host): Promise<void> {
+  await operator.stop([host]);
+  await operator.idle(operator.prng.pick([0, 1500]));
+  host.start();
+}
+
+const otherShards = ({ prng, around }: Operator): number =>
+  prng.pick([1, 2, 3].filter((count) => count !== around.settings.shards));
+
+async function reshard(scene: Scene, how: true | 'rolling'): Promise<void> {
+  const { operator } = scene;
+  const shards = otherShards(operator);
+  operator.around.settings.shards = shards;
+  if (how === true) await operator.stop(operator.members);
+  for (const host of operator.members) {
+    host.commandLine = { members: host.commandLine.members, shards, reshard: how };
+    if (how === true) continue;
+    await operator.ready();
+    await operator.stop([host]);
+    scene.callers.model.postpone(CHANGE_MS);
+    host.start();
+  }
+  if (how === true) await startAll(scene);
+  await operator.until('all nodes are resharded', () =>
+    operator.members.every(({ node }) => node?.status().shards.length === shards && !node.status().reshard?.isPaused),
+  );
+}
+
+/** The calls after the backup are lost, and the age of the backup is downtime. */
+async function restore(scene: Scene): Promise<void> {
+  const { operator, callers, now } = scene;
+  const { prng, around } = operator;
+  const source = prng.pick(operator.members);
+  await callers.sleepUntil(callers.jobsArriveAt);
+  await callers.clear(10 * callers.callMs);
+  const from = now();
+  await operator.until(`node ${source.id} is backed up`, () => source.backUp());
+  const [restoreModel, stepMs] = [callers.model.at({ from, to: now() }).backUp(), around.world.wallStepMs];
+  if (prng.chance(0.5)) await callers.any();
+  await operator.stop(operator.members);
+  restoreModel();
+  const shards = prng.chance(0.5) ? otherShards(operator) : undefined;
+  if (shards !== undefined) operator.count('restore with other shards');
+  around.settings.shards = shards ?? (around.settings.shards as number);
+  if (prng.chance(0.5)) skipTime(scene);
+  for (const host of scene.found(prng.pick([1, 1, 3]), false)) {
+    host.backup = source.backup;
+    await host.runTool({ name: 'restore', ...(shards && { shards, machine: host.machine }) });
+  }
+  callers.model.postpone(CHANGE_MS);
+  await startAll(scene);
+  await ready(scene);
+  callers.model.outage({ from, to: now() }, around.world.wallStepMs - stepMs);
+}
+
+/** A majority runs throughout each of these. */
+const MINORITY_FAULTS: Record<string, (operator: Operator) => Promise<unknown>> = {
+  'restart of the leader': (operator) => restart(operator, leaderOf(operator).leader),
+  'restart of any node': (operator) => restart(operator, operator.prng.pick(operator.members)),
+  async 'transfer of the leadership'(operator) {
+    const { leader, shard } = leaderOf(operator);
+    const { id } = operator.prng.pick(operator.members.filter((host) => host !== leader));
+    // The leader may have changed meanwhile.
+    await leader.execute(() => leader.node?.transferLeadership(shard, id)).catch(() => {});
+    await operator.idle(300);
+  },
+  async 'isolated leader'(operator) {
+    const { id } = leaderOf(operator).leader;
+    operator.network.isolated.add(id);
+    await operator.idle(2500);
+    operator.network.isolated.delete(id);
+  },
+};
+
+async function minorityFault(scene: Scene): Promise<void> {
+  const name = scene.operator.prng.pick(Object.keys(MINORITY_FAULTS));
+  scene.operator.count(name);
+  await disrupt(scene, () => MINORITY_FAULTS[name](scene.operator));
+}
+
+/** Wall clocks step by up to hours, and leaders change. Only dates follow a wall clock, so no step reaches one. */
+async function wrongClocks(scene: Scene): Promise<void> {
+  const { operator, callers, now } = scene;
+  const { prng, members, around } = operator;
+  const { skewsMs } = around.world;
+  const right = new Map(skewsMs);
+  const date = () => callers.model.deadlines.find(({ isDate }) => isDate)?.from ?? Infinity;
+  while (date() < now() + 120_000) await callers.sleepUntil(date()).then(() => callers.clear());
+  for (let rounds = prng.range(1, 3); rounds > 0; rounds--) {
+    const limitMs = Math.min(prng.pick([20_000, 50 * HOUR_MS]), date() - now() - 60_000);
+    for (const { id } of members) if (prng.chance(0.7)) skewsMs.set(id, Math.round(limitMs * (2 * prng.float() - 1)));
+    around.trace(`the clocks are off by ${JSON.stringify([...skewsMs])}`);
+    await operator.idle(prng.pick([0, CALENDAR_MS]));
+    if (members.length > 1) await minorityFault(scene);
+    // A restarted node gets its shards back after two seconds.
+    await operator.idle(prng.pick([0, 4000]));
+    await callers.auditTime(false);
+  }
+  around.trace('the clocks are right again');
+  skewsMs.clear();
+  for (const [id, ms] of right) skewsMs.set(id, ms);
+  await around.world.sleep(CALENDAR_MS);
+}
+
+export const EPISODES: Readonly<Record<string, Episode>> = {
+  'full stop': {
+    weight: 6,
+    run: (scene) => disrupt(scene, () => scene.operator.stop(scene.operator.members).then(() => startAll(scene))),
+  },
+  restore: { weight: 2, run: restore },
+  resharding: { weight: 1, run: (scene) => disrupt(scene, () => reshard(scene, true)) },
+  'rolling resharding': {
+    weight: 1,
+    needsMajority: true,
+    run: (scene) => disrupt(scene, () => reshard(scene, 'rolling')),
+  },
+  'fault of a minority': { weight: 2, needsMajority: true, run: minorityFault },
+  'wrong clocks': { weight: 4, run: wrongClocks },
+  'loss of the majority': {
+    weight: 1,
+    needsMajority: true,
+    run: (scene) =>
+      disrupt(scene, async () => {
+        const { operator } = scene;
+        const lost = operator.shuffled(operator.members).slice(1);
+        await operator.stop(lost);
+        await operator.around.world.sleep(5 * CHANGE_MS);
+        for (const host of lost) host.start();
+      }),
+  },
+};

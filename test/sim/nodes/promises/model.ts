@@ -1,0 +1,396 @@
+/**
+ * What the manual promises an application, as maps and one real clock. It knows no shards, replicas, logs or leaders, and
+ * imports nothing from src. A message is delivered at once, and time passes only in `advance`.
+ *
+ *   real time   times to live, dates, timers, delayed jobs and rate limits, whether or not the cluster runs
+ *   log time    ids and locks, which an outage postpones
+ */
+import { type Context, createHandlers, type Input, type Job, type State } from './handlers.ts';
+import { between, CHANGE_MS, DATE_EARLY_MS, LATE_MS, SKEW_MS, type Span, STALE_MS, Undecided } from './tolerance.ts';
+
+interface Deadline extends Span {
+  isDate: boolean;
+  /** The call that has set it. The delays of one call keep their exact order, however close they are. */
+  origin: number;
+}
+
+interface Entry {
+  key: string;
+  name: string;
+  value: unknown;
+  ends?: Deadline | undefined;
+}
+
+interface Message {
+  from: string;
+  to: string;
+  command: Input;
+}
+
+/** What a caller gets. The text of a bug is fixed, and so is no part of it. */
+export type Outcome = { reply: unknown } | { code: string; machineCode?: unknown; machineData?: unknown };
+
+/** All that a backup holds. The keys of the maps are made by `slot`. */
+class Data {
+  readonly values = new Map<string, Entry>();
+  /** A timer with a `code` has failed, and no longer has a deadline. */
+  readonly timers = new Map<string, Entry & { code?: unknown }>();
+  readonly ids = new Map<string, { text: string; outcome: Outcome; ends: Span }>();
+  /** When each token bucket is full again. */
+  readonly buckets = new Map<string, Span>();
+  readonly locks = new Set<string>();
+  readonly failedMessages: (Message & { code: unknown })[] = [];
+  jobs: { job: Job; ends?: Deadline | undefined }[] = [];
+}
+
+class Refusal extends Error {}
+
+/** The routing key under which the model keeps the keys of the built-in store. */
+const STORE = '';
+const BUDGET_BYTES = 128 << 20;
+const MESSAGES_BYTES = 16 << 20;
+const WRITE_BYTES = 1024;
+
+const machine = createHandlers((code, message, data) => Object.assign(new Refusal(message), { code, data }));
+const slot = (key: string, name: string): string => `{${key}}${name}`;
+const copy = <Value>(value: Value): Value => (typeof value === 'object' ? JSON.parse(JSON.stringify(value)) : value);
+const compare = <Value>(one: Value, other: Value): number => Number(one > other) - Number(one < other);
+
+/** Null comes first, and stands for every part that cannot be sorted. Booleans, numbers and strings follow. */
+function compareParts(one: unknown, other: unknown): number {
+  const [rank, otherRank] = [one, other].map((part) => ['boolean', 'number', 'string'].indexOf(typeof part));
+  return rank - otherRank || (rank < 0 ? 0 : compare(one, other));
+}
+
+export class Model {
+  #data = new Data();
+  /** The span of the present call, or the window of the timer that is firing. */
+  #now: Span = { from: 0, to: 0 };
+  #origin = 0;
+  /** When the last outage has ended. The timers that fell due in it fire then. */
+  #resumed: Span = { from: 0, to: 0 };
+  readonly #pending: Message[] = [];
+  /** The texts of the bugs so far, which the log must show. */
+  readonly bugs = new Set<string>();
+  readonly #count: (what: string) => void;
+
+  /** `count` is told of each situation that a run reaches. */
+  constructor(count: (what: string) => void) {
+    this.#count = count;
+  }
+
+  // Time
+
+  /** The deadlines that are still to pass, the earliest first. */
+  get deadlines(): Deadline[] {
+    const { values, timers, jobs } = this.#data;
+    const all = [...values.values(), ...timers.values(), ...jobs].flatMap(({ ends }) => ends ?? []);
+    return all.sort((one, other) => one.from - other.from);
+  }
+
+  /** Lets everything happen, in its order, that has surely happened by `now`. Returns the next deadline. */
+  advance(now: number): Span | undefined {
+    for (;;) {
+      const [next] = this.deadlines;
+      if (next === undefined || next.to >= now) return next;
+      this.#pass(next);
+    }
+  }
+
+  /** The following calls take effect within `span`. */
+  at(span: Span): this {
+    if ((this.advance(span.from)?.from ?? Infinity) <= span.to) throw new Undecided('a call meets a deadline');
+    this.#now = span;
+    this.#origin += 1;
+    return this;
+  }
+
+  /** Allows every delay, but no date, to end up to `ms` later. */
+  postpone(ms: number): void {
+    const { ids, buckets } = this.#data;
+    const delays = this.deadlines.filter(({ isDate }) => !isDate);
+    for (const ends of [...delays, ...buckets.values(), ...ids.values().map(({ ends }) => ends)]) ends.to += ms;
+    this.#resumed.to += ms;
+  }
+
+  /** During `span`, log time may have stood still, and for `stoppedMs` of it surely has. */
+  outage(span: Span, stoppedMs: number): void {
+    this.#resumed = { from: span.from + stoppedMs, to: span.to + CHANGE_MS };
+    for (const { ends } of this.#data.ids.values()) {
+      ends.from += stoppedMs;
+      ends.to += span.to - span.from;
+    }
+  }
+
+  /** Returns the function that restores the present data. */
+  backUp(): () => void {
+    const data = structuredClone(this.#data);
+    return () => {
+      this.#data = data;
+    };
+  }
+
+  #deadline(when: number | Date): Deadline {
+    const { from, to } = this.#now;
+    if (typeof when === 'number')
+      return { from: from + when, to: to + when + LATE_MS, isDate: false, origin: this.#origin };
+    const [early, late] = [when.getTime() - SKEW_MS - DATE_EARLY_MS, when.getTime() + SKEW_MS];
+    return { from: Math.max(early, from), to: Math.max(late, to) + LATE_MS, isDate: true, origin: this.#origin };
+  }
+
+  #pass(ends: Deadline): void {
+    const { values, timers, jobs } = this.#data;
+    const timer = timers.values().find((one) => one.ends === ends);
+    const entry = timer ?? values.values().find((one) => one.ends === ends);
+    for (const job of jobs) if (job.ends === ends) job.ends = undefined;
+    if (entry === undefined) return;
+    // Only a timer can tell which of two deadlines came first.
+    for (const { key, ends: other } of [...timers.values(), ...(timer === undefined ? [] : values.values())]) {
+      if (key !== entry.key || other === undefined || other === ends || other.from > ends.to) continue;
+      if (other.origin !== ends.origin || other.isDate || ends.isDate || other.from === ends.from)
+        throw new Undecided('a timer meets another deadline');
+      this.#count('close deadlines');
+    }
+    (timer === undefined ? values : timers).delete(slot(entry.key, entry.name));
+    this.#count(timer === undefined ? 'expired values' : 'fired timers');
+    if (timer === undefined) return;
+    // A late timer sees the values of its due time, but its own delays count from the present.
+    this.#now = { from: Math.max(ends.from, this.#resumed.from), to: Math.max(ends.to, this.#resumed.to) };
+    if (ends.to < this.#resumed.from) this.#count('timers that fell due in a stop');
+    this.#origin += 1;
+    const code = this.#attempt(timer.key, (state, context) => machine.onTimer(state, timer, context));
+    if (code !== undefined) timers.set(slot(timer.key, timer.name), { ...timer, ends: undefined, code });
+    this.#deliver();
+  }
+
+  // Handlers
+
+  #state(key: string, values: Data['values'], staleMs: number, charge = (_bytes: number): void => {}): State {
+    const { from, to } = this.#now;
+    return {
+      get: (name) => copy(values.get(slot(key, name))?.value),
+      list: (prefix) =>
+        [...values.values()]
+          .filter((entry) => entry.key === key && entry.name.startsWith(prefix))
+          .map(({ name, value }) => ({ key: name, value: copy(value) }))
+          .sort((one, other) => compare(one.key, other.key)),
+      ttlMs(name) {
+        const ends = values.get(slot(key, name))?.ends;
+        return ends && between(Math.max(1, ends.from - to), Math.max(1, ends.to - from + staleMs));
+      },
+      put: (name, value, { ttlMs, keepTtl } = {}) => {
+        const old = values.get(slot(key, name));
+        if (old === undefined) charge(WRITE_BYTES + JSON.stringify(value).length);
+        const ends = ttlMs === undefined ? undefined : this.#deadline(ttlMs);
+        values.set(slot(key, name), { key, name, value: copy(value), ends: keepTtl ? old?.ends : ends });
+      },
+      delete(name) {
+        charge(WRITE_BYTES + name.length);
+        values.delete(slot(key, name));
+      },
+    };
+  }
+
+  /** Runs a handler, which takes effect as a whole, or throws and changes nothing. */
+  #run<Result>(key: string, handler: (state: State, context: Context) => Result): Result {
+    const { values, timers } = this.#data;
+    const [newValues, newTimers] = [new Map(values), new Map(timers)];
+    const [messages, jobs]: [Message[], Data['jobs']] = [[], []];
+    let [usedBytes, sentBytes] = [0, 0];
+    const charge = (bytes: number, isSent = false): void => {
+      usedBytes += bytes;
+      sentBytes += isSent ? bytes : 0;
+      if (usedBytes > BUDGET_BYTES || sentBytes > MESSAGES_BYTES) throw new RangeError();
+    };
+    const result = handler(this.#state(key, newValues, 0, charge), {
+      key,
+      setTimer: (name, when, value) => {
+        charge(JSON.stringify(value).length);
+        newTimers.set(slot(key, name), { key, name, value, ends: this.#deadline(when) });
+      },
+      cancelTimer: (name) => void newTimers.delete(slot(key, name)),
+      send(to, command) {
+        charge(JSON.stringify(command).length, true);
+        messages.push({ from: key, to, command });
+      },
+      enqueue: (_queue, job, { delayMs }) => {
+        charge(JSON.stringify(job).length, true);
+        // The delay begins when the job reaches its queue.
+        const ends = delayMs > 0 ? this.#deadline(delayMs) : undefined;
+        jobs.push({ job: job as Job, ends: ends && { ...ends, to: ends.to + LATE_MS } });
+      },
+    });
+    for (const map of [values, timers]) map.clear();
+    for (const [name, entry] of newValues) values.set(name, entry);
+    for (const [name, entry] of newTimers) timers.set(name, entry);
+    this.#pending.push(...messages);
+    this.#data.jobs.push(...jobs);
+    return result;
+  }
+
+  /** Only `refusal` refuses. Anything else that is thrown is a bug, of which the caller learns only the code. */
+  #failure(thrown: unknown, refusalCode: string): Extract<Outcome, { code: string }> {
+    const {
+      code: machineCode,
+      data,
+      message = thrown,
+    } = thrown as { code?: unknown; data?: unknown; message?: string };
+    this.#count(thrown instanceof Refusal ? 'refusals' : 'bugs');
+    if (thrown instanceof Refusal) return { code: refusalCode, machineCode, machineData: data };
+    if (message !== '') this.bugs.add(String(message));
+    return { code: 'ERR_SYNOD_MACHINE_BUG', machineCode };
+  }
+
+  /** Runs a handler that has no caller. Returns the code of its failure, if it fails. */
+  #attempt(key: string, handler: (state: State, context: Context) => void): unknown {
+    try {
+      this.#run(key, handler);
+      return undefined;
+    } catch (thrown) {
+      const { machineCode } = this.#failure(thrown, '');
+      return thrown instanceof Refusal ? machineCode : 'ERR_SYNOD_MACHINE_FAILED';
+    }
+  }
+
+  /** Each message is applied once and in order, or returns to its sender, or is kept as failed. */
+  #deliver(): void {
+    const { failedMessages } = this.#data;
+    for (let message = this.#pending.shift(); message !== undefined; message = this.#pending.shift()) {
+      const { from, to, command } = message;
+      this.#count('messages');
+      const receive = (state: State, context: Context): void => {
+        const result = machine.onMessage.receive(state, command, context) as Input | undefined;
+        if (result?.type === 'receive') context.send(from, result);
+        else if (result?.type !== undefined)
+          failedMessages.push({ from: to, to: from, command: result, code: 'ERR_SYNOD_VALUE' });
+      };
+      const code = command.type === 'receive' ? this.#attempt(to, receive) : 'ERR_SYNOD_VALUE';
+      if (code === undefined) continue;
+      const returned = { to, command, error: { code } };
+      if (this.#attempt(from, (state, context) => machine.onReturn(state, returned, context)) !== undefined)
+        failedMessages.push({ ...message, code });
+    }
+  }
+
+  // Calls of the machine
+
+  /** A command with an id is applied once, and each repetition gets the first outcome, until the id has expired. */
+  propose(key: string, command: Input, { id, idsKeptMs = 86_400_000 }: { id?: string; idsKeptMs?: number }): Outcome {
+    const text = JSON.stringify(command);
+    const known = this.#data.ids.get(slot(key, `${id}`));
+    if (!this.isDecided(key, `${id}`, this.#now)) throw new Undecided('a call meets the end of its id');
+    if (known !== undefined) this.#count(known.ends.from > this.#now.to ? 'repeated ids' : 'expired ids');
+    if (known !== undefined && known.ends.from > this.#now.to)
+      return known.text === text ? known.outcome : { code: 'ERR_SYNOD_ID_USED' };
+    let outcome: Outcome;
+    try {
+      outcome = { reply: this.#run(key, (state, context) => machine.apply.run(state, command, context)) };
+    } catch (thrown) {
+      outcome = this.#failure(thrown, 'ERR_SYNOD_REJECTED');
+    }
+    if (id !== undefined) this.#data.ids.set(slot(key, id), { text, outcome, ends: this.#deadline(idsKeptMs) });
+    this.#deliver();
+    return outcome;
+  }
+
+  /** False if the id may expire during `span`. */
+  isDecided(key: string, id: string, span: Span): boolean {
+    const ends = this.#data.ids.get(slot(key, id))?.ends;
+    return ends === undefined || ends.from > span.to || ends.to < span.from;
+  }
+
+  read(key: string, query: Parameters<typeof machine.query>[1]): Outcome {
+    try {
+      return { reply: machine.query(this.#state(key, this.#data.values, STALE_MS), query) };
+    } catch (thrown) {
+      return this.#failure(thrown, 'ERR_SYNOD_MACHINE_FAILED');
+    }
+  }
+
+  /** Every value is listed unless `by` returns undefined. One for which `by` throws sorts as null. */
+  index(indexName: keyof typeof machine.indexes): Omit<Entry, 'ends'>[] {
+    const { of, by } = machine.indexes[indexName];
+    const entries = [...this.#data.values].flatMap(([stored, { key, name, value }]) => {
+      if (!name.startsWith(of.slice(0, -1))) return [];
+      let parts: unknown[] | undefined;
+      try {
+        parts = by(value as never);
+      } catch {
+        parts = [null];
+      }
+      return parts === undefined ? [] : [{ parts: [...parts, stored], entry: { key, name, value } }];
+    });
+    const order = (one: unknown[], other: unknown[]): number =>
+      one.map((part, at) => compareParts(part, other[at])).find((result) => result !== 0) ?? 0;
+    return entries.sort((one, other) => order(one.parts, other.parts)).map(({ entry }) => entry);
+  }
+
+  // Failed timers and messages
+
+  get failedTimers(): { key: string; name: string; code: unknown }[] {
+    return [...this.#data.timers.values()].flatMap(({ key, name, code }) => (code ? [{ key, name, code }] : []));
+  }
+
+  get failedMessages(): Data['failedMessages'] {
+    return [...this.#data.failedMessages];
+  }
+
+  settleTimer({ key, name }: { key: string; name: string }, how: 'retry' | 'remove'): boolean {
+    const { timers } = this.#data;
+    const { value, code } = timers.get(slot(key, name)) ?? {};
+    if (code === undefined) throw new Undecided('a timer has replaced a failed one after the listing');
+    if (how === 'retry') timers.set(slot(key, name), { key, name, value, ends: this.#deadline(0) });
+    else timers.delete(slot(key, name));
+    return true;
+  }
+
+  settleMessage(message: Data['failedMessages'][number], how: 'retry' | 'remove'): boolean {
+    this.#data.failedMessages.splice(this.#data.failedMessages.indexOf(message), 1);
+    if (how === 'retry') this.#pending.push(message);
+    this.#deliver();
+    return true;
+  }
+
+  // The store and its recipes
+
+  put(name: string, value: string, when: number | Date): void {
+    this.#data.values.set(slot(STORE, name), { key: STORE, name, value, ends: this.#deadline(when) });
+  }
+
+  get(name: string): { value: unknown; ttlMs: unknown } {
+    const state = this.#state(STORE, this.#data.values, STALE_MS);
+    return { value: state.get(name), ttlMs: state.ttlMs(name) };
+  }
+
+  addJob(job: Job, delayMs: number): void {
+    this.#data.jobs.push({ job, ends: delayMs > 0 ? this.#deadline(delayMs) : undefined });
+  }
+
+  get jobs(): { waiting: Job[]; delayed: number } {
+    const { jobs } = this.#data;
+    return { waiting: jobs.map(({ job }) => job), delayed: jobs.filter(({ ends }) => ends !== undefined).length };
+  }
+
+  /** A consumer gets each job that is due, once. */
+  takeJobs(): Job[] {
+    const { jobs } = this.#data;
+    this.#data.jobs = jobs.filter(({ ends }) => ends !== undefined);
+    return jobs.filter(({ ends }) => ends === undefined).map(({ job }) => job);
+  }
+
+  /** Takes tokens that need `costMs` to return, from a bucket that refills within `perMs`. */
+  take(name: string, costMs: number, perMs: number): { ok: boolean; retryAfterMs: unknown } {
+    const { from, to } = this.#now;
+    const full = this.#data.buckets.get(name) ?? { from: 0, to: 0 };
+    const [least, most] = [full.from - to, full.to - from].map((ms) => Math.max(0, ms) + costMs - perMs);
+    if (least > 0) return { ok: false, retryAfterMs: between(least, most) };
+    if (most > 0) throw new Undecided('a call meets the return of a token');
+    this.#data.buckets.set(name, { from: Math.max(full.from, from) + costMs, to: Math.max(full.to, to) + costMs });
+    return { ok: true, retryAfterMs: 0 };
+  }
+
+  /** Takes a lock whose time to live is longer than the log time of any run. Returns false if it is taken. */
+  lock(name: string): boolean {
+    return !this.#data.locks.has(name) && this.#data.locks.add(name).has(name);
+  }
+}
