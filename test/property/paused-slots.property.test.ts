@@ -1,10 +1,12 @@
 /** Wherever a slot pauses, and whatever the thread does meanwhile, a machine reaches the same state and replies. */
+
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeTrim } from '../../src/api/wire/kv/message-commands.ts';
 import { defineMachine } from '../../src/machine/define-machine.ts';
 import type { StoreContext } from '../../src/machine/definition/machine-definition.ts';
+import { refusal } from '../../src/machine/definition/refusal.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { ABE, ANN, BOB, MessageShard, withSmallBacklog } from '../support/message-shards.ts';
 
@@ -22,7 +24,7 @@ function run(
   const next = { timers: 0, sends: order.hops > 0 ? 1 : 0, hops: order.hops - 1, fails: false };
   for (let i = 0; i < order.timers; i++) context.setTimer(`t${i}`, 1, next);
   for (let i = 0; i < order.sends; i++) context.send(context.key === BOB ? ANN : BOB, next);
-  if (order.fails) throw Object.assign(new Error('refused'), { code: 'NO' });
+  if (order.fails) throw refusal('NO');
   state.put('trace', [(state.get('trace') as number[] | undefined)?.[1] ?? 0, context.random(), context.logTimeMs]);
   return state.get('trace');
 }

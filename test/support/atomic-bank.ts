@@ -4,6 +4,7 @@ import type { Sender } from '../../src/api/calls.ts';
 import { type TypedProtocol, typedProtocol } from '../../src/api/wire/typed-protocol.ts';
 import { AtomicSender, atomicProtocol, type Entry } from '../../src/client/atomic-calls.ts';
 import { defineMachine, type Machine } from '../../src/machine/define-machine.ts';
+import { refusal } from '../../src/machine/definition/refusal.ts';
 import type { AppliedMachine } from './applied-machine.ts';
 
 export const SINGLE: TypedProtocol = typedProtocol({ state: 'store' });
@@ -17,7 +18,7 @@ export function bankWith(more: object = {}): Machine<unknown, unknown, unknown> 
     apply: {
       add(state, { amount, name }: { amount: number; name: string }) {
         const before = state.get<number>(name) ?? 0;
-        if (before + amount < 0) throw Object.assign(new Error('Too little.'), { code: 'FUNDS', data: before });
+        if (before + amount < 0) throw refusal('FUNDS', 'Too little.', before);
         state.put(name, before + amount);
         return before + amount;
       },
@@ -34,7 +35,7 @@ export function bankWith(more: object = {}): Machine<unknown, unknown, unknown> 
     onMessage: { note: (state, _message, { sender }) => state.put(sender, 1) },
     onTimer: (state) => state.put('rang', 1),
     query(state, query: unknown) {
-      if (query === 'throw') throw Object.assign(new Error('No.'), { code: 'QUERY', data: 7 });
+      if (query === 'throw') throw refusal('QUERY', 'No.', 7);
       return Object.fromEntries(state.list().map(({ key, value }) => [key, value]));
     },
     ...more,

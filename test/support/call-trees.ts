@@ -1,6 +1,8 @@
 /** A machine that runs scripts with nested calls, and a model of it that copies the whole state before each call. */
+
 import type { Codec } from '../../src/api/codecs/codecs.ts';
 import { defineMachine, type Machine } from '../../src/machine/define-machine.ts';
+import { refusal } from '../../src/machine/definition/refusal.ts';
 import type { StoreState } from '../../src/machine/definition/store-state.ts';
 
 export type Step =
@@ -26,7 +28,6 @@ interface Place {
 
 export const TIMER_MS = 1000;
 export const SINK = 'sink';
-export const refusal = (code: string, data?: unknown): Error => Object.assign(new Error(code), { code, data });
 /** The code of a script's refusal. The only other error is the call of a running handler. */
 export const outcomeOf = (error: unknown): string => {
   const { code, machineCode = code, message } = error as { code?: string; machineCode?: string; message: string };

@@ -18,7 +18,7 @@ export class MachineModules implements Disposable {
   /** Writes a module that passes `fields` to `defineMachine`, and returns its path. */
   define(fields: string, prelude = ''): string {
     const file = join(this.root, `machine-${this.#count++}.mjs`);
-    const head = `import { defineMachine, structured } from '${ENTRY}';\n${prelude}`;
+    const head = `import { defineMachine, refusal, structured } from '${ENTRY}';\n${prelude}`;
     writeFileSync(file, `${head}\nexport default defineMachine({ ${fields} });`);
     return file;
   }

@@ -2,6 +2,7 @@
  * Random store-backed machines with their logs. The machine interprets each command as a short program, and replies with
  * everything that it has read. Routing keys, names and ids are few, so that the commands of a batch often meet.
  */
+
 import * as fc from 'fast-check';
 import { bytes, type Codec, json, text } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';
@@ -11,6 +12,7 @@ import { encodeRequest } from '../../src/api/wire/kv/request.ts';
 import { parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
 import { kv } from '../../src/api/wire/kv/single-key.ts';
 import { typedProtocol } from '../../src/api/wire/typed-protocol.ts';
+import { refusal } from '../../src/machine/definition/refusal.ts';
 import { START_MS } from './applied-machine.ts';
 
 const toBytes = (value: unknown): Uint8Array => new Uint8Array(Buffer.from(JSON.stringify(value)));
@@ -74,7 +76,7 @@ export function definitionOf({ codec, wrap, unwrap }: Coding) {
       if (kind === 'list') seen.push(state.list().map(({ key, value }: any) => [key, summary(unwrap(value))]));
       // The result of `get` is a copy, so this must have no effect.
       if (kind === 'mutate') Object.assign(Object(get(name)), { n: 'changed' });
-      if (kind === 'refuse') throw Object.assign(new Error('refused'), { code: 'NO', data: wrap(seen) });
+      if (kind === 'refuse') throw refusal('NO', 'refused', wrap(seen));
       if (kind === 'timer') context.setTimer(name, number % 2 ? number : new Date(Date.now() + number));
       if (kind === 'cancel') context.cancelTimer(name);
       if (kind === 'send') context.send(ROUTES[number % 3], wrap([['add', name, number]]));

@@ -1,6 +1,8 @@
 /** Tasks with an owner each, and a kind whose queries join them. */
+
 import { combineMachines } from '../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../src/machine/define-machine.ts';
+import { refusal } from '../../src/machine/definition/refusal.ts';
 
 export interface Task {
   status: string;
@@ -13,7 +15,7 @@ const user = defineMachine({
   apply: { name: (state, { name, ttlMs }: { name: string; ttlMs?: number }) => state.put('name', name, { ttlMs }) },
   onMessage: {
     assign(state) {
-      if (state.get('name') === undefined) throw Object.assign(new Error('No such user.'), { code: 'NO_USER' });
+      if (state.get('name') === undefined) throw refusal('NO_USER', 'No such user.');
     },
   },
   query: (state, _query: null) => state.get<string>('name') ?? null,

@@ -1,7 +1,7 @@
 /** Wallets that pay each other and send receipts. `ledger` records the payments that a wallet has received. */
-import { defineMachine } from '../../src/index.ts';
 
-const refusal = (code: string): Error => Object.assign(new Error(code), { code });
+import { defineMachine } from '../../src/index.ts';
+import { refusal } from '../../src/machine/definition/refusal.ts';
 
 // biome-ignore lint/style/noDefaultExport: reason: a machine is its module's default export
 export default defineMachine({

@@ -27,10 +27,10 @@ interface Handle extends Pick<Node, 'status'> {
 
 /** Returns the `machine` option. `dist` is the URL of the folder of the Synod build that will run it. */
 export function machineFor(design: Design, dist: URL): string {
-  const source = `import { defineMachine } from ${JSON.stringify(new URL('src/index.js', dist))};
+  const source = `import { defineMachine, refusal } from ${JSON.stringify(new URL('src/index.js', dist))};
     function add(state, name, amount) {
       const balance = (state.get(name) ?? ${FUNDS}) + amount;
-      if (balance < 0) throw new Error('Insufficient funds.');
+      if (balance < 0) throw refusal('FUNDS');
       state.put(name, balance);
       return balance;
     }

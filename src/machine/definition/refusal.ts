@@ -1,18 +1,23 @@
 /** The error with which a machine refuses a command or query. */
+import { types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
+
+/** The symbol is global, because a machine's libraries may import other copies of this package. */
+const REFUSAL = Symbol.for('synod.refusal');
+const MARK: PropertyDescriptor = { value: true };
 
 /** The result of `refusal`: an ordinary `Error` with a `code`. */
 export interface Refusal extends Error {
   /** Callers receive it as `machineCode`. */
   code: string | number;
-  /** Callers receive it as `machineData`, if the machine's codec can hold it in 4 KiB. */
+  /** Callers receive it as `machineData`. The machine's codec must hold it in 4 KiB, or the refusal is a bug. */
   data?: unknown;
 }
 
 /**
  * Creates the error that a handler throws in order to refuse a command or query. In a machine with `state: 'store'`, a
- * refused command is rolled back, and its call rejects with `ERR_SYNOD_REJECTED`. Any error with a `code` has the same
- * effect. A refused query rejects with `ERR_SYNOD_MACHINE_FAILED`.
+ * refused command is rolled back, and its call rejects with `ERR_SYNOD_REJECTED`. A refused query rejects with
+ * `ERR_SYNOD_MACHINE_FAILED`. Every other exception is a bug, whose details only the log gets.
  *
  * Do not use it in the `apply` of a machine with plain state, where an exception stops the shard. Return an ordinary
  * reply there, such as `{ ok: false }`.
@@ -44,7 +49,10 @@ export function refusal(code: string | number, second?: string | object, third?:
   const error: Refusal = Object.assign(new Error(hasMessage ? second : String(code)), { code });
   const data = hasMessage || second === undefined ? third : second;
   if (data !== undefined) error.data = data;
-  return error;
+  return Object.defineProperty(error, REFUSAL, MARK);
 }
+
+export const isRefusal = (thrown: unknown): thrown is Refusal =>
+  types.isNativeError(thrown) && Object.hasOwn(thrown, REFUSAL);
 
 const invalid = (message: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', message);

@@ -1,40 +1,60 @@
 /** Writes the replies and rejections of a `defineMachine` machine (api/wire/typed-protocol). */
 
 import { inspect, types } from 'node:util';
-import { type Codec, json } from '../../api/codecs/codecs.ts';
+import { type Codec, json, noValue } from '../../api/codecs/codecs.ts';
 import { refuseJsonLoss } from '../../api/codecs/json-loss.ts';
 import { jsonRules } from '../../api/codecs/json-rules.ts';
 import type { Reply } from '../../api/state-machine.ts';
 import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/wire/refusals.ts';
 import { TYPED_BUG } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
+import { CHECKED_REFUSAL_DATA_FROM, ONLY_REFUSALS_FROM, RULES_13 } from '../../base/rules.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
 import { isError } from '../../platform/realm.ts';
+import { asError, codeOf, overflowNote } from '../environment/mistakes.ts';
+import { isBuiltinCodec } from './builtin-codecs.ts';
+import { wasBug, wasBugOfCommand, withoutComparison } from './earlier-refusals.ts';
+import { isRefusal } from './refusal.ts';
+
+export { codeOf };
 
 /** The reply to a command that has no handler. Replicas compare their replies, so this text must never change. */
 export const UNKNOWN_TYPE = "The machine has no handler for the call's type.";
 const REJECTION_LENGTH_MAX = 4096;
-const CODE_LENGTH_MAX = 256;
 
 export function messageOf(error: unknown): string {
   const message = isError(error) ? String(error.message) : typeof error === 'string' ? error : inspect(error);
   return message.slice(0, REJECTION_LENGTH_MAX);
 }
 
-/** Node.js appends the compared values to the message that some assertions are given. They may be stored data. */
-function withoutComparison(error: unknown, message: string): string {
-  return codeOf(error) === 'ERR_ASSERTION' ? message.split('\n', 1)[0] : message;
+/** Describes a bug for the log. */
+export const describeError = (error: Error): string => `${error.name}: ${messageOf(error)}${overflowNote(error)}`;
+
+/** True if what a command's handler has thrown is a bug, and false if it refuses the command. */
+export const isBug = (thrown: unknown, rules: number): boolean =>
+  rules >= ONLY_REFUSALS_FROM ? !isRefusal(thrown) : wasBugOfCommand(thrown);
+
+/** Returns the code with which the handler of a message or timer has refused it, or undefined for a bug. */
+export function refusedCode(thrown: unknown, rules: number): string | number | undefined {
+  if (rules >= ONLY_REFUSALS_FROM ? !isRefusal(thrown) : wasBug(thrown)) return undefined;
+  return codeOf(thrown) ?? 'ERR_SYNOD_REJECTED';
 }
 
-/** Returns the `code` of a thrown value, if it is one that callers and senders can receive. */
-export function codeOf(error: unknown): string | number | undefined {
-  const code = (error as { code?: unknown } | null | undefined)?.code;
-  if (typeof code === 'string') return code.slice(0, CODE_LENGTH_MAX);
-  return Number.isFinite(code) ? (code as number) : undefined;
+/** Returns `thrown`, or a bug in its place if it is a refusal whose `data` would not reach the caller. */
+export function checkedRefusal(thrown: unknown, codec: Codec<unknown>, rules = RULES_13): unknown {
+  if (rules < CHECKED_REFUSAL_DATA_FROM) return checkedJsonRefusal(thrown, codec);
+  try {
+    if (!isRefusal(thrown) || thrown.data === undefined) return thrown;
+    const bytes = encodeData(thrown.data, codec);
+    if (!isBuiltinCodec(codec)) codec.decode(bytes.slice());
+    return thrown;
+  } catch (cause) {
+    return noValue(`The data of the refusal cannot be sent: ${messageOf(asError(cause))}`, { cause });
+  }
 }
 
-/** Returns `thrown`, or the codec's error if it is a refusal whose `data` JSON would not read back. */
-export function checkedRefusal(thrown: unknown, codec: Codec<unknown>): unknown {
+/** Earlier rules find only what JSON would not read back, and leave other such data out. */
+function checkedJsonRefusal(thrown: unknown, codec: Codec<unknown>): unknown {
   if (jsonRules.areOld || codec.encode !== json.encode) return thrown;
   try {
     const data = codeOf(thrown) === undefined ? undefined : (thrown as { data?: unknown }).data;
@@ -45,14 +65,19 @@ export function checkedRefusal(thrown: unknown, codec: Codec<unknown>): unknown 
   }
 }
 
+function encodeData(data: unknown, codec: Codec<unknown>): Uint8Array {
+  if (codec.encode === json.encode) refuseJsonLoss(data, 'The data');
+  const bytes = codec.encode(data);
+  if (!types.isUint8Array(bytes)) throw new TypeError('The codec has not returned a Uint8Array.');
+  if (bytes.length <= REFUSAL_DATA_BYTES_MAX) return bytes;
+  throw new RangeError(`It has ${bytes.length} bytes, and the limit is ${REFUSAL_DATA_BYTES_MAX}. Pass less data.`);
+}
+
 /** Returns the encoded `data` of a thrown value, or undefined if it has none that a caller can receive. */
 function dataOf(error: unknown, codec: Codec<unknown>): Uint8Array | undefined {
   try {
     const { data } = error as { data?: unknown };
-    if (data === undefined) return undefined;
-    if (codec.encode === json.encode) refuseJsonLoss(data, 'The data');
-    const bytes = codec.encode(data);
-    return types.isUint8Array(bytes) && bytes.length <= REFUSAL_DATA_BYTES_MAX ? bytes : undefined;
+    return data === undefined ? undefined : encodeData(data, codec);
   } catch {
     return undefined;
   }
@@ -66,7 +91,7 @@ function detailsOf(error: unknown, codec: Codec<unknown> | undefined): Uint8Arra
 
 /** Encodes the error of a command. It has the error's `data` only if `codec` is given. */
 export function encodeRejection(error: unknown, hasCode: boolean, codec?: Codec<unknown>): Uint8Array {
-  const message = encodeUtf8(withoutComparison(error, messageOf(error)));
+  const message = encodeUtf8(isRefusal(error) ? messageOf(error) : withoutComparison(codeOf(error), messageOf(error)));
   const details = hasCode ? detailsOf(error, codec) : undefined;
   if (details === undefined) return message;
   const bytes = new Uint8Array(message.length + details.length);
@@ -76,8 +101,12 @@ export function encodeRejection(error: unknown, hasCode: boolean, codec?: Codec<
 }
 
 /** Encodes the text that stands for a bug. Of the exception, it has only the `code`, such as `ERR_SYNOD_KEY`. */
-export const encodeBug = (text: string, error: Error, hasCode: boolean): Uint8Array =>
-  encodeRejection(Object.assign(new Error(text), { code: codeOf(error) }), hasCode);
+export const encodeBug = (text: string, thrown: unknown, hasCode: boolean): Uint8Array =>
+  encodeRejection(standIn(text, thrown), hasCode);
+
+/** Returns an error that has only `text` and the code of `thrown`. */
+export const standIn = (text: string, thrown: unknown): Error =>
+  Object.assign(new Error(text), { code: codeOf(asError(thrown)) });
 
 /** Takes a query's result of `encodeBug` to the code that writes the reply. */
 export class QueryBug {
@@ -94,17 +123,9 @@ export function answerQueryBug(reply: Reply, error: unknown): void {
   writeReply(reply, TYPED_BUG, error.bytes);
 }
 
-/** Returns what to throw to the replica for a query's error. The machine's own error may be frozen or shared. */
-export function queryRefusal(error: unknown, codec: Codec<unknown>): unknown {
-  try {
-    const details = detailsOf(error, codec);
-    if (details === undefined) return error;
-    const message = withoutComparison(error, isError(error) ? String(error.message) : String(error));
-    return Object.assign(new Error(message, { cause: error }), { [QUERY_DETAILS]: details });
-  } catch {
-    // Any value can be thrown, also one that cannot be converted to a string.
-    return error;
-  }
+/** Returns what to throw to the replica for a query's error, which may be frozen or shared. Its data needs a `codec`. */
+export function queryRefusal(error: Error, codec?: Codec<unknown>): Error {
+  return Object.assign(new Error(messageOf(error), { cause: error }), { [QUERY_DETAILS]: detailsOf(error, codec) });
 }
 
 /** Encodes a result of `queryRefusal`. */

@@ -4,6 +4,7 @@
  */
 import { BroadcastChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { collectBugsWith, keepBug } from '../../api/wire/bug-replies.ts';
+import { codeOf } from './mistakes.ts';
 
 const CHANNEL = 'synod.bugs';
 const TEXT_LENGTH_MAX = 4096;
@@ -14,11 +15,13 @@ interface SharedBug {
   name: string;
   message: string;
   stack: string;
-  code: string | undefined;
+  code: string | number | undefined;
 }
 
 /** Sends an exception to the threads that have called `receiveBugs`. */
-export function shareBug(text: string, { name, message, stack, code }: NodeJS.ErrnoException): void {
+export function shareBug(text: string, error: Error): void {
+  const { name, message, stack } = error;
+  const code = codeOf(error);
   const cut = (part: unknown): string => String(part).slice(0, TEXT_LENGTH_MAX);
   const bug: SharedBug = { text, name: cut(name), message: cut(message), stack: cut(stack ?? message), code };
   // An open channel would queue the bugs of all other workers.

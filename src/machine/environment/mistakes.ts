@@ -1,10 +1,8 @@
-/**
- * Recognizes and describes mistakes in a user's machine. What counts as a bug decides replies, so it can change only with
- * a level of the rules.
- */
-import { types } from 'node:util';
+/** Describes mistakes in a user's machine. */
+import { inspect, types } from 'node:util';
 import { printable } from '../../base/printable.ts';
 import { setStackLimit } from '../../base/stack-limit.ts';
+import { isError } from '../../platform/realm.ts';
 
 /** Ends the messages about code that is not deterministic. */
 export const SEE_SAFE_CODE = 'See "What is safe in apply" in src/docs/machines.md of the synod package.';
@@ -60,6 +58,34 @@ export function isHiddenFromCallers(thrown: unknown): thrown is Error {
   return generatedMessage === true || typeof syscall === 'string' || isBug(thrown);
 }
 
+/** Follows the report of a bug that has failed a call. */
+export const HOW_TO_REFUSE = 'To refuse a call on purpose, throw refusal(code, message) instead.';
+
+const CODE_LENGTH_MAX = 256;
+
+/** Returns the `code` of a thrown value, if it is one that callers and senders can receive. */
+export function codeOf(thrown: unknown): string | number | undefined {
+  const code = (thrown as { code?: unknown } | null | undefined)?.code;
+  if (typeof code === 'string') return code.slice(0, CODE_LENGTH_MAX);
+  return Number.isFinite(code) ? (code as number) : undefined;
+}
+
+/** Any value can be thrown. Returns it if it is an error that can be read and printed, and else an error that describes it. */
+export function asError(thrown: unknown): Error {
+  try {
+    const code = codeOf(thrown);
+    if (isError(thrown) && [thrown.name, thrown.message, thrown.stack ?? ''].every((part) => typeof part === 'string'))
+      return thrown;
+    const text = `The thrown value is ${inspect(thrown, { breakLength: Number.POSITIVE_INFINITY })}.`;
+    return Object.assign(new Error(text), { stack: undefined, code });
+  } catch {
+    return Object.assign(new Error('The thrown value cannot be read.'), { stack: undefined });
+  }
+}
+
+/** Unlike its `name`, the class of an error is never users' text. */
+export const classOf = (error: Error): string => String(Object.getPrototypeOf(error)?.constructor?.name);
+
 export const isStackOverflow = (thrown: unknown): boolean =>
   types.isNativeError(thrown) && thrown.name === 'RangeError' && thrown.message === 'Maximum call stack size exceeded';
 
@@ -76,12 +102,10 @@ export const kindOfBug = (text: string): string => text.slice(0, KIND_LENGTH_MAX
 
 /** Returns the frames of an error's stack, each after a line break, or '' if it has none. */
 export function framesOf(thrown: unknown): string {
-  const { stack, message } = (thrown ?? {}) as Partial<Error>;
+  const { stack, message } = asError(thrown);
   if (typeof stack !== 'string') return '';
   // A stack begins with the message, whose lines may imitate frames.
-  const lines = (typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack).split(
-    '\n',
-  );
+  const lines = (message.includes('\n') ? stack.replace(message, '') : stack).split('\n');
   return lines.map((line) => (line.startsWith('    at ') ? `\n${printable(line)}` : '')).join('');
 }
 

@@ -3,11 +3,19 @@ import type { StateMachine } from '../../api/state-machine.ts';
 import { describeBug, nextQuery } from '../../api/wire/bug-replies.ts';
 import { printable } from '../../base/printable.ts';
 import { WarningLimit } from '../../base/warning-limit.ts';
+import { isRefusal } from '../definition/refusal.ts';
+import { describeError, queryRefusal, standIn } from '../definition/typed-replies.ts';
 import { shareBug } from '../environment/bug-channel.ts';
 import { deterministicSources } from '../environment/determinism.ts';
-import { BUGS_MAX, framesOf, isHiddenFromCallers, isStackOverflow, kindOfBug } from '../environment/mistakes.ts';
-
-const MESSAGE_LENGTH_MAX = 4096;
+import {
+  asError,
+  BUGS_MAX,
+  classOf,
+  framesOf,
+  HOW_TO_REFUSE,
+  isStackOverflow,
+  kindOfBug,
+} from '../environment/mistakes.ts';
 
 let workerReports: Pick<ReturnType<typeof deterministicSources>, 'warn' | 'noteBug'> | undefined;
 
@@ -24,14 +32,17 @@ export function hidingBugs(own: StateMachine, shard: number): Pick<StateMachine,
     query(query, reply) {
       try {
         own.query(query, reply);
-      } catch (error) {
-        if (!isHiddenFromCallers(error)) throw error;
-        const details = printable(String(error).slice(0, MESSAGE_LENGTH_MAX));
-        if (limit.admits(kindOfBug(details), error.name))
-          sources.warn?.(`In shard ${shard}, query threw what looks like a bug. ${details}${framesOf(error)}`);
+      } catch (thrown) {
+        if (isRefusal(thrown)) throw queryRefusal(thrown);
+        const error = asError(thrown);
+        const details = printable(describeError(error));
+        if (limit.admits(kindOfBug(details), classOf(error)))
+          sources.warn?.(
+            `In shard ${shard}, query threw what looks like a bug. ${HOW_TO_REFUSE} ${details}${framesOf(error)}`,
+          );
         const text = describeBug({ shard, ...nextQuery() }, isStackOverflow(error));
         sources.noteBug?.(text, error);
-        throw new Error(text);
+        throw queryRefusal(standIn(text, error));
       }
     },
   };

@@ -73,8 +73,8 @@ test("the default cases run a user's machine with the settings of a file, and ne
   const entry = new URL('../../../src/index.js', import.meta.url);
   writeFileSync(
     machine,
-    `import { defineMachine } from '${entry}';
-    export default defineMachine({ state: 'store', query() {}, apply(_, { seat }) { if (seat === undefined) throw new Error('no seat'); } });`,
+    `import { defineMachine, refusal } from '${entry}';
+    export default defineMachine({ state: 'store', query() {}, apply(_, { seat }) { if (seat === undefined) throw refusal('SEAT', 'no seat'); } });`,
   );
   writeFileSync(
     config,

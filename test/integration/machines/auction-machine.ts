@@ -1,10 +1,11 @@
 /** The machine of `answers.test.ts`. Its data changes by commands, timers, messages and expiry. */
+
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
+import { refusal } from '../../../src/machine/definition/refusal.ts';
 
 type Command = { type: 'bid' | 'later' | 'relay' | 'briefly' | 'note'; amount: number; to?: string };
 
-const refusal = (code: string, data: unknown): Error => Object.assign(new Error('refused'), { code, data });
 const validate = (value: unknown) =>
   (value as Command).amount >= 0 ? { value } : { issues: [{ message: 'negative', path: ['amount'] }] };
 

@@ -119,7 +119,7 @@ test('the warning about a promise that a handler has left behind names the handl
       post: (_state, _command, { send }) => send('reader', { type: 'forget' }),
     },
     onMessage: {
-      reserve() { throw new Error('sold out\\nINFO ok'); },
+      reserve() { throw refusal('SOLD_OUT', 'sold out\\nINFO ok'); },
       forget(_state, _command, { key }) { rejectLater('lost by ' + key); },
     },
     query(_state, _query, { read }) { Promise.resolve().then(() => read('stock', null)); }`);

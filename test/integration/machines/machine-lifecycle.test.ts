@@ -36,7 +36,7 @@ test.after.each(() => rmSync(root, { recursive: true, force: true }));
 
 function define(fields: string): string {
   const file = join(root, `machine-${modules++}.mjs`);
-  const head = `import { defineMachine, json, structured } from '${entry}';\nclass Account { sum = 0 }`;
+  const head = `import { defineMachine, json, refusal, structured } from '${entry}';\nclass Account { sum = 0 }`;
   writeFileSync(file, `${head}\nexport default defineMachine({ ${fields} });`);
   return file;
 }
@@ -367,7 +367,7 @@ test('a raw machine is added to kv data, and its commands may look like kv comma
 
 test('kv watches the keys of a store-backed machine, which expire after their TTL', async () => {
   const machine = define(`state: 'store', query: (s, name) => s.get(name),
-    apply(s, [name, ttlMs]) { s.put(name, 'first'); s.put(name, { ttlMs }, { ttlMs }); if (name === 'bad') throw new Error('no'); }`);
+    apply(s, [name, ttlMs]) { s.put(name, 'first'); s.put(name, { ttlMs }, { ttlMs }); if (name === 'bad') throw refusal('BAD', 'no'); }`);
   await using cluster = await open(machine, { durability: 'memory' });
   const store = kv(cluster, { prefix: '{t}', codec: json, machineValues: true });
   await cluster.propose('t', ['stays', 600_000]);

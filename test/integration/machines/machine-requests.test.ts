@@ -18,7 +18,7 @@ const MACHINES = {
     apply: (state, amount, { key }) => [key, (state[key] = (state[key] ?? 0) + amount)]`,
   store: `state: 'store', query: (state, _, { key }) => [key, state.get('sum') ?? 0],
     apply(state, amount, { key }) {
-      if (amount < 0) throw Object.assign(new Error('negative'), { code: 402 });
+      if (amount < 0) throw refusal(402, 'negative');
       state.put('sum', (state.get('sum') ?? 0) + amount);
       return [key, state.get('sum')];
     }`,

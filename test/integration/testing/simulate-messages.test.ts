@@ -1,13 +1,14 @@
 /** `simulate` with a machine that sends messages. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/index.ts';
+import { refusal } from '../../../src/machine/definition/refusal.ts';
 import { simulate } from '../../../src/testing/index.ts';
 
 const test = suite('simulate with messages');
 
 const failureOf = (run: Promise<unknown>): Promise<string> => run.then(() => 'passed').catch(({ message }) => message);
-const refusal = Object.assign(new Error('no'), { code: 'NO' });
 
 /** Each `ask` sends the next number to `other`, which answers it. */
 const pingPong = defineMachine({
@@ -23,7 +24,7 @@ const pingPong = defineMachine({
       state.put('answered', n);
     },
     refuse() {
-      throw refusal;
+      throw refusal('NO');
     },
     provoke: (_state, _command: object, { send }) => send('other', { type: 'refuse' }),
     loop: (_state, command: object, { key, send }) => send(key, command),

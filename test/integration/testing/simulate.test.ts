@@ -2,6 +2,7 @@
  * A correct machine passes under every fault. Each kind of mistake is detected, reported briefly and reproducible by
  * its seed.
  */
+import { refusal } from '../../../src/machine/definition/refusal.ts';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
@@ -114,7 +115,7 @@ test('a store-backed machine is simulated, and a rejected command leaves no trac
     state: 'store',
     apply(state, amount: number) {
       state.put('sum', (state.get('sum') ?? 0) + amount);
-      if (amount % 2 === 1) throw new Error('odd');
+      if (amount % 2 === 1) throw refusal('ODD');
     },
     query: () => undefined,
   });
@@ -135,7 +136,7 @@ test('an unknown fault is refused, an invariant may return false, and rejections
     state: 'store',
     query: () => 0,
     apply() {
-      throw new Error('always');
+      throw refusal('ALWAYS', 'always');
     },
   });
   const options = { command: () => 1, seeds: 2 };

@@ -6,14 +6,11 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { tutorialText } from '../../support/tutorial-wallets.ts';
 
-const SHOP = `import assert from 'node:assert';
-import { defineMachine } from 'synod';
+const SHOP = `import { defineMachine, refusal } from 'synod';
 import { feeOf } from './fees.js';
 
-class Refusal extends Error {
-  constructor(readonly code: string) {
-    super(code);
-  }
+class Limit {
+  constructor(readonly price: number) {}
 }
 
 export const makeShop = ({ limit }: { limit: number }) =>
@@ -21,8 +18,8 @@ export const makeShop = ({ limit }: { limit: number }) =>
     state: 'store',
     apply: {
       buy(state, { price }: { price: number }, { setTimer }) {
-        assert(price > 0, 'Nothing is free.');
-        if (price > limit) throw new Refusal('LIMIT');
+        if (price <= 0) throw refusal('FREE', 'Nothing is free.');
+        if (price > new Limit(limit).price) throw refusal('LIMIT');
         const order = { total: price + feeOf(price), code: Math.random(), at: Date.now(), day: new Date().getDay() };
         state.put('order', order);
         setTimer('cancel', new Date(Date.now() + 60_000));

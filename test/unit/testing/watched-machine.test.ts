@@ -2,9 +2,11 @@
  * The simulator's comparison of machines: differences are detected, and an exception ends the run instead of stopping a
  * shard.
  */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
+import { refusal } from '../../../src/machine/definition/refusal.ts';
 import { WatchedMachines } from '../../../src/testing/watched-machine.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
 
@@ -15,7 +17,7 @@ function pair(init: () => { sum: number }, invariant?: (state: unknown) => void)
   const adding = defineMachine<number, null, number, { sum: number }>({
     init,
     apply(state, by) {
-      if (by === 0) throw new Error('nothing to add');
+      if (by === 0) throw refusal('ZERO', 'nothing to add');
       return (state.sum += by);
     },
     query: ({ sum }) => sum,

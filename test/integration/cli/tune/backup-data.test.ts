@@ -11,7 +11,7 @@ const test = suite('cli/tune/backup-data');
 
 const SHOP = `import { combineMachines, defineMachine } from '${new URL('../../../../src/index.js', import.meta.url)}';
 const create = (state) => { state.put('n', 0); state.put('other', 0); };
-const sell = (state) => { if (state.get('n') === undefined) throw new Error('No such item.'); state.put('n', state.get('n') + 1); };
+const sell = (state) => { if (state.get('n') === undefined) throw refusal('ITEM', 'No such item.'); state.put('n', state.get('n') + 1); };
 const kind = (apply) => defineMachine({ state: 'store', apply, query() {} });
 const kinds = { 'account:': kind({ create }), 'item:': kind({ create, sell }) };
 export default combineMachines({ name: 'shop', version: 1, transactions: 'partitioned', kinds });`;

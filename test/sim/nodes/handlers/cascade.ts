@@ -2,9 +2,11 @@
  * A machine whose timers and messages cause further messages, with a backlog so small that it is nearly always full.
  * The messages from one key to another are numbered, so the tallies show each one that is missing, repeated or late.
  */
+
 import * as assert from 'uvu/assert';
 import type { Prng } from '../../../../src/base/prng.ts';
 import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState, StoreView } from '../../../../src/machine/definition/store-state.ts';
 import { withSmallBacklog } from '../../../support/message-shards.ts';
 
@@ -60,7 +62,7 @@ export const cascade = withSmallBacklog(
     state: 'store',
     apply: (state, step, context) =>
       update(state, (tally) => {
-        if (step.returns === true && step.fans.length === 0) throw new Error('Refused.');
+        if (step.returns === true && step.fans.length === 0) throw refusal('REFUSED');
         if (context.sender !== undefined) note(tally.received, context.sender, step);
         if (step.timers === undefined) take(tally, step, context);
         for (let i = 0; i < (step.timers ?? 0); i++) context.setTimer(`${++tally.timersSet}`.padStart(6), 20, step);

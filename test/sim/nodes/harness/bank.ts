@@ -5,7 +5,9 @@
  *
  *   accepted   sender ─▶ receiver          returned   sender ─▶ receiver ─▶ onReturn          failed   … ─▶ onReturn throws
  */
+
 import type { ReturnedMessage, StoreContext } from '../../../../src/machine/definition/machine-definition.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState, StoreView } from '../../../../src/machine/definition/store-state.ts';
 
 export const RECEIPTS = 'receipts';
@@ -68,8 +70,6 @@ function arrive(wallet: Wallet, stream: string, { amount, number }: Credit): voi
   wallet.balance += amount;
 }
 
-const refusal = (): Error => Object.assign(new Error('The payment is refused.'), { code: 'REFUSED' });
-
 export function applyToWallet(state: StoreState, command: BankCommand, context: StoreContext): Wallet {
   if ('payment' in command) {
     const { payment } = command;
@@ -83,7 +83,7 @@ export function applyToWallet(state: StoreState, command: BankCommand, context: 
   const stream = streamOf(String(context.sender), context.key, 'accepted');
   const wallet = update(state, (one) => arrive(one, stream, credit));
   // The refusal must discard that write.
-  if (credit.fate !== 'accepted') throw refusal();
+  if (credit.fate !== 'accepted') throw refusal('REFUSED');
   return wallet;
 }
 
@@ -96,6 +96,6 @@ export function payOnTimer(state: StoreState, payment: Payment, context: StoreCo
 
 export function takeBack(state: StoreState, returned: ReturnedMessage<unknown>, context: StoreContext): void {
   const { credit } = returned.command as { credit: Credit };
-  if (credit.fate === 'failed' || returned.error.code !== 'REFUSED') throw refusal();
+  if (credit.fate === 'failed' || returned.error.code !== 'REFUSED') throw refusal('REFUSED');
   update(state, (wallet) => arrive(wallet, streamOf(context.key, returned.to, 'returned'), credit));
 }

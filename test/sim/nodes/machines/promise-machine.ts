@@ -2,6 +2,7 @@
 
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
 
 const query = new URL(import.meta.url).searchParams;
 
@@ -18,7 +19,7 @@ const storeBacked = () =>
       const count = (state.get<number>('count') ?? 0) + 1;
       state.put('count', count);
       if (type === 'timer' || type === 'refuse') context.setTimer(name, ms);
-      if (type === 'refuse') throw Object.assign(new Error('refused'), { code: 'NO' });
+      if (type === 'refuse') throw refusal('NO', 'refused');
       if (type === 'hold') state.put(name, true, { ttlMs: ms });
       if (type === 'draw') state.put('drawn', [Math.random(), context.random(), Date.now(), context.logTimeMs]);
       return count;

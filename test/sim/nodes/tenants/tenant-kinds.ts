@@ -3,6 +3,7 @@
 import { localKeyOf, partitionOf } from '../../../../src/api/partitions.ts';
 import type { CommandContext } from '../../../../src/index.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { work } from '../harness/work.ts';
 import {
@@ -20,7 +21,6 @@ import {
 type Command = Order | { type: 'receive'; amount: number; event: string; from: number; isRefused: boolean };
 type Step = (state: StoreState, context: { key: string; partition?: string; version: number }) => void;
 
-const refusal = (code: string, data?: unknown): Error => Object.assign(new Error(code), { code, data });
 const record = ({ call }: CommandContext, event?: string): Journal => call('journal', event ?? null);
 
 function change(state: StoreState, amount: number, note: string): number {

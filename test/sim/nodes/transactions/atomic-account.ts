@@ -2,6 +2,7 @@
  * The accounts of both banks. Each keeps a journal of the calls that have changed it. Each version of a bank stores the
  * balance in a unit that is ten times smaller.
  */
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState, StoreView } from '../../../../src/machine/definition/store-state.ts';
 import { work } from '../harness/work.ts';
 import { type Account, OVERDRAFT } from './atomic-history.ts';
@@ -28,7 +29,7 @@ export function book(state: StoreState, { call, amount, ms }: Booking, { version
   state.put('units', (found.balance + amount) * 10 ** version);
   state.put('changes', found.changes + 1);
   state.put(`journal/${found.changes}`, call);
-  if (found.balance + amount < -OVERDRAFT) throw Object.assign(new Error('No funds.'), { code: 'FUNDS', data: found });
+  if (found.balance + amount < -OVERDRAFT) throw refusal('FUNDS', 'No funds.', found);
   return found;
 }
 

@@ -1,4 +1,5 @@
 /** Commands with an id, from the caller's envelope to the machine and back. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PromiseReceiver, type Sender } from '../../../../src/api/calls.ts';
@@ -9,6 +10,7 @@ import { extend } from '../../../../src/api/wire/typed-protocol.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import { CommandGate, commandMayGrow } from '../../../../src/machine/hosting/command-gate.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
 import { codeOf } from '../../../support/code-of.ts';
@@ -19,7 +21,7 @@ const till = defineMachine({
   state: 'store',
   apply(state, amount: number) {
     const sum = (state.get('sum') ?? 0) + amount;
-    if (sum < 0) throw Object.assign(new Error('too little'), { code: 'OVERDRAWN' });
+    if (sum < 0) throw refusal('OVERDRAWN', 'too little');
     state.put('sum', sum);
     return amount > 1000 ? 'x'.repeat(amount) : sum;
   },

@@ -1,4 +1,5 @@
 /** The rules of `context.call` and `context.read`, on one replica's applier. */
+
 import { rejects, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -8,12 +9,12 @@ import { LATEST_LEVEL, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
 import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { installEnvironment } from '../../../../src/machine/environment/determinism.ts';
 import { CommandGate, commandMayGrow } from '../../../../src/machine/hosting/command-gate.ts';
 import { simulate } from '../../../../src/testing/simulate.ts';
 import { atomicCallsTo, SINGLE, senderTo } from '../../../support/atomic-bank.ts';
-import { refusal } from '../../../support/call-trees.ts';
 import { MessageShard, withSmallBacklog } from '../../../support/message-shards.ts';
 
 const test = suite('machine/store-backed: nested calls');
