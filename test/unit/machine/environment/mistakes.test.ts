@@ -123,9 +123,8 @@ test("users' text adds no line, frame or terminal escape to the report of an err
     shard.propose('k', '');
     shard.logTimeMs += 10;
     assert.throws(() => shard.propose('k', FORGED));
-    checkEscaped(shard.applier.takeTimerFailure());
   });
-  assert.is(warnings.length, 2);
+  assert.is(warnings.length, 3);
   warnings.forEach(checkEscaped);
   checkEscaped(new MachineFailure(new TypeError(FORGED)).details);
 });
