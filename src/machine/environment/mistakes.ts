@@ -102,11 +102,14 @@ export const kindOfBug = (text: string): string => text.slice(0, KIND_LENGTH_MAX
 
 /** Returns the frames of an error's stack, each after a line break, or '' if it has none. */
 export function framesOf(thrown: unknown): string {
-  const { stack, message } = asError(thrown);
-  if (typeof stack !== 'string') return '';
-  // A stack begins with the message, whose lines may imitate frames.
-  const lines = (message.includes('\n') ? stack.replace(message, '') : stack).split('\n');
-  return lines.map((line) => (line.startsWith('    at ') ? `\n${printable(line)}` : '')).join('');
+  try {
+    const { stack = '', message = '' } = thrown as Partial<Error>;
+    // A stack begins with the message, whose lines may imitate frames.
+    const lines = (message.includes('\n') ? stack.replace(message, '') : stack).split('\n');
+    return lines.map((line) => (line.startsWith('    at ') ? `\n${printable(line)}` : '')).join('');
+  } catch {
+    return '';
+  }
 }
 
 const STACK_FRAMES = 10;

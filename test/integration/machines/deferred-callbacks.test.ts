@@ -17,7 +17,7 @@ function scene(definition: string, head = '', wrap = (machine: string) => machin
   const home = mkdtempSync(join(tmpdir(), 'synod-deferred-'));
   const [machine, file] = [join(home, 'machine.mjs'), join(home, 'lines')];
   const source = `import fs from 'node:fs';
-    import { combineMachines, defineMachine } from '${synod}';
+    import { combineMachines, defineMachine, refusal } from '${synod}';
     const file = ${JSON.stringify(file)};
     let log;
     const rejectLater = (text) => Promise.resolve().then(() => { throw new Error(text); });

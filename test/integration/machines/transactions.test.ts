@@ -1,4 +1,5 @@
 /** `proposeAtomic` and `readAtomic` on real handles, threads, clients and directories. */
+
 import { rejects } from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,6 +20,7 @@ import {
   restore,
   type StoreView,
 } from '../../../src/index.ts';
+import { refusal } from '../../../src/machine/definition/refusal.ts';
 import { openTestCluster, type Random, simulate } from '../../../src/testing/index.ts';
 import { add, bankWith } from '../../support/atomic-bank.ts';
 import { openEndpoint } from '../../support/http-endpoint.ts';
@@ -104,7 +106,7 @@ test('no index, watch or subscription shows half of an order and its stock', asy
   const article = defineMachine({
     state: 'store',
     apply(state, units: number) {
-      if (units === 0) throw new Error('Sold out.');
+      if (units === 0) throw refusal('SOLD_OUT', 'Sold out.');
       state.put('sold', (state.get('sold') ?? 0) + units);
     },
     query: (state) => state.get<number>('sold') ?? 0,

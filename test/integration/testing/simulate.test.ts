@@ -2,11 +2,12 @@
  * A correct machine passes under every fault. Each kind of mistake is detected, reported briefly and reproducible by
  * its seed.
  */
-import { refusal } from '../../../src/machine/definition/refusal.ts';
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
+import { refusal } from '../../../src/machine/definition/refusal.ts';
 import { simulate } from '../../../src/testing/simulate.ts';
 import { effort } from '../../support/effort.ts';
 import ledger from '../examples/ledger.ts';

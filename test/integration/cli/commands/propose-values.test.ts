@@ -39,12 +39,12 @@ const WALLET = `synod.defineMachine({ state: 'store',
   apply(state, amount) {
     if (amount === null) return amount.bug;
     const balance = (state.get('balance') ?? 0) + amount;
-    if (balance < 0) throw refusal('FUNDS', 'Not \\x1b[2Jtoday.', { short: -balance });
+    if (balance < 0) throw synod.refusal('FUNDS', 'Not \\x1b[2Jtoday.', { short: -balance });
     state.put('balance', balance);
     return amount === 0 ? undefined : { balance };
   },
   query(state, isRefused) {
-    if (isRefused) throw refusal('PRIVATE', 'Private.');
+    if (isRefused) throw synod.refusal('PRIVATE', 'Private.');
     return state.get('balance');
   } })`;
 

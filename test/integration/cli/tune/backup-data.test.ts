@@ -9,7 +9,7 @@ import { MachineModules } from '../../../support/machine-modules.ts';
 
 const test = suite('cli/tune/backup-data');
 
-const SHOP = `import { combineMachines, defineMachine } from '${new URL('../../../../src/index.js', import.meta.url)}';
+const SHOP = `import { combineMachines, defineMachine, refusal } from '${new URL('../../../../src/index.js', import.meta.url)}';
 const create = (state) => { state.put('n', 0); state.put('other', 0); };
 const sell = (state) => { if (state.get('n') === undefined) throw refusal('ITEM', 'No such item.'); state.put('n', state.get('n') + 1); };
 const kind = (apply) => defineMachine({ state: 'store', apply, query() {} });

@@ -29,7 +29,7 @@ const storeBacked = () =>
       if (name === 'throws') throw new Error('a failing timer');
     },
     query(state, name) {
-      if (name === null) throw new Error('a failing query');
+      if (name === null) throw refusal('NULL', 'a failing query');
       return state.get(name) ?? null;
     },
   });

@@ -5,7 +5,7 @@ import { type Codec, json, schemaMismatch } from '../../../../src/api/codecs/cod
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { readError } from '../../../../src/api/wire/resp-runs.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
+import { RULES_07, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
 import { replyError } from '../../../../src/coordinator/calls/errors.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal as exported } from '../../../../src/machine/definition/refusal.ts';
@@ -24,7 +24,7 @@ function throwing(thrown: unknown, codec: Codec<unknown> = json, level = RULES_0
   return replica;
 }
 
-const refusal = (data: unknown, code: unknown = 'LOW'): Error => Object.assign(new Error('too low'), { code, data });
+const refusal = (data: unknown, code: string | number = 'LOW'): Error => exported(code, 'too low', data);
 const replyOf = (replica: AppliedMachine): Uint8Array => replica.apply(replica.protocol.encodeCommand('a', 1))[0];
 
 function caught(call: () => unknown): SynodError {
@@ -62,19 +62,22 @@ test('the data of a command or query arrives beside its code', () => {
   expectRefusals(throwing(refusal(machineData), structured), { machineCode: 'LOW', machineData });
 });
 
-test('data that the codec cannot hold, or that exceeds 4 KiB, is left out', () => {
-  const cycle: unknown[] = [];
-  cycle.push(cycle);
-  for (const data of [undefined, 'x'.repeat(4095)]) expectRefusals(throwing(refusal(data)), { machineCode: 'LOW' });
-  for (const data of [1n, new Map([[1, 2]]), { at: Number.NaN }, cycle, () => {}]) {
-    const [ofOldCommand, ofQuery] = errorsOf(throwing(refusal(data)));
-    assert.equal([ofOldCommand.machineCode, 'machineData' in ofOldCommand], ['LOW', false]);
-    assert.is.not(ofQuery.machineCode, 'LOW', 'under the present rules, such data is a bug');
+const cycle: unknown[] = [];
+cycle.push(cycle);
+const numbers: Codec<unknown> = { encode: json.encode, decode: (bytes) => json.decode(bytes).toFixed() };
+const UNSENDABLE: [data: unknown, codec: Codec<unknown>][] = [
+  ...[1n, new Map([[1, 2]]), { at: Number.NaN }, cycle, () => {}].map((data): [unknown, typeof json] => [data, json]),
+  ['x'.repeat(4095), json],
+  [{ until: Temporal.Instant.fromEpochMilliseconds(0) }, structured],
+  ['text', numbers],
+];
+
+test('earlier rules leave out data that the codec cannot hold, or that exceeds 4 KiB', () => {
+  for (const [at, [data, codec]] of UNSENDABLE.entries()) {
+    // The rules of 0.13 find what JSON would not read back.
+    const error = caught(() => throwing(refusal(data), codec, at < 5 ? RULES_08 : RULES_13).propose('a', 1));
+    assert.equal([error.code, error.machineCode, 'machineData' in error], ['ERR_SYNOD_REJECTED', 'LOW', false]);
   }
-  const unreadable = Object.defineProperty(refusal(0), 'data', { get: () => assert.unreachable() });
-  expectRefusals(throwing(unreadable), { machineCode: 'LOW' });
-  const numbers: Codec<unknown> = { encode: json.encode, decode: (bytes) => json.decode(bytes).toFixed() };
-  expectRefusals(throwing(refusal('text'), numbers), { machineCode: 'LOW' });
 });
 
 test('the exported helper gives the reply of a hand-made error, so a machine can change to it under a stored log', () => {
@@ -98,8 +101,9 @@ test('the exported helper refuses a code that no caller could receive, and data 
   assert.match(caught(() => exported('LOW', {} as never, 'too low')).message, 'Invalid message of a refusal');
 });
 
-test('an error without a code has no data', () => {
-  expectRefusals(throwing(refusal({ secret: 1 }, null)), {});
+test('under earlier rules, an error without a code has no data', () => {
+  const error = caught(() => throwing(Object.assign(new Error('too low'), { data: { secret: 1 } })).propose('a', 1));
+  assert.equal([error.message, 'machineCode' in error, 'machineData' in error], ['too low', false, false]);
 });
 
 test('a log from before the rules of 0.8 replays to replies without data', () => {

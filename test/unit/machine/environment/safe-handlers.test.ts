@@ -82,7 +82,7 @@ test('the reply to a bug is equal on all replicas, and only the warning quotes t
     }
 });
 
-test('a refusal keeps its message, with or without a code', () => {
+test('under the rules of 0.13, any other error refuses with its message', () => {
   const works: Work[] = [
     () => fail(refusal('NO', 'Too low.')),
     () => fail(new Error('Too low.')),
@@ -94,11 +94,11 @@ test('a refusal keeps its message, with or without a code', () => {
   }
 });
 
-test('a failed assertion with a message refuses with that message, and without the compared values', () => {
+test('under those rules, a failed assertion refuses with its message, and without the compared values', () => {
   for (const compare of [nodeAssert.strictEqual, nodeAssert.deepStrictEqual]) {
     const replica = replicaOf(() => void Reflect.apply(compare, undefined, [{ pin: 'secret' }, {}, 'Wrong PIN.']));
     assert.is(errorOf(() => replica.propose('k', 0)).message, 'Wrong PIN.');
-    assert.not.match(errorOf(() => replica.read('k')).message, 'secret');
+    assert.is(errorOf(() => replica.read('k')).code, 'ERR_SYNOD_MACHINE_BUG');
   }
 });
 
