@@ -10,9 +10,8 @@ import { readNumbers } from '../api/wire/kv/message-format.ts';
 import { afterPrefix, OP_DROP, partitionKey, RESERVED_SWEEP, TAG_BYTES_MAX } from '../api/wire/kv/partition-format.ts';
 import { SynodError } from '../base/errors.ts';
 import { isPromise } from '../base/promises.ts';
-import { RULES_13, releaseOf } from '../base/rules.ts';
 import { encodeUtf8, readUtf8 } from '../base/utf8.ts';
-import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
+import { type ByteHost, KvCalls, rejectedAsMalformed } from '../store/kv-calls.ts';
 import { abortedIf, retry } from '../store/retrying.ts';
 
 /** The first pause also dates every later message after the drop (machine/messages/generations). */
@@ -44,10 +43,7 @@ export async function logDrop(host: ByteHost, name: string, options?: CallOption
     );
   const reply = await host.propose(tag, encodeOperation(OP_DROP, [], encodeUtf8(tag)), step());
   if (reply[0] === DONE) return readNumbers(reply, 1, OPERATION_BYTES)[0] === 1;
-  throw new SynodError(
-    'ERR_SYNOD_UPGRADING',
-    `dropPartition needs release ${releaseOf(RULES_13)} on every member, and in the machine's own package. Nothing was done.`,
-  );
+  throw rejectedAsMalformed();
 }
 
 /** `log` replaces `logDrop` for a caller in another process. */

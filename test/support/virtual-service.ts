@@ -86,7 +86,6 @@ export class VirtualService implements AsyncDisposable {
   constructor() {
     // The cluster's clock began before virtual time did.
     this.cluster.advance(1000 - this.cluster.logTimeMs);
-    this.cluster.upgrade();
     HttpClient.prototype.upgrade = async ({ url }: PoolNode) => this.dial(Number(url.port));
     HttpClient.prototype.attempt = async () => new Uint8Array();
     setInterval(() => {

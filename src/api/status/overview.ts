@@ -94,8 +94,8 @@ export interface MemoryOverview {
   usedBytes: number;
   limitBytes: number;
   isFull: boolean;
-  /** The keys and the bytes of each shard's kv store. The previous release does not report them. */
-  shards?: [keys: number, bytes: number][];
+  /** The keys and the bytes of each shard's kv store. */
+  shards: [keys: number, bytes: number][];
 }
 
 /** The messages and jobs of a store-backed machine, in all shards. `oldestMs` is the age of the oldest pending one. */

@@ -8,7 +8,7 @@
  *
  *   record   ROUTED_ID │ hash │ 1 if the reply was kept │ its digested length │ 1 0 │ fingerprint │ the machine's reply
  *
- * From RULES_13 on, a partition's records have the first form, under keys with its name (api/wire/kv/partition-format).
+ * From DROPS_FROM on, a partition's records have the first form, under keys with its name (api/wire/kv/partition-format).
  */
 
 import { partitionEnd } from '../../api/partitions.ts';
@@ -34,7 +34,7 @@ import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
 import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../api/wire/typed-protocol.ts';
 import { fromWords } from '../../base/bits.ts';
-import { NUMBERED_REQUESTS_FROM, ROUTED_IDS_FROM, RULES_13, UNUSED_ID_REPLIES_FROM } from '../../base/rules.ts';
+import { DROPS_FROM, NUMBERED_REQUESTS_FROM, ROUTED_IDS_FROM, UNUSED_ID_REPLIES_FROM } from '../../base/rules.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
@@ -73,7 +73,7 @@ function setPartitionKey({ bytes, offset, length }: HostedCommand): boolean {
   return true;
 }
 
-/** Reads the record that a partition has from before RULES_13, unless a drop has yet to remove it. */
+/** Reads the record that a partition has from before DROPS_FROM, unless a drop has yet to remove it. */
 function readEarlier(port: KvPort, logTimeMs: number): number {
   const sweep = port.direct.records.drops.find(partitionKey.bytes, RESERVED_BYTES, partitionKey.length);
   return sweep === 0 ? port.read(sharedKey, logTimeMs) : -1;
@@ -108,7 +108,7 @@ export function applyRequest(
   const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
   const keyWords = sharedKey.words;
   for (let i = 0; i < ONCE_ID_BYTES / 4; i++) keyWords[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
-  const hasPartition = rules >= RULES_13 && machine.isPartitioned === true && setPartitionKey(command);
+  const hasPartition = rules >= DROPS_FROM && machine.isPartitioned === true && setPartitionKey(command);
   const key = hasPartition ? partitionKey : sharedKey;
   const number = numberOf(command);
   const mayBeCopy = hasPartition && number > 0 && !noteNumber(port, command, number, keptMs);

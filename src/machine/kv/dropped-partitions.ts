@@ -38,7 +38,7 @@ const CLOSING_BRACE = 0x7d;
 const DOUBLE_BYTES = 8;
 const NOTHING = new Uint8Array(0);
 const SWEEPS = reservedKey(RESERVED_SWEEP, 0);
-/** Before RULES_13, the record of an id has only the hash of its partition. */
+/** Before DROPS_FROM, the record of an id has only the hash of its partition. */
 const EARLIER_IDS = reservedKey(0, 0);
 const TIMERS = reservedKey(RESERVED_TIMER, 0);
 const PARKED_TIMERS = parkedKey(PARKED_TIMER, NOTHING);

@@ -17,7 +17,7 @@ import { walkState } from './state-walk.ts';
 import { ACCESSOR, BinaryWriter, CHUNK_BYTES } from './state-writers.ts';
 
 const MARK = new TextEncoder().encode('\0synod.state.1\0');
-/** An image is loaded into one `Buffer`, and a member that runs the previous release may have none that is longer. */
+/** An image is loaded into one `Buffer`. A member that runs 0.13 refuses a longer one. */
 const IMAGE_BYTES_MAX = 2 ** 32 - 1;
 /** A longer JSON image is parsed in steps. */
 const JSON_PARSE_BYTES_MAX = 1 << 24;

@@ -18,7 +18,7 @@ import { type NodeFile, readNodeFile } from './stored-formats.ts';
 export interface AcceptOptions {
   /**
    * The ids of the members to exclude, which may be none. Without a list, the node excludes the members that stay
-   * unreachable. The command always gives one, but a node may still start on a directory that 0.12 has accepted so.
+   * unreachable. The command always gives one, but a stored directory may have been accepted without.
    */
   without?: readonly number[] | undefined;
 }

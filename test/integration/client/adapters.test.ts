@@ -153,7 +153,7 @@ test('compareAndSet replaces only a session of the expected generation', async (
 });
 
 test('parallel saves of one session take few commands, keep the last, and do not undo a logout', async () => {
-  const cluster = new KvCluster().upgrade();
+  const cluster = new KvCluster();
   const store = fastifySessionStore(cluster.process());
   const save = (n: number) => codeOf(promisify(store.compareAndSet)('id', 'id', ofGeneration('id', n)));
   await promisify(store.set)('id', ofGeneration('id'));
@@ -203,7 +203,7 @@ test('a ttl beyond the longest that the store takes means that the entry does no
 });
 
 test('a ttl of decades replaces the entry, with a warning, although the store takes it for a Unix time', async () => {
-  const host = new KvCluster().upgrade().process();
+  const host = new KvCluster().process();
   const seconds = Math.round(Date.now() / 1000);
   const cache = new Keyv({ store: new KeyvSynod(host) });
   await cache.set('k', 'old');

@@ -33,7 +33,7 @@ test('members agree on the lowest level, and on transactions only if all ask for
     others.forEach((rules, id) => void agreement.onHandshake(id, rules));
     return agreement.supportedBy([...others.keys()]);
   };
-  assert.equal([agreed(6, 6, 6), agreed(6, 6, 5), agreed(6, 6, 4), agreed(6, 5, 4), agreed(5, 6, 6)], [6, 5, 4, 3, 5]);
+  assert.equal([agreed(8, 8, 8), agreed(8, 8, 7), agreed(8, 8, 6), agreed(8, 7, 6), agreed(7, 8, 8)], [8, 7, 6, 5, 7]);
 });
 
 test.run();

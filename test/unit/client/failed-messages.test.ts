@@ -16,7 +16,7 @@ import { KvCluster } from '../../support/kv-cluster.ts';
 const SENDERS = Array.from({ length: 20 }, (_, number) => `sender-${number}`).sort();
 
 function withFailures(shards: number): KvCluster {
-  const cluster = new KvCluster(shards).upgrade();
+  const cluster = new KvCluster(shards);
   for (const [number, sender] of SENDERS.entries()) {
     const parts = { from: text.encode('x'), to: text.encode(sender), extra: json.encode('NO'), body: json.encode(1) };
     const record = encodeMessage({ kind: MESSAGE_RETURN, atMs: 1, version: 1, ...parts });

@@ -16,7 +16,7 @@ class FrozenCluster extends KvCluster {
 }
 
 function twoHandles() {
-  const cluster = new FrozenCluster().upgrade();
+  const cluster = new FrozenCluster();
   const hosts = [cluster.process(), cluster.process()];
   const [own, other] = hosts.map((host) => kv<number>(host, { codec: json, timeout: 20_000 }));
   return { host: hosts[0], own, other };

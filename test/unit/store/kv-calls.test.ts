@@ -1,40 +1,23 @@
-/** Tests the calls that need an upgraded machine, and the upgrade that the first of them triggers. */
+/** Tests the path of the kv commands and queries of a handle. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../src/api/routing.ts';
-import { encodeUpgrade, isUpgrade, item } from '../../../src/api/wire/kv/encode.ts';
-import { KV_OK, kv } from '../../../src/api/wire/kv/single-key.ts';
+import { encodeUpgrade } from '../../../src/api/wire/kv/encode.ts';
+import { kv } from '../../../src/api/wire/kv/single-key.ts';
 import { type ByteHost, KvCalls, keysOfShards } from '../../../src/store/kv-calls.ts';
 import { kv as openStore } from '../../../src/store/open.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 import { bytes } from '../../support/upgraded-kv.ts';
 
-const NONE = new Uint8Array();
-
 const test = suite('store/kv-calls');
 
-test('a shard of an old cluster is upgraded once, by the first call that needs it', async () => {
-  const cluster = new KvCluster(2, false);
-  const calls = KvCalls.of(cluster.process());
-  const operations = [item.put(bytes('a'), bytes('x'))];
-  assert.is((await calls.atomic('a', { operations })).status, KV_OK);
-  assert.is(cluster.commands, 2);
-  assert.is((await calls.atomic('a', { operations })).revision, 2);
-  assert.is(cluster.commands, 3);
-  for (const route of keysOfShards(cluster.routing)) {
-    assert.is((await calls.range(route, { from: NONE, to: NONE })).status, KV_OK);
-    assert.is((await calls.history(route, 0, 0)).status, KV_OK);
-  }
-  assert.is(cluster.commands, 4, 'the other shard, by a query');
-});
-
-test('a shard of a new cluster is upgraded before its first write, so that its history is complete', async () => {
+test("a new shard gets only the caller's commands, and its history is complete", async () => {
   const cluster = new KvCluster();
   const calls = KvCalls.of(cluster.process());
   await Promise.all(['x', 'y'].map((value) => calls.propose('a', kv.put('a', value))));
-  assert.is(cluster.commands, 3);
   assert.is((await calls.history('a', 0, 0)).changes.length, 2);
+  assert.is(cluster.commands, 2);
 });
 
 test('a call to a machine other than kv is rejected', async () => {
@@ -47,28 +30,20 @@ test('a call to a machine other than kv is rejected', async () => {
   assert.match(message, /does not run `kv`/);
 });
 
-test('a write behind an upgrade that the leader voided is reported as not done, and the next one upgrades', async () => {
+test('a write that the shard rejects is reported as not done, and not as a failed condition', async () => {
   const host = new KvCluster().process();
   const propose = host.propose.bind(host);
   const store = openStore(host);
-  host.propose = (key, command) => propose(key, isUpgrade(command) ? encodeUpgrade(0) : command);
+  host.propose = (key) => propose(key, encodeUpgrade(0));
   const writes = [
     store.put('a', 'x', { if: 'absent' }),
     store.delete('a', { if: 'present' }),
     store.increment('a'),
     store.atomic().put('a', 'x').commit(),
-    store.count(''),
   ];
   for (const code of await Promise.all(writes.map(codeOf))) assert.is(code, 'ERR_SYNOD_UPGRADING');
   host.propose = propose;
   assert.is(await store.increment('a'), 1);
-});
-
-test('queries that find an old shard share one upgrade', async () => {
-  const cluster = new KvCluster();
-  const store = openStore(cluster.process());
-  await Promise.all(Array.from({ length: 50 }, () => store.count('')));
-  assert.is(cluster.commands, 1);
 });
 
 test('keysOfShards returns a key for each shard', () => {

@@ -77,7 +77,7 @@ test('any mix of calls in one job gives the same results with and without packs'
           await texts.list('').toArray(),
         ];
       };
-      const open = (): KvProcess => new KvCluster(2, true, isSidecar).upgrade().process();
+      const open = (): KvProcess => new KvCluster(2, true, isSidecar).process();
       const host = packing(open(), bytesMax);
       assert.equal(await run(host), await run(open()));
       assert.ok(host.longest <= bytesMax);
@@ -102,7 +102,7 @@ test('a batch takes one command per 256 puts', async () => {
 });
 
 test('every put of a pack whose reply is lost has an unknown outcome', async () => {
-  const host = packing(new KvCluster().upgrade().process(), 65_536);
+  const host = packing(new KvCluster().process(), 65_536);
   await kv(host).clear('');
   host.lostAnswers = 2;
   const codes = await Promise.all([...'abcd'].map((name) => codeOf(kv(host).put(name, 'x'))));

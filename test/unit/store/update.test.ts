@@ -257,7 +257,7 @@ test('a chain sends nothing behind a write that is overdue', async () => {
 });
 
 test('the write of an update can follow a binary or long key to its new shard', async () => {
-  const cluster = new KvCluster(2).upgrade();
+  const cluster = new KvCluster(2);
   const store = kv(cluster.process(), { keys: 'bytes' });
   for (let i = 0; i < 20; i++) {
     const key = i % 2 === 0 ? `\0${i}` : `${i}`.padEnd(400, 'x');

@@ -102,7 +102,7 @@ test('callers that each start a watch and then write share one query, and each s
 });
 
 test('an id is not spent by a write whose lock was lost', async () => {
-  const host = new KvCluster().upgrade().process();
+  const host = new KvCluster().process();
   const store = kv(host);
   const old = await lock(host, 'order');
   await old.release();

@@ -1,5 +1,5 @@
 /**
- * The records and operations that concern a whole partition. `tag` is its name in braces. All exist from RULES_13 on.
+ * The records and operations that concern a whole partition. `tag` is its name in braces. All exist from DROPS_FROM on.
  *
  *   ID │ tag │ id, 16 bytes   ─▶ the reply to a command with an id (machine/hosting/request-records)
  *   SWEEP │ tag               ─▶ the revision of a drop, a double │ the next key to examine (machine/kv/dropped-partitions)

@@ -186,21 +186,9 @@ test('the error of a running node takes precedence over that of a node that is d
   assert.is(await codeOf(client.query('/read', { key: 'a' }, kv.get('a'))), 'ERR_SYNOD_NO_LEADER');
 });
 
-test('a write to a shard that cannot be upgraded is not sent', async () => {
-  const { target, cluster, endpoint, url } = await serve();
-  cleanups.push(() => endpoint.close(10));
-  target.propose = async (key, command) => {
-    if (command[0] === KV_UPGRADE) throw new SynodError('ERR_SYNOD_UPGRADING', 'A node is too old.');
-    return cluster.apply(key, command);
-  };
-  await using client = openClient({ url, timeoutMs: 60_000 });
-  assert.is(await codeOf(client.propose('n', kv.increment('n'))), 'ERR_SYNOD_UPGRADING');
-  assert.is(await kv(client).get('n'), undefined);
-});
-
 for (const options of [{}, { upgrade: false } as const])
   test(`behind one address, calls leave a silent node for a new connection (${'upgrade' in options ? 'HTTP' : 'pipelined'})`, async () => {
-    const cluster = new KvCluster(1).upgrade();
+    const cluster = new KvCluster(1);
     const nodes = [await serve(cluster, options), await serve(cluster, options)];
     for (const [i, { target }] of nodes.entries()) target.status = () => ({ id: i + 1, shards: [] });
     // The first new connection leads to the silent node again.
@@ -222,7 +210,7 @@ for (const options of [{}, { upgrade: false } as const])
   });
 
 test('a slow node behind one address gets each write once', async () => {
-  const { target, cluster, endpoint: unused } = await serve(new KvCluster(1).upgrade());
+  const { target, cluster, endpoint: unused } = await serve(new KvCluster(1));
   const resp = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
   const { endpoint, url } = await serve(cluster, { upgrade: resp });
   cleanups.push(() => Promise.all([endpoint.close(10), unused.close(10)]));
@@ -252,7 +240,7 @@ test('a session read is linearizable even through one address', async () => {
 
 /** A node that already has a machine, and one that still runs only kv. */
 async function nodesThatAddMachine() {
-  const before = await serve(new KvCluster(1).upgrade());
+  const before = await serve(new KvCluster(1));
   const after = await serve(before.cluster);
   Object.assign(after.target, { routing: { ...before.cluster.routing, isKvBeside: true } });
   // A client looks for no other node while its own leads the shard.

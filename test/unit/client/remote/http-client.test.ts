@@ -5,11 +5,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DROP_PATH } from '../../../../src/api/net/paths.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
-import { remoteTopKeys } from '../../../../src/client/remote/top-keys.ts';
-import { ROUTES } from '../../../../src/server/http/routes.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
@@ -56,20 +53,6 @@ test("a node's error keeps its code and message", async () => {
       () => assert.unreachable(),
       (error: SynodError) => assert.is(`${error.code} ${error.message}`, 'ERR_SYNOD_SESSION_EXPIRED Over.'),
     );
-});
-
-test('a call that a node of an earlier release lacks names the upgrade, and a wrong address does not', async () => {
-  const codesAt = async (paths: string[], prefix = ''): Promise<string[]> => {
-    const routes = new Map([...ROUTES].filter(([path]) => paths.includes(path)));
-    const listen = { host: '127.0.0.1', port: 0 };
-    const older = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000, routes });
-    const client = clientOf(older.url + prefix);
-    const calls = [client.post(DROP_PATH, { name: 'acme' }, BYTES), remoteTopKeys(client, undefined, true)];
-    return Promise.all(calls.map(codeOf)).finally(() => older.close());
-  };
-  assert.equal(await codesAt(['/propose', '/read']), ['ERR_SYNOD_UPGRADING', 'ERR_SYNOD_UPGRADING']);
-  assert.equal(await codesAt(['/propose', '/read'], '/prefix'), ['ERR_SYNOD_CONFIG', 'ERR_SYNOD_CONFIG']);
-  assert.equal(await codesAt(['/healthz', '/metrics']), ['ERR_SYNOD_CONFIG', 'ERR_SYNOD_CONFIG']);
 });
 
 test('a refused connection counts as not executed, and the next URL is tried', async () => {

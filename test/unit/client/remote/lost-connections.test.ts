@@ -12,7 +12,7 @@ const test = suite('client/remote: lost connections');
 
 /** After `forget`, the next bytes of each present connection vanish or cause a reset. New connections work. */
 async function openGateway() {
-  const node = await serve(new KvCluster(1).upgrade());
+  const node = await serve(new KvCluster(1));
   const pairs: { near: Socket; far: Socket; loss?: 'drop' | 'reset' }[] = [];
   const server = createServer((near) => {
     const pair: (typeof pairs)[number] = { near, far: connect(node.endpoint.address.port, '127.0.0.1') };

@@ -1,7 +1,9 @@
 /** The level that clients and nodes announce to each other, and nodes of other releases. */
 import { rejects } from 'node:assert';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { ClientRequest } from 'node:http';
+import { once } from 'node:events';
+import { type ClientRequest, createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { mock } from 'node:test';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -29,7 +31,7 @@ async function putAt(change: (hello: NodeHello) => object): Promise<void> {
   }
 }
 
-test('a client and a node announce the level 5', async () => {
+test('a client and a node announce the level 6', async () => {
   const [ofClient, ofNode] = [new Set(), new Set()];
   const note = (message: unknown) =>
     ofClient.add((message as { request: ClientRequest }).request.getHeader('synod-level'));
@@ -37,15 +39,43 @@ test('a client and a node announce the level 5', async () => {
   await putAt((hello) => ofNode.add(hello.level) && hello).finally(() =>
     unsubscribe('http.client.request.start', note),
   );
-  assert.equal([[...ofClient], [...ofNode]], [[5], [5]]);
+  assert.equal([[...ofClient], [...ofNode]], [[6], [6]]);
 });
 
-test('a node of the previous release is used, and a recognizably older one is refused with the step', async () => {
-  await putAt((hello) => ({ ...hello, level: undefined, cluster: { name: 'orders', id: 1, origins: [] } }));
-  await rejects(
-    putAt((hello) => ({ ...hello, level: undefined, cluster: undefined })),
-    { code: 'ERR_SYNOD_CONFIG', message: /runs a release of Synod before 0\.12\. Upgrade the nodes first\./ },
-  );
+const OUTDATED = {
+  code: 'ERR_SYNOD_CONFIG',
+  message: /earlier release of Synod than this client\. Upgrade the nodes first/,
+};
+
+test('a node of a later release is used, and one of an earlier release is refused with the step', async () => {
+  await putAt((hello) => ({ ...hello, level: 7 }));
+  for (const level of [5, undefined])
+    await rejects(
+      putAt((hello) => ({ ...hello, level })),
+      OUTDATED,
+    );
+});
+
+test('over plain HTTP, a node of 0.13 is refused too', async () => {
+  const older = createServer((_, response) => response.end('{"shards":1,"takesNumbers":true}')).listen(0, '127.0.0.1');
+  await once(older, 'listening');
+  await using client = openClient({ url: `http://127.0.0.1:${(older.address() as AddressInfo).port}` });
+  await rejects(kv(client).put('key', 'value'), OUTDATED).finally(() => older.close());
+});
+
+test('GET /routing tells each client what its release asks for, and other callers only the routing', async () => {
+  const { url, endpoint } = await serve();
+  const extraFields = async (level?: string): Promise<object> => {
+    const response = await fetch(`${url}/routing`, { headers: level === undefined ? {} : { 'synod-level': level } });
+    const { level: ofNode, takesNumbers } = (await response.json()) as Partial<NodeHello>;
+    return [ofNode, takesNumbers];
+  };
+  const answers = await Promise.all([undefined, '5', '6'].map(extraFields)).finally(() => endpoint.close(10));
+  assert.equal(answers, [
+    [undefined, undefined],
+    [undefined, true],
+    [6, undefined],
+  ]);
 });
 
 test.run();

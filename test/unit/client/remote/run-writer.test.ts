@@ -1,12 +1,12 @@
 /** Exactly-once runs against real kv machines, over the pipelined protocol and over plain HTTP. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeUpgrade, mayGrow } from '../../../../src/api/wire/kv/encode.ts';
+import { mayGrow } from '../../../../src/api/wire/kv/encode.ts';
 import { KV_RUN, RANGE_COUNT } from '../../../../src/api/wire/kv/layout.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
-import { KvCalls, keysOfShards } from '../../../../src/store/kv-calls.ts';
+import { KvCalls } from '../../../../src/store/kv-calls.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { openEndpoint } from '../../../support/http-endpoint.ts';
@@ -15,12 +15,6 @@ import { serve } from '../../../support/kv-endpoint.ts';
 
 const DAY_MS = 86_400_000;
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
-
-function upgraded(shards: number): KvCluster {
-  const cluster = new KvCluster(shards);
-  for (const key of keysOfShards(cluster.routing)) cluster.apply(key, encodeUpgrade(3));
-  return cluster;
-}
 
 for (const [protocol, options] of [
   ['pipelined', {}],
@@ -33,7 +27,7 @@ for (const [protocol, options] of [
   });
 
   async function open(payloadBytesMax = 1 << 16) {
-    const cluster = upgraded(1);
+    const cluster = new KvCluster(1);
     const nodes = [
       await serve(cluster, { ...options, payloadBytesMax }),
       await serve(cluster, { ...options, payloadBytesMax }),
@@ -115,7 +109,7 @@ for (const [protocol, options] of [
 
   test('a client with the read role runs a transaction that only reads', async () => {
     const access = new Authorizer([{ name: 'reader', role: 'read', token: digestOf('secret') }], '');
-    const { target, endpoint, url } = await serve(upgraded(1), { ...options, access });
+    const { target, endpoint, url } = await serve(new KvCluster(1), { ...options, access });
     cleanups.push(() => endpoint.close(10));
     await Promise.all([kv(target).put('a', '1'), kv(target).put('b', '2')]);
     await using client = openClient({ url, token: 'secret' });
@@ -167,13 +161,13 @@ for (const [protocol, options] of [
   });
 
   test('after a change of the shard count, no key is written to the wrong shard', async () => {
-    const old = await serve(upgraded(1), options);
+    const old = await serve(new KvCluster(1), options);
     await using client = openClient({ url: old.url });
     const store = kv(client);
     await store.put('a', 'x');
     const listen = old.endpoint.address;
     await old.endpoint.close(10);
-    const next = await serve(upgraded(4), options);
+    const next = await serve(new KvCluster(4), options);
     const endpoint = await openEndpoint({
       ...options,
       target: next.target,
@@ -188,7 +182,7 @@ for (const [protocol, options] of [
   });
 
   test('a write that may have been applied before the shard count changed is not sent again', async () => {
-    const old = await serve(upgraded(1), options);
+    const old = await serve(new KvCluster(1), options);
     await using client = openClient({ url: old.url });
     await kv(client).put('a', '0');
     const arrived = new Promise<void>((resolve) => {
@@ -198,7 +192,7 @@ for (const [protocol, options] of [
     await arrived;
     const listen = old.endpoint.address;
     await old.endpoint.close(10);
-    const next = await serve(upgraded(4), { ...options, listen });
+    const next = await serve(new KvCluster(4), { ...options, listen });
     cleanups.push(() => next.endpoint.close(10));
     assert.is(await outcome, 'ERR_SYNOD_OUTCOME_UNKNOWN');
     assert.is(await kv(client).get('a'), undefined);

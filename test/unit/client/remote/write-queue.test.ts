@@ -78,7 +78,7 @@ for (const [protocol, options] of [
 
   if (protocol === 'pipelined')
     test('runs overlap, and a late one is not overtaken', async () => {
-      const cluster = new KvCluster().upgrade();
+      const cluster = new KvCluster();
       const { store, intercept } = await open(cluster);
       let runs = 0;
       intercept(async (key, command) => {
@@ -142,7 +142,7 @@ for (const [protocol, options] of [
     });
 
   test('a large batch adds one listener to its signal', async () => {
-    const { store } = await open(new KvCluster().upgrade());
+    const { store } = await open(new KvCluster());
     const { signal } = new AbortController();
     let [listeners, most] = [0, 0];
     signal.addEventListener = () => void (most = Math.max(most, ++listeners));

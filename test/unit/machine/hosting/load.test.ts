@@ -1,4 +1,5 @@
 /** Loading built-in machines by name and modules by path or URL, and the errors for invalid modules. */
+
 import { rejects } from 'node:assert';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,6 +10,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BUILTIN_MACHINES } from '../../../../src/api/state-machine.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
 import { readCode } from '../../../../src/machine/environment/pinned-code.ts';
 import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../../src/machine/hosting/load.ts';
 import { typeScriptRemedy } from '../../../../src/machine/hosting/load-remedies.ts';
@@ -236,26 +238,22 @@ test('a file is scanned once for each content, and not at all by a thread that i
   }
 });
 
-test('a machine that lacks a member of the previous release is refused with the step', async () => {
+test('a machine that imports a release before 0.13 is refused with the step, and one of 0.13 loads', async () => {
   const synod = new URL('../../../../src/machine/define-machine.js', import.meta.url).href;
-  for (const member of ['migrateInSteps', 'readsTime', 'messages.resumeInSteps', 'indexes.historyBytes']) {
-    const path = moduleOf(
-      `without-${member}.mjs`,
+  const pathOf = (latestLevel: number | undefined): string =>
+    moduleOf(
+      `level-${latestLevel}.mjs`,
       `import { defineMachine } from '${synod}';
-      const machine = defineMachine({ state: 'store', indexes: { all: { of: 'v' } }, apply() {} });
-      const [name, inner] = '${member}'.split('.');
-      const hide = (owner, key) => Object.defineProperty(owner, key, { value: undefined });
-      export default { ...machine, createMachine(options) {
-        const own = machine.createMachine(options);
-        if (inner === undefined) return hide(own, name);
-        const attach = own.attachStore.bind(own);
-        return Object.assign(own, { attachStore: (kv) => (attach(kv), hide(own[name], inner)) });
-      } };`,
+      const machine = defineMachine({ state: 'store', apply() {} });
+      const createMachine = (options) => Object.assign(machine.createMachine(options), { latestLevel: ${latestLevel} });
+      export default { ...machine, createMachine };`,
     );
-    const message = `${path} imports a release of Synod before 0.12. Upgrade that installation.`;
-    const load = async () => (await describeMachine(path)) && (await loadHostedMachine(path))(OPTIONS);
-    await rejects(load, { code: 'ERR_SYNOD_MACHINE_MODULE', message });
+  const load = async (path: string) => (await describeMachine(path)) && (await loadHostedMachine(path))(OPTIONS);
+  for (const path of [undefined, RULES_08].map(pathOf)) {
+    const message = `${path} imports a release of Synod before 0.13. Upgrade that installation.`;
+    await rejects(load(path), { code: 'ERR_SYNOD_MACHINE_MODULE', message });
   }
+  assert.is((await load(pathOf(RULES_13))).user?.latestLevel, RULES_13);
 });
 
 test.run();

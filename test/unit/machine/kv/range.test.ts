@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { type RangeAnswer, readHistory, readRange } from '../../../../src/api/wire/kv/decode.ts';
 import { encodeHistory, encodeRange, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
 import { RANGE_AFTER, RANGE_BYTES_MAX, RANGE_COUNT } from '../../../../src/api/wire/kv/layout.ts';
-import { KV_MALFORMED, KV_NOT_FOUND } from '../../../../src/api/wire/kv/single-key.ts';
+import { KV_MALFORMED, KV_NOT_FOUND, KV_OK } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { bytes, text, UpgradedKv } from '../../../support/upgraded-kv.ts';
@@ -52,11 +52,14 @@ test('a reversed range is empty, and a range with an overlong key is malformed',
   assert.is(ask(kv, encodeRange(bytes('abc'), NONE).slice(0, 18)).status, KV_MALFORMED);
 });
 
-test('range and history queries need the upgrade, and history starts at the upgrade', () => {
+test('the oldest store answers ranges, has no changes at its own revision, and begins its history at the upgrade', () => {
   const calls = new MachineCalls(new KvMachine());
-  assert.is(readRange(calls.query(encodeRange(NONE, NONE))).status, KV_MALFORMED);
-  assert.is(readHistory(calls.query(encodeHistory(0))).status, KV_MALFORMED);
+  assert.is(readRange(calls.query(encodeRange(NONE, NONE))).status, KV_OK);
+  assert.is(readHistory(calls.query(encodeHistory(0))).status, KV_OK);
   calls.apply(Uint8Array.of(1, 1, 0, 0, 0, 0, 0, 0, 65, 0, 0, 0));
+  assert.is(readRange(calls.query(encodeRange(NONE, NONE))).entries.length, 1);
+  const statuses = [0, 1].map((after) => readHistory(calls.query(encodeHistory(after))).status);
+  assert.equal(statuses, [KV_NOT_FOUND, KV_OK]);
   calls.apply(encodeUpgrade());
   assert.is(readHistory(calls.query(encodeHistory(0))).status, KV_NOT_FOUND);
   assert.equal(readHistory(calls.query(encodeHistory(1))).changes, []);

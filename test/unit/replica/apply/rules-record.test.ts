@@ -1,8 +1,9 @@
 /** The level of rules is replicated state: a record raises it, and images carry it. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isSameMachine } from '../../../../src/api/machine-identity.ts';
-import { LATEST_LEVEL, LATEST_RULES, RULES_06, RULES_07, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, LATEST_RULES, RULES_06, RULES_07, RULES_13 } from '../../../../src/base/rules.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import {
   encodeHead,
@@ -53,10 +54,10 @@ test('the level of a later release is refused, in an image and in the log', () =
 test('a machine from a package that lacks the level refuses its record and its images', () => {
   const earlier = {
     ...machine,
-    createMachine: (options) => Object.assign(machine.createMachine(options), { latestLevel: undefined }),
+    createMachine: (options) => Object.assign(machine.createMachine(options), { latestLevel: RULES_13 }),
   } satisfies typeof machine;
   const behind = new AppliedMachine(earlier, {}, { kind: 'store' });
-  behind.raiseRules(TRANSACTION_RULES);
+  behind.raiseRules(RULES_13 + 1);
   assert.throws(
     () => behind.raiseRules(LATEST_LEVEL),
     (error: Error) => /the machine imports an earlier release/.test(String(error.cause)),

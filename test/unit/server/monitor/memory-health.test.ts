@@ -9,6 +9,7 @@ const memory = (usedBytes: number, limitBytes = 100) => ({
   usedBytes,
   limitBytes,
   isFull: usedBytes === limitBytes,
+  shards: [],
 });
 
 const test = suite('server/monitor/memory-health');

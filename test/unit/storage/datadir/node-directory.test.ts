@@ -1,11 +1,12 @@
 /** A node's directory is made by an explicit act, belongs to one node of one cluster, and is never started empty by mistake (S13). */
+
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { RULES_06, RULES_07, RULES_08 } from '../../../../src/base/rules.ts';
+import { RULES_06, RULES_13, RULES_14 } from '../../../../src/base/rules.ts';
 import {
   clusterIdOf,
   openNodeDirectory,
@@ -209,27 +210,24 @@ test('logs without their identity are refused', () => {
   assert.match(refusal({ bootstrap: true }).message, /is missing/);
 });
 
-test('the format stays that of release 0.6 until the level of rules rises, and never returns to it', () => {
+test('the format stays that of release 0.13 until the new rules begin, and never returns to it', () => {
   bootstrap();
   const data = join(root, 'data');
   const format = (): number => JSON.parse(readFileSync(join(data, 'node.json'), 'utf8')).format;
-  const first = open();
-  assert.equal([first.rules, format()], [RULES_06, 1]);
-  first.rules = RULES_07;
-  first.release();
-  assert.is(format(), 4);
-  prepareGeneration(data, { clusterId: 9, shards: 5, logs: 2, checksum: 0, about: '' });
-  assert.equal([isResharding(data), format()], [true, 5]);
-  abandonGeneration(data);
-  const second = open();
-  second.release();
-  assert.equal([second.rules, format()], [RULES_07, 4]);
-  const third = open();
-  third.rules = RULES_08;
-  third.release();
-  assert.is(format(), 6);
-  prepareGeneration(data, { clusterId: 9, shards: 5, logs: 2, checksum: 0, about: '' });
-  assert.equal([isResharding(data), format()], [true, 7]);
+  const formatsAt = (rules: number): unknown[] => {
+    const opened = open();
+    opened.rules = rules;
+    opened.release();
+    const before = format();
+    prepareGeneration(data, { clusterId: 9, shards: 5, logs: 2, checksum: 0, about: '' });
+    const during = [isResharding(data), format()];
+    abandonGeneration(data);
+    const again = open();
+    again.release();
+    return [before, during, format(), again.rules];
+  };
+  for (const rules of [RULES_06, RULES_13 + 1]) assert.equal(formatsAt(rules), [10, [true, 11], 10, rules]);
+  assert.equal(formatsAt(RULES_14), [12, [true, 13], 12, RULES_14]);
 });
 
 test('a format of another version is refused', () => {

@@ -13,7 +13,7 @@ import { KvCluster } from '../../../support/kv-cluster.ts';
 const FULL = 'ERR_SYNOD_STATE_FULL';
 
 function fillable() {
-  const host = Object.assign(new KvCluster().upgrade().process(), { isFull: false });
+  const host = Object.assign(new KvCluster().process(), { isFull: false });
   const propose = host.propose.bind(host);
   host.propose = (key, command, options) =>
     host.isFull && mayGrow(command) ? Promise.reject(new SynodError(FULL, 'Full.')) : propose(key, command, options);

@@ -33,7 +33,7 @@ test('jobs run in the order of adding, also if the clock steps back', async () =
 
 test('a job takes at most two commands and no reads, behind delayed jobs and at any concurrency', async () => {
   for (const concurrency of [1, 200]) {
-    const cluster = new KvCluster().upgrade();
+    const cluster = new KvCluster();
     const jobs = queue<number>(cluster.process(), 'jobs');
     await Promise.all(range(3000).map(() => jobs.add(-1, { delayMs: 86_400_000 })));
     await Promise.all(range(300).map((i) => jobs.add(i)));
@@ -46,7 +46,7 @@ test('a job takes at most two commands and no reads, behind delayed jobs and at 
 });
 
 test('twenty worker processes share a backlog without competing for the same job', async () => {
-  const cluster = new KvCluster().upgrade();
+  const cluster = new KvCluster();
   const producers = range(3).map(() => queue<number>(cluster.process(), 'jobs'));
   for (const i of range(600)) await producers[i % 3].add(i);
   const { commands } = cluster;
@@ -70,7 +70,7 @@ test('jobs that were stored with marker keys still run, ahead of newer ones', as
     return (value < 0 ? job.put(`later/${place}`, '', { ttlMs: 3_600_000 }) : job).commit();
   };
   await Promise.all([...range(2500).map(() => -1), ...range(3)].map(addWithMarker));
-  const after = queue<number>(cluster.upgrade().process(), 'jobs');
+  const after = queue<number>(cluster.process(), 'jobs');
   await after.add(3);
   assert.equal(await drain(after, 4), range(4));
   assert.equal([await after.delayed(), await after.status()], [2500, { waiting: 2500, taken: 0, failed: 0 }]);
@@ -80,7 +80,7 @@ test('jobs that were stored with marker keys still run, ahead of newer ones', as
 });
 
 test('the producers and workers of two processes share a queue, and no attempt runs twice', async () => {
-  const cluster = new KvCluster().upgrade();
+  const cluster = new KvCluster();
   const queues = range(2).map(() => queue<number>(cluster.process(), 'jobs'));
   const add = (i: number) => queues[i % 2].add(i, { delayMs: i % 5 === 0 ? 60_000 : 0 });
   const attempts: string[] = [];

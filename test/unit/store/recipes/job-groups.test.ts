@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { item } from '../../../../src/api/wire/kv/encode.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import { RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { type Claim, JobClaims } from '../../../../src/store/recipes/job-claims.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
 import { type Queue, queue } from '../../../../src/store/recipes/queue.ts';
@@ -102,15 +102,6 @@ test('the waiting jobs are listed under a low payloadBytesMax', async () => {
   assert.equal(await list(), values);
   bytesMax = 200;
   assert.is(await codeOf(list()), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
-});
-
-test('a group is refused until every member knows groups', async () => {
-  const { cluster, jobs } = new Scene();
-  cluster.logRules(RULES_08 + 1);
-  const error = await jobs.add('early', { group: 'a' }).catch((refusal) => refusal);
-  assert.is(error.code, 'ERR_SYNOD_UPGRADING');
-  assert.match(error.message, 'A group needs release 0.13');
-  assert.is(cluster.machines[0].store?.storeKeys(), 0);
 });
 
 test('the longest group fits the longest name, and other groups are refused', async () => {

@@ -76,7 +76,7 @@ test('a recreated cluster without settings brings back the defaults, and its upd
   const { store } = recipeStore(cluster, 'config', 'app');
   for (let limit = 1; limit <= 9; limit++) await store.put('value', { limit });
   await until(() => config.value.limit === 9);
-  cluster = new KvCluster().upgrade().process();
+  cluster = new KvCluster().process();
   await until(() => config.value.limit === 0);
   assert.equal(await config.update(() => ({ limit: -1 })), { limit: -1 });
 });

@@ -103,7 +103,7 @@ test('null counts as no options', async () => {
 });
 
 test('a write that is repeated with its id gets its first result although its lock or lease is lost', async () => {
-  const cluster = new KvCluster().upgrade();
+  const cluster = new KvCluster();
   const store = kv(cluster.process());
   const held = await lock(cluster.process(), 'book', { ttlMs: 1500 });
   const lease = await store.lease({ ttlMs: 60_000 });

@@ -94,7 +94,7 @@ test('a job that fails too often is listed as failed with its error, and can be 
 });
 
 test('a job fails although the state has no room for its error, and can be retried', async () => {
-  const host = new KvCluster().upgrade().process();
+  const host = new KvCluster().process();
   const jobs = queue(host, 'jobs', { attemptsMax: 1 });
   await jobs.add('job', { id: 'one' });
   const propose = host.propose.bind(host);

@@ -1,7 +1,9 @@
 /** Three hellos: both ends agree, or both know why not. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_08, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
+import { crc32c } from '../../../../src/base/crc32c.ts';
+import { RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
 import { Handshake, type HandshakeFailure } from '../../../../src/transport/connection/handshake.ts';
 import { type Expected, encodeHello, HELLO_BYTES, type Self } from '../../../../src/transport/connection/hello.ts';
 import { ownMachine } from '../../../../src/transport/connection/machine-block.ts';
@@ -204,23 +206,35 @@ test('a cancelled handshake ends its connection and reports once', async () => {
   await until(() => near.destroyed);
 });
 
-test('a peer with older rules is refused in either role, and learns that the versions differ', async () => {
-  const kv = {
-    kind: 'kv',
-    version: 0,
-    activeVersion: 0,
-    isInstalled: true,
-    activeRules: RULES_08,
-    sortedOptionsHash: '',
-  } as const;
-  const current = { machine: ownMachine({ ...kv, rules: TRANSACTION_RULES }, () => {}) };
-  const old = { machine: ownMachine({ ...kv, rules: RULES_08 }, () => {}) };
-  const dialled = shake({ dialler: identity(1, current), acceptor: identity(2, old) });
-  await settled(dialled);
-  assert.equal([dialled.dialling.failure?.reason, dialled.accepting.failure?.reason], ['oldRelease', 'wireVersion']);
-  const accepted = shake({ dialler: identity(1, old), acceptor: identity(2, current) });
-  await settled(accepted);
-  assert.equal([accepted.accepting.failure?.reason, accepted.accepting.done], ['oldRelease', '']);
+/** Gives every hello that arrives at `end` the protocol level of another release. */
+function hearLevel(end: PairEnd, level: number): void {
+  const arrive = end.arrive.bind(end);
+  end.arrive = (chunk, done) => {
+    chunk[4 * 21 + 1] = level;
+    chunk.writeInt32LE(crc32c(chunk, 0, HELLO_BYTES - 4, 0), HELLO_BYTES - 4);
+    arrive(chunk, done);
+  };
+}
+
+test('a peer that runs 0.12 is refused, and learns that the versions differ', async () => {
+  const both = shake();
+  hearLevel(both.far, 4);
+  await settled(both);
+  assert.equal([both.accepting.failure?.reason, both.dialling.failure?.reason], ['oldRelease', 'wireVersion']);
+});
+
+test('a peer that runs 0.13 is refused in either role, unless the rules of 0.13 have begun', async () => {
+  const kv = { kind: 'kv', version: 0, activeVersion: 0, isInstalled: true, sortedOptionsHash: '' } as const;
+  for (const activeRules of [RULES_08, RULES_13])
+    for (const isDialler of [true, false]) {
+      const announced = { machine: ownMachine({ ...kv, rules: RULES_13 + 1, activeRules }, () => {}) };
+      const both = shake({ dialler: identity(1, announced), acceptor: identity(2, announced) });
+      hearLevel(isDialler ? both.near : both.far, 5);
+      const own = isDialler ? both.dialling : both.accepting;
+      await until(() => own.done !== '' || own.failure !== undefined);
+      if (activeRules === RULES_13) assert.is(own.failure, undefined);
+      else assert.match(own.failure?.detail ?? '', 'has not begun the rules of that release');
+    }
 });
 
 test.run();
