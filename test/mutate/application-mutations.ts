@@ -90,7 +90,7 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   m(MACHINE, 'reply.isRetryable = true;', '', 'atomic call: an early one uses up its id', ATOMIC),
   m(GATE, 'this.#admitOne(entry, isCommand, to)', 'entry', 'atomic call: remote entries bypass the schema', ATOMIC),
   m(GATE, '.some(mayGrow)', '.every(mayGrow)', 'atomic call: one entry lets the others grow a full state', ATOMIC),
-  m(MACHINE, 'allowsTransactions(command.rules ?? 0)', 'true', 'atomic call: it is applied before its level', ATOMIC),
+  m(MACHINE, 'allowsTransactions(command.rules)', 'true', 'atomic call: it is applied before its level', ATOMIC),
   m(
     ROLLOUT,
     'wants === TRANSACTION_RULES',
@@ -108,8 +108,8 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     MACHINE,
-    'allowsTransactions(command.rules ?? 0)',
-    'allowsTransactions(command.rules ?? 0) && this.definition.transactions',
+    'allowsTransactions(command.rules)',
+    'allowsTransactions(command.rules) && this.definition.transactions',
     'atomic call: a replay needs the option',
     ATOMIC,
   ),

@@ -49,10 +49,10 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     CLUSTER,
   ),
   m(DRAFTS, 'outbox.sent + this.#count + 1', '1', 'messages: two jobs share an id (U7)', UNIT),
-  m(DRAFTS, '(call.rules ?? 0) >= MESSAGES_FROM', 'true', 'messages: a machine sends beside release 0.5 (U8)', UNIT),
+  m(DRAFTS, 'call.rules >= MESSAGES_FROM', 'true', 'messages: a machine sends beside release 0.5 (U8)', UNIT),
   m(
     'machine/store-backed/store-machine',
-    'operation !== 0 && (command.rules ?? 0) >= MESSAGES_FROM',
+    'operation !== 0 && command.rules >= MESSAGES_FROM',
     'operation !== 0',
     'messages: a delivery is applied beside release 0.5 (U8)',
     UNIT,

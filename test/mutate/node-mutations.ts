@@ -20,13 +20,6 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     ['integration/server/redis', 'unit/replica/requests/kv-upgrade'],
   ),
   m(
-    'coordinator/calls/proposals',
-    'this.lane.writer.noteUpgrade();',
-    ';',
-    "the leader overlooks a local client's kv upgrade",
-    ['unit/coordinator/calls/proposals'],
-  ),
-  m(
     'rings/lane-reader',
     'this.awaitsReview = true;',
     '',

@@ -39,13 +39,6 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
   mutation('client/remote/write-queue', 'this.#numbers.stamp(command)', '', 'a late copy outlives a drop', [
     'sim/nodes/tenants/drops',
   ]),
-  mutation(
-    'client/remote/transport',
-    'route.takesNumbers = true',
-    '',
-    'an early client never numbers its calls',
-    REMOTE_COPIES,
-  ),
   mutation(KEYS, 'if (isWholeKey(key))', 'if (isWholeKey(key) || /^[^{]/.test(key))', 'a key needs no partition'),
   mutation(KEYS, ' && !/\\p{Surrogate}/u.test(key)', '', 'a partition may have a lone surrogate'),
   mutation('machine/store-backed/nested-calls', '!hasBrace(key)', 'true', 'a call takes a key with braces'),

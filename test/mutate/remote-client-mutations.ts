@@ -45,13 +45,6 @@ export const REMOTE_CLIENT_MUTATIONS: readonly Mutation[] = [
     ['unit/client/remote/failover.test'],
   ),
   m(
-    'client/remote/run-writer',
-    'status === KV_MALFORMED && !hasUpgraded',
-    'false',
-    'remote: a client cannot write to an unused shard after a restore',
-    ['unit/client/remote/run-writer.test'],
-  ),
-  m(
     'client/remote/client',
     'checkReroute(moved, key, routing);',
     ';',

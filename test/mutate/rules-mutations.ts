@@ -2,6 +2,7 @@
 import { type Mutation, m } from './mutation.ts';
 
 const AGREEMENT = 'coordinator/rollout/rules-agreement';
+const LATEST_STORE = ['unit/replica/apply/latest-store'];
 const ROLLOUT = ['unit/coordinator/rollout/machine-rollout'];
 
 export const RULES_MUTATIONS: readonly Mutation[] = [
@@ -15,9 +16,9 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'transport/connection/machine-block',
-    '!(rules >= TRANSACTION_RULES)',
-    'false',
-    'rules: an outdated peer connects',
+    'active >= OLDEST_PEER_RULES',
+    'true',
+    'rules: a node joins a cluster whose rules of 0.13 have not begun',
     ROLLOUT,
   ),
   m(
@@ -41,8 +42,34 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
     'rules: a restore forgets the level',
     ['unit/replica/apply/rules-record'],
   ),
-  m('storage/datadir/stored-formats', 'rules >= RULES_07', 'false', 'rules: 0.6 opens a directory after the switch', [
-    'unit/storage/datadir/node-directory',
-  ]),
+  m(
+    'storage/datadir/stored-formats',
+    'rules >= LATEST_LEVEL ? NODE_FORMAT ',
+    'false ? NODE_FORMAT ',
+    'rules: 0.13 opens a directory after the switch',
+    ['unit/storage/datadir/node-directory'],
+  ),
+  m(
+    'replica/apply/applier',
+    'this.version.rules >= LATEST_STORE_FROM',
+    'false',
+    'rules: a shard keeps the oldest store',
+    LATEST_STORE,
+  ),
+  m(
+    'replica/apply/applier',
+    'this.version.rules >= LATEST_STORE_FROM',
+    'true',
+    'rules: a store is raised beside 0.13',
+    LATEST_STORE,
+  ),
+  m('machine/hosting/sidecar', 'this.#batchMs[0] >= 0', 'false', 'rules: a late store is the oldest one', LATEST_STORE),
+  m(
+    'machine/hosting/sidecar',
+    'this.#batchMs[0] = -1;',
+    ';',
+    'rules: an older image gets the latest store',
+    LATEST_STORE,
+  ),
   m('base/rules', ' && (rules & 1) === 0', '', 'rules: a later level implies transactions', ['unit/base/rules']),
 ];

@@ -9,5 +9,6 @@ export function hosted<Machine extends StateMachine>(machine: Machine): Machine 
   machine.elapse ??= () => {};
   machine.memoryShare ??= () => 0;
   machine.snapshotBytesKept ??= () => 0;
+  (machine as Partial<HostedMachine>).useLatestStore ??= () => {};
   return machine as Machine & HostedMachine;
 }
