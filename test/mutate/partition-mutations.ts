@@ -7,7 +7,6 @@ const QUERY = 'machine/indexes/query-indexes';
 const MACHINE = 'machine/store-backed/store-machine';
 const REQUESTS = ['unit/client/machine-call'];
 const COPIES = ['unit/machine/hosting/late-copies'];
-const REMOTE_COPIES = ['integration/machines/late-copies'];
 const STORIES = ['sim/nodes/tenants/tenants'];
 
 const mutation = (file: string, find: string, replace: string, why: string, killers = STORIES): Mutation =>
