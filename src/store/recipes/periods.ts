@@ -31,7 +31,10 @@ interface FixedPeriods {
  * @inline
  */
 interface CronPeriods {
-  /** A cron expression such as '0 3 * * *' or '@monthly'. A period starts at each time that it matches. */
+  /**
+   * A cron expression such as '0 3 * * *' or '@monthly'. A period starts at each time that it matches. A new job, or one
+   * whose `cron` or `timeZone` has changed, waits for the next match.
+   */
   cron: string;
   /** The IANA time zone of `cron`, such as 'Europe/Berlin'. Default: 'UTC', so that all processes agree. */
   timeZone?: string;
@@ -49,15 +52,26 @@ export interface Period {
 
 export type PeriodOf = (unixMs: number) => Period;
 
+export interface Timetable {
+  /** It is stored, and changes with a cron expression or its zone. */
+  id: string;
+  /** True if a period that began before the timetable came into force is skipped. */
+  waits: boolean;
+  periodOf: PeriodOf;
+}
+
 /** Rejects with ERR_SYNOD_CONFIG if the options are invalid. */
-export async function periodsOf(options: PeriodOptions): Promise<PeriodOf> {
+export async function timetableOf(options: PeriodOptions): Promise<Timetable> {
   const { cron, timeZone, everyMs, offsetMs } = options ?? {};
   if ((cron ?? timeZone) !== undefined && (everyMs ?? offsetMs) !== undefined)
     throw new SynodError('ERR_SYNOD_CONFIG', 'Pass either everyMs and offsetMs, or cron and timeZone.');
-  return cron === undefined ? fixedPeriods(options as FixedPeriods) : cronPeriods(cron, timeZone);
+  if (cron === undefined) return { id: 'everyMs', waits: false, periodOf: fixedPeriods(options as FixedPeriods) };
+  const zone = timeZone === undefined ? 'UTC' : timeZone;
+  const periodOf = await cronPeriods(cron, zone);
+  return { id: `${zone} ${cron}`, waits: true, periodOf };
 }
 
-async function cronPeriods(cron: string, timeZone = 'UTC'): Promise<PeriodOf> {
+async function cronPeriods(cron: string, timeZone: string): Promise<PeriodOf> {
   // The parser is loaded only here, so that it costs nothing to the users of other recipes.
   const { Cron } = await import('croner');
   try {

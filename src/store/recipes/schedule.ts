@@ -16,7 +16,8 @@ import { checkDuration } from '../operations.ts';
 import { isPassing, retry } from '../retrying.ts';
 import { errorWarner } from './callback-errors.ts';
 import { type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
-import { type Period, type PeriodOf, type PeriodOptions, periodsOf } from './periods.ts';
+import { type Period, type PeriodOptions, type Timetable, timetableOf } from './periods.ts';
+import { type TimetableEntry, TimetableRecord } from './timetables.ts';
 import { enter, leave, type QueueTicket } from './wait-queue.ts';
 
 /** The options of `schedule`. Give the periods either as `everyMs` or as `cron`. */
@@ -58,9 +59,9 @@ const CLOCK_SKEW_MS = 60_000;
 const LAST = 'last';
 
 /**
- * Runs `work` once in each period, in one of the processes that call this with the same name. `work` starts immediately
- * unless it has already completed in the current period. Missed periods are skipped. If `work` rejects or its process
- * dies, it runs again, so it should be idempotent.
+ * Runs `work` once in each period, in one of the processes that call this with the same name. A new or moved `cron` job
+ * waits for its next match. Otherwise `work` starts immediately unless it has already completed in the current period.
+ * Earlier periods are skipped. If `work` rejects or its process dies, it runs again, so it should be idempotent.
  *
  * @returns Resolves when `signal` is aborted.
  * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle was closed.
@@ -76,25 +77,32 @@ export async function schedule(
 ): Promise<void> {
   checkFunction('work', work);
   checkOptions('schedule', options);
-  await new Scheduler(host, name, work, await periodsOf(options), options).run();
+  await new Scheduler(host, name, work, await timetableOf(options), options).run();
 }
 
 class Scheduler {
   readonly #work: (run: ScheduledRun) => unknown;
-  readonly #periodOf: PeriodOf;
+  readonly #timetable: Timetable;
   readonly #retryMs: number;
   readonly #ttlMs: number;
   readonly #onError: (error: unknown) => void;
   readonly #signal: AbortSignal | undefined;
   readonly #lock: RecipeStore<QueueTicket>;
   readonly #record: RecipeStore<number>;
+  readonly #timetables: TimetableRecord;
   /** The start of the last period that this process knows to be complete. */
   #completed: number | undefined;
   /** The last record that was reported as lying in the future. */
   #reported: number | undefined;
 
-  constructor(host: Host, name: string, work: (run: ScheduledRun) => unknown, periodOf: PeriodOf, options: RunOptions) {
-    this.#periodOf = periodOf;
+  constructor(
+    host: Host,
+    name: string,
+    work: (run: ScheduledRun) => unknown,
+    timetable: Timetable,
+    options: RunOptions,
+  ) {
+    this.#timetable = timetable;
     const { retryMs = 10_000, timeout, onError = errorWarner(`The scheduled job ${show(name)}`) } = options;
     checkFunction('onError', onError);
     this.#work = work;
@@ -103,13 +111,10 @@ class Scheduler {
     this.#onError = onError;
     this.#signal = options.signal ?? undefined;
     this.#lock = recipeStore(host, 'schedule', name);
-    this.#record = recipeStore<number>(
-      host,
-      'schedule-done',
-      name,
-      undefined,
-      timeout !== undefined && timeout > 0 ? { timeout } : {},
-    );
+    const limits = timeout !== undefined && timeout > 0 ? { timeout } : {};
+    const record = <Value>(): RecipeStore<Value> => recipeStore<Value>(host, 'schedule-done', name, undefined, limits);
+    this.#record = record<number>();
+    this.#timetables = new TimetableRecord(record<TimetableEntry[]>().store, timetable);
   }
 
   async run(): Promise<void> {
@@ -134,12 +139,14 @@ class Scheduler {
   /** Runs the job unless it has completed in the current period. Returns the pause before the next check. */
   async #runIfDue(): Promise<number> {
     const signal = this.#signal;
-    let period = this.#periodOf(Date.now());
-    if (await this.#isDone(period)) return pauseAfter(period);
+    const { waits, periodOf } = this.#timetable;
+    const since = await this.#timetables.renew(() => this.#readLast(), signal && { signal });
+    let period = periodOf(Date.now());
+    if ((waits && period.start < since) || (await this.#isDone(period))) return pauseAfter(period);
     const holding = { ttlMs: this.#ttlMs, ...(signal && { signal }) };
     const held = (await enter(this.#lock, { mode: 'exclusive' }, holding)) as KeepAlive;
     try {
-      period = this.#periodOf(Date.now());
+      period = periodOf(Date.now());
       if (await this.#isDone(period)) return pauseAfter(period);
       if (!(await held.confirm(() => signal && { signal }))) return 0;
       try {
@@ -157,8 +164,12 @@ class Scheduler {
 
   async #isDone({ start }: Period): Promise<boolean> {
     if (start === this.#completed) return true;
-    const last = (await this.#record.store.get(LAST, this.#signal && { signal: this.#signal }))?.value;
+    const last = await this.#readLast();
     return last !== undefined && last >= start && !(await this.#isInFuture(last));
+  }
+
+  async #readLast(): Promise<number | undefined> {
+    return (await this.#record.store.get(LAST, this.#signal && { signal: this.#signal }))?.value;
   }
 
   /**

@@ -23,7 +23,7 @@ test('keys, changes and locks are printed one per line, with control characters 
     assert.is(await run('locks'), `lock\treport\texclusive\ttoken ${held.token}\t0 waiting\n`);
     const stop = new AbortController();
     const work = async () => stop.abort(await run('locks'));
-    await schedule(target, 'nightly', work, { cron: '@daily', ttlMs: 600_000, signal: stop.signal });
+    await schedule(target, 'nightly', work, { everyMs: 86_400_000, ttlMs: 600_000, signal: stop.signal });
     assert.match(stop.signal.reason, /\nschedule\tnightly\texclusive\t/);
   } finally {
     await endpoint.close(10);

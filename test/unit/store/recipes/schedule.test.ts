@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { item } from '../../../../src/api/wire/kv/encode.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
-import { periodsOf } from '../../../../src/store/recipes/periods.ts';
+import { timetableOf } from '../../../../src/store/recipes/periods.ts';
 import { type ScheduledRun, schedule } from '../../../../src/store/recipes/schedule.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -90,13 +90,13 @@ test("the error for a cron expression has the parser's reason", async () => {
 test('closing the handle ends a schedule that is waiting for its next period', async () => {
   const closing = new AbortController();
   const host = Object.assign(new KvCluster().process(), { closeSignal: closing.signal });
-  const running = schedule(host, 'report', () => setImmediate(() => closing.abort()), { cron: '@yearly' });
+  const running = schedule(host, 'report', () => setImmediate(() => closing.abort()), { everyMs: YEAR_MS });
   assert.is(await codeOf(running), 'ERR_SYNOD_CLOSED');
 });
 
 test('a cron period starts at each match in its time zone, once per day across clock changes', async () => {
   const periodAt = async (cron: string, timeZone: string, time: string): Promise<string> => {
-    const { start, end } = (await periodsOf({ cron, timeZone }))(Date.parse(time));
+    const { start, end } = (await timetableOf({ cron, timeZone })).periodOf(Date.parse(time));
     return [start, end].map((ms) => new Date(ms).toISOString().slice(0, 16)).join(' ');
   };
   assert.is(await periodAt('0 3 * * *', 'Europe/Berlin', '2026-06-01T01:00:00Z'), '2026-06-01T01:00 2026-06-02T01:00');
@@ -105,7 +105,7 @@ test('a cron period starts at each match in its time zone, once per day across c
     '2025-12-31T02:00 2026-01-01T02:00',
   );
   assert.is(await periodAt('@monthly', 'UTC', '2026-03-15T00:00:00Z'), '2026-03-01T00:00 2026-04-01T00:00');
-  const periodOf = await periodsOf({ cron: '30 2 * * *', timeZone: 'Europe/Berlin' });
+  const { periodOf } = await timetableOf({ cron: '30 2 * * *', timeZone: 'Europe/Berlin' });
   for (const noonBefore of ['2026-03-28T12:00:00Z', '2026-10-24T12:00:00Z']) {
     const starts = Array.from({ length: 96 }, (_, i) => periodOf(Date.parse(noonBefore) + i * 900_000).start);
     assert.is(new Set(starts).size, 2, noonBefore);
