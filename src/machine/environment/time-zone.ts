@@ -1,6 +1,6 @@
 /**
- * Gives one thread another time zone than its process. Node.js has one zone per process, so the methods of `Date` and
- * `Intl.DateTimeFormat` that use it are replaced. A "wall" time is a local time counted as if it were UTC.
+ * Gives one thread another time zone than its process. Node.js has one zone per process, so the methods of `Date`,
+ * `Temporal` and `Intl.DateTimeFormat` that use it are replaced. A "wall" time is a local time counted as if it were UTC.
  */
 
 const DAY_MS = 86_400_000;
@@ -10,6 +10,15 @@ const OFFSET = /GMT(?:([+-])(\d+):(\d+)(?::(\d+))?)?$/;
 /** ISO dates without a time are UTC. */
 const ISO_DATE = /^([+-]\d\d)?\d{4}(-\d\d){0,2}$/;
 const HAS_ZONE = /(\d|\s)(Z|UTC?|GMT|[ECMP][SD]T)\b|:\d\d(\.\d+)?\s*([AP]M\s*)?[+-]\d/i;
+/** V8 formats even the plain types by way of the local zone, so a time that the zone skips is moved. */
+const LOCAL_TEMPORAL = [
+  'Instant',
+  'PlainDateTime',
+  'PlainDate',
+  'PlainTime',
+  'PlainYearMonth',
+  'PlainMonthDay',
+] as const;
 
 /** Fake timers replace the global `Date` by a function or subclass that creates real dates. */
 export function unfakedDate(): DateConstructor {
@@ -64,26 +73,30 @@ function zoneOfOffset(minutes: number): string {
   return `Etc/GMT${hours < 0 ? '+' : '-'}${Math.abs(hours)}`;
 }
 
-/** True if the process's own local times are those of the recorded zone, so that it need not be emulated. */
-export function isProcessZone(name: string): boolean {
-  if (name === reportedZone()) return !isZoneMisnamed();
+/** Returns the emulation of the recorded zone, or undefined if the process has that zone, also by name. */
+export function emulationOf(recorded: string | undefined): TimeZone | undefined {
+  if (recorded === undefined) return undefined;
+  if (recorded === reportedZone()) return isZoneMisnamed() ? new TimeZone(recorded, true) : undefined;
   const isWholeHours = new Date().getTimezoneOffset() % 60 === 0;
-  return isWholeHours && name === processTimeZone();
+  return new TimeZone(recorded, !isWholeHours || recorded !== processTimeZone());
 }
 
 export class TimeZone {
   readonly name: string;
+  /** False if the process's dates have the right offset, as under `TZ=JST-9`. Only texts and `Temporal` then differ. */
+  readonly shiftsDates: boolean;
   readonly #offsets: Intl.DateTimeFormat;
   readonly #names: Intl.DateTimeFormat;
   readonly #Date = unfakedDate();
   readonly #parse = this.#Date.parse;
 
-  constructor(recorded: string) {
+  constructor(recorded: string, shiftsDates: boolean) {
     // A directory or backup may have recorded what `Intl` reported for a bare offset.
     const [, sign, hours, minutes] = /^(?:GMT)?([+-])(\d\d):(\d\d)$/.exec(recorded) ?? [];
     const offset = (sign === '+' ? -1 : 1) * (60 * Number(hours) + Number(minutes));
     const timeZone = sign === undefined ? recorded : zoneOfOffset(offset);
     this.name = timeZone;
+    this.shiftsDates = shiftsDates;
     this.#offsets = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
     this.#names = new Intl.DateTimeFormat(undefined, { timeZone, timeZoneName: 'long' });
   }
@@ -126,8 +139,16 @@ export class TimeZone {
     return `${this.#wall(date).toUTCString().slice(-12, -4)} GMT${minutes < 0 ? '-' : '+'}${offset} (${name})`;
   }
 
-  /** Replaces every method that uses the local zone, except for the constructor of `Date` and `Date.parse`. */
-  install(replace: Replace): void {
+  /**
+   * Replaces every method that uses the local zone, except for the constructor of `Date`, `Date.parse` and `Temporal.Now`.
+   * While `isComplete` returns false, the methods that 0.13 has missed use the host's zone.
+   */
+  install(replace: Replace, isComplete: () => boolean): void {
+    if (this.shiftsDates) this.#installFields(replace, isComplete);
+    this.#installTexts(replace, isComplete);
+  }
+
+  #installFields(replace: Replace, isComplete: () => boolean): void {
     const methods = this.#Date.prototype as unknown as Record<string, Method>;
     const define = (name: string, body: (date: Date, args: unknown[]) => unknown): void =>
       replace(methods, name, function (this: Date, ...args: unknown[]) {
@@ -141,20 +162,41 @@ export class TimeZone {
       );
     }
     define('getYear', (date) => this.#wall(date).getUTCFullYear() - 1900);
+    const { setYear } = methods;
+    define('setYear', (date, args) => {
+      if (!isComplete()) return setYear.apply(date, args);
+      const year = Math.trunc(Number(args[0]));
+      return methods['setFullYear'].call(date, year >= 0 && year <= 99 ? 1900 + year : year);
+    });
     define('getTimezoneOffset', (date) => Math.trunc(-this.#offsetAt(getTime.call(date)) / 60_000) + 0);
+  }
+
+  #installTexts(replace: Replace, isComplete: () => boolean): void {
+    const isEmulated = (): boolean => this.shiftsDates || isComplete();
+    const wrap = (target: object, name: string, body: (self: Date, args: unknown[], own: Method) => unknown): void => {
+      const own: Method = Reflect.get(target, name);
+      replace(target, name, function (this: Date, ...args: unknown[]) {
+        return body(this, args, own);
+      });
+    };
     const defineText = (name: string, text: (date: Date) => string): void =>
-      define(name, (date) => (Number.isNaN(getTime.call(date)) ? 'Invalid Date' : text(date)));
+      wrap(this.#Date.prototype, name, (date, _args, own) =>
+        Number.isNaN(getTime.call(date)) || !isEmulated() ? own.call(date) : text(date),
+      );
     defineText('toDateString', (date) => this.#dateText(date));
     defineText('toTimeString', (date) => this.#timeText(date));
     defineText('toString', (date) => `${this.#dateText(date)} ${this.#timeText(date)}`);
-    const zoned = ([locales, options]: unknown[]): unknown[] => {
-      const given = options as Intl.DateTimeFormatOptions | undefined;
-      return [locales, Object.create(Object(given), { timeZone: { value: given?.timeZone ?? this.name } })];
+    const zoned = (args: unknown[]): unknown[] => {
+      const given = args[1] as Intl.DateTimeFormatOptions | null | undefined;
+      // A null throws, and must do so on every host.
+      if (!isEmulated() || ((given === null || given?.timeZone === null) && isComplete())) return args;
+      return [args[0], Object.create(Object(given), { timeZone: { value: given?.timeZone ?? this.name } })];
     };
-    for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString']) {
-      const original = methods[name];
-      define(name, (date, args) => original.apply(date, zoned(args)));
-    }
+    for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString'])
+      wrap(this.#Date.prototype, name, (date, args, own) => own.apply(date, zoned(args)));
+    // Node.js can be built without `Temporal`.
+    for (const prototype of LOCAL_TEMPORAL.flatMap((name) => globalThis.Temporal?.[name]?.prototype ?? []))
+      wrap(prototype, 'toLocaleString', (time, args, own) => own.apply(time, isComplete() ? zoned(args) : args));
     const format = new Proxy(Intl.DateTimeFormat, {
       construct: (target, args, newTarget) => Reflect.construct(target, zoned(args), newTarget),
       apply: (target, _this, args) => Reflect.construct(target, zoned(args)),
