@@ -7,16 +7,26 @@ import { nameOfHandler } from './handler-name.ts';
 import type { AnyDefinition } from './machine-definition.ts';
 
 const WARNINGS_MAX = 16;
-const REMEDY = "The worker's other calls had to wait, and a longer wait can cause an election. Split the work.";
+const EFFECT = "The worker's other calls had to wait, and a longer wait can cause an election.";
+const STALL_CAUSES = 'Either the host is short of CPU, or the call waits synchronously, as for a file or a process.';
 
 export class SlowWarnings {
   readonly #limit = new WarningLimit(WARNINGS_MAX, WARNING_PERIOD_MS, true);
 
-  /** Returns undefined if `name` has been reported lately, with a duration of the same order of magnitude. */
-  about(name: string, elapsedMs: number, key = ''): string | undefined {
-    if (!this.#limit.admits(`${name} ${key === ''} ${Math.floor(Math.log10(elapsedMs))}`)) return undefined;
-    const place = key === '' ? '' : ` at the key ${JSON.stringify(key)}`;
-    return printable(`${name} held its worker for ${Math.round(elapsedMs)} ms${place}. ${REMEDY}`);
+  /**
+   * Returns undefined if `name` has been reported lately, with a duration of the same order of magnitude. `cpuMs` is given
+   * for a step that has mostly stood still.
+   */
+  about(name: string, elapsedMs: number, key = '', cpuMs?: number): string | undefined {
+    const hasComputed = cpuMs === undefined;
+    if (!this.#limit.admits(`${name} ${key === ''} ${hasComputed} ${Math.floor(Math.log10(elapsedMs))}`))
+      return undefined;
+    const timeAndPlace = `${Math.round(elapsedMs)} ms${key === '' ? '' : ` at the key ${JSON.stringify(key)}`}`;
+    return printable(
+      hasComputed
+        ? `${name} held its worker for ${timeAndPlace}. ${EFFECT} Split the work.`
+        : `${name} took ${timeAndPlace}, but computed for only about ${Math.round(cpuMs)} ms. ${STALL_CAUSES} ${EFFECT}`,
+    );
   }
 }
 
@@ -24,8 +34,8 @@ export class SlowWarnings {
 export function rawMachineReporter(warn: (text: string) => void): SlowCallReporter {
   const warnings = new SlowWarnings();
   return {
-    warnOfSlowStep(_handlers, elapsedMs) {
-      const text = warnings.about('A call of the machine', elapsedMs);
+    warnOfSlowStep(_handlers, elapsedMs, cpuMs) {
+      const text = warnings.about('A call of the machine', elapsedMs, '', cpuMs);
       if (text !== undefined) warn(text);
     },
   };

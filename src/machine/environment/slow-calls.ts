@@ -3,6 +3,9 @@
  * anyway, and this file records which handlers that step has run. Cheap calls share a step.
  *
  *   clear ─▶ note, note, … ─▶ report, if the step was slow ─▶ the machine's warning
+ *
+ * A handler is blamed only for CPU time. A step that was slow without it has either waited synchronously or lost its core,
+ * and no clock tells which. Losing the core hits any code, so such a handler is named only from its second time on.
  * @hot
  */
 
@@ -17,7 +20,8 @@ export interface NotedHandler {
 }
 
 export interface SlowCallReporter {
-  warnOfSlowStep(handlers: NotedHandler[], elapsedMs: number): void;
+  /** Without `cpuMs`, the step has computed for `elapsedMs`. With it, the step has mostly stood still. */
+  warnOfSlowStep(handlers: NotedHandler[], elapsedMs: number, cpuMs?: number): void;
 }
 
 /** A machine may come from another copy of this package, so it reaches this object through its sources (determinism.ts). */
@@ -25,6 +29,8 @@ export class SlowCalls {
   /** Reports the steps of a raw machine, which has no handlers. */
   rawMachine: SlowCallReporter | undefined = undefined;
   readonly #noted: NotedHandler[] = [];
+  /** The handlers, or the reporter of a raw machine, that have been in a step which stood still. */
+  readonly #stalled = new WeakSet<object>();
   #count = 0;
   #machine: SlowCallReporter | undefined = undefined;
 
@@ -44,8 +50,19 @@ export class SlowCalls {
   }
 
   /** Call it for a step of more than SLOW_CALL_MS, before `clear`. */
-  report(elapsedMs: number): void {
-    (this.#machine ?? this.rawMachine)?.warnOfSlowStep(this.#noted.slice(0, this.#count), elapsedMs);
+  report(elapsedMs: number, cpuMs: number): void {
+    const reporter = this.#machine ?? this.rawMachine;
+    if (reporter === undefined) return;
+    const handlers = this.#noted.slice(0, this.#count); // reason: few steps are slow
+    if (cpuMs > SLOW_CALL_MS) reporter.warnOfSlowStep(handlers, cpuMs);
+    else if (this.#hasStalledBefore(handlers, reporter)) reporter.warnOfSlowStep(handlers, elapsedMs, cpuMs);
+  }
+
+  #hasStalledBefore(handlers: readonly NotedHandler[], reporter: SlowCallReporter): boolean {
+    const suspects: object[] = handlers.length === 0 ? [reporter] : handlers.map(({ handler }) => Object(handler)); // reason: few steps are slow
+    const hasStalled = suspects.some((suspect) => this.#stalled.has(suspect)); // reason: few steps are slow
+    for (const suspect of suspects) this.#stalled.add(suspect);
+    return hasStalled;
   }
 }
 

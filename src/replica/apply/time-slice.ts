@@ -15,11 +15,15 @@ const CHEAP_CALLS = 4;
 /** CHEAP_CALLS calls of this length could cause an election, so after one the next WARY_CALLS are timed one by one. */
 const LONG_MS = 50;
 const WARY_CALLS = 1 << 16;
+/** Reading the CPU time is a system call, so the steps of this long share one reading. */
+const CPU_READING_MS = 10;
 
 /** `read` writes monotonic milliseconds to `ms[0]`. */
 export interface SliceClock {
   readonly ms: Float64Array;
   read(): void;
+  /** Returns the CPU time of this thread. A simulated clock lacks it, and all its time then counts as CPU time. */
+  cpuMs?(): number;
 }
 
 /** While a follower lags, queries get one part in this many of its worker's machine time. */
@@ -30,6 +34,9 @@ const MARK = 1;
 /** Values of `usedMs[0]`: when the present queries began, and when all queries so far are paid for. */
 const QUERIES_BEGAN = 2;
 const QUERIES_PAID = 3;
+/** The last reading of the CPU time, and when it was taken. */
+const CPU = 4;
+const CPU_READ = 5;
 
 export class TimeSlice {
   /** True once the caller must pause. */
@@ -46,7 +53,7 @@ export class TimeSlice {
   readonly usedMs = new Float64Array(2);
   readonly #clock: SliceClock;
   readonly #lengthMs: number;
-  readonly #ms = new Float64Array(4);
+  readonly #ms = new Float64Array(6).fill(Number.NEGATIVE_INFINITY, CPU_READ);
   #waryCalls = 0;
 
   constructor(clock: SliceClock, lengthMs = SLICE_MS) {
@@ -98,6 +105,20 @@ export class TimeSlice {
     slowCalls.clear();
     ms[MARK] = this.#clock.ms[0];
     if (ms[END] === 0) ms[END] = ms[MARK] + this.#lengthMs;
+    if (ms[MARK] - ms[CPU_READ] > CPU_READING_MS) this.#readCpu();
+  }
+
+  #readCpu(): void {
+    this.#ms[CPU] = this.#clock.cpuMs?.() ?? this.#ms[MARK];
+    this.#ms[CPU_READ] = this.#ms[MARK];
+  }
+
+  /** Reports the step that has just ended, with the CPU time that it has certainly used. */
+  #reportSlow(elapsedMs: number): void {
+    const ms = this.#ms;
+    const cpuBeforeMs = ms[CPU] + (ms[MARK] - elapsedMs - ms[CPU_READ]);
+    this.#readCpu();
+    slowCalls.report(elapsedMs, Math.max(0, Math.min(elapsedMs, ms[CPU] - cpuBeforeMs)));
   }
 
   /** Adds the time since `begin` or the last charge to `workMs[0]`, and returns true if the caller must pause. */
@@ -108,7 +129,8 @@ export class TimeSlice {
     ms[MARK] = this.#clock.ms[0];
     this.usedMs[0] += elapsedMs;
     if (workMs !== undefined) workMs[0] += elapsedMs;
-    if (elapsedMs > SLOW_CALL_MS) slowCalls.report(elapsedMs);
+    if (elapsedMs > SLOW_CALL_MS) this.#reportSlow(elapsedMs);
+    else if (ms[MARK] - ms[CPU_READ] > CPU_READING_MS) this.#readCpu();
     slowCalls.clear();
     if (elapsedMs >= LONG_MS) this.#waryCalls = WARY_CALLS;
     else if (this.#waryCalls > 0) this.#waryCalls -= 1;

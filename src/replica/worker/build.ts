@@ -208,10 +208,15 @@ function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer)
     const read = (): void => {
       ms[0] = performance.now();
     };
-    return { ms, read, countsSuspend: false };
+    return { ms, read, cpuMs, countsSuspend: false };
   }
   const id = binding.attach(new Uint8Array(block));
-  return { ms, read: () => binding.clockMs(id, CLOCK_INDEX), countsSuspend: true };
+  return { ms, read: () => binding.clockMs(id, CLOCK_INDEX), cpuMs, countsSuspend: true };
+}
+
+function cpuMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1000;
 }
 
 /**

@@ -35,10 +35,13 @@ test('a cluster lists the busiest and the largest keys of its store, and its rec
   assert.is(await codeOf(cluster.topKeys({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
 });
 
+/** Uses 150 ms of CPU time, however busy the host is. */
+const COMPUTE = `const start = process.threadCpuUsage();
+  for (let used = { user: 0, system: 0 }; used.user + used.system < 150_000; ) used = process.threadCpuUsage(start);`;
 const TENANTS = `import { combineMachines, defineMachine } from '${new URL('../../../src/index.js', import.meta.url)}';
 const tenant = defineMachine({ state: 'store',
   apply: { fill(state, { count }) { for (let i = 0; i < count; i++) state.put('v' + (1e5 + i), 1); } },
-  query: { size: () => 0, report() { for (const end = performance.now() + 150; performance.now() < end; ); } } });
+  query: { size: () => 0, report() { ${COMPUTE} } } });
 export default combineMachines({ name: 'tenants', version: 1, transactions: 'partitioned', kinds: { o: tenant } });`;
 
 test('a remote client and the command line list partitions, which the monitoring port never shows', async () => {
@@ -94,7 +97,7 @@ test('a raw machine that holds its worker is reported, and so is a bug in its qu
   writeFileSync(
     machine,
     `export const createMachine = () => ({ query: (query) => query.missing.secret, snapshot: () => [], restore() {},
-    apply() { for (const end = performance.now() + 150; performance.now() < end; ); } });`,
+    apply() { ${COMPUTE} } });`,
   );
   await using cluster = await openCluster({ machine, durability: 'memory', replicas: 1, shards: 1 });
   const warnings: string[] = [];

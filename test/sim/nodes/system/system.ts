@@ -200,7 +200,9 @@ export class System {
         return controller.signal;
       },
     });
-    this.#replace(process, { cpuUsage: () => ({ user: 0, system: 0 }) });
+    // Only the costs of a machine let time pass within a step, and they stand for computing.
+    const threadCpuUsage = (): NodeJS.CpuUsage => ({ user: 1000 * this.#run.world.now, system: 0 });
+    this.#replace(process, { cpuUsage: () => ({ user: 0, system: 0 }), threadCpuUsage });
     this.#replace(performance, { now: () => this.#run.world.now });
     const wallMs = ({ now, wallStepMs, skewsMs, current }: World): number =>
       Math.floor(START_MS + now + wallStepMs + (skewsMs.get(current.process.host) ?? 0));
