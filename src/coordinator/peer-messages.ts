@@ -3,6 +3,7 @@
  * if the link is down. A message has a field with the name of its kind, except for `status`. Release 0.13 takes
  * any message that it does not know for a status report, so a new kind may go only to members that have announced it.
  */
+import type { ClockMessage } from './clock-comparison.ts';
 import type { LimitsMessage } from './memory-limit.ts';
 import type { StateHashMessage } from './rollout/machine-state-comparison.ts';
 import type { RoundTripsMessage } from './workers/distant-voters.ts';
@@ -13,6 +14,7 @@ export interface PeerMessages {
   stateHash: StateHashMessage;
   spreadLeaders: SpreadMessage;
   roundTrips: RoundTripsMessage;
+  clock: ClockMessage;
   /** A request for a node's health, or the response (server/monitor/peer-status.ts). */
   status: Record<string, unknown>;
 }

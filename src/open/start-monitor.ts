@@ -46,10 +46,12 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
     const own = { behind: exchange.behind, ...credentials() };
     exchange.requestReports(status);
     const seen = observeNode(status, ids, reports, own, extras(), exchange);
-    return {
-      ...seen,
-      nodes: seen.nodes.map((row, at) => ({ ...row, address: formatAddress(entries[at] as Address) })),
-    };
+    const nodes = seen.nodes.map((row, at) => {
+      const clockOffsetMs = ids[at] === config.id ? 0 : node.peers.clocks.offsetMs(entries[at].place);
+      const address = formatAddress(entries[at] as Address);
+      return { ...row, address, ...(clockOffsetMs !== undefined && { clockOffsetMs }) };
+    });
+    return { ...seen, nodes };
   };
   const source: MonitorSource = {
     ...{ cluster: config.cluster, kind: 'node', canBreak: false, observe },

@@ -78,6 +78,11 @@ export interface MemberOverview {
   endingPart?: ExpiringPart;
   /** The TLS and access files that the member cannot read or use. It is absent if there are none. */
   unusableFiles?: string[];
+  /**
+   * How far the member's wall clock is ahead of that of the reporting node. It is absent for a replica, for a member that
+   * runs 0.13, and without a recent measurement.
+   */
+  clockOffsetMs?: number;
   /** False if the member has sent no recent status report. Its statistics are then placeholders. */
   isHeard: boolean;
   restarts: number;
@@ -110,8 +115,10 @@ export interface IndexesOverview {
   isBuilding: boolean;
   isFull: boolean;
   progress: number;
-  /** The names of the indexes that leave values out. It is omitted if there are none. */
+  /** The names of the indexes that cannot sort some value. It is omitted if there are none. */
   incomplete?: string[];
+  /** The number of those values. A value counts once for each index. It is omitted if there are none. */
+  unsortable?: number;
 }
 
 export interface Problem {

@@ -103,6 +103,16 @@ export const ALERTS: readonly Alert[] = [
     },
   },
   {
+    name: 'SynodClockOff',
+    expression: 'abs(synod_node_clock_offset_seconds) > 3',
+    ...{
+      for: '1m',
+      severity: 'ticket',
+      meaning: "a node's clock is over 3 seconds from the others",
+      command: 'synod status',
+    },
+  },
+  {
     name: 'SynodRefusals',
     expression: 'sum by (reason) (increase(synod_endpoint_refusals_total[5m])) > 50',
     ...{

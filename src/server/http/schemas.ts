@@ -30,7 +30,7 @@ const REPLICA = {
 };
 const MESSAGES = each('pending oldestMs failed', INTEGER);
 const INDEXES = { ...each('isBuilding isFull', BOOLEAN), progress: NUMBER };
-const INDEXES_OPTIONAL = { incomplete: arrayOf(STRING) };
+const INDEXES_OPTIONAL = { incomplete: arrayOf(STRING), unsortable: INTEGER };
 const REPLICA_OPTIONAL = {
   indexes: object({ ...INDEXES, isAwaited: BOOLEAN, ...each('entries bytes failures', INTEGER) }, INDEXES_OPTIONAL),
   messages: object({ ...MESSAGES, ...each('lost orphaned', INTEGER) }),
@@ -151,6 +151,7 @@ const OVERVIEW_SCHEMAS = {
     {
       ...each('isNonVoting isLearning isNew isConnecting isUnsettled isCatchingUp hasLostRecords', BOOLEAN),
       calls: object(each('rate readRate inFlight', NUMBER)),
+      clockOffsetMs: NUMBER,
       lag: words('setsPace', 'leftBehind'),
       fault: words('forked', 'diverged', 'stopped'),
       mismatch: words('history', 'state'),

@@ -17,6 +17,7 @@ import type {
   Overview,
   PastOverview,
 } from '../../api/status/overview.ts';
+import { withClocks } from './clock-health.ts';
 import { changesBetween } from './events.ts';
 import { joined } from './faults.ts';
 import { assessHealth, isCutOff } from './health.ts';
@@ -91,10 +92,12 @@ export class Monitor {
   #memorySince: number | undefined;
   /** Since when messages are delayed or have failed. */
   #messagesSince: number | undefined;
-  /** Since when an index does not fit or leaves values out. */
+  /** Since when an index does not fit or has unsortable values. */
   #indexesSince: number | undefined;
   /** Since when a voter lags or calls are refused. */
   #loadSince: number | undefined;
+  /** Since when the clocks differ. */
+  #clocksSince: number | undefined;
   #startedAt: number | undefined;
 
   /** `startedAt` is when the cluster or node started. The default is the time of the first look. */
@@ -180,8 +183,10 @@ export class Monitor {
     const ofMessages = withMessages(ofState, messages, this.#messagesSince ?? at);
     this.#messagesSince = ofMessages === ofState ? undefined : (this.#messagesSince ?? at);
     const { refusedCalls = 0 } = observation;
-    const verdict = withLoad(ofMessages, nodes, refusedRate, this.#loadSince ?? at);
-    this.#loadSince = verdict === ofMessages ? undefined : (this.#loadSince ?? at);
+    const ofLoad = withLoad(ofMessages, nodes, refusedRate, this.#loadSince ?? at);
+    this.#loadSince = ofLoad === ofMessages ? undefined : (this.#loadSince ?? at);
+    const verdict = withClocks(ofLoad, nodes, this.#clocksSince ?? at);
+    this.#clocksSince = verdict === ofLoad ? undefined : (this.#clocksSince ?? at);
     const isSame = before?.title === verdict.title;
     return {
       ...verdict,

@@ -4,12 +4,14 @@
  *
  *   timer, engine events ─▶ Monitor ◀─ polls of browsers
  */
+
 import type { Level, Order, Overview } from '../../api/status/overview.ts';
 import { nameOf, renderMetrics, type Sample } from '../../api/status/prometheus.ts';
 import type { Address } from '../../config/index.ts';
 import { measureVolumeAsync } from '../../platform/free-space.ts';
 import { HttpServer } from '../http/server.ts';
 import type { ClientTarget } from '../target.ts';
+import { compareClocks } from './clock-health.ts';
 import { Monitor, type MonitorSource } from './monitor.ts';
 import { monitorRoutes } from './routes.ts';
 
@@ -124,6 +126,7 @@ export function overviewSamples(overview: Overview): Sample[] {
     ['calls', 'p50Seconds', inSeconds(p50)],
     ['calls', 'p99Seconds', inSeconds(p99)],
     ['node', 'behindSlots', own?.behind],
+    ['node', 'clockOffsetSeconds', inSeconds(own && compareClocks(nodes).offsetsMs.get(own.name))],
     ['node', 'diskFreeBytes', own?.free],
     ['node', 'certificateEndSeconds', inSeconds(own?.certificateEnd)],
   ];

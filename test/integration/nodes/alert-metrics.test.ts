@@ -40,16 +40,16 @@ function faultsOf(healthy: string): AlertCase[] {
   ];
 }
 
-/** Returns a function that scrapes the handle's registry until the cluster has the given level. */
-function scraperOf(handle: Cluster | Node): (level: number) => Promise<string> {
+/** Returns a function that scrapes the handle's registry until the cluster has the given level, and the `awaited` metrics. */
+function scraperOf(handle: Cluster | Node): (level: number, ...awaited: string[]) => Promise<string> {
   const registry = new Registry();
   const chained = handle.setMaxListeners(20);
   registerMetrics(registry, chained);
-  return async (level) => {
+  return async (level, ...awaited) => {
     let text = '';
     await until(async () => {
       text = await registry.metrics();
-      return [`cluster_level ${level}\n`, 'node_disk_free', 'node_behind'].every((line) =>
+      return [`cluster_level ${level}\n`, 'node_disk_free', 'node_behind', ...awaited].every((line) =>
         text.includes(`\nsynod_${line}`),
       );
     });
@@ -75,8 +75,19 @@ for (const [title, machine] of Object.entries({ 'with a machine': MACHINE, 'with
     try {
       await Promise.all(nodes.map((node) => node.ready()));
       const scrape = scraperOf(nodes[0]);
+      const healthy = await scrape(0, 'node_clock_offset');
+      const clocks = Object.entries({ '-4+0': ['SynodClockOff'], '4+0': ['SynodClockOff'], '3+0': [] }).map(
+        ([values, firing]): AlertCase => ({
+          scrapes: [healthy],
+          changes: [[/^synod_node_clock_offset/, values]],
+          firing,
+        }),
+      );
       // Two nodes have no spare.
-      const cases = faultsOf(await scrape(0)).map((one) => ({ ...one, firing: [...one.firing, 'SynodNoSpare'] }));
+      const cases = [...faultsOf(healthy), ...clocks].map((one) => ({
+        ...one,
+        firing: [...one.firing, 'SynodNoSpare'],
+      }));
       await nodes[1].close();
       checkAlerts(home, [...cases, { scrapes: [await scrape(3)], firing: ['SynodNotServing', 'SynodNoSpare'] }]);
     } finally {

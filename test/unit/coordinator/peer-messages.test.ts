@@ -11,6 +11,7 @@ function deliver(bytes: Uint8Array): unknown[] {
     stateLimits: note('stateLimits'),
     ...{ stateHash: note('stateHash'), spreadLeaders: note('spreadLeaders'), status: note('status') },
     roundTrips: note('roundTrips'),
+    clock: note('clock'),
   };
   deliverPeerMessage(handlers, { id: 7, memberIndex: 1 }, bytes);
   return calls;
@@ -20,6 +21,7 @@ test('each message keeps the bytes of the release that added it, and reaches the
   for (const [kind, text] of [
     ['spreadLeaders', '{"spreadLeaders":true}'],
     ['roundTrips', '{"roundTrips":[0,150000,150000],"isDistant":true}'],
+    ['clock', '{"clock":12.5,"askedAt":1000,"answeredAt":2000}'],
     ['stateLimits', '{"stateLimits":[[1,100]],"room":5}'],
     ['stateHash', '{"stateHash":{"groupId":0,"watermark":3,"hash":9}}'],
     ['status', '{"ask":true}'],
