@@ -44,6 +44,7 @@ import {
   STATUS_INDEX_ENTRIES_WORD,
   STATUS_INDEX_FAILURES_WORD,
   STATUS_INDEX_PROGRESS_WORD,
+  STATUS_INDEX_UNSORTABLE_WORD,
   STATUS_INDEXES_WORD,
   STATUS_KEYS_WORD,
   STATUS_LEADER_COMMIT_WORD,
@@ -81,7 +82,7 @@ export function createStatusBlock(hasMarks = false): SharedArrayBuffer {
 }
 
 type IndexFigures = Record<'isBuilding' | 'isAwaited' | 'isFull', boolean> &
-  Record<'progress' | 'entries' | 'bytes' | 'failures', number>;
+  Record<'progress' | 'entries' | 'bytes' | 'failures' | 'unsortable', number>;
 
 /** The figures of a shard's messages. `oldestMs` is the date of the oldest pending one. */
 interface MessageFigures {
@@ -351,6 +352,7 @@ export class StatusReader {
       entries: loadNumber(words, STATUS_INDEX_ENTRIES_WORD),
       bytes: loadNumber(words, STATUS_INDEX_BYTES_WORD),
       failures: loadNumber(words, STATUS_INDEX_FAILURES_WORD),
+      unsortable: loadNumber(words, STATUS_INDEX_UNSORTABLE_WORD),
     };
   }
 

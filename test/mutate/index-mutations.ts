@@ -88,6 +88,15 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(SHARD, "this.clear('building');", '', 'index build: a repeated scan adds entries twice', BUILDS),
   m(SHARD, 'this.entries.bytes > 0', 'this.entries.count > 0', 'index build: a dropped one keeps memory', UNIT),
   m(SHARD, "if (this.state === 'building')", '', 'index build: it completes a dropped index', UNIT),
+  m(SHARD, ', this.#onBadPart)', ')', 'index: one bad part hides the others', UNIT),
+  m(
+    SHARD,
+    'return this.#writeDraft(partition, NULL_PARTS);',
+    'return 0;',
+    'index: a by that throws loses the value',
+    UNIT,
+  ),
+  m(SHARD, '|| this.isIncomplete', '', 'index: a repaired value still counts', UNIT),
   m(BULK, 'return isOutdated;', 'return false;', 'index build: a false mark loses an entry', BUILDS),
   m(BULK, 'SORTED_WORD_BYTES = 6', 'SORTED_WORD_BYTES = 0', 'index build: waiting entries count no memory', UNIT),
   m(

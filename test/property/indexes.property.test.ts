@@ -5,7 +5,6 @@ import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import type { IndexDefinition, IndexPart } from '../../src/api/typed-kinds.ts';
 import { item } from '../../src/api/wire/kv/encode.ts';
-import { FAILING } from '../../src/api/wire/kv/index-format.ts';
 import { encodeUtf8 } from '../../src/base/utf8.ts';
 import { EntryTree } from '../../src/machine/indexes/entry-tree.ts';
 import type { Leaf } from '../../src/machine/indexes/leaf.ts';
@@ -53,8 +52,12 @@ function entriesOf({ of, by = () => [] }: IndexDefinition, rows: Row[]): { row: 
     const [, key, name] = /^\{([^}]*)\}(.*)$/.exec(row[0]) as string[];
     const isCovered = of.endsWith('*') ? name.startsWith(of.slice(0, -1)) : name === of;
     if (!isCovered) return [];
-    const parts = by(Array.isArray(row[1]) ? [...row[1]] : row[1], { key, name });
-    return parts === undefined ? [] : [{ row, parts: parts as IndexPart[] }];
+    try {
+      const parts = by(Array.isArray(row[1]) ? [...row[1]] : row[1], { key, name });
+      return parts === undefined ? [] : [{ row, parts: parts as IndexPart[] }];
+    } catch {
+      return [{ row, parts: [null] }];
+    }
   });
   return entries.sort((one, other) => compareParts(one.parts, other.parts));
 }
@@ -99,9 +102,11 @@ function compare(replica: IndexedReplica, pick: number): void {
   const rows = replica.scan();
   for (const [name, definition] of Object.entries(INDEXES)) {
     if (replica.indexes.isBusy && replica.count(name) < 0) continue;
-    if (name === 'unruly' && rows.some(([key, value]) => /^\{[^}]*\}v/.test(key) && !Array.isArray(value))) {
-      same([replica.list(name), replica.count(name)], [-FAILING, -FAILING]);
-      continue;
+    if (name === 'unruly' && !replica.indexes.isBusy) {
+      const unsortable = rows.filter(([key, value]) => /^\{[^}]*\}v/.test(key) && !Array.isArray(value));
+      same(replica.count(name, [null]), unsortable.length);
+      // A value that has expired counts until it is removed.
+      same((replica.indexes.all.find((index) => index.name === name)?.unsortable ?? 0) >= unsortable.length, true);
     }
     const entries = entriesOf(definition, rows);
     same(

@@ -29,14 +29,14 @@ export class IndexReports {
     this.#shards = shards;
   }
 
-  /** The sizes for a worker that starts. It has left no value out yet. */
+  /** The sizes for a worker that starts. It has met no unsortable value yet. */
   begin(replica: number, group: number): IndexSizes {
     const { sizes, incomplete } = this.#replica(replica);
     incomplete[group] = undefined;
     return sizes[group];
   }
 
-  /** The names of the indexes that leave values out. */
+  /** The names of the indexes that have unsortable values. */
   incomplete(replica: number, group: number): readonly string[] {
     return this.#replicas[replica]?.incomplete[group] ?? [];
   }

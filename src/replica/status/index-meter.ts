@@ -20,6 +20,7 @@ import {
   STATUS_INDEX_PENDING_WORD,
   STATUS_INDEX_PROGRESS_WORD,
   STATUS_INDEX_SHARE_WORD,
+  STATUS_INDEX_UNSORTABLE_WORD,
   STATUS_INDEX_WAITING_WORD,
   STATUS_INDEXES_WORD,
 } from '../../rings/layout.ts';
@@ -42,7 +43,7 @@ export class IndexMeter {
   readonly #groupId: number;
   /** The bytes of each index that count as used. */
   readonly #reserved: Float64Array;
-  /** The same in the last report, and whether the index left values out. */
+  /** The same in the last report, and whether the index had unsortable values. */
   readonly #reported: Float64Array;
   readonly #wasIncomplete: boolean[];
 
@@ -61,7 +62,7 @@ export class IndexMeter {
     return Math.max(0, this.#indexes.all[position].entries.bytes - this.#reserved[position]);
   }
 
-  /** Returns a report if the sizes have together moved by more than `slackBytes`, or other indexes leave values out. */
+  /** Returns a report if the sizes have together moved by more than `slackBytes`, or other indexes have unsortable values. */
   takeReport(slackBytes: number): IndexReport | undefined {
     const { all } = this.#indexes;
     let movedBytes = 0;
@@ -104,6 +105,7 @@ export class IndexMeter {
     let flags = INDEXES_DECLARED | (isBuilding ? INDEXES_BUILDING : 0);
     let entries = 0;
     let failures = 0;
+    let unsortable = 0;
     let bytes = 0;
     let pending = 0;
     let used = 0;
@@ -118,6 +120,7 @@ export class IndexMeter {
       hasSuspended ||= index.state === 'suspended';
       entries += index.entries.count;
       failures += index.failures;
+      unsortable += (index as { unsortable?: number }).unsortable ?? 0;
       bytes += index.entries.bytes;
       const isSized = index.state !== 'building' || !isRunning;
       if (index.isCounted || (isSized && index.entries.bytes < reserved[i])) reserved[i] = index.entries.bytes;
@@ -135,6 +138,7 @@ export class IndexMeter {
     storeNumber(words, STATUS_INDEX_ENTRIES_WORD, entries);
     storeNumber(words, STATUS_INDEX_BYTES_WORD, bytes);
     storeNumber(words, STATUS_INDEX_FAILURES_WORD, failures);
+    storeNumber(words, STATUS_INDEX_UNSORTABLE_WORD, unsortable);
     words[STATUS_INDEX_PROGRESS_WORD] = progress * INDEX_PROGRESS_UNITS;
     Atomics.store(words, STATUS_INDEXES_WORD, flags);
     return isRunning && !isSettled;

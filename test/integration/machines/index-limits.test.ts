@@ -59,7 +59,7 @@ test('a cursor from another partition is refused', async () => {
   assert.equal(await keysOf(db.index('byTitle').list([], { after })), ['{ab}x']);
 });
 
-test('a by that throws fails the reads and subscriptions of its partition until the repair', async () => {
+test('a value for which by throws comes first in its partition, and subscriptions follow it', async () => {
   await using all = await open();
   const { db, warnings } = all;
   const index = db.index('byTitle');
@@ -67,13 +67,13 @@ test('a by that throws fails the reads and subscriptions of its partition until 
   await using answers = db.subscribe('{a}page', {});
   assert.equal((await answers.next()).value, ['x']);
   await db.propose('{a}bad', 7);
-  await rejects(answers.next());
-  for (const parts of [['a'], []]) await rejects(index.count(parts), { code: 'ERR_SYNOD_MACHINE_FAILED' });
-  await rejects(db.read('{a}page', {}));
+  assert.equal((await answers.next()).value, ['bad', 'x']);
+  assert.equal([await index.count(['a', null]), await index.count([])], [1, 3]);
+  await rejects(index.count(['a', ['title'] as never]), { code: 'ERR_SYNOD_KEY' });
   assert.equal([await index.count(['ab']), await db.read('{ab}page', {})], [1, ['x']]);
   assert.match(warnings.join(), 'the value "title" of "{a}bad"');
-  await db.propose('{a}bad', 'repaired');
-  assert.is(await index.count(['a']), 2);
+  await db.propose('{a}bad', 'very good');
+  assert.equal((await answers.next()).value, ['x', 'bad']);
 });
 
 test.run();

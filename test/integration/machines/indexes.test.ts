@@ -187,13 +187,15 @@ test('a new index needs no version, and its build holds back only its queries an
   assert.is(await count, 10_001);
 });
 
-test('the health summary names an index while it fails for a value', async () => {
+test('the health summary counts the values that an index cannot sort', async () => {
   using modules = new MachineModules();
   const { start, get } = await loneNode(modules);
   await using node = await start("up: { of: 'n', by: (n) => [n] }, keys: { of: 'n' }");
   const title = async (): Promise<string> => JSON.parse(await get('/overview')).title;
-  await node.propose('a', {});
-  await until(async () => (await title()).endsWith('the index up fails for a value'));
+  for (const key of ['a', 'b']) await node.propose(key, {});
+  await until(async () => (await title()).endsWith('the index up cannot sort 2 values'));
+  await node.propose('b', 1);
+  await until(async () => (await title()).endsWith('the index up cannot sort 1 value'));
   assert.equal(
     node.status().shards.flatMap(({ indexes }) => indexes?.incomplete ?? []),
     ['up'],

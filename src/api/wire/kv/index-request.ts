@@ -194,7 +194,7 @@ export function entryDecoder(name: string, keys?: 'whole' | 'local'): EntryDecod
   };
 }
 
-/** The error for an index that is ABSENT, has NO_ROOM, is FAILING, or is still WAITING when the caller's time is up. */
+/** The error for an index that is ABSENT, has NO_ROOM, is FAILING in 0.13, or is still WAITING when the caller's time is up. */
 export function indexError(name: string, status: number): SynodError {
   if (status === WAITING)
     return new SynodError(

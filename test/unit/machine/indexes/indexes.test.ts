@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
-import { FAILING, OP_INDEX } from '../../../../src/api/wire/kv/index-format.ts';
+import { OP_INDEX } from '../../../../src/api/wire/kv/index-format.ts';
 import { KV_VERSION_REQUIRED } from '../../../../src/api/wire/kv/layout.ts';
 import { ABSENT, encodeOperation, WAITING } from '../../../../src/api/wire/kv/message-commands.ts';
 import { encodeRun } from '../../../../src/api/wire/kv/run.ts';
@@ -196,7 +196,7 @@ test('a count and an offset wait only for the entries that they cover', () => {
   assert.equal([waits(299, false), waits(299, true), waits(800, false), waits(800, true)], [false, false, true, true]);
 });
 
-test('an index is incomplete until the values that it leaves out are corrected', () => {
+test('an index is incomplete until the values that it cannot sort are corrected', () => {
   const replica = new IndexedReplica(ALL).build().fill('a', 2, { value: {} });
   const seen = [[{ name: 'v0', value: 1 }], [{ name: 'v1' }]].map((writes) => {
     replica.propose('a', writes);
@@ -271,10 +271,12 @@ function checkExpiring(replica: IndexedReplica): void {
   assert.is(replica.count('all'), 1);
 }
 
-test('a value whose by fails makes the reads of that index fail, and the log names it', () => {
+test('a value whose by fails sorts as null, and the log names it', () => {
   const unprintable = Object.defineProperty(new Error(), 'message', { get: () => assert.unreachable() });
   const mistakes: [() => unknown, RegExp][] = [
-    [() => [{}], /Invalid part: .* {}/],
+    [() => [{}], /takes null for that part: "Invalid part: .* {}/],
+    [() => [Symbol('s')], /Invalid part: .* Symbol/],
+    [() => null, /gives it the parts \[null\]: .*expected an array/],
     [() => assert.unreachable('a\n\x1b[2J\x9b\u2028'), /: "a\\n\\u001b\[2J\\u009b\\u2028"$/],
     [() => 'open', /expected an array/],
     [() => Promise.reject(new Error('late')), /must be synchronous/],
@@ -292,25 +294,57 @@ test('a value whose by fails makes the reads of that index fail, and the log nam
       () => new IndexedReplica({ odd, ...ALL }),
     );
     replica.build().fill('a', 3).fill('a', 2, { value: -1 });
-    assert.equal(
-      [replica.count('odd'), replica.count('all'), replica.indexes.all[0].failures, warnings.length],
-      [-FAILING, 3, 2, 1],
-    );
-    assert.match(warnings[0], 'the index "odd" cannot be read, because it failed for the value "v0" of "a"');
+    const [index] = replica.indexes.all;
+    const counts = () => [replica.count('odd'), replica.count('odd', [null]), index.unsortable];
+    assert.equal([counts(), index.failures, warnings.length], [[3, 2, 2], 2, 2]);
+    assert.match(warnings[0], 'the index "odd" cannot sort the value "v0" of "a"');
     assert.match(warnings[0], why);
-    replica.fill('a', 1);
-    assert.is(replica.list('odd'), -FAILING);
     assert.match(warnings[1], 'the value "v1" of "a"');
-    assert.is(replica.fill('a', 2).count('odd'), 3);
+    replica.fill('a', 1);
+    assert.equal(replica.list('odd'), [
+      ['{a}v1', -1],
+      ['{a}v0', 0],
+      ['{a}v2', 2],
+    ]);
+    assert.equal(counts(), [3, 1, 1]);
+    replica.fill('a', 2);
+    assert.equal(counts(), [3, 0, 0]);
   }
 });
 
-test('an unreadable value fails the reads, the longest key has an entry, and a key without a routing key has none', () => {
+test('a part that cannot be sorted leaves the other parts alone, and a missing one is not counted', () => {
+  const replica = new IndexedReplica({ pairs: { of: 'v*', by: ({ status, total }) => [status, total] } }).build();
+  const orders = [{ status: ['paid'], total: 8 }, { status: 'open', total: {} }, { total: 9 }, null];
+  for (const [key, value] of orders.entries()) replica.fill(`${key}`, 1, { value });
+  const keysOf = (...parts: unknown[]) => (replica.list('pairs', parts) as Row[]).map(([key]) => key[1]).join('');
+  assert.equal([keysOf(), keysOf(null, 8), keysOf('open', null)], ['3021', '0', '1']);
+  assert.is(replica.indexes.all[0].unsortable, 3);
+});
+
+test('the count of unsortable values follows rewrites, expiry and rebuilds, also for the longest key', () => {
+  const replica = new IndexedReplica(ALL).build();
+  const [index] = replica.indexes.all;
+  for (let round = 0; round < 2; round++) replica.fill('a', 2, { value: {} }).fill('b', 3, { value: [], ttlMs: 10 });
+  const longest = encodeUtf8('{c}'.padEnd(1024, 'v'));
+  replica.apply(kvCommand(item.put(longest, encodeUtf8('{}'))));
+  assert.is(index.unsortable, 6);
+  replica.install(replica.image());
+  assert.equal([replica.build().count('all', [null]), index.unsortable], [6, 6]);
+  replica.logTimeMs += 2000;
+  replica.apply(kvCommand(item.delete(longest)));
+  assert.is(index.unsortable, 2);
+});
+
+test('an unreadable value is left out and counted, the longest key has an entry, and a key without a routing key has none', () => {
   const replica = new IndexedReplica({ ...ALL, keys: { of: '*' }, misspelled: { of: 'w' } }).build();
   replica.fill('a', 1, { value: 'x'.repeat(1012) }).fill('b', 1, { value: 'x'.repeat(1013) });
   const put = (key: string, text: string) => item.put(encodeUtf8(key), encodeUtf8(text));
   replica.apply(kvCommand(put('{c}v', 'not JSON'), put('{}v', '1'), put('{v', '1'), put('{d}'.padEnd(1024, 'v'), '1')));
-  assert.equal([replica.count('all'), replica.count('keys')], [-FAILING, -FAILING]);
+  assert.equal([replica.count('all'), replica.count('keys')], [3, 3]);
+  assert.equal(
+    replica.indexes.all.map(({ unsortable }) => unsortable),
+    [1, 1, 0],
+  );
   replica.propose('c', [{ name: 'v' }]);
   assert.equal(
     (replica.list('all') as Row[]).map(([key]) => key),
@@ -319,13 +353,16 @@ test('an unreadable value fails the reads, the longest key has an entry, and a k
   assert.equal([replica.count('keys'), replica.indexes.unmatched], [3, ['misspelled']]);
 });
 
-test('any number of failing values can be repaired, and their memory counts', () => {
-  const replica = new IndexedReplica(ALL).build();
+test('any number of unsortable values can be deleted, their memory counts, and few are logged', () => {
+  const warnings: string[] = [];
+  const replica = new BorrowedSources(undefined, (text) => warnings.push(text)).lendTo(() => new IndexedReplica(ALL));
+  replica.build();
   for (let key = 0; key < 30; key++) replica.fill(`k${key}`, 50, { value: {} });
   const { entries } = replica.indexes.all[0];
-  assert.ok(entries.bytes > 1500 * 50);
+  assert.ok(entries.bytes > 2 * 1500 * 50);
+  assert.is(warnings.length, 10);
   for (let key = 0; key < 30; key++) {
-    assert.is(replica.count('all'), -FAILING);
+    assert.equal([replica.count('all'), replica.indexes.all[0].unsortable], [1500 - 50 * key, 1500 - 50 * key]);
     replica.fill(`k${key}`, 50, { value: undefined });
   }
   assert.equal([replica.count('all'), entries.bytes], [0, 0]);
