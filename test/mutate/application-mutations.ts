@@ -68,7 +68,7 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   m(
     CONTEXT,
     'this.#isContinued = true;',
-    'this.#isContinued = true; this.#changes = undefined;',
+    'this.#isContinued = true; this.timerChanges.discard();',
     'atomic call: only the last entry sets timers',
     ATOMIC,
   ),

@@ -15,7 +15,7 @@ const BANK = ['sim/nodes/transactions/call-bank'];
 export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   m(NESTED, 'table.rollBack(writes);', '', 'nested call: a throw keeps its writes', RULES, BANK),
   m(NESTED, 'table.rollBack(writes);', 'table.rollBack(0);', "nested call: a throw takes its caller's writes", TREES),
-  m(NESTED, 'context.truncateTimerChanges(timers);', '', 'nested call: a throw keeps its timers', RULES),
+  m(NESTED, 'context.timerChanges.truncate(timers);', '', 'nested call: a throw keeps its timers', RULES),
   m(NESTED, 'drafts.truncate(messages);', '', 'nested call: a throw keeps its messages and jobs', RULES),
   m(
     NESTED,
@@ -25,7 +25,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
     RULES,
   ),
   m(TABLE, 'route.restore(replaced);', ';', 'nested call: a throw keeps a replaced write', TREES),
-  m(TABLE, 'if (this.#depth === 0)', 'if (true)', 'nested call: a throw keeps the writes of its own calls', RULES),
+  m(TABLE, 'isNeededFor(outer, replaced)', 'false', 'nested call: a throw keeps the writes of its own calls', RULES),
   m(TABLE, 'route.count > 0 || ', '', 'nested call: a return drops the writes', RULES),
   m(ROUTE, 'this.#puts?.set(name, false);', '', 'nested call: a list shows a discarded write', RULES),
   m(MACHINE, 'this.#nested.reportCaughtBug();', '', 'nested call: a caught bug is not reported', RULES),

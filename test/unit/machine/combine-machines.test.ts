@@ -8,6 +8,7 @@ import { combineMachines } from '../../../src/machine/combine-machines.ts';
 import { defineMachine, type Machine, type StoreContext } from '../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';
 import { CommandGate, commandMayGrow } from '../../../src/machine/hosting/command-gate.ts';
+import { withWarnings } from '../../support/machine-warnings.ts';
 import { MessageShard } from '../../support/message-shards.ts';
 
 type AnyMachine = Machine<unknown, unknown, unknown>;
@@ -182,10 +183,10 @@ test('replicas with and without the code of a removed kind drop its timers alike
     const shard = start(ending);
     shard.apply(anyKey.encodeCommand('b:1', { type: 'wait' }));
     shard.switchTo(2);
-    shard.restart(machine);
+    const [, warnings] = withWarnings(() => shard.restart(machine));
     shard.logTimeMs += 20;
     shard.apply();
-    assert.match(`${shard.machine.timerFailure}`, /has been removed/);
+    assert.match(warnings.join(), /has been removed/);
     return shard.applier.digest;
   });
   assert.is(digests[0], digests[1]);
@@ -221,7 +222,7 @@ test('until the switch, the first command of a kind is unknown, but old types th
   assert.is(shard.propose('new:1', { type: 'reset' }), 'done');
 });
 
-test('a result that the sender has no handler for is dropped', () => {
+test('a result that the sender has no handler for runs no handler', () => {
   const shard = start(kind('a', { version: 1, onMessage }));
   tell(shard, 'ann', 'bob', 'babble');
   assert.equal([shard.read('ann'), shard.read('bob')], ['a: ', 'a: ']);

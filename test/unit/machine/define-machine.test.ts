@@ -8,6 +8,7 @@ import { type ApplyContext, defineMachine, type Machine } from '../../../src/mac
 import { AppliedMachine } from '../../support/applied-machine.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
+import { withWarnings } from '../../support/machine-warnings.ts';
 import { runSteps } from '../../support/run-steps.ts';
 
 const OPTIONS = { groupId: 0, replicaIndex: 0 };
@@ -189,11 +190,11 @@ test('a command of an earlier release sees the same fields in its context, and i
     onTimer() {},
     query: () => '',
   });
-  const replica = new AppliedMachine(machine);
+  const [replica, warnings] = withWarnings(() => new AppliedMachine(machine));
   assert.match(replica.propose('k', 0) as string, /key,setTimer/);
-  assert.is(replica.applier.takeTimerFailure(), undefined);
+  assert.equal(warnings, []);
   assert.is(replica.protocol.decodeReply(replica.apply(json.encode(0))[0]), 'logTimeMs,random,version,options');
-  assert.match(replica.applier.takeTimerFailure() ?? '', /has no routing key/);
+  assert.match(warnings.join(), /has no routing key/);
 });
 
 test.run();

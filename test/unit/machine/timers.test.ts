@@ -4,6 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type ApplyContext, defineMachine, type Timer } from '../../../src/machine/define-machine.ts';
 import { AppliedMachine, START_MS } from '../../support/applied-machine.ts';
+import { withWarnings } from '../../support/machine-warnings.ts';
 
 const test = suite('machine/timers');
 
@@ -79,14 +80,14 @@ for (const [kind, machine] of Object.entries(MACHINES)) {
   });
 
   test(`${kind}: a handler that throws is reported, and does not block the others`, () => {
-    const replica = new AppliedMachine(machine);
+    const [replica, warnings] = withWarnings(() => new AppliedMachine(machine));
     replica.propose('a', { name: 'first', ms: 1, value: 'throw' });
     replica.propose('a', { name: 'second', ms: 2 });
     replica.logTimeMs = 5;
     replica.apply();
     assert.equal(replica.read('a'), ['a/second=undefined']);
-    assert.match(replica.applier.takeTimerFailure() ?? '', /"first" of the key "a": broken handler/);
-    assert.equal([replica.applier.takeTimerFailure(), replica.applier.dueMs], [undefined, Number.POSITIVE_INFINITY]);
+    assert.match(warnings.join(), /"first" of the key "a": broken handler/);
+    assert.equal([warnings.length, replica.applier.dueMs], [1, Number.POSITIVE_INFINITY]);
   });
 
   test(`${kind}: a handler can cancel a timer that is due too, and its own new timer waits for the next batch`, () => {
