@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeIndexQuery, PARTS_BYTES_MAX, storedKeyAt } from '../../src/api/wire/kv/index-format.ts';
+import { PARTS_BYTES_MAX, storedKeyAt } from '../../src/api/wire/kv/index-format.ts';
 import { readRequest } from '../../src/api/wire/kv/index-request.ts';
 import { EXPIRING, type RangeReader } from '../../src/machine/indexes/range-reader.ts';
 import { effort } from '../support/effort.ts';
@@ -79,12 +79,6 @@ test('a count waits for the removal of a long entry that has expired', () => {
   const reader = replica.indexes.reader('all') as RangeReader;
   const count = (logTimeMs: number): number => reader.count(readRequest('all', [], {}), logTimeMs);
   assert.equal([count(replica.logTimeMs), count(replica.logTimeMs + 5000)], [1, EXPIRING]);
-});
-
-test('a client of 0.12 is refused a long entry', () => {
-  const replica = new IndexedReplica(INDEXES).build().fill('a', 1, { value: ['x'.repeat(2000), 0] });
-  const reply = replica.ask(encodeIndexQuery({ ...readRequest('all', [], {}), limit: 0, flags: 0 }));
-  assert.match(Buffer.from(reply).toString(), 'Upgrade it');
 });
 
 test.run();

@@ -1,5 +1,5 @@
 /**
- * Benchmarks the calls that applications typically make, with the kv store's change history enabled. Each case opens
+ * Benchmarks the calls that applications typically make. Each case opens
  * new clusters. Its measurements alternate with those of minimal baselines, of other engines and, if `--base` is given,
  * of an earlier Synod build.
  */

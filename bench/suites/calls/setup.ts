@@ -53,10 +53,7 @@ export async function versionsOf(settings: Settings): Promise<Version[]> {
   return (await buildsOf(settings)).map((build, index) => ({ build, dist: folders[index] }));
 }
 
-/**
- * Opens a cluster and prefills every key through the kv store API. The first such write also enables the store's change
- * history, so its cost is included in the measurements.
- */
+/** Opens a cluster and prefills every key through the kv store API. */
 export async function openStore(
   { settings, scratch }: Context,
   stack: Closers,

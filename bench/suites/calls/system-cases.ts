@@ -35,8 +35,7 @@ export function lanes(bytes?: number, stretch = 1): CallsCase {
       const engine = new EngineCluster(plan, new Histogram());
       stack.push(() => engine.close());
       const cluster = await engine.open();
-      // Write one key per shard through the kv store API, because the first such write enables the shard's change
-      // history.
+      // As a base, 0.13 keeps a shard's history only after a write through the store.
       await Promise.all(keysOfShards({ shards, byTag: false }).map((key) => storeOf(cluster).put(key, '')));
       await engine.openLanes(false);
       rates.push(async (ms) => {

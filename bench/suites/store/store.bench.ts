@@ -8,7 +8,6 @@
  *   memory          the bytes that a kv machine uses per key, including the ordered index
  */
 
-import { encodeUpgrade } from '../../../src/api/wire/kv/encode.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { REPLY_BYTES_MAX } from '../../../src/base/limits.ts';
@@ -184,7 +183,6 @@ function memoryPerKey(settings: Settings): Figures {
   const [command, answer] = [new Uint8Array(COMMAND_BYTES_MAX), new Uint8Array(REPLY_BYTES_MAX)];
   const words = new Int32Array(command.buffer);
   const reply = { bytes: answer, words: new Int32Array(answer.buffer), offset: 0, capacity: answer.length, length: 0 };
-  const upgrade = encodeUpgrade();
   const put = kv.put(keyOf(0), value);
   const keyBytes = keyOf(0).length;
   const place = command.subarray(put.length - VALUE_BYTES - keyBytes);
@@ -195,12 +193,11 @@ function memoryPerKey(settings: Settings): Figures {
       { bytes: command, words, offset: 0, length, session: 1, number, logTimeMs: 0, slot: number, rules: LATEST_LEVEL },
       reply,
     );
-  command.set(upgrade);
-  apply(1, upgrade.length);
+  machine.useLatestStore(0, 0);
   command.set(put);
   for (let index = 0; index < keys; index++) {
     encoder.encodeInto(keyOf(index), place);
-    apply(index + 2, put.length);
+    apply(index + 1, put.length);
   }
   const bytesPerKey = (process.memoryUsage().arrayBuffers - before) / keys;
   return { keys, keyBytes, valueBytes: VALUE_BYTES, bytesPerKey, bytesAllowed: 1.5 * keyBytes + VALUE_BYTES + 64 };

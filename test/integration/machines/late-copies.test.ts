@@ -70,26 +70,6 @@ for (const protocol of ['resp', 'http'])
     assert.equal(await client.propose(KEY, SIGN_UP, { id: 'create' }), ['plan']);
   });
 
-test('an idle client that has connected during an upgrade numbers its first command after it', async () => {
-  await using node = await serve('resp');
-  const { db, rollout, client, received, submit } = node;
-  Object.defineProperty(rollout, 'takesNumbers', { value: false, configurable: true });
-  await client.routing;
-  const asked = Promise.withResolvers<void>();
-  const get = (): boolean => {
-    asked.resolve();
-    return true;
-  };
-  Object.defineProperty(rollout, 'takesNumbers', { get });
-  await asked.promise;
-  // The answer to this read follows that to the client's question.
-  await client.read(KEY, 'names');
-  await client.propose(KEY, SIGN_UP, { id: 'create' });
-  await db.dropPartition('a');
-  await submit(received[0]);
-  assert.equal(await db.read(KEY, 'names'), []);
-});
-
 for (const protocol of ['resp', 'http'])
   test(`${protocol}: a refusal that leaves the id unused is an unknown outcome if another copy is under way`, async () => {
     const strict = defineMachine({ state: 'store', apply: { known: () => 1 }, query: () => null });
