@@ -10,6 +10,7 @@ import { rateLimiter } from '../../../../src/store/recipes/rate-limiter.ts';
 import { isExplained } from '../harness/calls.ts';
 import { Killed } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
+import { warnings } from '../machines/generated-machine.ts';
 import { type Generator, HOUR_MS, KEYS } from './generator.ts';
 import { type Input, type Job, MAIL, OWN, QUEUE, SECRET, type Step } from './handlers.ts';
 import { Model, type Outcome } from './model.ts';
@@ -50,8 +51,6 @@ async function outcomeOf(reply: Promise<unknown>): Promise<Outcome> {
 
 export class Callers {
   readonly model: Model;
-  /** The lines that the nodes have logged. */
-  readonly log: string[] = [];
   /** False while callers may use only the machine, and neither the store nor anything that is built on it. */
   usesStore: boolean;
   /** The real time until which overdue timers may still fire, and that by which delayed jobs have reached their queue. */
@@ -67,6 +66,7 @@ export class Callers {
     this.#generator = generator;
     this.#now = now;
     this.usesStore = usesStore;
+    warnings.clear();
     this.model = new Model((what) => operator.tally(what));
   }
 
@@ -330,8 +330,8 @@ export class Callers {
     await this.#read(`the state${name ? ` and the index ${name}` : ''}`, read, (model) => ({
       values: KEYS.map((key) => model.read(key, { prefix: OWN })),
       store: usesStore && KEYS.map((key) => model.get(key)),
-      entries: name && { reply: model.index(name) },
-      count: name && { reply: model.index(name).length },
+      entries: name && { reply: model.index(name).entries },
+      count: name && { reply: model.index(name).entries.length },
     }));
     if (this.usesStore && this.#generator.has('jobs')) await this.#auditJobs();
   }
@@ -346,6 +346,15 @@ export class Callers {
     );
     if (this.usesStore) await this.#auditFailures();
     await this.#expectWarnings();
+  }
+
+  /** The status counts the values that an index cannot sort, and the log names one. */
+  async auditUnsortable(): Promise<void> {
+    const count = (model: Model): number => model.index('pairs').unsortable + model.index('tags').unsortable;
+    const read: Call = async (node) =>
+      node.status().shards.reduce((sum, { indexes }) => sum + (indexes?.unsortable ?? 0), 0);
+    await this.#read('the number of unsortable values', read, count, DELIVERY_MS);
+    if (count(this.model) > 0) await this.#expectWarning(`cannot sort the value "${OWN}/value/`);
   }
 
   async #auditJobs(): Promise<void> {
@@ -377,11 +386,11 @@ export class Callers {
   }
 
   async #expectWarnings(): Promise<void> {
-    for (const text of [...this.model.bugs])
-      await this.#operator.until(
-        `a node logs the bug "${text}"`,
-        () => this.log.some((line) => line.includes(text)),
-        DELIVERY_MS,
-      );
+    for (const text of [...this.model.bugs]) await this.#expectWarning(text);
+  }
+
+  #expectWarning(part: string): Promise<void> {
+    const isLogged = (): boolean => warnings.values().some((text) => text.includes(part));
+    return this.#operator.until(`a warning has the text '${part}'`, isLogged, DELIVERY_MS);
   }
 }

@@ -2,26 +2,30 @@
 import { runCommand, whole } from '../../arguments.ts';
 import { gitCommit } from '../../git-commit.ts';
 import { type BatchResult, simulateInBatches } from '../harness/batches.ts';
-import { PARTS, PROGRAM } from './run.ts';
+import { EPISODES } from './episodes.ts';
+import { FEATURES } from './generator.ts';
+import { describeFailure, PROGRAM } from './run.ts';
 
 const SEEDS_MAX = 10_000_000;
 
+const list = (name: string, doc: string, known: readonly string[]) => ({
+  ...{ name, doc, default: undefined, allowed: `a list with commas, of ${known.join(', ')}` },
+  parse: (text: string) => (text.split(',').every((item) => known.includes(item)) ? text : undefined),
+});
 const FLAGS = [
   whole('seeds', 100, 1, SEEDS_MAX, 'number of seeds'),
   whole('from', undefined, 0, Number.MAX_SAFE_INTEGER - SEEDS_MAX, 'first seed; fresh by default'),
   whole('seconds', undefined, 1, 1_000_000, 'start no further seed after this time'),
   whole('jobs', 1, 1, 256, 'number of simulating processes'),
-  {
-    ...{ name: 'without', default: undefined, doc: 'features and episodes to leave out' },
-    allowed: `a list with commas, of ${PARTS.join(', ')}`,
-    parse: (text: string) => (text.split(',').every((part) => PARTS.includes(part)) ? text : undefined),
-  },
+  list('always', 'features that every run has', FEATURES),
+  list('without', 'features and episodes to leave out', [...FEATURES, ...Object.keys(EPISODES)]),
   { name: 'trace', default: false, allowed: 'no value', doc: "print the calls, the episodes and the nodes' logs" },
 ];
 
 await runCommand('npm run verify -- promises', FLAGS, async (values) => {
   const from = Number(values['from'] ?? (Math.floor(Date.now() / 1000) % 1_000_000) * 100_000);
-  const without = (values['without'] as string | undefined)?.split(',') ?? [];
+  const [always, without] = ['always', 'without'].map((name) => (values[name] as string | undefined)?.split(',') ?? []);
+  const options = { always, without };
   const hasTraces = values['trace'] === true;
   const totals: Record<string, number> = {};
   let [passed, failed, cpuMs, virtualMs] = [0, 0, 0, 0];
@@ -33,14 +37,12 @@ await runCommand('npm run verify -- promises', FLAGS, async (values) => {
     if (result.violation === '') passed += 1;
     else {
       failed += 1;
-      const flags = without.length > 0 ? ` --without '${without}'` : '';
-      console.log(`VIOLATION seed ${result.seed}, at ${result.violation}`);
-      console.log(`  replay: npm run verify -- promises --from ${result.seed} --seeds 1${flags} --trace`);
+      console.log(describeFailure(result, options));
     }
     return process.uptime() < Number(values['seconds'] ?? Infinity);
   };
   const batches = { jobs: Number(values['jobs']), hasTraces, program: PROGRAM };
-  await simulateInBatches(from, Number(values['seeds']), onResult, { without }, batches);
+  await simulateInBatches(from, Number(values['seeds']), onResult, options, batches);
   for (const [what, count] of Object.entries(totals).sort())
     if (count > 0) console.log(`${`${count}`.padStart(8)}  ${what}`);
   const each = (ms: number): string => (ms / 1000 / (passed + failed)).toFixed(2);

@@ -308,21 +308,24 @@ export class Model {
   }
 
   /** Every value is listed unless `by` returns undefined. One for which `by` throws sorts as null. */
-  index(indexName: keyof typeof machine.indexes): Omit<Entry, 'ends'>[] {
+  index(indexName: keyof typeof machine.indexes): { entries: Omit<Entry, 'ends'>[]; unsortable: number } {
     const { of, by } = machine.indexes[indexName];
-    const entries = [...this.#data.values].flatMap(([stored, { key, name, value }]) => {
+    const found = [...this.#data.values].flatMap(([stored, { key, name, value }]) => {
       if (!name.startsWith(of.slice(0, -1))) return [];
       let parts: unknown[] | undefined;
       try {
         parts = by(value as never);
-      } catch {
-        parts = [null];
+      } catch (error) {
+        parts = [error];
       }
       return parts === undefined ? [] : [{ parts: [...parts, stored], entry: { key, name, value } }];
     });
     const order = (one: unknown[], other: unknown[]): number =>
       one.map((part, at) => compareParts(part, other[at])).find((result) => result !== 0) ?? 0;
-    return entries.sort((one, other) => order(one.parts, other.parts)).map(({ entry }) => entry);
+    return {
+      entries: found.sort((one, other) => order(one.parts, other.parts)).map(({ entry }) => entry),
+      unsortable: found.filter(({ parts }) => parts.some((part) => typeof part === 'object' && part !== null)).length,
+    };
   }
 
   // Failed timers and messages

@@ -18,11 +18,19 @@ import type { Bulk } from './handlers.ts';
 import { CHANGE_MS, SKEW_MS, Undecided } from './tolerance.ts';
 
 export const PROGRAM = fileURLToPath(import.meta.url);
-/** The names that `without` takes. */
-export const PARTS: readonly string[] = [...FEATURES, ...Object.keys(EPISODES)];
 
 export interface RunOptions {
+  /** The features that every run has. */
+  always?: readonly string[];
+  /** The features and episodes to leave out. */
   without?: readonly string[];
+}
+
+/** Describes a failure, with the command that replays it. */
+export function describeFailure({ seed, violation }: NodesResult, options: RunOptions): string {
+  const flags = Object.entries(options).map(([name, list]) => (list.length > 0 ? ` --${name} '${list}'` : ''));
+  const replay = `npm run verify -- promises --from ${seed} --seeds 1${flags.join('')} --trace`;
+  return `VIOLATION seed ${seed}, at ${violation}\n  replay: ${replay}`;
 }
 
 const SETTINGS: NodeOptions = {
@@ -65,9 +73,10 @@ class Comparison implements Scene {
   /** The shards whose latest change of leader the model has allowed for. One allowance covers all shards. */
   readonly #changed = new Set<number>();
 
-  constructor(operator: Operator, seed: number, { without = [] }: RunOptions) {
+  constructor(operator: Operator, seed: number, { always = [], without = [] }: RunOptions) {
     const { prng, around } = operator;
-    const features = FEATURES.filter((name) => prng.chance(SHARES[name] ?? SHARE) && !without.includes(name));
+    const drawn = FEATURES.filter((name) => prng.chance(SHARES[name] ?? SHARE) || always.includes(name));
+    const features = drawn.filter((name) => !without.includes(name));
     this.operator = operator;
     this.#without = without;
     this.#generator = new Generator(prng.fork('handlers'), new Set(features), this.now);
@@ -84,11 +93,10 @@ class Comparison implements Scene {
   };
 
   found(count: number, bootstrap: boolean): Host[] {
-    const { operator, callers } = this;
+    const { operator } = this;
     const hosts = Array.from({ length: count }, () => operator.newHost({ members: [] }) as WatchedHost);
     for (const host of hosts) {
       host.hasClient = false;
-      host.onLog = (line) => void callers.log.push(line);
       host.onLead = (shard) => this.#onLead(host, shard);
       if (this.#generator.has('unequal clocks'))
         operator.around.world.skewsMs.set(host.id, operator.prng.range(-SKEW_MS, SKEW_MS));
@@ -133,6 +141,7 @@ class Comparison implements Scene {
     callers.usesStore = true;
     await callers.settleFailure();
     await callers.audit();
+    if (this.#generator.has('unsortable values')) await callers.auditUnsortable();
     if (this.#generator.has('jobs')) await callers.takeJobs();
   }
 
