@@ -1,12 +1,14 @@
 /**
- * Finds the exception that an `async` function has turned into a rejected promise while a handler ran. No callback of a
- * promise runs inside a handler, so what is rejected at its end depends only on its code, and is equal on all replicas.
+ * Finds the exception that an `async` function has turned into a rejected promise while a handler ran. A rejection counts
+ * if nothing is chained to its promise, or if its reason is a verdict on the call. A logger's failure differs between
+ * replicas, but its program catches it.
  *
  *   begin ─▶ the handler, whose new promises are noted ─▶ throwRejection ─▶ end
  */
 import { type InspectOptions, inspect } from 'node:util';
 import { promiseHooks } from 'node:v8';
 import { type Context, createContext, runInContext, Script } from 'node:vm';
+import { UNHANDLED_REJECTIONS_FROM } from '../../base/rules.ts';
 import { isUnreplicated } from './unreplicated.ts';
 
 /** Only one handler runs at a time, so all machines of a thread share these. */
@@ -14,14 +16,37 @@ let isWatching = false;
 let created: Promise<unknown>[] | undefined;
 let removeHook: (() => void) | undefined;
 let keepsHook = false;
+/** False under earlier rules, for which every rejection counts. */
+let notesChains = false;
+const chained = new WeakSet<object>();
 
-function note(promise: Promise<unknown>): void {
-  if (isWatching && !isUnreplicated()) (created ??= []).push(promise);
+/**
+ * `return promise` in an `async` function chains to that promise only after the handler has ended, but reads its `then` at
+ * once. So does every other way to chain, except `await`, which shows as the parent of a new promise.
+ */
+const NOTED_THEN: PropertyDescriptor & ThisType<object> = {
+  configurable: true,
+  get() {
+    chained.add(this);
+    return Reflect.get(Object.getPrototypeOf(this), 'then', this);
+  },
+  set(value: unknown) {
+    Object.defineProperty(this, 'then', { value, writable: true, enumerable: true });
+  },
+};
+
+function note(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
+  if (!isWatching) return;
+  if (notesChains && parent !== undefined) chained.add(parent);
+  if (isUnreplicated()) return;
+  (created ??= []).push(promise);
+  if (notesChains) Reflect.defineProperty(promise, 'then', NOTED_THEN);
 }
 
 /** The hook stays if `ownsThread` is true. On an application's thread, it would slow every promise. */
-export function beginPromiseWatch(ownsThread: boolean): void {
+export function beginPromiseWatch(ownsThread: boolean, rules: number): void {
   isWatching = true;
+  notesChains = rules >= UNHANDLED_REJECTIONS_FROM;
   if (removeHook !== undefined) return;
   removeHook = promiseHooks.onInit(note) as () => void;
   keepsHook = ownsThread;
@@ -37,11 +62,14 @@ export function endPromiseWatch(): void {
 
 export const hasCreatedPromises = (): boolean => created !== undefined;
 
-/** Throws the reason of the first promise that was created since `beginPromiseWatch` and is rejected now. */
-export function throwRejection(): void {
+/** Throws the reason of the first rejection that counts, among the promises that were created since `beginPromiseWatch`. */
+export function throwRejection(isVerdict: (reason: unknown) => boolean): void {
   isWatching = false;
   const rejected = created?.filter(isRejected) ?? [];
-  if (rejected.length > 0) throw reasonsOf(rejected)[0];
+  if (rejected.length === 0) return;
+  // Reading the reasons chains to the promises.
+  const areCaught = rejected.map((promise) => chained.has(promise));
+  for (const [at, reason] of reasonsOf(rejected).entries()) if (!areCaught[at] || isVerdict(reason)) throw reason;
 }
 
 const STATE_ONLY: InspectOptions = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };

@@ -1,0 +1,118 @@
+/** Which rejected promises count as the exception of the handler that has created them. */
+import { deepStrictEqual, strictEqual, throws } from 'node:assert/strict';
+import { suite } from 'uvu';
+import { LATEST_LEVEL, RULES_13 } from '../../../../src/base/rules.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { refusal } from '../../../../src/machine/definition/refusal.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
+import { installEnvironment } from '../../../../src/machine/environment/determinism.ts';
+import { unreplicated } from '../../../../src/machine/environment/unreplicated.ts';
+import { AppliedMachine } from '../../../support/applied-machine.ts';
+
+const test = suite('machine/environment/promise-watch');
+
+function replicaOf(work: (state: StoreState) => unknown, level = LATEST_LEVEL): AppliedMachine {
+  const run = (state: StoreState): string => [work(state), 'done'][1] as string;
+  const replica = new AppliedMachine(defineMachine({ state: 'store', apply: run, query: run as never }));
+  replica.raiseRules(level);
+  return replica;
+}
+
+async function failing(reason: unknown): Promise<never> {
+  throw reason;
+}
+
+const ignore = (): void => {};
+const down = (): Promise<never> => failing(new Error('The collector is not connected.'));
+class Task extends Promise<never> {}
+
+/** The ways in which a correct program catches the failure of `ship`. */
+const CATCHES: ((ship: () => Promise<never>) => unknown)[] = [
+  (ship) => ship().catch(ignore),
+  (ship) => ship().then(ignore, ignore),
+  (ship) => ship().finally(ignore).catch(ignore),
+  async (ship) => {
+    try {
+      await ship();
+    } catch {}
+  },
+  (ship) => (async () => void (await ship()))().catch(ignore),
+  (ship) => (async () => ship())().catch(ignore),
+  (ship) => new Promise((resolve) => resolve(ship())).catch(ignore),
+  (ship) => Task.resolve(ship()).catch(ignore),
+  (ship) => Promise.allSettled([ship(), ship()]),
+  ...(['all', 'race', 'any'] as const).map(
+    (method) => (ship: () => Promise<never>) => (Promise[method] as typeof Promise.all)([ship()]).catch(ignore),
+  ),
+  (ship) => Promise.try(ship).catch(ignore),
+  (ship) => {
+    const shipped = ship();
+    return unreplicated(() => shipped.catch(ignore));
+  },
+];
+
+test('a caught rejection changes no command or query, on any thread', () => {
+  const check = (): void => {
+    for (const catches of CATCHES) {
+      const replica = replicaOf(() => catches(down));
+      deepStrictEqual([replica.propose('k', 0), replica.read('k')], ['done', 'done'], String(catches));
+    }
+  };
+  check();
+  const uninstall = installEnvironment(undefined);
+  try {
+    check();
+  } finally {
+    uninstall();
+  }
+});
+
+test('nor does it stop a plain state or a migration', () => {
+  const add = (sum: { n: number }): { n: number } => {
+    down().catch(ignore);
+    sum.n += 1;
+    return sum;
+  };
+  const replica = new AppliedMachine(
+    defineMachine({ version: 2, init: () => ({ n: 0 }), apply: add, query: (sum) => sum, migrations: { 2: add } }),
+  );
+  replica.raiseRules(LATEST_LEVEL);
+  replica.switchTo(1);
+  replica.propose('k', 0);
+  replica.switchTo(2);
+  deepStrictEqual(replica.read('k'), { n: 2 });
+});
+
+test('a rejection to which nothing is chained is a bug, whatever else has been caught', () => {
+  const bug = (): Promise<never> => failing(Object.assign(new Error(), { code: 'FORGOTTEN' }));
+  for (const catches of CATCHES) {
+    const replica = replicaOf(() => [catches(down), bug(), catches(down)]);
+    throws(() => replica.propose('k', 0), { code: 'ERR_SYNOD_MACHINE_BUG', machineCode: 'FORGOTTEN' });
+  }
+});
+
+test('a refusal or an error of Synod counts although it is caught, also after the failure of a logger', () => {
+  for (const catches of CATCHES) {
+    const refuses = replicaOf(() => [catches(down), catches(() => failing(refusal('LOW')))]);
+    throws(() => refuses.propose('k', 0), { code: 'ERR_SYNOD_REJECTED', machineCode: 'LOW' });
+    const writes = replicaOf((state) => catches(async () => state.put('n', 1n) as never));
+    throws(() => writes.propose('k', 0), { code: 'ERR_SYNOD_MACHINE_BUG', machineCode: 'ERR_SYNOD_VALUE' });
+  }
+});
+
+test('a watched promise works like any other', async () => {
+  let [plain, patched]: Promise<number>[] = [];
+  replicaOf(() => {
+    [plain, patched] = [Promise.resolve(1), Promise.resolve(2)];
+    // biome-ignore lint/suspicious/noThenProperty: reason: libraries that cancel promises do this
+    Object.assign(patched, { then: ignore });
+  }).propose('k', 0);
+  deepStrictEqual([Object.keys(plain), await plain.then((n) => n + 1)], [[], 2]);
+  strictEqual(patched.then, ignore);
+});
+
+test('under the rules of 0.13, a caught rejection refuses the command', () => {
+  throws(() => replicaOf(() => CATCHES[0](down), RULES_13).propose('k', 0), { code: 'ERR_SYNOD_REJECTED' });
+});
+
+test.run();
