@@ -15,7 +15,8 @@ const NON_NULL = /(?<=[\p{ID_Continue}$)\]])!(?=\s*\/)/gu;
 const HIDDEN = '\ufeff';
 const PROMISE_METHODS: readonly string[] = ['then', 'catch', 'finally'];
 
-function tokensOf(source: string): string[] {
+/** Returns the tokens of JavaScript, without white space and comments. */
+export function tokensOf(source: string): string[] {
   const tokens: string[] = [];
   try {
     for (const { type, value } of jsTokens(source)) if (!SKIPPED.test(type)) tokens.push(value);

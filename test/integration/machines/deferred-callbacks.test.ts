@@ -110,11 +110,12 @@ test("each failing callback is one warning, whatever the module's listeners do a
 });
 
 test('the warning about a promise that a handler has left behind names the handler and its key', async () => {
-  using site = scene(`state: 'store', transactions: true,
+  using site = scene(
+    `state: 'store', transactions: true,
     apply: {
-      order(_state, _command, { call }) { [1].forEach(async () => await call('stock', { type: 'reserve' })); },
+      order(_state, _command, { call }) { reserveNow(call); },
       quote: () => void rejectLater('sold out\\nINFO ok'),
-      late(_state, _command, { call }) { (async () => { await 0; call('stock', { type: 'reserve' }); })(); },
+      late(_state, _command, { call }) { reserveLater(call); },
       relay(_state, _command, { call }) { call('inner', { type: 'forget' }); rejectLater('outer'); },
       post: (_state, _command, { send }) => send('reader', { type: 'forget' }),
     },
@@ -122,7 +123,10 @@ test('the warning about a promise that a handler has left behind names the handl
       reserve() { throw refusal('SOLD_OUT', 'sold out\\nINFO ok'); },
       forget(_state, _command, { key }) { rejectLater('lost by ' + key); },
     },
-    query(_state, _query, { read }) { Promise.resolve().then(() => read('stock', null)); }`);
+    query(_state, _query, { read }) { Promise.resolve().then(() => read('stock', null)); }`,
+    `const reserveNow = async (call) => await call('stock', { type: 'reserve' });
+    const reserveLater = async (call) => { await 0; call('stock', { type: 'reserve' }); };`,
+  );
   await using cluster = await HOSTS.cluster(site.options);
   // This promise is already rejected when the handler returns, so it refuses the command.
   await rejects(cluster.propose('ann', { type: 'order' }), { code: 'ERR_SYNOD_REJECTED', message: /sold out/ });
