@@ -34,13 +34,13 @@ export const ERROR_CODES = {
   ERR_SYNOD_TIMEOUT: RETRYABLE,
   /** The call was aborted, timed out or closed after the command was submitted. The command may still be applied. */
   ERR_SYNOD_OUTCOME_UNKNOWN: FINAL,
-  /** The command was applied exactly once, but its reply is no longer stored. */
+  /** The command was applied exactly once, but its reply is no longer stored, is too large, or does not suit the codec. */
   ERR_SYNOD_REPLY_EVICTED: FINAL,
   /** The session has expired. The outcome of its unanswered commands is unknown. Open a new session. */
   ERR_SYNOD_SESSION_EXPIRED: FINAL,
   /** The shard's session table is full. */
   ERR_SYNOD_SESSIONS_FULL: RETRYABLE,
-  /** A handler or query threw what looks like a bug, and only this call failed. The log has the exception. */
+  /** A handler or query threw anything but a `refusal`, and only this call failed. The log has the exception. */
   ERR_SYNOD_MACHINE_BUG: FINAL,
   /** The state machine threw an exception, which stopped the shard on that replica. */
   ERR_SYNOD_MACHINE_FAILED: FINAL,
@@ -145,7 +145,7 @@ export class SynodError extends Error {
   readonly retryable: boolean;
   /** The `code` of the error that a machine's `query` or a store-backed `apply` threw, if it had one. */
   declare machineCode?: string | number;
-  /** The `data` of that error, if it had a `code` and the machine's codec can hold the data in 4 KiB. */
+  /** The `data` of the machine's `refusal`. */
   declare machineData?: unknown;
   /** For `ERR_SYNOD_VALUE`: why a command or value does not match its schema. */
   declare issues?: readonly SchemaIssue[];

@@ -9,6 +9,7 @@
  *                    23 | text (the query must wait for an index)      24 | text (its index has been dropped)
  *                    26 | text (the command calls another key before that is allowed, and may be repeated)
  *                    27 | text (the handler has met a bug; api/wire/bug-replies)
+ *                    28 | text (a plain state has applied the command, but its codec refuses the reply)
  *
  * The rejection of an extended command may end with the error's `code` and `data` (api/wire/refusals).
  */
@@ -47,12 +48,14 @@ export const TYPED_INDEX_PENDING = 23;
 export const TYPED_INDEX_DROPPED = 24;
 export const TYPED_EARLY_CALL = 26;
 export const TYPED_BUG = 27;
+export const TYPED_NO_REPLY = 28;
 export const NO_ROUTING_KEY = 'The call has no routing key. Send it through a typed handle or client.';
 const CODE_OF_STATUS: Partial<Record<number, ErrorCode>> = {
   [TYPED_BACKLOG]: 'ERR_SYNOD_FULL',
   [TYPED_INDEX_PENDING]: 'ERR_SYNOD_TIMEOUT',
   [TYPED_INDEX_DROPPED]: 'ERR_SYNOD_STATE_FULL',
   [TYPED_EARLY_CALL]: 'ERR_SYNOD_UPGRADING',
+  [TYPED_NO_REPLY]: 'ERR_SYNOD_REPLY_EVICTED',
 };
 /** The kv machine's reply to a payload that it does not know, which it gets while the user's machine is not installed. */
 const KV_MALFORMED = 4;
