@@ -19,8 +19,8 @@ async function freePorts(count) {
 
 export const until = (condition) => vi.waitUntil(condition, { timeout: 50_000, interval: 20 });
 
-/** Starts three `synod node` processes with one shard and a Redis port each. */
-export async function startRedisNodes() {
+/** Starts three `synod node` processes with one shard and a Redis port each. `envOf` adds to a node's environment. */
+export async function startRedisNodes(envOf = () => ({})) {
   const directory = mkdtempSync(join(tmpdir(), 'synod-redis-'));
   const ports = await freePorts(9);
   const members = [1, 2, 3].map((id) => `${id}@${host}:${ports[id - 1]}`).join();
@@ -31,9 +31,13 @@ export async function startRedisNodes() {
     const node = {
       port,
       url: `redis://${host}:${port}`,
+      clientUrl: `http://${host}:${http}`,
+      output: '',
       start(...more) {
         const args = [CLI, 'node', ...flags, '--directory', join(directory, `${id}`), ...more];
-        node.process = spawn(process.execPath, args, { stdio: 'ignore' });
+        node.process = spawn(process.execPath, args, { env: { ...process.env, ...envOf(id) } });
+        for (const stream of [node.process.stdout, node.process.stderr])
+          stream.on('data', (text) => (node.output += text));
         node.exited = once(node.process, 'exit');
         return until(() =>
           get('/readyz').then(
