@@ -8,15 +8,13 @@ import type { Reply } from '../../api/state-machine.ts';
 import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/wire/refusals.ts';
 import { TYPED_BUG } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
-import { CHECKED_REFUSAL_DATA_FROM, ONLY_REFUSALS_FROM, RULES_13 } from '../../base/rules.ts';
+import { CHECKED_REFUSAL_DATA_FROM, ONLY_REFUSALS_FROM } from '../../base/rules.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
 import { isError } from '../../platform/realm.ts';
 import { asError, codeOf, overflowNote } from '../environment/mistakes.ts';
 import { isBuiltinCodec } from './builtin-codecs.ts';
 import { wasBug, wasBugOfCommand, withoutComparison } from './earlier-refusals.ts';
 import { isRefusal } from './refusal.ts';
-
-export { codeOf };
 
 /** The reply to a command that has no handler. Replicas compare their replies, so this text must never change. */
 export const UNKNOWN_TYPE = "The machine has no handler for the call's type.";
@@ -41,7 +39,7 @@ export function refusedCode(thrown: unknown, rules: number): string | number | u
 }
 
 /** Returns `thrown`, or a bug in its place if it is a refusal whose `data` would not reach the caller. */
-export function checkedRefusal(thrown: unknown, codec: Codec<unknown>, rules = RULES_13): unknown {
+export function checkedRefusal(thrown: unknown, codec: Codec<unknown>, rules: number): unknown {
   if (rules < CHECKED_REFUSAL_DATA_FROM) return checkedJsonRefusal(thrown, codec);
   try {
     if (!isRefusal(thrown) || thrown.data === undefined) return thrown;

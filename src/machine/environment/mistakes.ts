@@ -34,30 +34,6 @@ export interface PromiseOrigin {
   source: string;
 }
 
-/** The errors that JavaScript itself throws at faulty code. */
-const BUG_NAMES: readonly string[] = ['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError', 'URIError'];
-
-/**
- * True if a thrown value is a bug in the machine rather than a refusal: an error of JavaScript, Node.js or Synod, and
- * not one that the machine has given a code of its own.
- */
-export function isBug(thrown: unknown): thrown is Error {
-  if (!types.isNativeError(thrown)) return false;
-  const { name, code } = thrown as NodeJS.ErrnoException;
-  if (typeof code !== 'string') return code === undefined && BUG_NAMES.includes(name);
-  return code.startsWith('ERR_SYNOD_') || (code.startsWith('ERR_') && BUG_NAMES.includes(name));
-}
-
-/**
- * True for a bug, for a failed assertion whose message Node.js has made from the compared values, and for a failed system
- * call, whose message names the host's files.
- */
-export function isHiddenFromCallers(thrown: unknown): thrown is Error {
-  if (!types.isNativeError(thrown)) return false;
-  const { generatedMessage, syscall } = thrown as { generatedMessage?: unknown; syscall?: unknown };
-  return generatedMessage === true || typeof syscall === 'string' || isBug(thrown);
-}
-
 /** Follows the report of a bug that has failed a call. */
 export const HOW_TO_REFUSE = 'To refuse a call on purpose, throw refusal(code, message) instead.';
 

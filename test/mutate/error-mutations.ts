@@ -1,0 +1,59 @@
+/** Mistakes that show a handler's exception to callers, or let it harm more than its own call. */
+import { type Mutation, m } from './mutation.ts';
+
+const REPLIES = 'machine/definition/typed-replies';
+const WATCH = 'machine/environment/promise-watch';
+const DEFERRED = 'machine/definition/deferred-code';
+const REFUSALS = ['unit/machine/definition/refusal'];
+const PROMISES = ['unit/machine/environment/promise-watch'];
+const AWAITS = ['unit/machine/definition/deferred-code'];
+const APPLIED = ['unit/api/wire/command-replies'];
+
+export const ERROR_MUTATIONS: readonly Mutation[] = [
+  m(
+    REPLIES,
+    '!isRefusal(thrown) : wasBugOfCommand(thrown)',
+    'wasBugOfCommand(thrown) : wasBugOfCommand(thrown)',
+    'errors: a plain error refuses a command',
+    REFUSALS,
+  ),
+  m(REPLIES, ': wasBugOfCommand(thrown)', ': !isRefusal(thrown)', 'errors: old commands replay as bugs', REFUSALS),
+  m(
+    REPLIES,
+    '!isRefusal(thrown) : wasBug(thrown)',
+    'wasBug(thrown) : wasBug(thrown)',
+    'errors: a plain error refuses a message',
+    REFUSALS,
+  ),
+  m(REPLIES, ': wasBug(thrown)', ': !isRefusal(thrown)', 'errors: old messages replay as bugs', REFUSALS),
+  m(REPLIES, 'rules < CHECKED_REFUSAL_DATA_FROM', 'true', 'errors: a refusal loses its data', REFUSALS),
+  m(
+    'machine/definition/refusal',
+    "Symbol.for('synod.refusal')",
+    'Symbol()',
+    "errors: another copy's refusal is a bug",
+    REFUSALS,
+  ),
+  m('machine/hosting/raw-queries', 'isRefusal(thrown)', 'true', "errors: a raw query's exception is shown", REFUSALS),
+  m(WATCH, 'chained.add(this)', '0', 'errors: a returned promise counts as not chained', PROMISES),
+  m(WATCH, 'chained.add(parent)', '0', 'errors: an awaited promise counts as not chained', PROMISES),
+  m(WATCH, '|| isVerdict(reason)', '', 'errors: a caught refusal commits half', PROMISES),
+  m(WATCH, 'rules >= UNHANDLED_REJECTIONS_FROM', 'true', 'errors: old rejections replay as caught', PROMISES),
+  m(DEFERRED, "name.includes('unreplicated')", 'false', 'errors: await is refused in unreplicated', AWAITS),
+  m(DEFERRED, '|| MINIFIED.test(source)', '', 'errors: a minified logger is refused', AWAITS),
+  m(DEFERRED, 'mayBeRenamed());', 'true);', 'errors: any helper hides await', AWAITS),
+  m(
+    'machine/plain-state/plain-machine',
+    'rules >= APPLIED_REPLIES_FROM',
+    'false',
+    'errors: an applied command looks invalid',
+    APPLIED,
+  ),
+  m(
+    'api/wire/command-replies',
+    '&& bytes[offset] !== ATOMIC_DONE',
+    '',
+    'errors: an applied transaction looks invalid',
+    APPLIED,
+  ),
+];
