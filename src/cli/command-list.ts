@@ -40,6 +40,10 @@ export const COMMANDS: CommandTable = {
     summary: 'print the values, timers and messages of a routing key',
     load: async () => (await import('./commands/entities.ts')).SHOW,
   },
+  failed: {
+    summary: 'list, retry or remove failed timers and messages',
+    load: async () => (await import('./commands/failed.ts')).FAILED,
+  },
   partition: {
     summary: 'drop a partition',
     load: async () => (await import('./commands/entities.ts')).PARTITION,

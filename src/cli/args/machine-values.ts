@@ -56,6 +56,25 @@ export function showValue(codec: MachineStatus['codec'], bytes: Uint8Array): Sho
   return { ...jsonBytes(bytes), ...(text === undefined ? { text: inspect(value, IN_FULL) } : { text, value }) };
 }
 
+/** Returns a codec whose `decode` gives a `ShownValue`. */
+export function showingCodec(codec: MachineStatus['codec']): Codec<unknown> {
+  const decode = (bytes: Uint8Array): ShownValue => {
+    try {
+      return showValue(codec, bytes);
+    } catch {
+      // reason: a damaged value is shown as bytes.
+      return showValue(null, bytes);
+    }
+  };
+  return { ...ENCODED, decode };
+}
+
+/** Returns a result of `showingCodec`, or undefined, as one line. */
+export function lineOfValue(value: unknown): string {
+  const { text, base64 } = (value ?? { text: '' }) as ShownValue;
+  return text?.replace(/\n */g, ' ') ?? `base64:${base64}`;
+}
+
 /** JSON.stringify leaves these control characters, with which users' text could command a terminal. */
 const escapeControls = (text: string): string =>
   text.replace(/[\x7f-\x9f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);

@@ -20,12 +20,14 @@ export const COMPLETION: Command = {
  * with two dashes.
  */
 const BASH = `_synod() {
-  local word=\${COMP_WORDS[COMP_CWORD]} words
-  if [ "$COMP_CWORD" -eq 1 ]; then
-    words=$(synod --help | sed -nE 's/^  ([a-z]+) .*/\\1/p')
-  else
-    words=$(synod "\${COMP_WORDS[1]}" --help 2> /dev/null | grep -oE -- '--[a-z][a-z-]*' | sort -u)
-  fi
+  local word=\${COMP_WORDS[COMP_CWORD]} at=1 help words
+  # A group of commands, such as member, lists its own.
+  while
+    help=$(synod "\${COMP_WORDS[@]:1:at-1}" --help 2> /dev/null)
+    words=$(sed -nE '/^Commands:/,$ s/^  ([a-z]+) .*/\\1/p' <<< "$help")
+    [ -n "$words" ] && [ "$at" -lt "$COMP_CWORD" ]
+  do at=$((at + 1)); done
+  [ -n "$words" ] || words=$(grep -oE -- '--[a-z][a-z-]*' <<< "$help" | sort -u)
   COMPREPLY=($(compgen -W "$words" -- "$word"))
 }
 complete -o default -F _synod synod
@@ -34,8 +36,18 @@ complete -o default -F _synod synod
 const SCRIPTS: Readonly<Record<string, string>> = {
   bash: BASH,
   zsh: `autoload -U +X bashcompinit && bashcompinit\n${BASH}`,
-  fish: `complete -c synod -n __fish_use_subcommand -a "(synod --help | string match -rg '^  ([a-z]+) ')" -f
-complete -c synod -n 'not __fish_use_subcommand' -a "(synod (commandline -opc)[2] --help 2> /dev/null | string match -ar -- '--[a-z][a-z-]*' | sort -u)"
+  fish: `function __synod_words
+  set -l typed (commandline -opc)[2..]
+  set -l path
+  while set -l help (synod $path --help 2> /dev/null)
+    contains Commands: $help; or begin; string match -ar -- '--[a-z][a-z-]*' $help | sort -u; return; end
+    set -q typed[1]; or begin; string match -rg -- '^  ([a-z]+) ' $help; return; end
+    set -a path $typed[1]
+    set -e typed[1]
+  end
+end
+complete -c synod -n __fish_use_subcommand -f
+complete -c synod -a '(__synod_words)'
 `,
 };
 

@@ -16,14 +16,19 @@ export function sumMessages(shards: readonly (MessagesStatus | undefined)[]): { 
 
 export function withMessages(verdict: Verdict, messages: MessagesOverview | undefined, since: number): Verdict {
   if (messages === undefined || (messages.failed === 0 && messages.oldestMs < LATE_MS)) return verdict;
-  const [what, why] =
+  const [what, why, command] =
     messages.oldestMs >= LATE_MS
-      ? ['messages are delayed', "A shard does not take the messages of another. The node's log names the cause."]
+      ? [
+          'messages are delayed',
+          "A shard does not take the messages of another. The node's log names the cause.",
+          'synod status --json',
+        ]
       : [
           'messages or timers have failed',
-          'A handler threw, and no caller got the error. Use failedMessages and failedTimers.',
+          'A handler threw or was missing, and no caller got the error. Retry or remove them with synod failed.',
+          'synod failed list',
         ];
-  const problem = { level: 'warn', since, what, why, where: 'on any member', command: 'synod status --json' } as const;
+  const problem = { level: 'warn', since, what, why, where: 'on any member', command } as const;
   const problems = [...verdict.problems, problem];
   return verdict.level === 'ok'
     ? { ...verdict, level: 'warn', title: `Serving, ${what}`, problems }

@@ -11,7 +11,7 @@ const MAIN = fileURLToPath(new URL('../../../../src/cli/main.js', import.meta.ur
 
 const test = suite('cli/commands/completion');
 
-test('bash completes commands, and the flags of a command', async () => {
+test('bash completes commands, those of a group, and the flags of a command', async () => {
   const { stdout } = await runCli(['completion', 'bash']);
   const home = mkdtempSync(join(tmpdir(), 'synod-completion-'));
   try {
@@ -27,6 +27,8 @@ test('bash completes commands, and the flags of a command', async () => {
     };
     assert.equal(complete('stat'), ['status']);
     assert.ok(complete('status', '--w').includes('--wait'));
+    assert.equal(complete('failed', 're'), ['retry', 'remove']);
+    assert.equal(complete('failed', 'retry', '--a'), ['--all']);
   } finally {
     rmSync(home, { recursive: true, force: true });
   }
