@@ -153,7 +153,17 @@ export function routeHashOf(key: string): number {
   return tag === '' || 3 * tag.length > KEY_BYTES_MAX ? 0 : hashOfKey(tag);
 }
 
+/** UTF-8 encodes every lone surrogate as U+FFFD, so distinct routing keys would be one. */
+export function refuseLoneSurrogate(key: string): void {
+  if (typeof key !== 'string' || key.isWellFormed()) return;
+  throw new SynodError(
+    'ERR_SYNOD_KEY',
+    'Invalid key: it has a lone surrogate, such as half an emoji. Cut text only between characters. If 0.13 has stored data under this key, key.toWellFormed() reaches it.',
+  );
+}
+
 export function shardOf(key: string, { shards, byTag }: Routing): number {
+  refuseLoneSurrogate(key);
   return groupOfKey(byTag && typeof key === 'string' ? tagOf(key) : key, shards);
 }
 

@@ -6,7 +6,7 @@
 import { checkOptionNames } from '../../api/option-names.ts';
 import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { OPTION_NAMES } from '../../api/options.ts';
-import { SESSION_KEY } from '../../api/routing.ts';
+import { refuseLoneSurrogate, SESSION_KEY } from '../../api/routing.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 
 /** Sends a request and retries it until a node answers or the deadline passes. */
@@ -47,6 +47,7 @@ const NOTHING = new Uint8Array(0);
 export async function openMachineSession(post: Post, options: SessionOptions = {}): Promise<MachineSession> {
   checkOptionNames('machineSession', options, OPTION_NAMES.session);
   const { key = SESSION_KEY, timeout } = options;
+  refuseLoneSurrogate(key);
   const place = options.token === undefined ? { key } : { token: options.token };
   const answer = await post('/session', place, NOTHING, timeout === undefined ? {} : { timeout });
   const { token, lastApplied } = JSON.parse(readUtf8(answer)) as { token: string; lastApplied: number };

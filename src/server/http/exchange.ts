@@ -87,6 +87,7 @@ export class HttpExchange {
   readonly authority: string;
   readonly path: string;
   readonly parameters: URLSearchParams;
+  readonly #query: string;
   readonly #response: ServerResponse;
   readonly #budget: TransferBudget | undefined;
   #freeBody: (() => void) | undefined;
@@ -100,6 +101,7 @@ export class HttpExchange {
     this.authority = authority ?? request.headers.host ?? '';
     const [path = '', query = ''] = split(target);
     this.path = path === '' ? '/' : path;
+    this.#query = query;
     this.parameters = new URLSearchParams(query);
   }
 
@@ -196,6 +198,9 @@ export class HttpExchange {
   text(name: string): string {
     const value = this.parameters.get(name);
     if (value === null) throw new HttpError(400, `Missing parameter ${name}. Add ?${name}=… to the URL.`);
+    // Invalid UTF-8, such as half an emoji, is decoded as U+FFFD, so distinct keys would be one.
+    if (value.includes('\ufffd') && !isPercentEncoded(this.#query))
+      throw new HttpError(400, `Invalid ${name}: expected percent-encoded UTF-8.`);
     return value;
   }
 
@@ -293,4 +298,14 @@ function describe(error: unknown): { status: number; code: string; message: stri
   }
   const message = error instanceof Error ? error.message : String(error);
   return { status: 500, code: 'ERR_SYNOD_INVARIANT', message, retryable: false };
+}
+
+function isPercentEncoded(text: string): boolean {
+  try {
+    decodeURIComponent(text);
+    return true;
+  } catch {
+    // reason: the exception is the answer.
+    return false;
+  }
 }
