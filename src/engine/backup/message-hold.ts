@@ -9,8 +9,8 @@
 import { DONE, encodeHold, encodeRelease, readOutcome } from '../../api/wire/kv/message-commands.ts';
 import { encodeNumbers } from '../../api/wire/kv/message-format.ts';
 import { SynodError } from '../../base/errors.ts';
+import { inEachShard } from '../../coordinator/each-shard.ts';
 import { mintId } from '../../storage/datadir/files.ts';
-import { inEachShard } from '../capture/barrier.ts';
 
 const RENEWALS_PER_TTL = 3;
 

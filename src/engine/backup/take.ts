@@ -7,8 +7,8 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
+import { inEachShard } from '../../coordinator/each-shard.ts';
 import { mintId } from '../../storage/datadir/files.ts';
-import { inEachShard } from '../capture/barrier.ts';
 import type { BackupImage } from './backup-image.ts';
 import { BACKUP_FORMAT, type BackupHead, lineOf } from './format.ts';
 import { MessageHold, type MessagesPort } from './message-hold.ts';

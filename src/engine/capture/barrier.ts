@@ -1,11 +1,9 @@
 /** Finds the slot that a snapshot must reach to hold every acknowledged command, for backups and resharding. */
 
-import { INTERNAL_RECEIVER, urgent } from '../../api/calls.ts';
 import type { CallOptions, SessionOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
-import { LANE_READS } from '../../rings/layout.ts';
 import type { StatusReader } from '../../rings/status-block.ts';
 
 /**
@@ -13,9 +11,6 @@ import type { StatusReader } from '../../rings/status-block.ts';
  * writes, and its reply is ignored.
  */
 const BARRIER_QUERY = new Uint8Array(8);
-
-/** Each barrier or snapshot in progress holds buffers. */
-export const SHARDS_AT_ONCE = 16;
 
 export interface BarrierPort {
   /** The status of each replica of the shard in this process. */
@@ -30,20 +25,9 @@ export function barrierOf(coordinator: Coordinator): BarrierPort {
   return {
     statusesOf: (shard) => coordinator.statusesOf(shard),
     failureOf: (shard) => calls.failureOf(shard),
-    read: (key, query, options) =>
-      new Promise((resolve) => calls.send(LANE_READS, key, query, INTERNAL_RECEIVER, resolve, urgent(options))),
+    read: (key, query, options) => coordinator.readInternal(key, query, options),
     session: (options) => calls.session(options),
   };
-}
-
-/** Calls `ask` for a few shards at a time, and resolves with the answers by shard. */
-export async function inEachShard<Answer>(shards: number, ask: (shard: GroupId) => Promise<Answer>): Promise<Answer[]> {
-  const answers: Answer[] = [];
-  for (let first = 0; first < shards; first += SHARDS_AT_ONCE) {
-    const some = Array.from({ length: Math.min(SHARDS_AT_ONCE, shards - first) }, (_, i) => ask(first + i));
-    answers.push(...(await Promise.all(some)));
-  }
-  return answers;
 }
 
 /**

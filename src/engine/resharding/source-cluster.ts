@@ -6,8 +6,9 @@
 import { keysOfShards } from '../../api/routing.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
+import { inEachShard } from '../../coordinator/each-shard.ts';
 import { SnapshotRequest } from '../../coordinator/workers/snapshot-request.ts';
-import { awaitApplied, barrierOf, inEachShard } from '../capture/barrier.ts';
+import { awaitApplied, barrierOf } from '../capture/barrier.ts';
 
 export class SourceCluster {
   readonly #coordinator: Coordinator;

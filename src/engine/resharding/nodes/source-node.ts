@@ -10,10 +10,11 @@ import { SynodError } from '../../../base/errors.ts';
 import type { Slot } from '../../../base/types.ts';
 import { listOf } from '../../../coordinator/availability.ts';
 import type { NodeCoordinator } from '../../../coordinator/coordinator.ts';
+import { SHARDS_AT_ONCE } from '../../../coordinator/each-shard.ts';
 import type { AboutCluster } from '../../../coordinator/membership/description.ts';
 import { SnapshotRequest } from '../../../coordinator/workers/snapshot-request.ts';
 import { SNAPSHOT_WATERMARK } from '../../../rings/layout.ts';
-import { awaitApplied, barrierOf, SHARDS_AT_ONCE } from '../../capture/barrier.ts';
+import { awaitApplied, barrierOf } from '../../capture/barrier.ts';
 import type { EarlyBuild } from './early-build.ts';
 
 const BARRIER_MS = 2000;

@@ -45,6 +45,7 @@ async function rolloutOf(settings = {}, shards = 1, storedRules = RULES_06, onLa
       epoch: () => 1,
       workers: () => [],
     },
+    install: undefined as never,
     ...{ isEmpty: () => false, send: ignore, onLatestRules },
     ...{ stop: ignore, announce: ignore, warn: ignore, reportDivergence: ignore },
   });
