@@ -1,10 +1,9 @@
 /** The timers that a call has set or canceled, until the machine commits or discards the call. */
 import { UNORDERED_DIGESTS_FROM } from '../../base/rules.ts';
-import { isShortAscii } from '../../base/utf8.ts';
+import { compareNames, isShortAscii } from '../../base/utf8.ts';
+import { commandBudget, TIMER_COST } from '../environment/command-budget.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
-import { compareNames } from '../store-backed/sorted-names.ts';
 import { TIMER_NAME_BYTES_MAX, type TimerChange, type TimerWriter } from '../timers.ts';
-import { commandBudget, TIMER_COST } from './command-budget.ts';
 import { recycle, spareCopy, spareUtf8 } from './spare-bytes.ts';
 
 /** The name is still text, and neighbors share their routing key, because a typed array takes 200 bytes of the heap. */

@@ -6,7 +6,7 @@
 
 import { binaryText } from '../../base/binary-text.ts';
 import { readUtf8 } from '../../base/utf8.ts';
-import { commandBudget, ROUTE_COST, WRITE_COST } from '../definition/command-budget.ts';
+import { commandBudget, ROUTE_COST, WRITE_COST } from '../environment/command-budget.ts';
 import { type Content, RouteWrites, type Write } from './route-writes.ts';
 
 /** Up to this many routing keys are searched linearly. With more, a `Map` is built. */

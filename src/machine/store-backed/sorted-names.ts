@@ -1,17 +1,8 @@
 /** A set of names in the order of their UTF-8 bytes. It is kept in chunks, so that a change moves only a few names. */
 
+import { compareNames } from '../../base/utf8.ts';
+
 const CHUNK_LENGTH_MAX = 256;
-
-/** Surrogates come before U+E000 in UTF-16, but the characters that they encode come last in UTF-8. */
-const rankOf = (unit: number): number => (unit >= 0xd800 && unit < 0xe000 ? unit + 0x10000 : unit);
-
-/** Compares two strings as their UTF-8 bytes would compare. */
-export function compareNames(one: string, other: string): number {
-  const length = Math.min(one.length, other.length);
-  let at = 0;
-  while (at < length && one.charCodeAt(at) === other.charCodeAt(at)) at++;
-  return at < length ? rankOf(one.charCodeAt(at)) - rankOf(other.charCodeAt(at)) : one.length - other.length;
-}
 
 /** Returns the number of leading items for which `isBelow` holds. It must hold for none of the others. */
 function countBelow<Item>(items: readonly Item[], isBelow: (item: Item) => boolean): number {

@@ -4,13 +4,14 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DONE, encodeOperation, OP_REMOVE, OP_RETRY } from '../../../../src/api/wire/kv/message-commands.ts';
-import { LATEST_RULES, RULES_08 } from '../../../../src/base/rules.ts';
+import { LATEST_RULES, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import { failedTimerId } from '../../../../src/machine/messages/failed-timers.ts';
 import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
-import { MessageShard } from '../../../support/message-shards.ts';
+import { withWarnings } from '../../../support/machine-warnings.ts';
+import { MessageShard, withSmallBacklog } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/failed-timers');
 
@@ -71,17 +72,19 @@ test('a failed timer stays until it is retried, removed, set again or canceled, 
 });
 
 test('earlier rules drop the timer, and so does a kind that has been removed', () => {
-  const earlier = new MessageShard(machine, 0, 1);
+  const combined = combineMachines({ name: 'ending', version: 2, kinds: { a: machine, b: machine }, until: { a: 2 } });
+  const [[earlier, ending], warnings] = withWarnings(() => [
+    new MessageShard(machine, 0, 1),
+    new MessageShard(combined, 0, 1),
+  ]);
   earlier.raiseRules(RULES_08);
-  const kinds = { a: machine, b: machine };
-  const ending = new MessageShard(combineMachines({ name: 'ending', version: 2, kinds, until: { a: 2 } }), 0, 1);
   ending.withLatestRules().switchTo(1);
   const command = earlier.protocol.encodeCommand('ann', { set: 'a', value: 1 });
   for (const shard of [earlier, ending]) shard.apply(command);
   ending.switchTo(2);
   for (const shard of [earlier, ending]) {
     tick(shard);
-    assert.match(shard.machine.timerFailure ?? '', /onTimer threw/);
+    assert.match(warnings.pop() ?? '', /onTimer threw/);
     assert.is(shard.messages.failed, 0);
   }
 });
@@ -105,6 +108,55 @@ test('a plain state cannot undo the throw, so its shard stops, except under earl
   tick(earlier);
   assert.is(earlier.read('ann'), 1);
   throws(() => tick(latest), MachineFailure);
+});
+
+const faulty = withSmallBacklog(
+  defineMachine({
+    state: 'store',
+    apply(_state, command: { timers?: number }, { setTimer, enqueue }) {
+      for (let i = 0; i < (command.timers ?? 0); i++) setTimer(`t${i}`, 1, 'x'.repeat(1000));
+      if (command.timers === undefined) enqueue('mail', 1);
+    },
+    onTimer(state, { name }, { key }) {
+      if (key === 'ann') throw new TypeError(`No plan for ${name}.`);
+      state.put('hasFired', true);
+    },
+    query: (state) => state.get('hasFired') ?? false,
+  }),
+);
+
+test("failed timers hold up no other key's jobs and timers, not even those that have failed under the rules of 0.13", () => {
+  const shard = new MessageShard(faulty, 0, 1);
+  shard.raiseRules(RULES_13);
+  shard.propose('ann', { timers: 20 });
+  tick(shard);
+  shard.propose('bob', { timers: 1 });
+  // A restored machine has not seen the rules yet.
+  shard.restart(faulty);
+  tick(shard);
+  assert.equal([shard.read('bob'), shard.messages.failed], [false, 8]);
+  throws(() => shard.propose('bob', {}), { code: 'ERR_SYNOD_FULL', message: /failedTimers/ });
+  shard.raiseRules(LATEST_RULES);
+  tick(shard);
+  assert.equal([shard.read('bob'), shard.messages.failed], [true, 20]);
+  shard.restart(faulty);
+  shard.propose('bob', {});
+  // The backlog still fills with jobs, and its error does not blame the timers.
+  const flood = (): void => {
+    for (let i = 0; i < 100; i++) shard.propose('bob', {});
+  };
+  throws(flood, { code: 'ERR_SYNOD_FULL', message: /and 0 failed messages.*Try again later/ });
+});
+
+test('a bug in onTimer is logged once with its stack, however many timers meet it', () => {
+  const [shard, warnings] = withWarnings(() => new MessageShard(faulty, 0, 1).withLatestRules());
+  for (let round = 0; round < 5; round++) {
+    shard.propose('ann', { timers: 20 });
+    tick(shard);
+  }
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], /onTimer threw for the timer "t0" of the key "ann": No plan for t0\.\n {4}at /);
+  assert.is(shard.applier.takeTimerFailure(), undefined);
 });
 
 test.run();

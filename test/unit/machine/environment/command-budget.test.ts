@@ -13,7 +13,7 @@ import { MessageShard } from '../../../support/message-shards.ts';
 type Any = any;
 type Work = (state: Any, context: Any) => unknown;
 
-const test = suite('machine/definition/command-budget');
+const test = suite('machine/environment/command-budget');
 const BUG = { code: 'ERR_SYNOD_MACHINE_BUG' };
 const BILLION = 1e9;
 const LARGE = 'x'.repeat(60_000);
