@@ -35,7 +35,7 @@ export interface PromiseOrigin {
 }
 
 /** Follows the report of a bug that has failed a call. */
-export const HOW_TO_REFUSE = 'To refuse a call on purpose, throw refusal(code, message) instead.';
+export const HOW_TO_REFUSE = 'If your code meant to refuse the call, throw refusal(code, message) instead.';
 
 const CODE_LENGTH_MAX = 256;
 
