@@ -10,14 +10,21 @@ import { AppliedMachine } from '../../../support/applied-machine.ts';
 const test = suite('machine/environment/slow-calls');
 
 function open() {
-  const clock = { ms: new Float64Array(1), read() {} };
-  const spend = (ms: number): void => {
-    clock.ms[0] += ms;
+  const cpu = { ms: 0, readings: 0 };
+  const cpuMs = (): number => {
+    cpu.readings += 1;
+    return cpu.ms;
+  };
+  const clock = { ms: new Float64Array(1), read() {}, cpuMs };
+  const spend = (ms: number, idleMs = 0): void => {
+    clock.ms[0] += ms + idleMs;
+    cpu.ms += ms;
   };
   const order = defineMachine({
     state: 'store',
     apply: {
-      recount: (_state, { ms }: { ms: number }) => spend(ms),
+      recount: (_state, { ms, idleMs }: { ms: number; idleMs?: number }) => spend(ms, idleMs),
+      wait: () => spend(2, 400),
       touch: () => {},
       remind: (_state, _command: object, context) => context.setTimer('due', 10),
     },
@@ -30,7 +37,7 @@ function open() {
   const replica = sources.lendTo(() => new AppliedMachine(machine as never, {}, {}, new TimeSlice(clock)));
   const send = (...calls: [string, object][]) =>
     replica.apply(...calls.map(([key, command]) => replica.protocol.encodeCommand(key, command)));
-  return { replica, warnings, send };
+  return { replica, warnings, send, spend, cpu };
 }
 
 test('a command of over 100 ms is logged with its handler, kind, duration and key', () => {
@@ -60,6 +67,34 @@ test('among cheap commands the first warning names the candidates, and the next 
     'In shard 0, one of the handlers apply.recount of the kind "order:", apply.touch of the kind "order:" held its worker for 500 ms',
     'In shard 0, the handler apply.recount of the kind "order:" held its worker for 500 ms at the key "order:2"',
   ]);
+});
+
+test('a handler is not blamed for a pause of its thread, or for the CPU time before its call', () => {
+  const { warnings, send, spend } = open();
+  send(['order:1', { type: 'touch' }]);
+  spend(5000);
+  send(['order:1', { type: 'recount', ms: 9 }], ['order:1', { type: 'recount', ms: 95, idleMs: 3000 }]);
+  assert.equal(warnings, []);
+  send(['order:1', { type: 'recount', ms: 150, idleMs: 3000 }]);
+  assert.equal(warnings, [
+    'In shard 0, the handler apply.recount of the kind "order:" held its worker for 150 ms at the key "order:1"',
+  ]);
+});
+
+test('a handler that waits synchronously is named at its second time, with its CPU time', () => {
+  const { warnings, send } = open();
+  send(['order:1', { type: 'recount', ms: 0, idleMs: 400 }], ['order:1', { type: 'wait' }]);
+  assert.equal(warnings, []);
+  send(['order:2', { type: 'wait' }]);
+  assert.equal(warnings, [
+    'In shard 0, the handler apply.wait of the kind "order:" took 402 ms at the key "order:2", but computed for only about 2 ms',
+  ]);
+});
+
+test('fast commands share one reading of the CPU time in 10 ms', () => {
+  const { send, cpu } = open();
+  for (let i = 0; i < 400; i++) send(['order:1', { type: 'recount', ms: 0.125 }]);
+  assert.is(cpu.readings, 5);
 });
 
 test('a slow timer is named', () => {
