@@ -65,11 +65,9 @@ const TEXT_BANS: readonly Ban[] = [
 ];
 
 const RELEASE_BAN: Ban = [
-  /(?:[Rr]eleases?(?: before| up to)?|Synod|(?:node|client|rules|level|engine)s? of) [01]\.\d/,
-  'name the format or the level, or "the previous release"',
+  /[Pp]revious release/,
+  'name the release by its number, so that a search finds what has expired',
 ];
-/** The only source files that may name a release. */
-const HISTORY = ['src/base/rules.ts', 'src/storage/datadir/stored-formats.ts'];
 
 export const coreViolations = (file: SourceFile): string[] => banned(file, file.codeLines, CORE_BANS);
 export const testViolations = (file: SourceFile): string[] => banned(file, file.codeLines, TEST_BANS);
@@ -80,8 +78,7 @@ export function sourceViolations(file: SourceFile): string[] {
   if (!file.path.startsWith('src/paxos/')) bans.push(...SEAL_BANS);
   if (file.path !== 'src/api/net/bind-server.ts') bans.push(BIND_BAN);
   if (/^src\/(?:rings\/(?:.*ring|lane-)|replica\/requests\/)/.test(file.path)) bans.push(...RING_BANS);
-  const history = HISTORY.includes(file.path) ? [] : banned(file, file.lines, [RELEASE_BAN]);
-  return [...banned(file, file.codeLines, bans), ...history];
+  return [...banned(file, file.codeLines, bans), ...banned(file, file.lines, [RELEASE_BAN])];
 }
 
 export function hotViolations(file: SourceFile): string[] {

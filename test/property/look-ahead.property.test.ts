@@ -2,21 +2,26 @@
  * Direct access to the store and its look-ahead change no result. Random machines apply one log through plain kv commands,
  * through direct access, and through direct access with slots that pause at random.
  */
+
 import { deepStrictEqual } from 'node:assert';
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeTrim, readOutcome } from '../../src/api/wire/kv/message-commands.ts';
 import { encodeRequest } from '../../src/api/wire/kv/request.ts';
+import { kv as commands, KV_OK, KV_REPLY_BYTES } from '../../src/api/wire/kv/single-key.ts';
 import { LATEST_RULES } from '../../src/base/rules.ts';
 import type { Entry } from '../../src/client/atomic-calls.ts';
 import { defineMachine } from '../../src/machine/define-machine.ts';
 import type { OwnMachine } from '../../src/machine/hosting/adapt-machine.ts';
 import { DirectAccess } from '../../src/machine/kv/direct-access.ts';
+import { Region } from '../../src/machine/kv/region.ts';
+import type { EngineKv } from '../../src/machine/kv-port.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { AppliedMachine } from '../support/applied-machine.ts';
 import { add, bankWith, payloadOf, SINGLE } from '../support/atomic-bank.ts';
 import { effort } from '../support/effort.ts';
+import { MachineCalls } from '../support/machine-calls.ts';
 import { codecsOf, definitionOf, historyAfter, payloadsOf, stories } from '../support/random-machines.ts';
 
 const test = suite('property: look-ahead');
@@ -26,14 +31,40 @@ type Defined = ConstructorParameters<typeof AppliedMachine>[0];
 const open = (machine: Defined, slice?: TimeSlice): AppliedMachine =>
   new AppliedMachine(machine, { shards: 1 }, {}, slice);
 
-/** The machine sees a store without `direct`, as under an engine of another release. */
+/** Stands in for `kv.direct`. It reads with GET, looks nothing up ahead, and leaves every write to a transaction. */
+function plainAccess(kv: EngineKv): object {
+  const calls = new MachineCalls(kv);
+  const access = {
+    get records() {
+      return kv.direct.records;
+    },
+    ahead: { rowOf: () => -1, read: () => 0, cellOf: () => 0 },
+    at: KV_REPLY_BYTES,
+    find(words: Int32Array, at: number, length: number, logTimeMs: number): number {
+      const reply = calls.query(
+        commands.get(new Uint8Array(words.buffer, words.byteOffset + 4 * at, length)),
+        logTimeMs,
+      );
+      const padded = new Int32Array((reply.length + 7) >> 2);
+      new Uint8Array(padded.buffer).set(reply);
+      Object.assign(access, { region: new Region(padded) });
+      return reply[0] === KV_OK ? reply.length - KV_REPLY_BYTES : -1;
+    },
+    copyValue: DirectAccess.prototype.copyValue,
+    prefetch() {},
+    applyWrites: () => false,
+  };
+  return access;
+}
+
 function openIndirect(machine: Defined): AppliedMachine {
   const createMachine: Defined['createMachine'] = (options) => {
     const own = machine.createMachine(options) as OwnMachine;
     const attach = own.attachStore?.bind(own);
     own.attachStore = (kv) => {
       const bound = (value: unknown): unknown => (typeof value === 'function' ? value.bind(kv) : value);
-      attach?.(new Proxy(kv, { get: (_, name) => (name === 'direct' ? undefined : bound(Reflect.get(kv, name))) }));
+      const direct = plainAccess(kv);
+      attach?.(new Proxy(kv, { get: (_, name) => (name === 'direct' ? direct : bound(Reflect.get(kv, name))) }));
     };
     return own;
   };
