@@ -143,8 +143,14 @@ async function observePartitions(observer: Observer): Promise<void> {
   const [peer, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   writeFileSync(
     join(observer.home, 'tenants.mjs'),
-    `import { combineMachines, defineMachine } from '${observer.urlOf('')}';
-    const kind = defineMachine({ state: 'store', apply: (state, value) => state.put('value', value), query: () => null });
+    `import { combineMachines, defineMachine, refusal } from '${observer.urlOf('')}';
+    function apply(state, value, { send, setTimer }) {
+      if (value === 'refuse') throw refusal('NO');
+      if (value !== 'fail') return state.put('value', value);
+      send('other', 'refuse');
+      setTimer('timer', 1, 1);
+    }
+    const kind = defineMachine({ state: 'store', apply, onTimer() { throw refusal('NO'); }, query: () => null });
     export default combineMachines({ name: 'tenants', version: 1, transactions: 'partitioned', kinds: { '': kind } });`,
   );
   await observer.startNode(
@@ -157,6 +163,16 @@ async function observePartitions(observer: Observer): Promise<void> {
     ['partition drop', 'a'],
   ])
     await observer.run(name, `--url http://${http} ${rest}`);
+  await observer.run('propose', `--url http://${http} {b}k "fail"`);
+  await until(async () =>
+    /^synod_shard_messages_failed\S* 2$/m.test(await (await fetch(`http://${http}/metrics`)).text()),
+  );
+  for (const [name, rest] of [
+    ['failed list', ''],
+    ['failed retry', '--all --only timers'],
+    ['failed remove', '--all'],
+  ])
+    await observer.run(name, `--url http://${http} ${rest}`.trim());
   await observer.stopNodes();
 }
 

@@ -1,2 +1,0 @@
-/** Forwards the budget to call-context.ts. */
-export { commandBudget } from '../environment/command-budget.ts';
