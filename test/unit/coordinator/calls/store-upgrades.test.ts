@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Receiver } from '../../../../src/api/calls.ts';
-import { encodeHistory, isUpgrade } from '../../../../src/api/wire/kv/encode.ts';
+import { encodeHistory, encodeRange, isUpgrade } from '../../../../src/api/wire/kv/encode.ts';
 import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
 import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
@@ -25,11 +25,12 @@ test('each shard gets one upgrade, unless it raises its store by itself', () => 
   assert.ok(sent.every(({ command }) => isUpgrade(command)));
 });
 
-test('of the queries, only one for changes needs the upgrade', () => {
+test('of the queries, only those with which a watch can begin need the upgrade', () => {
   const { upgrades, shards } = upgradesOf();
   upgrades.precede(0, kv.get('a'), false);
   upgrades.precede(1, encodeHistory(0), false);
-  assert.equal(shards(), [1]);
+  upgrades.precede(2, encodeRange(new Uint8Array(), new Uint8Array()), false);
+  assert.equal(shards(), [1, 2]);
 });
 
 test('beside a machine, only a marked command needs the upgrade, which is marked too', () => {
