@@ -386,7 +386,7 @@ export class Callers {
   }
 
   async #expectWarnings(): Promise<void> {
-    for (const text of [...this.model.bugs]) await this.#expectWarning(text);
+    for (const text of this.model.bugs) await this.#expectWarning(text);
   }
 
   #expectWarning(part: string): Promise<void> {

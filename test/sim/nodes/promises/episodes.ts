@@ -7,11 +7,13 @@ import type { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import type { Callers } from './callers.ts';
 import { HOUR_MS } from './generator.ts';
-import { CHANGE_MS, LATE_MS } from './tolerance.ts';
+import { CHANGE_MS, FAILOVER_MS, LATE_MS } from './tolerance.ts';
 
 export interface Scene {
   operator: Operator;
   callers: Callers;
+  /** The shards whose next change of leader the model has allowed for. Any other change postpones delays by itself. */
+  expectsLeader: Set<number>;
   /** The real time. */
   now(): number;
   /** Makes these many hosts the voters of a new cluster, without starting them. */
@@ -26,22 +28,30 @@ interface Episode {
 
 /** Longer than the distance between two calendars in the log. */
 const CALENDAR_MS = 1300;
+const SHARDS_MAX = 3;
 
-export async function ready({ operator, callers, now }: Scene): Promise<void> {
+/** Allows for one new leader in each shard, until the cluster is ready. */
+function allowChange({ callers, expectsLeader }: Scene, lateMs: number): void {
+  callers.model.postpone(lateMs);
+  for (let shard = 0; shard < SHARDS_MAX; shard++) expectsLeader.add(shard);
+}
+
+export async function ready({ operator, callers, expectsLeader, now }: Scene): Promise<void> {
   await operator.ready();
+  expectsLeader.clear();
   callers.startedUpAt = now() + LATE_MS;
 }
 
 /** Runs a fault, often while a command and its messages are under way, and waits until the cluster is whole again. */
-async function disrupt(scene: Scene, fault: () => Promise<unknown>): Promise<void> {
+async function disrupt(scene: Scene, lateMs: number, fault: () => Promise<unknown>): Promise<void> {
   const { operator, callers, now } = scene;
   const { world } = operator.around;
   await callers.sleepUntil(callers.jobsArriveAt);
   await callers.clear(2 * callers.callMs);
   const [from, stepMs] = [now(), world.wallStepMs];
   const insisting = operator.prng.chance(0.5) ? callers.insist() : undefined;
-  if (insisting !== undefined) await operator.idle(callers.callMs / 2);
-  callers.model.postpone(CHANGE_MS);
+  if (insisting !== undefined) await operator.idle(1 + 5 * operator.network.latencyMs);
+  allowChange(scene, lateMs);
   await fault();
   await ready(scene);
   callers.model.outage({ from, to: now() }, world.wallStepMs - stepMs);
@@ -62,14 +72,14 @@ function skipTime({ operator, callers, now }: Scene): void {
 
 /** Starts all nodes. Sometimes the power fails again while they catch up. */
 async function startAll(scene: Scene): Promise<void> {
-  const { operator, callers } = scene;
+  const { operator } = scene;
   skipTime(scene);
   for (const host of operator.members) host.start();
   if (operator.prng.chance(0.8)) return;
   await operator.idle(1000);
   operator.count('second stop during a start');
   for (const host of operator.members) host.kill(true);
-  callers.model.postpone(CHANGE_MS);
+  allowChange(scene, CHANGE_MS);
   for (const host of operator.members) host.start();
 }
 
@@ -97,7 +107,7 @@ async function reshard(scene: Scene, how: true | 'rolling'): Promise<void> {
     if (how === true) continue;
     await operator.ready();
     await operator.stop([host]);
-    scene.callers.model.postpone(CHANGE_MS);
+    allowChange(scene, CHANGE_MS);
     host.start();
   }
   if (how === true) await startAll(scene);
@@ -123,11 +133,11 @@ async function restore(scene: Scene): Promise<void> {
   if (shards !== undefined) operator.count('restore with other shards');
   around.settings.shards = shards ?? (around.settings.shards as number);
   if (prng.chance(0.5)) skipTime(scene);
-  for (const host of scene.found(prng.pick([1, 1, 3]), false)) {
+  for (const host of scene.found(prng.pick([1, 1, 1, 3]), false)) {
     host.backup = source.backup;
     await host.runTool({ name: 'restore', ...(shards && { shards, machine: host.machine }) });
   }
-  callers.model.postpone(CHANGE_MS);
+  allowChange(scene, CHANGE_MS);
   await startAll(scene);
   await ready(scene);
   callers.model.outage({ from, to: now() }, around.world.wallStepMs - stepMs);
@@ -155,7 +165,7 @@ const MINORITY_FAULTS: Record<string, (operator: Operator) => Promise<unknown>> 
 async function minorityFault(scene: Scene): Promise<void> {
   const name = scene.operator.prng.pick(Object.keys(MINORITY_FAULTS));
   scene.operator.count(name);
-  await disrupt(scene, () => MINORITY_FAULTS[name](scene.operator));
+  await disrupt(scene, FAILOVER_MS, () => MINORITY_FAULTS[name](scene.operator));
 }
 
 /** Wall clocks step by up to hours, and leaders change. Only dates follow a wall clock, so no step reaches one. */
@@ -185,14 +195,15 @@ async function wrongClocks(scene: Scene): Promise<void> {
 export const EPISODES: Readonly<Record<string, Episode>> = {
   'full stop': {
     weight: 6,
-    run: (scene) => disrupt(scene, () => scene.operator.stop(scene.operator.members).then(() => startAll(scene))),
+    run: (scene) =>
+      disrupt(scene, CHANGE_MS, () => scene.operator.stop(scene.operator.members).then(() => startAll(scene))),
   },
   restore: { weight: 2, run: restore },
-  resharding: { weight: 1, run: (scene) => disrupt(scene, () => reshard(scene, true)) },
+  resharding: { weight: 1, run: (scene) => disrupt(scene, CHANGE_MS, () => reshard(scene, true)) },
   'rolling resharding': {
     weight: 1,
     needsMajority: true,
-    run: (scene) => disrupt(scene, () => reshard(scene, 'rolling')),
+    run: (scene) => disrupt(scene, FAILOVER_MS, () => reshard(scene, 'rolling')),
   },
   'fault of a minority': { weight: 2, needsMajority: true, run: minorityFault },
   'wrong clocks': { weight: 4, run: wrongClocks },
@@ -200,11 +211,11 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
     weight: 1,
     needsMajority: true,
     run: (scene) =>
-      disrupt(scene, async () => {
+      disrupt(scene, FAILOVER_MS, async () => {
         const { operator } = scene;
         const lost = operator.shuffled(operator.members).slice(1);
         await operator.stop(lost);
-        await operator.around.world.sleep(5 * CHANGE_MS);
+        await operator.around.world.sleep(2 * FAILOVER_MS);
         for (const host of lost) host.start();
       }),
   },

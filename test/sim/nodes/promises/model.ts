@@ -39,6 +39,7 @@ class Data {
   /** When each token bucket is full again. */
   readonly buckets = new Map<string, Span>();
   readonly locks = new Set<string>();
+  readonly bugs = new Set<string>();
   readonly failedMessages: (Message & { code: unknown })[] = [];
   jobs: { job: Job; ends?: Deadline | undefined }[] = [];
 }
@@ -70,8 +71,6 @@ export class Model {
   /** When the last outage has ended. The timers that fell due in it fire then. */
   #resumed: Span = { from: 0, to: 0 };
   readonly #pending: Message[] = [];
-  /** The texts of the bugs so far, which the log must show. */
-  readonly bugs = new Set<string>();
   readonly #count: (what: string) => void;
 
   /** `count` is told of each situation that a run reaches. */
@@ -237,7 +236,7 @@ export class Model {
     } = thrown as { code?: unknown; data?: unknown; message?: string };
     this.#count(thrown instanceof Refusal ? 'refusals' : 'bugs');
     if (thrown instanceof Refusal) return { code: refusalCode, machineCode, machineData: data };
-    if (message !== '') this.bugs.add(String(message));
+    if (message !== '') this.#data.bugs.add(String(message));
     return { code: 'ERR_SYNOD_MACHINE_BUG', machineCode };
   }
 
@@ -328,7 +327,12 @@ export class Model {
     };
   }
 
-  // Failed timers and messages
+  // Failures
+
+  /** The texts of the bugs so far, which the log must show. */
+  get bugs(): string[] {
+    return [...this.#data.bugs];
+  }
 
   get failedTimers(): { key: string; name: string; code: unknown }[] {
     return [...this.#data.timers.values()].flatMap(({ key, name, code }) => (code ? [{ key, name, code }] : []));

@@ -70,8 +70,7 @@ class Comparison implements Scene {
   readonly #generator: Generator;
   readonly #without: readonly string[];
   readonly #startMs = Date.now();
-  /** The shards whose latest change of leader the model has allowed for. One allowance covers all shards. */
-  readonly #changed = new Set<number>();
+  readonly expectsLeader = new Set<number>();
 
   constructor(operator: Operator, seed: number, { always = [], without = [] }: RunOptions) {
     const { prng, around } = operator;
@@ -107,27 +106,23 @@ class Comparison implements Scene {
 
   #onLead({ id }: Host, shard: number): void {
     this.operator.around.trace(`  node ${id} takes over shard ${shard}`);
-    if (this.#changed.has(shard)) this.#changed.clear();
-    if (this.#changed.size === 0) this.callers.model.postpone(CHANGE_MS);
-    this.#changed.add(shard);
+    if (!this.expectsLeader.delete(shard)) this.callers.model.postpone(CHANGE_MS);
   }
 
   async play(): Promise<void> {
     const { operator, callers } = this;
     const { prng } = operator;
     const isHeavy = this.#generator.has('large commands') || this.#generator.has('many failed timers');
-    for (const host of this.found(prng.chance(isHeavy ? 0.8 : 0.3) ? 1 : 3, true)) host.start();
+    for (const host of this.found(prng.chance(isHeavy ? 0.8 : 0.4) ? 1 : 3, true)) host.start();
     await ready(this);
     await operator.until('the machine is active', () =>
       operator.members.every(({ node }) => node?.status().machine?.activeVersion === 1),
     );
     for (const host of operator.members) host.commandLine = { members: host.commandLine.members };
     for (let episodes = prng.range(1, 4); episodes > 0; episodes--) {
-      for (let calls = prng.range(3, 9); calls > 0; calls--) await callers.any();
+      for (let calls = prng.range(4, 12); calls > 0; calls--) await callers.any();
       if (prng.chance(0.4)) await this.#watch();
-      this.#changed.clear();
       await this.#episode();
-      this.#changed.clear();
       // A command must find the overdue timers fired, even if it is the first call after the start.
       if (prng.chance(0.5)) await callers.proposeSteps(prng.pick(KEYS));
       await this.#watch();

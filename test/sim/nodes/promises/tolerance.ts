@@ -5,8 +5,10 @@
 
 /** A deadline takes effect at most this late while a leader runs: a tick, and the round trips of a slot. */
 export const LATE_MS = 200;
-/** Each change of leader or start may postpone a delay by this much. Nothing may bring a delay forward. */
+/** A start, or a transfer of the leadership, may postpone a delay by this much. Nothing may bring a delay forward. */
 export const CHANGE_MS = 1500;
+/** The same for the loss of a leader while other nodes run. */
+export const FAILOVER_MS = 3000;
 /** A query's log time may be this old, so a time to live may read this much too high. */
 export const STALE_MS = 1000;
 /** A wall clock that counts as right differs from real time by at most this much. */
