@@ -86,6 +86,21 @@ test('a bigint beside a double belongs to neither its prefix nor its type of con
   await rejects(host.index('all').count([big + 1n, 'x']), /has numbers as part 2/);
 });
 
+test('a stored value of another type fails only the reads that have no sound entry, and the error leads to it', async () => {
+  const host = new IndexedShards({ all: { of: 'v', by: (parts) => parts } }, 3);
+  const index = host.index('all');
+  host.put('ann', ['paid', 30]);
+  host.put('bob', ['refunded', '12']);
+  await rejects(
+    index.count(['refunded'], { from: 10 }),
+    /stored values are at fault, a list with only the earlier parts/,
+  );
+  assert.equal(await valuesOf(index.list(['refunded'])), [['refunded', '12']]);
+  assert.is(await index.count(['paid'], { from: 10 }), 1);
+  host.put('eve', ['refunded', 20]);
+  assert.is(await index.count(['refunded'], { from: 10, to: 50 }), 1);
+});
+
 test('a cursor continues only its own index, and one without a head is accepted', async () => {
   const host = numbers(4, 3);
   const [, { cursor }] = await host.index('up').list().toArray();

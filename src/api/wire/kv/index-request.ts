@@ -118,7 +118,8 @@ function encodeParts(parts: readonly unknown[]): Uint8Array {
 /**
  * Throws ERR_SYNOD_KEY if no entry with the preceding parts has the type of a part or bound, although some have another.
  * The range would then hold all of them or none, whatever the value. `absentTypes` must cover all shards that can hold
- * the range. The caller has not passed the first `hiddenParts` parts itself.
+ * the range. The caller has not passed the first `hiddenParts` parts itself. The error names no key, because it may reach
+ * a caller who must not see one.
  */
 export function checkPartTypes({ name, given }: IndexRequest, absentTypes: number, hiddenParts = 0): void {
   for (const { label, position, value } of given) {
@@ -135,7 +136,8 @@ export function checkPartTypes({ name, given }: IndexRequest, absentTypes: numbe
     throw new SynodError(
       'ERR_SYNOD_KEY',
       `Invalid ${label}: the index ${show(name)} has ${present.map((one) => `${one}s`).join(' and ')} as part ` +
-        `${position + 1 - hiddenParts}, but got the ${isDate ? 'date' : typeof value} ${show(value)}. ${remedy}`,
+        `${position + 1 - hiddenParts}, but got the ${isDate ? 'date' : typeof value} ${show(value)}. ${remedy} ` +
+        'If the stored values are at fault, a list with only the earlier parts finds them.',
     );
   }
 }
