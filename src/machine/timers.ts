@@ -5,6 +5,8 @@
  *   set    timer key ─▶ due time, and its date if it has one;   parked(due key) ─▶ value, with an expiry
  *   due    the kv machine renames the expired parked key to the due key, which sorts by due time
  *   fire   the first due key and its timer key are deleted, and the machine handles the timer
+ *
+ * From ONE_CLOCK_FROM on, the kv machine holds back what expires after a due timer (machine/kv/timer-order).
  */
 
 import { readRange } from '../api/wire/kv/decode.ts';
@@ -30,7 +32,7 @@ export interface StoredTimer {
 /** Sets or replaces a timer, or cancels it if `delayMs` is 0. */
 export interface TimerChange extends StoredTimer {
   delayMs: number;
-  /** True if the timer follows the calendar, and so keeps running while the shard has no leader. */
+  /** True if the timer follows the calendar, and so moves with the leader's wall clock. */
   isDate: boolean;
 }
 
@@ -44,6 +46,7 @@ interface SlotTime {
  * The limits of the timers that one batch handles, so that many timers that are due together delay commands only
  * briefly. Each write of a timer or its handler first removes up to 1,000 expired keys, each with its own revision, so
  * revisions count too. Neither limit may ever change, because a replayed log must handle each timer at the same position.
+ * The timers that fell due in an outage have no limit, because no command may precede them.
  */
 const TIMERS_PER_BATCH = 500;
 const REVISIONS_PER_BATCH = 4000;
@@ -150,16 +153,27 @@ export class Timers {
     return reply.words[0] === KV_OK && reply.words[1] > 0;
   }
 
-  /** Removes and yields the timers that one batch handles, beginning with the one that has been due longest. */
-  *takeDue(logTimeMs: number, calendarMs: number): Generator<StoredTimer> {
-    let lastRevision: number | undefined;
-    for (let count = 0; count < TIMERS_PER_BATCH && this.hasDue(logTimeMs); count++) {
-      const port = this.#port(false) as KvPort;
+  /**
+   * Removes and yields the timers that one batch handles, beginning with the one that has been due longest. It yields
+   * undefined after a step that has only let keys expire.
+   */
+  *takeDue(logTimeMs: number, calendarMs: number): Generator<StoredTimer | undefined> {
+    const port = this.#port(false);
+    if (port === undefined) return;
+    const { records } = port.direct;
+    const { order, revision } = records;
+    const lastRevision = revision[0] + REVISIONS_PER_BATCH;
+    for (let count = 0; (count < TIMERS_PER_BATCH && revision[0] <= lastRevision) || order.isCatchingUp;) {
+      if (!this.hasDue(logTimeMs)) {
+        if (!order.hasTimers || records.nextRemovalMs(logTimeMs) > logTimeMs) return;
+        records.elapse(logTimeMs);
+        port.listener.onWrites?.();
+        yield;
+        continue;
+      }
+      count += 1;
       const { bytes, length } = port.buffers.reply;
-      const { entries, revision } = readRange(bytes, 0, length);
-      lastRevision ??= revision + REVISIONS_PER_BATCH;
-      if (revision > lastRevision) return;
-      const [{ key, value }] = entries;
+      const [{ key, value }] = readRange(bytes, 0, length).entries;
       const parts = readRoutedKey(key);
       if (parts !== undefined) setName(parts.route, parts.name);
       const dateMs = parts !== undefined && readTimes(port, logTimeMs) > 1 ? times[1] : 0;

@@ -4,6 +4,8 @@
  *
  *   a run of queries saw an overdue key ─▶ one query at a time ─▶ overdue? wait for a calendar logged after now
  *
+ * A query of a user's machine likewise waits for the timers that fell due in an outage.
+ *
  * The guard only delays or refuses answers, so a wrong clock at this node cannot break linearizability.
  * @hot
  */
@@ -30,6 +32,8 @@ export class DateGuard {
   /** The last calendar that was applied when the wait began, and the time of that. Both outlast a batch. */
   #lastCalendarEnd = -1;
   readonly #sinceMs = new Float64Array(1);
+  /** True from the first query that has waited for timers until one need not. */
+  #awaitsTimers = false;
 
   constructor(driver: GroupDriver, log: Pick<Wal, 'isFull'>) {
     this.#driver = driver;
@@ -61,8 +65,7 @@ export class DateGuard {
 
   /** Runs `QueryRunner.run`. Returns REPLY_OK if its reply is valid, WAIT, or the status with which it is refused. */
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): number {
-    const driver = this.#driver;
-    const { applier } = driver;
+    const { applier } = this.#driver;
     const { calendarEnd } = applier;
     // Commands and other lanes have also left dates.
     applier.takeEarliestDate();
@@ -71,11 +74,28 @@ export class DateGuard {
     if (!this.#sawOverdueKey() || calendarEnd > this.#firstFreshSlot) return REPLY_OK;
     if (calendarEnd !== this.#lastCalendarEnd) {
       this.#lastCalendarEnd = calendarEnd;
-      driver.readClock();
-      this.#sinceMs[0] = driver.replica.state.clock[0];
+      this.#beginWait();
     }
+    return this.#verdict();
+  }
+
+  /** Returns REPLY_OK if a query of the user's machine may run, WAIT, or the status with which it is refused. */
+  admitsUserQuery(): number {
+    const wasWaiting = this.#awaitsTimers;
+    this.#awaitsTimers = this.#driver.applier.isCatchingUp;
+    if (!this.#awaitsTimers) return REPLY_OK;
+    if (!wasWaiting) this.#beginWait();
+    return this.#verdict();
+  }
+
+  #beginWait(): void {
+    this.#driver.readClock();
+    this.#sinceMs[0] = this.#driver.replica.state.clock[0];
+  }
+
+  #verdict(): number {
     const verdict = this.#refusal();
-    if (verdict === WAIT) this.#waitedAt = driver.appliedWatermark;
+    if (verdict === WAIT) this.#waitedAt = this.#driver.appliedWatermark;
     return verdict;
   }
 

@@ -4,7 +4,15 @@
  */
 import { randomInt } from 'node:crypto';
 import { highWord } from '../../../base/bits.ts';
-import { ONCE_KEY, RESERVED_BYTES, RESERVED_DUE, RESERVED_LEASE, RESERVED_PARKED, RESERVED_TIMER } from './layout.ts';
+import {
+  ONCE_KEY,
+  RESERVED_BYTES,
+  RESERVED_CATCH_UP,
+  RESERVED_DUE,
+  RESERVED_LEASE,
+  RESERVED_PARKED,
+  RESERVED_TIMER,
+} from './layout.ts';
 
 /**
  * Returns a reserved key of the given kind (a RESERVED_* constant). The prefix is followed by `length` zero bytes for
@@ -73,6 +81,8 @@ export function dueKey(dueMs: number, route: Uint8Array, name: Uint8Array): Uint
 
 export const DUE_RANGE = { from: reservedKey(RESERVED_DUE, 0), to: reservedKey(RESERVED_DUE + 1, 0) };
 
+export const CATCH_UP_KEY = reservedKey(RESERVED_CATCH_UP, 0);
+
 /** Returns views of the parts of a key from `timerKey` or `dueKey`, or undefined for any other key. */
 export function readRoutedKey(key: Uint8Array): { route: Uint8Array; name: Uint8Array } | undefined {
   const kind = key[RESERVED_BYTES - 1];
@@ -91,7 +101,10 @@ const [, REDIS_HIGH, REDIS_REST] = new Int32Array(
   Uint8Array.of(...reservedKey(0, 0).subarray(0, -1), ...Buffer.from(REDIS_RECIPE)).buffer,
 );
 
-/** True if downtime leaves the TTL of the key at `words[at]` alone, as for the engine's records and the keys of recipes. */
+/**
+ * True if the offset for downtime does not apply to the key at `words[at]`, as for the engine's records and the keys of
+ * recipes. Those that count downtime are rewritten instead (machine/kv/downtime).
+ */
 export function keepsLogTime(words: Int32Array, at: number, length: number): boolean {
   if (words[at] !== RECORD_LOW || length < RESERVED_BYTES || (words[at + 1] & 0xffffff) !== RECORD_HIGH) return false;
   return length < RESERVED_BYTES + 4 || words[at + 1] !== REDIS_HIGH || words[at + 2] !== REDIS_REST;

@@ -6,7 +6,7 @@
 import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../../api/routing.ts';
 import { RESERVED_PARKED } from '../../../api/wire/kv/layout.ts';
 import { tagOfPartitionKey } from '../../../api/wire/kv/partition-format.ts';
-import { readRoutedKey } from '../../../api/wire/kv/reserved-keys.ts';
+import { CATCH_UP_KEY, readRoutedKey } from '../../../api/wire/kv/reserved-keys.ts';
 import { KEY_BYTES_MAX } from '../../../base/limits.ts';
 import { readUtf8 } from '../../../base/utf8.ts';
 import { routeOfStoredKey } from '../../../store/keyspace.ts';
@@ -85,7 +85,7 @@ export class Placement {
     // A command that was sent as bytes has no routing key, and neither have its timers.
     if (timer?.route.length === 0) return source % this.plan.to;
     if (timer !== undefined) return this.ofRoute(source, textOfKey(timer.route));
-    if (kind >= 0) return UNROUTED;
+    if (kind >= 0 || Buffer.compare(key, CATCH_UP_KEY) === 0) return UNROUTED;
     const route = routeOfStoredKey(key);
     const isMachineKey =
       this.#prefixIsRoute && route.startsWith('{') && this.#hash(tagOf(route)) % this.plan.from === source;

@@ -1,10 +1,11 @@
-/** The TTLs of the store and of a machine count the time that the cluster was down. The delay of a job does not. */
+/** TTLs, timers, the delays of jobs and rate limits count the time that the cluster was down. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Node } from '../../../../src/engine/node.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { queue } from '../../../../src/store/recipes/queue.ts';
+import { rateLimiter } from '../../../../src/store/recipes/rate-limiter.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';
 import type { Host } from '../harness/host.ts';
@@ -21,6 +22,9 @@ const [FIRST, SECOND] = [1, 2].map(
 );
 
 const at = <Result>(host: Host, call: (node: Node) => Promise<Result>) => host.execute(() => call(host.node as Node));
+
+const take = (host: Host, perMs: number) =>
+  at(host, (node) => rateLimiter(node, `${perMs}`, { limit: 1, perMs }).take('ann'));
 
 async function stopFor(operator: Operator, hosts: Host[], ms: number): Promise<void> {
   for (const host of hosts) await host.stop('power cut');
@@ -84,8 +88,10 @@ async function run(script: (operator: Operator, hosts: Host[], startMs: number) 
     for (const [key, ttlMs] of Object.entries({ short: MINUTE_MS, long: LONG_MS })) {
       await at(hosts[0], (node) => kv(node).put(key, '1', { ttlMs }));
       await callAt(hosts[0], 'propose', key, ttlMs);
+      await at(hosts[0], (node) => queue(node, 'mails').add(1, { delayMs: ttlMs }));
+      await at(hosts[0], (node) => queue(node, 'mails').add(1, { delayMs: ttlMs, group: key }));
+      await take(hosts[0], ttlMs);
     }
-    await at(hosts[0], (node) => queue(node, 'mails').add(1, { delayMs: MINUTE_MS }));
     await operator.around.world.sleep(5000);
     await script(operator, hosts, startMs);
   };
@@ -100,17 +106,19 @@ async function leftOf(host: Host, key: string): Promise<number[]> {
 const test = suite('sim node downtime');
 
 for (const [name, outage] of Object.entries(OUTAGES))
-  test(`TTLs count ${name}`, () =>
+  test(`TTLs, timers, delayed jobs and rate limits count ${name}`, () =>
     run(async (operator, hosts, startMs) => {
       const host = await outage(operator, hosts);
+      assert.equal([await callAt(host, 'read', 'short', 'seen'), await callAt(host, 'read', 'long', 'seen')], [1, 0]);
       assert.equal(await leftOf(host, 'short'), [0, 0]);
-      for (const leftMs of await leftOf(host, 'long')) {
+      assert.ok((await take(host, MINUTE_MS)).ok);
+      for (const leftMs of [...(await leftOf(host, 'long')), (await take(host, LONG_MS)).retryAfterMs]) {
         const lateMs = Date.now() + leftMs - (startMs + LONG_MS);
         assert.ok(lateMs >= 0 && lateMs < LATE_MS, `a key ends ${lateMs} ms late`);
       }
       const indexed = (node: Node) => (node as unknown as IndexHandle).index('all').count(['code']);
       assert.is(await at(host, indexed), 1);
-      assert.is(await at(host, (node) => queue(node, 'mails').delayed()), 1);
+      assert.is(await at(host, (node) => queue(node, 'mails').delayed()), 2);
     }));
 
 test('a step of the wall clock ends no TTL, even just before the leader dies', () =>

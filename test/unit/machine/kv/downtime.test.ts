@@ -1,10 +1,10 @@
-/** Downtime shortens the TTLs of ordinary keys, and leaves the reserved keys alone. */
+/** Downtime shortens the TTLs of ordinary keys, and from ONE_CLOCK_FROM on also delays and rate limits. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { readAtomic, readInspection } from '../../../../src/api/wire/kv/decode.ts';
 import { encodeAtomic, encodeUpgrade, type Item, item, leased } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST } from '../../../../src/api/wire/kv/layout.ts';
-import { leaseKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
+import { EXPIRIES_MAX, KV_VERSION_LATEST, PARKED_DELAYED, PARKED_TAKEN } from '../../../../src/api/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
 import { KV_OK } from '../../../../src/api/wire/kv/single-key.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
@@ -80,6 +80,37 @@ test('an outage counts in every Redis database', () => {
     [...keys, rate].map((key) => shard.remainingMs(key)),
     [40_000, 40_000, 40_000, 60_000],
   );
+});
+
+test('with one clock, an outage shortens the delays of jobs, and no claim, id, lock or lease', () => {
+  const shard = new Shard();
+  const jobs = recipeKeys('queue', 'later/');
+  const waiting = Array.from({ length: EXPIRIES_MAX + 2 }, (_, at) => jobs.encode(`wait/${at}`));
+  const delays = [jobs.encode('later/1'), ...waiting.map((key) => parkedKey(PARKED_DELAYED, key))];
+  const claims = [parkedKey(PARKED_TAKEN, waiting[0]), jobs.encode('taken/1')];
+  const others = [...claims, jobs.encode('id/later/'), LOCK, leaseKey(7)];
+  const left = (keys: Uint8Array[]) => [...new Set(keys.map((key) => shard.remainingMs(key)))];
+  shard.machine.useOneClock();
+  for (const key of [...delays, ...others]) shard.apply(item.put(key, VALUE, 60_000));
+  shard.step(21_000);
+  assert.equal([left(delays), left(waiting), left(others)], [[40_000], [undefined], [60_000]]);
+  shard.step(7 * 86_400_000);
+  assert.equal([left(delays), left(waiting), left(others)], [[undefined], [-1], [60_000]]);
+});
+
+test('with one clock, an outage refills a rate limiter, but not in a snapshot that has begun', () => {
+  const shard = new Shard();
+  const rate = recipeKeys('rate', 'logins').encode('ann');
+  const usedMs = (): number =>
+    Number(Buffer.from(readAtomic(shard.apply(item.take(rate, 0, 60e6))).results[0].value).toString()) / 1000;
+  shard.machine.useOneClock();
+  shard.apply(item.take(rate, 60e6, 60e6));
+  const expected = copyOf(shard.machine.snapshot());
+  const image = shard.machine.snapshot();
+  shard.step(58_000);
+  assert.equal([usedMs(), shard.remainingMs(rate), copyOf(image)], [3000, 3000, expected]);
+  shard.step(86_400_000);
+  assert.equal([usedMs(), shard.remainingMs(rate)], [0, undefined]);
 });
 
 test('a step counts only up to its limit, and never backward', () => {

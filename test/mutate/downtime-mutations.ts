@@ -1,0 +1,22 @@
+/** Mutations of the downtime that timers, jobs and rate limits count, and of what a late timer sees. */
+import { type Mutation, m } from './mutation.ts';
+
+const DOWNTIME = 'machine/kv/downtime';
+const ORDER = 'machine/kv/timer-order';
+const SIDECAR = 'machine/hosting/sidecar';
+const KV = ['unit/machine/kv/downtime.test'];
+const LATE = ['unit/machine/late-timers.test'];
+
+export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
+  m('replica/apply/applier', 'rules >= ONE_CLOCK_FROM', 'rules >= 0', 'one clock: an old log counts it', LATE),
+  m('replica/apply/applier', 'this.#logTime[0] = 1;', ';', 'one clock: an outage at log time 0 ends nothing', LATE),
+  m(DOWNTIME, 'keepsTimers && order.isValue(block)', 'false', 'one clock: a value ends before its timer', LATE),
+  m(DOWNTIME, 'isDelayOfJob(keyOfBlock(store, block)) &&', '', "one clock: a job's claim ends early", KV),
+  m(DOWNTIME, ' - US_PER_MS * ms', '', 'one clock: a rate limiter does not refill', KV),
+  m(DOWNTIME, 'offset < before - JITTER_MS', 'false', 'one clock: a held value returns', LATE),
+  m(ORDER, 'store.keyLength(last)) < 0', 'store.keyLength(last)) < -1e9', 'one clock: a newer timer overtakes', LATE),
+  m('machine/timers', ' || order.isCatchingUp', '', "one clock: a command precedes an outage's timers", LATE),
+  m(SIDECAR, '() => this.isCatchingUp', '() => false', 'one clock: a command overtakes delayed timers', LATE),
+  m(SIDECAR, 'records.order.showsHeld = true;', '', 'one clock: a timer finds an unconverted value', LATE),
+  m('machine/kv/records', 'return areDatesHeld ?', 'return false ?', 'one clock: a held value hides a lock', LATE),
+];
