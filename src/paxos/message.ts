@@ -88,6 +88,12 @@ export const PROMISE_PAYLOAD = M_VALUE_CRC;
 
 /** Phase 2a: the leader asks the acceptors to vote, at BALLOT, for the attached value in SLOT. */
 export const ACCEPT = 4;
+/**
+ * The driver adds PRECEDES_CALENDAR if the slot precedes the leader's first calendar (replica/group/last-service.ts). The
+ * lower 32 bits hold the hash of the log.
+ */
+export const ACCEPT_FLAGS = M_AUX;
+export const PRECEDES_CALENDAR = 2 ** 32;
 
 /** Phase 2b. The sender's votes at BALLOT for the slots in [SLOT, ACCEPTED_END) are durable. */
 export const ACCEPTED = 5;
@@ -219,6 +225,11 @@ export const TRANSFER = 15;
  * member.
  */
 export const TRANSFER_APPOINTS = M_AUX;
+/**
+ * In STATUS_REPLY and TRANSFER, the milliseconds since the shard last ran, plus 1, or 0 if the sender does not know. The
+ * driver fills it in (replica/group/last-service.ts).
+ */
+export const LAST_SERVICE_AGE = M_VALUE_LENGTH;
 
 /**
  * Offers a snapshot to a member that requested slots that the sender has already truncated from its log. The snapshot

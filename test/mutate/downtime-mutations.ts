@@ -5,6 +5,8 @@ const DOWNTIME = 'machine/kv/downtime';
 const ORDER = 'machine/kv/timer-order';
 const SIDECAR = 'machine/hosting/sidecar';
 const KV = ['unit/machine/kv/downtime.test'];
+const SERVICE = 'replica/group/last-service';
+const KEEPER = ['unit/replica/worker/time-keeper.test'];
 const LATE = ['unit/machine/late-timers.test'];
 
 export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
@@ -19,4 +21,16 @@ export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
   m(SIDECAR, '() => this.isCatchingUp', '() => false', 'one clock: a command overtakes delayed timers', LATE),
   m(SIDECAR, 'records.order.showsHeld = true;', '', 'one clock: a timer finds an unconverted value', LATE),
   m('machine/kv/records', 'return areDatesHeld ?', 'return false ?', 'one clock: a held value hides a lock', LATE),
+  m(
+    SERVICE,
+    'message[LAST_SERVICE_AGE] > 0',
+    'false',
+    'downtime: a node that has just started trusts its clock',
+    KEEPER,
+  ),
+  m(SERVICE, ' && message[ACCEPT_FLAGS] < PRECEDES_CALENDAR', '', 'downtime: a short leadership hides it', KEEPER),
+  m('replica/worker/time-keeper', 'this.#reopen();', ';', 'downtime: a level and a version hide it', KEEPER),
+  m('replica/worker/open-wal', 'data.hasServed === true', 'false', 'downtime: a resharding trusts a clock', [
+    'sim/nodes/handlers/unequal-clocks.test',
+  ]),
 ];

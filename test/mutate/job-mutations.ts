@@ -13,7 +13,13 @@ export const JOB_MUTATIONS: readonly Mutation[] = [
   m('machine/kv/image', 'store, own, this.#downMs', 'store, own', 'downtime: a snapshot has later expiries', KV),
   m('machine/kv/downtime', 'store.downMs <= endMs', 'store.downMs <= 0', 'downtime: an expiry becomes negative', KV),
   m('replica/apply/applier', 'rules >= DOWNTIME_FROM', 'rules >= 0', 'downtime: an old log counts it', KEEPER),
-  m('replica/worker/time-keeper', 'this.#downtime.limitMs()', 'Infinity', 'downtime: clocks that differ count', KEEPER),
+  m(
+    'replica/worker/time-keeper',
+    'this.#driver.lastService.downMsMax()',
+    'Infinity',
+    'downtime: clocks that differ count',
+    KEEPER,
+  ),
   m('machine/indexes/range-reader', ' + this.#store.downMs', '', 'downtime: an index counts expired values', [
     'unit/machine/indexes/indexes.test',
   ]),

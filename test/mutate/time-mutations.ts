@@ -65,7 +65,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
   m(KEEPER, '<= CALENDAR_ERROR_MS', '<= Infinity', 'a command meets an outdated calendar', KEEPER_TESTS),
   m(KEEPER, ' || offset < ms[OFFSET] - CALENDAR_ERROR_MS', '', 'dates pass by a clock that was set back', KEEPER_TESTS),
   m(KEEPER, '!owesCheckpoint && ', '', 'a full window keeps out all checkpoints', KEEPER_TESTS),
-  m(KEEPER, 'replica.holdReads();', '', "a new leader's reads precede its calendar", KEEPER_TESTS),
+  m(KEEPER, ' replica.holdReads();', '', "a new leader's reads precede its calendar", KEEPER_TESTS),
   m(KEEPER, 'replica.quiescence.discountProposal(idleTicks);', '', 'checkpoints keep a shard awake', KEEPER_TESTS),
   m(KEEPER, 'due - ms[NOW] < NEAR_MS', 'false', 'a quiesced shard fires late', KEEPER_TESTS),
   m(KEEPER, 'this.#driver.replica.quiescence.wake();', '', 'quiesced followers miss a silent leader', KEEPER_TESTS),

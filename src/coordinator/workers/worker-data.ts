@@ -41,6 +41,7 @@ export class WorkerDataFactory {
   readonly #saturation: SaturationMonitor;
   machine: MachineDeployment | undefined;
   spares: SpareThreads | undefined;
+  hasServed = false;
 
   constructor(config: CommonConfig, topology: Topology, directories: WorkerDirectories) {
     this.config = config;
@@ -60,6 +61,7 @@ export class WorkerDataFactory {
     return {
       memberIndex: hosted[replica],
       laneReplica: replica,
+      hasServed: this.hasServed,
       forwards: !isWhole(this.topology),
       memberNodeIds: [...(this.directories.firstMembers ?? nodeIds)],
       memberCount: voters.length,

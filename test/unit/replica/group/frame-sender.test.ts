@@ -42,6 +42,7 @@ function make() {
   const applied = {
     replica,
     history,
+    lastService: { onSend: () => {} },
     appliedWatermark: 9,
     applier: { knowsDigestAt: () => false, digest: -5 },
   } as unknown as Applied;

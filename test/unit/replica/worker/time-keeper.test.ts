@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RULES_07, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
+import { ACCEPT, M_KIND } from '../../../../src/paxos/message.ts';
 import { fakeStore } from '../../../support/fake-store.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
@@ -60,7 +61,7 @@ class Scene {
   }
 
   /** Makes every member switch to version 1, and returns the log times at which they have migrated. */
-  switchVersion(): number[] {
+  switchVersion(rules = RULES_08): number[] {
     const logTimes: number[] = [];
     for (const { applier } of this.drivers) {
       const { version } = applier;
@@ -71,7 +72,7 @@ class Scene {
         return apply(record, at);
       };
     }
-    for (const { host } of this.cluster.members) host.agreeOnMachine({ isAgreed: true, rules: RULES_08 });
+    for (const { host } of this.cluster.members) host.agreeOnMachine({ isAgreed: true, rules });
     this.cluster.ticks(10);
     return logTimes;
   }
@@ -337,7 +338,7 @@ test('only the first calendar of a leader counts downtime, and only from RULES_1
 test('a leader that saw the shard run limits the downtime to what it has measured, whatever its wall clock says', () => {
   const scene = new Scene(RULES_13);
   scene.setDue(HOUR_MS);
-  scene.cluster.ticks(600);
+  scene.cluster.ticks(100);
   scene.drivers[1].wallMs = () => scene.wallMs + HOUR_MS;
   for (const successor of [1, 0, 1, 0]) {
     scene.drivers[1 - successor].transfer(successor);
@@ -348,7 +349,43 @@ test('a leader that saw the shard run limits the downtime to what it has measure
   scene.cluster.ticks(2000, new Set([0, 2]));
   scene.cluster.ticks(300, new Set([0]));
   const [, downMs, ...later] = scene.machines[2].downtimes;
-  assert.ok(downMs >= 20_000 && downMs <= 24_000 && later.length === 0, `${scene.machines[2].downtimes}`);
+  assert.ok(downMs >= 19_000 && downMs <= 21_000 && later.length === 0, `${scene.machines[2].downtimes}`);
+});
+
+for (const how of ['a transfer', 'an election'])
+  test(`a member that has not seen the shard run learns of it in ${how}`, () => {
+    const scene = new Scene(RULES_13);
+    const { lastService } = scene.drivers[1];
+    const onReceive = lastService.onReceive.bind(lastService);
+    lastService.onReceive = (message) => (message[M_KIND] === ACCEPT ? undefined : onReceive(message));
+    scene.setDue(HOUR_MS);
+    scene.cluster.ticks(500);
+    const down = new Set(how === 'a transfer' ? [] : [0]);
+    if (down.size === 0) scene.drivers[0].transfer(1);
+    scene.cluster.ticks(200, down);
+    assert.is(scene.cluster.leader(down), 1);
+    assert.ok(
+      scene.machines[1].downtimes.slice(1).every((ms) => ms <= 1000),
+      `${scene.machines[1].downtimes}`,
+    );
+  });
+
+test('a leader that leaves before its first calendar leaves the downtime to its successor', () => {
+  const scene = new Scene(RULES_13);
+  assert.ok(scene.slots() > 0);
+  for (const { lastService } of scene.drivers) assert.is(lastService.downMsMax(), NEVER);
+  scene.setDue(HOUR_MS);
+  scene.drivers[0].transfer(1);
+  scene.cluster.ticks(50);
+  assert.equal([scene.cluster.leader(), scene.machines[2].downtimes], [1, [NEVER]]);
+});
+
+test('the downtime precedes a switch of the version, even if a level of rules has come first', () => {
+  const scene = new Scene(RULES_08);
+  scene.setDue(HOUR_MS);
+  scene.switchVersion(RULES_13);
+  scene.cluster.ticks(200);
+  assert.equal([scene.drivers[2].applier.version.active, scene.machines[2].downtimes], [1, [NEVER]]);
 });
 
 test.run();
