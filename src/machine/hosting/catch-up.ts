@@ -17,6 +17,7 @@ const REFUSAL = new SynodError(
 
 export function afterCatchUp(calls: AdaptedMachine['calls'], isCatchingUp: () => boolean): AdaptedMachine['calls'] {
   return {
+    isPartitioned: calls.isPartitioned === true,
     query: (query, reply) => calls.query(query, reply),
     apply(command: HostedCommand, reply: HostedReply): void {
       if (isCatchingUp() && operationOf(command.bytes, command.offset, command.length) === 0) refuse(command, reply);
