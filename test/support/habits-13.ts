@@ -76,15 +76,15 @@ const storeHabits = ({ refusal }: Package): Record<string, Any> => ({
       'probed',
       names.map((name: string) => state.get(name) ?? null),
     ),
-  /** These two leave little, but their calls add up to more than any limit on a command. */
+  /** These two leave little. The first still fits the budget of 0.14, and the second does not. */
   manyWrites(state: Any) {
     for (let n = 0; n < 600; n++) state.put('scratch', LARGE);
     for (let n = 0; n < 140_000; n++) state.delete('scratch');
     for (let n = 0; n < 140_000; n++) state.put('many', n);
   },
   manyTimers(state: Any, _command: Any, { setTimer, cancelTimer }: Any) {
-    for (let n = 0; n < 140_000; n++) setTimer(`${n}`, 60_000);
-    for (let n = 0; n < 140_000; n++) cancelTimer(`${n}`);
+    for (let n = 0; n < 2400; n++) setTimer(`${n}`, 60_000, LARGE);
+    for (let n = 0; n < 2400; n++) cancelTimer(`${n}`);
     note(state, 'timers', true);
   },
   flood(_state: Any, { from, to }: Any, { setTimer }: Any) {
@@ -128,9 +128,9 @@ const PLAIN_HABITS = {
   probe: (state: Any) => void state.probed.push(state.released),
 };
 
-export function defineHabits(synod: Package, form: Form): Any {
+export function defineHabits(synod: Package, form: Form, version = 1): Any {
   const { defineMachine, combineMachines, structured } = synod as Any;
-  const identity = { name: 'habits', version: 1 };
+  const identity = { name: 'habits', version };
   if (form === 'plain')
     return defineMachine({
       ...{ ...identity, init: () => ({ count: 0, released: 0, probed: [] }), apply: PLAIN_HABITS },
@@ -145,6 +145,34 @@ export function defineHabits(synod: Package, form: Form): Any {
     return combineMachines({ ...identity, transactions: 'partitioned', kinds: { '': defineMachine(kind) } });
   return defineMachine({ ...identity, ...kind, ...(form === 'structured' && { codec: structured }) });
 }
+
+/** A command, with the code of its error or else 'ok', under the rules of 0.13 and under those of 0.14. */
+export type Habit = [command: object, before: string, after: string];
+
+const [REJECTED, BUG] = ['ERR_SYNOD_REJECTED', 'ERR_SYNOD_MACHINE_BUG'];
+const accepted = (command: object): Habit => [command, 'ok', 'ok'];
+
+/** Returns cheap commands for a load. They go to the first of `keysOf`, and their messages reach the second. */
+export function habitsOf(form: Form): Habit[] {
+  const always = [{ type: 'count' }, { type: 'hold', afterMs: 700, ttlMs: 900 }, { type: 'probe', names: ['hold'] }];
+  if (form === 'plain')
+    return [...always.map(accepted), [{ type: 'datedReply' }, 'ERR_SYNOD_VALUE', 'ERR_SYNOD_REPLY_EVICTED']];
+  const failures = Object.keys(THROWERS).flatMap((how): Habit[] => [
+    [{ type: 'fail', how }, REJECTED, how === 'caught' ? 'ok' : BUG],
+    accepted({ type: 'failLater', how, name: how }),
+    accepted({ type: 'tell', to: 'bob', message: { type: 'failing', how } }),
+  ]);
+  const others = [
+    { type: 'tell', to: 'bob', message: { type: 'reserve' } },
+    { type: 'put', name: 'order', value: { status: ['paid'], title: 'B' } },
+    { type: 'enqueue', queue: 'mails', job: 1, delayMs: 500 },
+    { type: 'localTime' },
+  ];
+  const lostData: Habit = [{ type: 'functionData' }, form === 'structured' ? REJECTED : BUG, BUG];
+  return [...[...always, ...others].map(accepted), ...failures, lostData];
+}
+
+export const keysOf = (form: Form): string[] => (form === 'partitioned' ? ['{acme}ann', '{acme}bob'] : ['ann', 'bob']);
 
 /** Writes a module whose machine imports the package at the URL `entry`, and returns its path. */
 export function writeHabits(folder: string, entry: string, form: Form): string {

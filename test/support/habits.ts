@@ -1,6 +1,6 @@
 /**
  * Machines whose commands each rely on a behavior that the rules of 0.13 have changed. They take the package as an argument,
- * so that the fixtures, the rolling upgrade and the node simulator can run them on either release.
+ * so that the fixtures' writer and their tests can run them on either release.
  */
 import crypto from 'node:crypto';
 import { writeFileSync } from 'node:fs';
@@ -89,9 +89,9 @@ const FATAL_PLAIN_HABITS = {
   delay: (_state: Any, _command: Any, { setTimer }: Any) => setTimer('far', Date.now() + 500),
 };
 
-export function defineHabits(synod: Package, form: Form, version = 1): Any {
+export function defineHabits(synod: Package, form: Form): Any {
   const { defineMachine, combineMachines } = synod as Any;
-  const identity = { name: 'habits', version };
+  const identity = { name: 'habits', version: 1 };
   if (form === 'plain')
     return defineMachine({
       ...{ ...identity, init: () => ({}), apply: { ...PLAIN_HABITS, ...FATAL_PLAIN_HABITS } },

@@ -11,10 +11,6 @@ import { FOREIGN_PROGRAMS, runForeignMachine } from './foreign-machines.ts';
 import type { Observation } from './observation.ts';
 import { faultsOf, observeWrongArguments } from './wrong-arguments.ts';
 
-/** The upgrade checklist announces that these calls refuse an argument of the wrong type, which they used to ignore. */
-const ANNOUNCED =
-  /^(\w+\.(session|lane)|client\.(propose|machineSession)|node\.(ready|changeMembers)|cluster\.backup)\(.*: ERR_SYNOD_CONFIG, against accepted$/;
-
 const { values } = parseArgs({
   options: {
     from: { type: 'string', default: '../synod-before' },
@@ -24,8 +20,7 @@ const { values } = parseArgs({
   },
 });
 const endings = await observeWrongArguments(resolve(values.to));
-const changes = faultsOf(endings, await observeWrongArguments(resolve(values.from)));
-const faults = changes.filter((text) => !ANNOUNCED.test(text));
+const faults = faultsOf(endings, await observeWrongArguments(resolve(values.from)));
 console.log(`wrong arguments (${endings.size} calls)`);
 for (const text of faults) console.log(`  REGRESSION: ${text}`);
 let [passed, failed] = faults.length === 0 ? [1, 0] : [0, 1];

@@ -34,8 +34,7 @@ const LAG_MS = 20;
 const SETTINGS = { bootstrap: true, workers: 1, spinUs: 0, timeoutMs: TIMEOUT_MS, payloadBytesMax: PAYLOAD_BYTES_MAX };
 
 export async function observeRelease(checkout: string, seed: number): Promise<Map<string, Observation>> {
-  const api = (await loadRelease(checkout)) as Stage['api'] | undefined;
-  if (api === undefined) throw new Error(`${checkout} has no built release. Run npm ci there.`);
+  const api = (await loadRelease(checkout)) as Stage['api'];
   const root = mkdtempSync(join(tmpdir(), 'synod-concurrent-'));
   try {
     writeFileSync(join(root, 'tickets.mjs'), machineOf(checkout));

@@ -8,9 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { BUG_REPLIES_FROM } from '../../../src/base/rules.ts';
 import { until } from '../../support/until.ts';
-import { latestRulesOf } from './release-api.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the types belong to another release
 type Any = any;
@@ -68,7 +66,6 @@ interface Stage {
   load(source: string): Promise<Any>;
   testing: Any;
   warnings: string[];
-  bugCode: string;
 }
 
 /** Reads a subscription until it shows `wanted`. */
@@ -82,7 +79,7 @@ const untilRead = (cluster: Any, key: string, wanted: number): Promise<unknown> 
 const WAIT_MS = 60_000;
 
 const PROGRAMS: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
-  async 'a store-backed machine'({ open, warnings, bugCode }) {
+  async 'a store-backed machine'({ open, warnings }) {
     {
       await using shop = await open(SHOP, 1);
       for (const _ of [1, 2]) assert.equal(await shop.propose('stock:a', { type: 'add', n: 5 }, { id: 'once' }), 5);
@@ -104,7 +101,7 @@ const PROGRAMS: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
       const entries = ['stock:a', 'stock:b'].map((key) => [key, { type: 'add', n: 1 }]);
       assert.deepEqual(await shop.proposeAtomic(entries), [8, 7]);
       await shop.propose('stock:a', { type: 'draw' });
-      await assert.rejects(shop.propose('stock:a', { type: 'crash' }), { code: bugCode });
+      await assert.rejects(shop.propose('stock:a', { type: 'crash' }), { code: 'ERR_SYNOD_MACHINE_BUG' });
       await until(() => warnings.some((text) => text.includes("reading 'field'")), WAIT_MS);
     }
     await using shop = await open(SHOP, 2);
@@ -153,14 +150,12 @@ export async function runForeignMachine(program: string, engineCheckout: string,
   const warn = (_fields: object, text: string): void => void warnings.push(text);
   const common = { directory: join(home, 'data'), logger: { debug() {}, info() {}, warn, error: warn } };
   const { openCluster } = await import(urlOf(engineCheckout));
-  const level = Math.min(await latestRulesOf(engineCheckout), await latestRulesOf(machineCheckout));
   try {
     await PROGRAMS[program]({
       open: (source, version, options) => openCluster({ ...common, ...options, machine: save(source, version) }),
       load: async (source) => (await import(pathToFileURL(save(source, 1)).href)).default,
       testing: await import(urlOf(engineCheckout, 'testing')),
       warnings,
-      bugCode: level >= BUG_REPLIES_FROM ? 'ERR_SYNOD_MACHINE_BUG' : 'ERR_SYNOD_REJECTED',
     });
     assert.deepEqual(
       warnings.filter((text) => /differ|diverge/.test(text)),

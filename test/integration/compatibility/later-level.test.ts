@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert';
 import { packageRoot } from '../../../src/platform/module-url.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 
-const test = suite('an invented level 7');
+const test = suite('an invented level 9');
 
 test('every machine reaches it, and only one with the option can call other keys, also after a power cut', async () => {
   using scratch = new MachineModules();
@@ -17,13 +17,13 @@ test('every machine reaches it, and only one with the option can call other keys
     cpSync(join(packageRoot(), path), join(scratch.root, path), { recursive: true, filter });
   symlinkSync(join(packageRoot(), 'node_modules'), join(scratch.root, 'node_modules'), 'junction');
   const rules = join(scratch.root, 'dist/src/base/rules.js');
-  writeFileSync(rules, readFileSync(rules, 'utf8').replace('LATEST_LEVEL = RULES_13', 'LATEST_LEVEL = 7'));
+  writeFileSync(rules, readFileSync(rules, 'utf8').replace('LATEST_LEVEL = RULES_14', 'LATEST_LEVEL = 9'));
   const main = join(scratch.root, 'dist/test/integration/compatibility/later-level-main.js');
   const { stdout } = await promisify(execFile)(process.execPath, [main]);
   assert.equal(JSON.parse(stdout), {
-    'transactions: false': Array(2).fill([7, 'ERR_SYNOD_UPGRADING']),
-    'transactions: true': Array(2).fill([8, 'other']),
-    'both records': [8, 8],
+    'transactions: false': Array(2).fill([9, 'ERR_SYNOD_UPGRADING']),
+    'transactions: true': Array(2).fill([10, 'other']),
+    'both records': [10, 10],
   });
 });
 

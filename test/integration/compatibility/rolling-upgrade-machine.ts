@@ -2,10 +2,10 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type Form, writeHabits } from '../../support/habits.ts';
+import { type Form, writeHabits } from '../../support/habits-13.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { until } from '../../support/until.ts';
-import type { ReleaseApi } from './release-api.ts';
+import type { ClientSide } from './release-api.ts';
 import { startHabits } from './rolling-upgrade-habits.ts';
 import { type Kind, writeOrders } from './stored-orders.ts';
 
@@ -23,13 +23,13 @@ export function machineFor(program: string, directory: string, kind: Kind | Form
 }
 
 /** Returns a function that stops the clients, and lists what went wrong at any node. */
-export const startMachineLoad = (kind: Kind | Form, releases: readonly ReleaseApi[], urls: readonly URL[]) =>
-  isOrders(kind) ? startOrders(releases, urls) : startHabits(kind, releases, urls);
+export const startMachineLoad = (kind: Kind | Form, sides: readonly ClientSide[], urls: readonly URL[]) =>
+  isOrders(kind) ? startOrders(sides, urls) : startHabits(kind, sides);
 
-function startOrders(releases: readonly ReleaseApi[], urls: readonly URL[]) {
+function startOrders(sides: readonly ClientSide[], urls: readonly URL[]) {
   let isOver = false;
-  const run = async ({ openClient }: ReleaseApi, index: number): Promise<number> => {
-    await using client = openClient<UntypedMachine>({ url: urls.map(({ origin }) => origin), timeoutMs: TIMEOUT_MS });
+  const run = async ({ api: { openClient }, urls: own }: ClientSide, index: number): Promise<number> => {
+    await using client = openClient<UntypedMachine>({ url: own, timeoutMs: TIMEOUT_MS });
     let count = 0;
     while (!isOver) {
       const command = { euros: 1, timer: `${++count}`, afterMs: 100 };
@@ -45,7 +45,7 @@ function startOrders(releases: readonly ReleaseApi[], urls: readonly URL[]) {
     }
     return count;
   };
-  const outcomes = Promise.allSettled(releases.map(run));
+  const outcomes = Promise.allSettled(sides.map(run));
   return async (onStep: (text: string) => void): Promise<string[]> => {
     isOver = true;
     const results = await outcomes;

@@ -1,10 +1,11 @@
 /**
  * Restarts three nodes of an earlier build one by one with this build, while clients write. Each key is written once, so
- * every acknowledged key must exist at every node in the end. Clients of both releases also share recipes meanwhile.
+ * every acknowledged key must exist at every node in the end. Meanwhile a client of the earlier release follows a watch,
+ * and Redis clients write. From the first upgraded node on, clients of both releases share recipes and a machine.
  *
  *   three old nodes ─▶ load ─▶ for each: stop, start this build, wait until it serves ─▶ check all keys on all nodes
  *
- * One node returns to the earlier build before the last is upgraded. If that build has the same rules, all nodes then
+ * One node is killed and returns to the earlier build before the last is upgraded. If that build has the same rules, all nodes then
  * return to it under the same load, one of them after a kill. Otherwise it must be refused.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -16,15 +17,16 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
 import { LATEST_LEVEL } from '../../../src/base/rules.ts';
-import { type Client, kv, openClient } from '../../../src/client/index.ts';
+import { kv } from '../../../src/client/index.ts';
 import { HttpClient } from '../../../src/client/remote/http-client.ts';
 import { FaultProxy } from '../../support/fault-proxy.ts';
-import type { Form } from '../../support/habits.ts';
+import type { Form } from '../../support/habits-13.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
-import { latestRulesOf, type ReleaseApi, THIS_RELEASE } from './release-api.ts';
+import { DIVERGENCE, latestRulesOf, type ReleaseApi, THIS_RELEASE } from './release-api.ts';
 import { machineFor, startMachineLoad } from './rolling-upgrade-machine.ts';
 import { MixedRecipes } from './rolling-upgrade-recipes.ts';
+import { startRedisLoad } from './rolling-upgrade-redis.ts';
 import type { Kind } from './stored-orders.ts';
 
 const HERE = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
@@ -44,8 +46,10 @@ interface Restart {
   signal?: NodeJS.Signals;
 }
 
-const UPGRADE: readonly Restart[] = [{ id: 1 }, { id: 2 }, { id: 1, isReturn: true }, { id: 1 }, { id: 3 }];
-/** The kill makes the earlier build replay a log that this one has written, and not only load its snapshot. */
+/** The clients of this release use only the node that is upgraded first. */
+const FIRST_ID = 2;
+/** A kill makes the earlier build replay a log that this one has written, and not only load its snapshot. */
+const UPGRADE: readonly Restart[] = [{ id: 1 }, { id: 1, isReturn: true, signal: 'SIGKILL' }, { id: 1 }, { id: 3 }];
 const RETURN: readonly Restart[] = [
   { id: 1, isReturn: true },
   { id: 2, isReturn: true, signal: 'SIGKILL' },
@@ -55,8 +59,7 @@ const RETURN: readonly Restart[] = [
 export interface UpgradeOptions {
   /** `main.js` of the earlier build. */
   earlier: string;
-  /** The API of the earlier build, if it has recipes. */
-  earlierApi: ReleaseApi | undefined;
+  earlierApi: ReleaseApi;
   directory: string;
   /** The kind of user's machine that the nodes run beside the store, if any. */
   machine?: Kind | Form | undefined;
@@ -69,7 +72,7 @@ export interface UpgradeReport {
   acknowledged: number;
   /** The longest time without any acknowledgement. */
   silentMs: number;
-  /** The acknowledged keys that are missing, each with its node. */
+  /** The acknowledged writes that are missing or wrong, and the nodes' reports of differing replicas. */
   lost: string[];
   /** The violations that the clients of the recipes observed. */
   recipeFaults: string[];
@@ -79,6 +82,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const { earlier, earlierApi, directory, machine, roundTripMs = 0, onStep } = options;
   const said: string[] = [];
   const ports = await freePorts(2 * IDS.length);
+  const redisPorts = await freePorts(IDS.length);
   const proxies = roundTripMs === 0 ? [] : await Promise.all(IDS.map((id) => FaultProxy.open(ports[id - 1])));
   await using _proxies = {
     [Symbol.asyncDispose]: async () => void (await Promise.all(proxies.map((one) => one.close()))),
@@ -89,6 +93,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const nodes: ChildProcess[] = [];
   const start = (id: number, program: string, firstStart = '--bootstrap'): void => {
     const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), firstStart];
+    place.push('--resp-listen', `${redisPorts[id - 1]}`);
     if (roundTripMs > 0) place.push('--listen', `127.0.0.1:${ports[id - 1]}`, '--transport', 'tcp');
     if (machine !== undefined) place.push('--machine', machineFor(program, directory, machine));
     const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
@@ -107,31 +112,36 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   for (const url of urls) await served(url);
   onStep('three nodes of the earlier build serve');
   const mark = machine === undefined ? new Uint8Array() : sidecarPrefix();
-  const orders = machine && earlierApi && startMachineLoad(machine, [earlierApi, THIS_RELEASE], urls);
   const load = new Load(urls, mark);
-  await using client = openClient({ url: urls, timeoutMs: 6 * TIMEOUT_MS });
-  const counter = await startCounter(client, urls[0]);
-  const recipes = earlierApi && new MixedRecipes(earlierApi, urls);
-  await recipes?.start();
-  const settle = async (): Promise<void> => {
+  const [counter, redis] = [startCounter(earlierApi, urls), startRedisLoad(redisPorts)];
+  const restart = async ({ id, isReturn, signal }: Restart): Promise<void> => {
     await delay(SETTLED_MS);
-    if (recipes !== undefined) onStep(`  ${await recipes.nextPhase()}`);
-  };
-  await settle();
-  const canReturn = (await latestRulesOf(join(earlier, '../../../..'))) >= LATEST_LEVEL;
-  for (const { id, isReturn, signal } of canReturn ? [...UPGRADE, ...RETURN] : UPGRADE) {
     await terminate(nodes[id - 1], signal);
     start(id, isReturn ? earlier : HERE);
     await served(urls[id - 1] as URL);
     onStep(
       `node ${id} ${isReturn ? 'has returned' : 'is upgraded'}; ${load.acknowledged.length} commands acknowledged`,
     );
-    await settle();
+  };
+  await restart({ id: FIRST_ID });
+  const sides = [
+    { api: earlierApi, urls },
+    { api: THIS_RELEASE, urls: [urls[FIRST_ID - 1]] },
+  ];
+  const orders = machine && startMachineLoad(machine, sides, urls);
+  const recipes = new MixedRecipes(sides);
+  await recipes.start();
+  const canReturn = (await latestRulesOf(join(earlier, '../../../..'))) >= LATEST_LEVEL;
+  for (const step of canReturn ? [...UPGRADE, ...RETURN] : UPGRADE) {
+    await restart(step);
+    onStep(`  ${await recipes.nextPhase()}`);
   }
+  await delay(SETTLED_MS);
   await load.end();
-  const recipeFaults = (await recipes?.end()) ?? [];
-  const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged, mark)))).flat();
-  lost.push(...(await counter(onStep)), ...((await orders?.(onStep)) ?? []));
+  const recipeFaults = await recipes.end();
+  const others = await Promise.all([counter(onStep), redis(onStep), orders?.(onStep) ?? []]);
+  const lost = [...(await Promise.all(urls.map((url) => missingAt(url, load.acknowledged, mark)))), ...others].flat();
+  lost.push(...said.filter((line) => DIVERGENCE.test(line)));
   const report = { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults };
   if (canReturn) return report;
   // Node 1 is at one end of its links, and node 3 at the other.
@@ -155,20 +165,15 @@ async function terminate(child: ChildProcess, signal: NodeJS.Signals = 'SIGTERM'
   await gone;
 }
 
-/**
- * Increments and watches a key through `synod/client`, which must fall back to HTTP for the earlier nodes. Returns a
- * function that stops it and lists what went wrong. The first release has no routes for this client.
- */
-async function startCounter(client: Client, url: URL): Promise<(onStep: (text: string) => void) => Promise<string[]>> {
-  if (!(await fetch(new URL('/routing', url))).ok) return async () => [];
-  const store = kv(client);
+/** Increments and watches a key through `synod/client`. Returns a function that stops it and lists what went wrong. */
+function startCounter(api: ReleaseApi, urls: readonly URL[]): (onStep: (text: string) => void) => Promise<string[]> {
+  const client = api.openClient({ url: urls, timeoutMs: 6 * TIMEOUT_MS });
+  const store = api.kv(client);
   const changes = store.watch('counter')[Symbol.asyncIterator]();
-  const protocols = new Set<unknown>();
   let [count, isOver] = [0, false];
   const run = async (): Promise<string[]> => {
     while (!isOver) {
       const [sum, change] = await Promise.all([store.increment('counter'), changes.next()]);
-      protocols.add(client.protocol);
       if (sum !== ++count || change.value.value !== `${count}`) return [`increment ${count} gave ${sum}`];
     }
     return [];
@@ -178,7 +183,8 @@ async function startCounter(client: Client, url: URL): Promise<(onStep: (text: s
     isOver = true;
     await problems;
     await changes.return?.();
-    onStep(`synod/client made and watched ${count} increments over ${[...protocols].join(', then ')}`);
+    await client.close();
+    onStep(`synod/client made and watched ${count} increments`);
     return problems;
   };
 }

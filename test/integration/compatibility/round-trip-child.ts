@@ -88,7 +88,7 @@ function newestSnapshotBeside(log: string, shard: number): string | undefined {
   const snapshots = join(log, '..', 'snapshots', `group-${shard}`);
   const names = existsSync(snapshots) ? readdirSync(snapshots) : [];
   return names
-    .filter((name) => /\.snap(shot)?$/.test(name))
+    .filter((name) => name.endsWith('.snapshot'))
     .sort()
     .at(-1);
 }

@@ -67,11 +67,10 @@ function runVisit(visit: Visit): void {
   equal(stdout, 'written\n', where);
   const files = (readdirSync(folder, { recursive: true }) as string[]).map((path) => basename(path));
   const count = (suffix: string): number => files.filter((name) => extname(name) === suffix).length;
-  if (entry === PRESENT) equal(count('.snap'), 0, where);
   const oldest = Math.min(...files.filter((name) => extname(name) === '.seg').map((name) => Number.parseInt(name, 16)));
   console.log(
     `  ${entry === PRESENT ? 'this build' : 'the earlier build'}, ${ending}: the oldest segment is ${oldest}; ` +
-      `${count('.snap')} .snap and ${count('.snapshot')} .snapshot files`,
+      `${count('.snapshot')} snapshots`,
   );
 }
 

@@ -11,7 +11,7 @@ import { type Signed, signNode, validFor } from '../../../src/cli/commands/cert-
 import { makeIssuer, signBelow } from '../../support/certificates.ts';
 import { FaultProxy } from '../../support/fault-proxy.ts';
 import { freePorts } from '../../support/node-process.ts';
-import { loadRelease, type ReleaseApi } from './release-api.ts';
+import { loadRelease } from './release-api.ts';
 import { follow, SetupStage, type StagedNode, statusOf } from './setup-stage.ts';
 import { SharedUplink } from './shared-uplink.ts';
 
@@ -194,7 +194,7 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
   },
 
   async 'slow links: a client puts 200 KB at 400 kbit/s'(stage) {
-    const { kv, openClient } = (await loadRelease(stage.checkout)) as ReleaseApi;
+    const { kv, openClient } = await loadRelease(stage.checkout);
     using uplink = new SharedUplink(50_000);
     const url = await Promise.all((await stage.nodes({ count: 3 })).map((node) => uplink.proxy(node.url)));
     await using client = openClient({ url, timeoutMs: 30_000 });

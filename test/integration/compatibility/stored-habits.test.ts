@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, type Opened, restore } from '../../../src/index.ts';
+import { effort } from '../../support/effort.ts';
 import { FORMS, type Form, keysOf, writeHabits } from '../../support/habits.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
@@ -16,6 +17,7 @@ interface Round {
 }
 
 const test = suite('commands of release 0.12 that rely on its rules');
+const more = effort(test.skip, test);
 
 function unpack({ root }: MachineModules, form: Form) {
   unpackFixture(`habits-${form}-4250dadc.br`, root);
@@ -43,7 +45,7 @@ for (const form of FORMS) {
     await assertWhole(cluster, form, rounds);
   });
 
-  test(`its backup restores, for the form ${form}`, async () => {
+  more(`its backup restores, for the form ${form}`, async () => {
     using scratch = new MachineModules();
     const { machine, shards, rounds } = unpack(scratch, form);
     const directory = join(scratch.root, 'restored');

@@ -24,7 +24,7 @@ const urlOf = (path: string): string => pathToFileURL(resolve(checkout, 'dist/sr
 
 /** Leaves a job in each state but taken, which a test could not wait out. */
 async function fillQueue(handle: Parameters<ReleaseApi['queue']>[0]): Promise<void> {
-  const { queue } = (await loadRelease(checkout)) as ReleaseApi;
+  const { queue } = await loadRelease(checkout);
   const jobs = queue<string>(handle, 'mail', { attemptsMax: 1 });
   for (const id of ['done', 'failed']) await jobs.add(id, { id });
   const stop = new AbortController();

@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packDirectory } from '../../support/stored-directory.ts';
 import { until } from '../../support/until.ts';
-import { loadRelease, type ReleaseApi } from './release-api.ts';
+import { loadRelease } from './release-api.ts';
 
 const [checkout, file] = process.argv.slice(2);
-const { kv, openCluster, lock, election, queue, liveConfig, rateLimiter } = (await loadRelease(checkout)) as ReleaseApi;
+const { kv, openCluster, lock, election, queue, liveConfig, rateLimiter } = await loadRelease(checkout);
 const directory = mkdtempSync(join(tmpdir(), 'synod-fixture-'));
 const cluster = await openCluster({ directory, shards: 2, replicas: 1 });
 const store = kv(cluster);

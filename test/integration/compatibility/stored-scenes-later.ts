@@ -1,11 +1,13 @@
 /** What each scene of stored-scenes.ts must do once the rules of 0.14 have begun on its data. */
+import { rejects } from 'node:assert';
 import * as assert from 'uvu/assert';
 import { readInfo } from '../../../src/api/wire/kv/decode.ts';
 import { encodeInfo } from '../../../src/api/wire/kv/encode.ts';
 import { KV_VERSION_LATEST } from '../../../src/api/wire/kv/layout.ts';
 import { KvCalls } from '../../../src/store/kv-calls.ts';
+import { type Form, habitsOf } from '../../support/habits-13.ts';
 import { until } from '../../support/until.ts';
-import { CRON, callRaw, runJobs, type SceneName, type Stage } from './stored-scenes.ts';
+import { CRON, callRaw, outcomeOf, runJobs, type SceneName, type Stage } from './stored-scenes.ts';
 
 /** Returns a key of each shard. */
 function keysOf({ db }: Stage): string[] {
@@ -29,21 +31,49 @@ async function rawDeletionsTakeRevisions(stage: Stage): Promise<void> {
   await assertLatestStores(stage);
 }
 
-async function errors({ db }: Stage): Promise<void> {
+async function assertNewOutcomes({ db }: Stage, form: Form): Promise<void> {
+  for (const [command, , expected] of habitsOf(form)) {
+    const { code = 'ok' } = (await outcomeOf(db.propose('gus', command))) as { code?: string };
+    assert.is(code, expected, JSON.stringify(command));
+  }
+}
+
+async function errors(stage: Stage, form: Form): Promise<void> {
+  const { api, db } = stage;
+  // The array and the missing title sort as null.
+  assert.equal([await db.index('byStatus').count([]), await db.index('byStatus').count([null])], [6, 4]);
+  await assertNewOutcomes(stage, form);
+  assert.equal((await db.read('gus', null)).local, [[9, '09']]);
   assert.is(await db.propose('ann', { type: 'count' }), 3);
+  await rejects(db.propose('ann😀'.slice(0, 4), { type: 'count' }), { code: 'ERR_SYNOD_KEY' });
+  const codec = form === 'structured' ? api.structured : api.json;
+  await until(async () => {
+    const failed = await Array.fromAsync<{ to: string }>(api.failedMessages(db, codec).list());
+    return failed.some(({ to }) => to === 'gus');
+  });
+  // The timers that a caught rejection has failed now run.
+  const timers = api.failedTimers(db, codec);
+  for await (const { id, key, name } of timers.list())
+    if (key === 'cy' && name.startsWith('caught')) await timers.retry(id);
+  await until(async () => (await db.read('cy', null)).survived?.length === 2);
 }
 
 export const NEW_RULES: Record<SceneName, (stage: Stage) => Promise<void>> = {
-  errors,
-  structured: errors,
-  async plain({ db }) {
-    assert.is(await db.propose('ann', { type: 'count' }), 7);
+  errors: (stage) => errors(stage, 'sharded'),
+  structured: (stage) => errors(stage, 'structured'),
+  async plain(stage) {
+    assert.is(await stage.db.propose('ann', { type: 'count' }), 7);
+    await assertNewOutcomes(stage, 'plain');
   },
   async budget({ db }) {
+    await db.propose('bob', { type: 'manyWrites' });
+    await rejects(db.propose('bob', { type: 'manyTimers' }), { code: 'ERR_SYNOD_MACHINE_BUG' });
     assert.is(await db.propose('ann', { type: 'count' }), 3);
   },
-  async backlog({ db }) {
-    assert.is(await db.propose('bob', { type: 'count' }), 41);
+  async backlog({ api, db }) {
+    await db.propose('bob', { type: 'enqueue', queue: 'mails', job: 3 });
+    await until(async () => (await api.queue(db, 'mails').status()).waiting === 1);
+    await until(async () => 'bell' in (await db.read('bell 2', null)));
   },
   async downtime(stage) {
     const { api, db } = stage;

@@ -1,27 +1,35 @@
 /**
- * Nodes cross the level of 0.13 while clients send the commands whose results it changes (support/habits).
+ * Nodes cross the level of 0.14 while clients send the commands whose results it changes (support/habits-13). Until the end,
+ * some shards are never written, and others only by the machine, which leaves their stores below the latest version.
  *
  *   all but one upgraded ─▶ events ─▶ one event that upgrades the last ─▶ events
  *   ═══════════ old rules ═══════════                                  ═ new rules ═
  */
+import { isDeepStrictEqual } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_13 } from '../../../../src/base/rules.ts';
+import { readInfo } from '../../../../src/api/wire/kv/decode.ts';
+import { encodeInfo } from '../../../../src/api/wire/kv/encode.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
+import { RULES_14 } from '../../../../src/base/rules.ts';
+import { kv, type Node } from '../../../../src/index.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { effort } from '../../../support/effort.ts';
-import { FORMS, type Form, habitsOf, keysOf } from '../../../support/habits.ts';
+import { type Form, type Habit, habitsOf, keysOf } from '../../../support/habits-13.ts';
 import { expectToPass } from '../harness/expect.ts';
 import { type Host, Killed } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import { callAt, code, startVoters } from '../harness/scene.ts';
 import { seedsFrom } from '../harness/simulate.ts';
 
-const test = suite('sim nodes: the level of 0.13');
+const test = suite('sim nodes: the level of 0.14');
 
 type Event = 'crash' | 'version switch' | 'resharding';
 
 const VERSIONS = [1, 2, 3, 4];
 const THINK_MS = 400;
+const SHARDS = 4;
+const [TTL_MS, OUTAGE_MS] = [15_000, 20_000];
 /** These errors leave the outcome open, so the client repeats the command. */
 const UNANSWERED = /^ERR_SYNOD_(TIMEOUT|OUTCOME_UNKNOWN|NO_LEADER|CLOSED|UPGRADING)$/;
 
@@ -32,15 +40,13 @@ const urlOf = (form: Form, version: number, isEarlier: boolean): string =>
   ).href;
 
 const eventsOf = (form: Form): Event[] =>
-  form === 'sharded' || form === 'partitioned'
-    ? ['crash', 'version switch', 'resharding']
-    : ['crash', 'version switch'];
+  form === 'plain' ? ['crash', 'version switch'] : ['crash', 'version switch', 'resharding'];
 
-/** A command, and the code of its error or else its reply. */
+/** A command, and the code of its error, or else 'ok' and its reply. */
 interface Answer {
-  type: string;
+  habit: Habit;
   id: string;
-  result: { code: string } | { reply: unknown };
+  result: { code: string; reply?: unknown };
 }
 
 class Crossing {
@@ -48,20 +54,14 @@ class Crossing {
   readonly #form: Form;
   readonly #upgraded = new Set<Host>();
   readonly #answers: Answer[] = [];
-  /** The commands that succeed under the old rules, and fail under the new ones. */
-  readonly #refused: string[];
-  /** What the client sends. Under the old rules, `promise` would leave a rejection unhandled in the test's process. */
-  readonly #types: string[];
+  readonly #habits: Habit[];
   #version = 1;
   #sent = 0;
 
   constructor(operator: Operator, form: Form) {
-    const { refused, changed } = habitsOf(form);
     this.#operator = operator;
     this.#form = form;
-    // The other refused commands would stop the shard of a plain state.
-    this.#refused = form === 'plain' ? ['reply'] : refused;
-    this.#types = [...new Set([...this.#refused, ...changed])].filter((type) => type !== 'promise');
+    this.#habits = habitsOf(form);
   }
 
   async play(crossing: Event): Promise<void> {
@@ -69,16 +69,23 @@ class Crossing {
     const hosts = await startVoters(operator, 3);
     // From here on, a stopped shard or a differing state fails the run.
     for (const host of hosts) host.isFaulty = false;
+    // A resharding gives all stores the highest version among them, so only some stories have one under the old rules.
+    const keepsStores = crossing !== 'version switch';
     const [last, ...others] = operator.shuffled(hosts);
+    // The load does not reach this key's shard. The command has no id, which would raise the store further.
+    const lone = this.#keysOfShards().find((key) => !keysOf(this.#form).some((used) => this.#shareShard(used, key)));
+    await this.#propose({ type: 'count' }, undefined, lone);
+    assert.ok((await this.#storeVersions()).includes(this.#form === 'plain' ? 1 : 2), 'a store is not raised');
     await this.#underLoad(async () => {
       for (const host of others) {
         this.#upgraded.add(host);
         await this.#restart(host);
       }
-      await this.#disturb();
+      await this.#disturb(keepsStores);
     });
-    for (const { type, result } of this.#answers)
-      assert.is('reply' in result, type !== 'bug', `the old rules answer ${type} with ${JSON.stringify(result)}`);
+    for (const { habit, result } of this.#answers) assert.is(result.code, habit[1], JSON.stringify(habit));
+    if (keepsStores)
+      assert.ok(Math.min(...(await this.#storeVersions())) < KV_VERSION_LATEST, 'a store is still not raised');
     await this.#audit();
 
     await this.#underLoad(async () => {
@@ -89,43 +96,91 @@ class Crossing {
       }
       await this.#cause(crossing);
       await operator.until('every shard has the level', () =>
-        hosts.every(({ node }) => (node?.rollout?.rules.applied ?? 0) >= RULES_13),
+        hosts.every(({ node }) => (node?.rollout?.rules.applied ?? 0) >= RULES_14),
       );
     });
 
     const crossedAt = this.#answers.length;
-    if (this.#refused.includes('promise')) this.#types.push('promise');
     await this.#underLoad(() => this.#disturb());
-    for (const { type, result } of this.#answers.slice(crossedAt)) {
-      const isRefused = type === 'bug' || this.#refused.includes(type);
-      assert.is('code' in result, isRefused, `the new rules answer ${type} with ${JSON.stringify(result)}`);
-    }
+    for (const { habit, result } of this.#answers.slice(crossedAt))
+      assert.is(result.code, habit[2], JSON.stringify(habit));
     await this.#audit();
+    assert.equal(await this.#propose({ type: 'count' }, 'lone', lone), { code: 'ok', reply: 2 });
+    await this.#useEveryShard();
   }
 
-  /** Sends commands until `work` has ended, and then each type once more. */
+  get #node(): Node {
+    return this.#operator.members[0].node as Node;
+  }
+
+  #shareShard(one: string, other: string): boolean {
+    return this.#node.shardOf(one) === this.#node.shardOf(other);
+  }
+
+  #keysOfShards(): string[] {
+    const keys = seedsFrom(1, 100).map((n) => (this.#form === 'partitioned' ? `{${n}}key` : `key ${n}`));
+    return [...new Map(keys.map((key) => [this.#node.shardOf(key), key])).values()];
+  }
+
+  /** Asks every replica in a way that changes nothing. */
+  async #storeVersions(): Promise<number[]> {
+    const query = Uint8Array.of(...sidecarPrefix(), ...encodeInfo());
+    const versionsAt = (host: Host): Promise<number>[] =>
+      [...this.#node.status().shards.keys()].map(
+        async (shard) => readInfo((await host.execute(() => (host.node as Node).inspect(shard, query))).reply).version,
+      );
+    return await Promise.all(this.#operator.members.flatMap(versionsAt));
+  }
+
+  /** The first write of many shards has a time to live, which must count an outage whatever came before. */
+  async #useEveryShard(): Promise<void> {
+    const operator = this.#operator;
+    const [host] = operator.members;
+    const isPlain = this.#form === 'plain';
+    const keys = this.#keysOfShards();
+    const put = (key: string): Promise<unknown> =>
+      isPlain
+        ? host.execute(() => kv(this.#node).put(key, 'code', { ttlMs: TTL_MS }))
+        : this.#propose({ type: 'put', name: 'code', value: 'code', ttlMs: TTL_MS }, 'code', key);
+    const get = async (key: string): Promise<unknown> =>
+      isPlain
+        ? (await host.execute(() => kv(this.#node).get(key)))?.value
+        : ((await callAt(host, 'read', key, null)) as { code?: string }).code;
+    await Promise.all(keys.map(put));
+    assert.equal([...new Set(await Promise.all(keys.map(get)))], ['code']);
+    await operator.until('every store has the latest version', async () =>
+      (await this.#storeVersions()).every((version) => version === KV_VERSION_LATEST),
+    );
+    for (const member of operator.members) member.kill(true);
+    await operator.around.world.sleep(OUTAGE_MS);
+    await operator.start(operator.members);
+    await operator.ready();
+    assert.equal([...new Set(await Promise.all(keys.map(get)))], [undefined]);
+  }
+
+  /** Sends commands until `work` has ended, and then each once more. */
   async #underLoad(work: () => Promise<void>): Promise<void> {
     const operator = this.#operator;
     let isOver = false;
-    const send = async (type: string): Promise<void> => {
+    const send = async (habit: Habit): Promise<void> => {
       const id = `${++this.#sent}`;
-      this.#answers.push({ type, id, result: await this.#propose(type, id) });
+      this.#answers.push({ habit, id, result: await this.#propose(habit[0], id) });
     };
     const load = async (): Promise<void> => {
-      for (; !isOver; await operator.idle(THINK_MS)) await send(operator.prng.pick(this.#types));
+      for (; !isOver; await operator.idle(THINK_MS)) await send(operator.prng.pick(this.#habits));
     };
     await Promise.all([load(), work().then(() => (isOver = true))]);
-    for (const type of this.#types) await send(type);
+    for (const habit of this.#habits) await send(habit);
   }
 
   /** Repeats a command at random nodes until one answers it. */
-  async #propose(type: string, id: string): Promise<Answer['result']> {
+  async #propose(command: object, id?: string, key = keysOf(this.#form)[0]): Promise<Answer['result']> {
     const { members, prng, around } = this.#operator;
     for (; ; await around.world.sleep(THINK_MS)) {
       const host = prng.pick(members);
       if (host.node === undefined) continue;
-      const outcome = await callAt(host, 'propose', keysOf(this.#form)[0], { type }, { id });
-      if (!(outcome instanceof Error)) return { reply: outcome };
+      const outcome = await callAt(host, 'propose', key, command, id === undefined ? {} : { id });
+      if (!(outcome instanceof Error)) return { code: 'ok', reply: outcome };
       if (!(outcome instanceof Killed || UNANSWERED.test(`${code(outcome)}`))) return { code: `${code(outcome)}` };
     }
   }
@@ -133,7 +188,7 @@ class Crossing {
   /** Requires that every id still has its first result, and that all nodes have the same state. */
   async #audit(): Promise<void> {
     const operator = this.#operator;
-    const repeated = await Promise.all(this.#answers.map(({ type, id }) => this.#propose(type, id)));
+    const repeated = await Promise.all(this.#answers.map(({ habit, id }) => this.#propose(habit[0], id)));
     assert.equal(
       repeated,
       this.#answers.map(({ result }) => result),
@@ -141,12 +196,12 @@ class Crossing {
     for (const key of keysOf(this.#form))
       await operator.until(`all nodes have the same state at ${key}`, async () => {
         const states = await Promise.all(operator.members.map((host) => callAt(host, 'read', key, null)));
-        return states.every((state) => typeof state === 'string' && state === states[0]);
+        return states.every((state) => !(state instanceof Error) && isDeepStrictEqual(state, states[0]));
       });
   }
 
-  async #disturb(): Promise<void> {
-    const events = eventsOf(this.#form);
+  async #disturb(keepsShards = false): Promise<void> {
+    const events = eventsOf(this.#form).filter((event) => !keepsShards || event !== 'resharding');
     while (events.length > 0) await this.#cause(events.splice(this.#operator.prng.range(0, events.length), 1)[0]);
   }
 
@@ -183,7 +238,7 @@ class Crossing {
   async #reshard(): Promise<void> {
     const operator = this.#operator;
     const { members } = operator;
-    const shards = members[0].node?.status().shards.length === 2 ? 3 : 2;
+    const shards = members[0].node?.status().shards.length === SHARDS ? SHARDS + 1 : SHARDS;
     const reshard = operator.prng.pick([true, 'rolling'] as const);
     for (const host of members) host.commandLine = { members: host.commandLine.members, shards, reshard };
     if (reshard === true) await operator.stop(members);
@@ -196,10 +251,10 @@ class Crossing {
   }
 }
 
+const FORMS: Form[] = ['sharded', 'structured', 'partitioned', 'plain'];
 const STORIES = effort<[Form, Event][]>(
   [
     ['partitioned', 'resharding'],
-    ['one-shard', 'version switch'],
     ['plain', 'crash'],
   ],
   FORMS.flatMap((form) => eventsOf(form).map((event): [Form, Event] => [form, event])),
@@ -209,7 +264,7 @@ for (const [at, [form, event]] of STORIES.entries())
   test(`a ${form} machine keeps its results when the new rules begin with a ${event}`, async () => {
     for (const version of VERSIONS)
       for (const isEarlier of [true, false]) await loadHostedMachine(urlOf(form, version, isEarlier));
-    const settings = { machine: urlOf(form, 1, true), shards: form === 'one-shard' ? 1 : 2 };
+    const settings = { machine: urlOf(form, 1, true), shards: SHARDS };
     const script = (operator: Operator): Promise<void> => new Crossing(operator, form).play(event);
     await expectToPass(seedsFrom(1 + 2 * at, effort(1, 2)), script, settings);
   });
