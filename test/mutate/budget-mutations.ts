@@ -16,7 +16,22 @@ const EMOJI = ['integration/machines/half-emoji'];
 
 export const BUDGET_MUTATIONS: readonly Mutation[] = [
   m(BUDGET, 'rules >= COMMAND_BUDGET_FROM', 'true', 'budget: an old log is refused', UNIT),
-  m(TIMERS, 'commandBudget.refund(TIMER_COST, size)', '', 'budget: an undone timer stays charged', UNIT),
+  m(TIMERS, 'commandBudget.charge(TIMER_COST, size);', '', 'budget: timers cost nothing', UNIT),
+  m(TIMERS, 'this.#dropReplaced();', ';', 'budget: a replaced timer stays charged', UNIT),
+  m(
+    TIMERS,
+    'this.savepoints?.countAround(savepoint)',
+    '0',
+    'budget: an undone call loses the timer that it has replaced',
+    UNIT,
+  ),
+  m(
+    'machine/messages/messaging',
+    '!this.#recipient.takesReply(receiver, body, version)',
+    'false',
+    'replies: a retry leads to onReturn',
+    REPLIES,
+  ),
   m(DRAFTS, 'commandBudget.refund(MESSAGE_COST, size);', '', 'budget: an undone message stays charged', UNIT),
   m(TABLE, 'refund(pending);', ';', 'budget: an overwritten value stays charged', UNIT),
   m(TABLE, 'refund(replaced);', ';', 'budget: a value that a call has overwritten stays charged', UNIT),

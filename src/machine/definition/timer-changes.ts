@@ -1,4 +1,5 @@
 /** The timers that a call has set or canceled, until the machine commits or discards the call. */
+import { binaryText } from '../../base/binary-text.ts';
 import { UNORDERED_DIGESTS_FROM } from '../../base/rules.ts';
 import { compareNames, isShortAscii } from '../../base/utf8.ts';
 import { commandBudget, TIMER_COST } from '../environment/command-budget.ts';
@@ -11,14 +12,34 @@ interface PendingChange extends Omit<TimerChange, 'name'> {
   name: string;
   /** The bytes that were charged to the budget. */
   size: number;
+  /** How many changes the call had made before. */
+  number: number;
+  savepoint: number;
 }
 
-export class TimerChanges {
-  #changes: PendingChange[] | undefined = undefined;
+/** The savepoints of the nested calls that are running (machine/store-backed/route-table). */
+export interface Savepoints {
+  /** The number of the innermost one, or 0. */
+  readonly current: number;
+  /** Returns how many of them would undo what was done while `savepoint` was the current one. */
+  countAround(savepoint: number): number;
+}
 
-  get count(): number {
-    return this.#changes?.length ?? 0;
-  }
+/**
+ * Replaced changes are dropped whenever the cost of all changes has doubled, within these bounds for its growth. A lookup
+ * for each change would slow every command. The bounds belong to the rules, like the budget.
+ */
+const GROWTH_MIN = 1 << 20;
+const GROWTH_MAX = 1 << 25;
+
+export class TimerChanges {
+  /** Only a store-backed machine has them. */
+  savepoints: Savepoints | undefined = undefined;
+  #changes: PendingChange[] | undefined = undefined;
+  /** The number of changes that the call has made, including those that are gone. */
+  count = 0;
+  /** The cost that may be added until replaced changes are dropped. */
+  #room = GROWTH_MIN;
 
   /** Adds a change of a timer of the routing key `bytes[from, to)`. */
   add(
@@ -36,22 +57,49 @@ export class TimerChanges {
         `The timer's name has ${length} bytes with its routing key, and the limit is ${TIMER_NAME_BYTES_MAX}.`,
       );
     const size = length + value.length;
+    this.#room -= TIMER_COST + size;
+    if (this.#room < 0 && commandBudget.isLimited) this.#dropReplaced();
     commandBudget.charge(TIMER_COST, size);
     const last = this.#changes?.at(-1)?.route;
     const isSame = last?.length === to - from && last.every((byte, at) => byte === bytes[from + at]);
-    const change = { route: isSame ? last : spareCopy(bytes, from, to), name, value, delayMs, isDate, size };
+    const route = isSame ? last : spareCopy(bytes, from, to);
+    const savepoint = this.savepoints?.current ?? 0;
+    const change = { route, name, value, delayMs, isDate, size, number: this.count++, savepoint };
     if (this.#changes === undefined) this.#changes = [change];
     else this.#changes.push(change);
   }
 
+  /** Keeps the last change of each timer, and those that would be the last if a running call were undone. */
+  #dropReplaced(): void {
+    const seen = new Set<string>();
+    const kept: PendingChange[] = [];
+    let cost = 0;
+    for (const change of this.#changes?.toReversed() ?? []) {
+      const { route, name, size, savepoint } = change;
+      const id = `${this.savepoints?.countAround(savepoint)} ${route.length} ${binaryText(route, 0, route.length)}${name}`;
+      if (seen.has(id)) commandBudget.refund(TIMER_COST, size);
+      else {
+        seen.add(id);
+        kept.push(change);
+        cost += TIMER_COST + size;
+      }
+    }
+    this.#changes = kept.reverse();
+    this.#room = Math.min(Math.max(cost, GROWTH_MIN), GROWTH_MAX);
+  }
+
   discard(): void {
     this.#changes = undefined;
+    this.count = 0;
+    this.#room = GROWTH_MIN;
   }
 
   /** Undoes the changes after the first `count`. */
   truncate(count: number): void {
-    if (this.#changes !== undefined)
-      for (const { size } of this.#changes.splice(count)) commandBudget.refund(TIMER_COST, size);
+    const changes = this.#changes;
+    if (changes === undefined) return;
+    for (const { size } of changes.splice(changes.findLastIndex(({ number }) => number < count) + 1))
+      commandBudget.refund(TIMER_COST, size);
   }
 
   /** Stores the changes. Returns their checksum, which is 0 if there are none. */

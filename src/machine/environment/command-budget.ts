@@ -27,6 +27,10 @@ class CommandBudget {
   /** The error of the charge that has exceeded the budget. No refund ends it. */
   #error: RangeError | undefined = undefined;
 
+  get isLimited(): boolean {
+    return this.#isLimited;
+  }
+
   begin(rules: number): void {
     this.#used = 0;
     this.#isLimited = rules >= COMMAND_BUDGET_FROM;

@@ -58,6 +58,10 @@ export interface Recipient {
   attempt(message: RecordReader, call: HostedCommand): string | number | undefined;
   /** Stores the writes, timers and messages of the last attempt, and returns their checksum. */
   commit(call: HostedCommand): number;
+  /** Returns the `type` of an encoded command, if it has one. */
+  typeOf(body: Uint8Array): unknown;
+  /** True if the routing key has a handler for an encoded reply while `version` is active. */
+  takesReply(key: string, body: Uint8Array, version: number): boolean;
   warn(kind: string, describe: () => string): void;
 }
 
@@ -83,7 +87,8 @@ const RESUMED_PER_BATCH = 500;
 const RECIPE_PREFIX = Uint8Array.from(ONCE_KEY.slice(0, -1));
 const NOT_TAKEN = 'onReturn is missing or threw';
 const OVERFLOWED = 'cannot wait, because failed or multiplying messages fill the backlog';
-const UNHANDLED_REPLY = 'it is a reply for which that key has no handler';
+const UNHANDLED_REPLY = 'that key has no handler for this reply';
+const TYPE_LENGTH_MAX = 100;
 const NO_CURSOR = new Uint8Array(0);
 
 export class Inbox {
@@ -275,14 +280,20 @@ export class Inbox {
 
   #keep(message: RecordReader, source: number, position: Position, reason: string): number {
     const { recipient, failed, shard } = this.#parts;
-    // A failed message is stored as a plain return.
+    // A failed message is stored as a plain return. A reply keeps its kind, so that a retry cannot lead it to `onReturn`.
+    const isReply = reason === UNHANDLED_REPLY;
+    const kind = isReply ? MESSAGE_FAILURE : MESSAGE_RETURN;
     const extra = message.bytes.subarray(message.extraAt, readStamp(message).at);
-    failed.add(failedId(source, shard, position), encodeMessage({ ...message.message, kind: MESSAGE_RETURN, extra }));
-    this.lastFailure = `${describeFailure(message)}, and ${reason}.`;
+    failed.add(failedId(source, shard, position), encodeMessage({ ...message.message, kind, extra }));
+    this.lastFailure = `${describeFailure(message)}, and ${reason}${isReply ? this.#nameType(message) : ''}.`;
     const remedy =
       'It is kept as failed, like any further ones. Retry or remove them with failedMessages or synod failed.';
     recipient.warn(reason, () => `${this.lastFailure} ${remedy}`);
     return 1;
+  }
+
+  #nameType({ message }: RecordReader): string {
+    return `, whose type is ${JSON.stringify(String(this.#parts.recipient.typeOf(message.body)).slice(0, TYPE_LENGTH_MAX))}`;
   }
 
   #addJob(message: RecordReader): number {

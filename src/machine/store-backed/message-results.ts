@@ -3,6 +3,7 @@
  * result with a `type` is a reply, which is kept as failed if the sender has no handler for it. Any other result is meant
  * for `call`, and is dropped.
  */
+import type { Codec } from '../../api/codecs/codecs.ts';
 import { kindOf, kindsOf, messageHandlerOf } from '../../api/kinds.ts';
 import { isPartitioned, localKeyOf } from '../../api/partitions.ts';
 import { hasTransactions } from '../../api/transactions-option.ts';
@@ -21,9 +22,11 @@ const AMBIGUOUS_RESULT =
 export class MessageResults {
   readonly #machine: AnyDefinition;
   readonly #context: CallContext;
+  readonly #codec: Codec<unknown>;
   readonly #newCommands = new Map<AnyDefinition, NewCommands>();
 
-  constructor(machine: AnyDefinition, context: CallContext) {
+  constructor(machine: AnyDefinition, context: CallContext, codec: Codec<unknown>) {
+    this.#codec = codec;
     this.#machine = machine;
     this.#context = context;
   }
@@ -47,11 +50,31 @@ export class MessageResults {
     const type = typeOf(result);
     const kind = this.#kindAt(sender, version);
     if (typeof type !== 'string') return this.#takesUntyped(kind, rules);
-    if (kind !== undefined && hasHandler(kind, type)) return !this.#isEarly(kind, result, version);
+    if (hasHandler(kind, type)) return !this.#isEarly(kind, result, version);
     // Without transactions, no `call` can have a use for the result.
     if (rules < TYPED_RESULTS_FROM && !hasTransactions(this.#machine))
       this.#context.warnOnce('result', () => describeDrop(type));
     return false;
+  }
+
+  /** True if `key` now has a handler for an encoded reply that was kept as failed. */
+  isHandledNow(key: string, body: Uint8Array, version: number): boolean {
+    const [kind, reply] = [this.#kindAt(key, version), this.#decode(body)];
+    const type = typeOf(reply);
+    return typeof type === 'string' && hasHandler(kind, type) && !this.#isEarly(kind, reply, version);
+  }
+
+  typeOfStored(body: Uint8Array): unknown {
+    return typeOf(this.#decode(body));
+  }
+
+  #decode(body: Uint8Array): unknown {
+    try {
+      return this.#codec.decode(body.slice());
+    } catch {
+      // reason: no handler takes what the codec cannot read.
+      return undefined;
+    }
   }
 
   /** A single function as `apply` takes any value. Where `call` exists, nothing tells whether the value is meant for it. */
@@ -79,8 +102,9 @@ export class MessageResults {
 const typeOf = (result: unknown): unknown => (result as { type?: unknown } | null)?.type;
 
 /** A single function as `apply` takes every type. */
-const hasHandler = (kind: AnyDefinition, type: string): boolean =>
-  !isTable(kind.apply) || Object.hasOwn(kind.apply, type) || messageHandlerOf(kind, { type }) !== undefined;
+const hasHandler = (kind: AnyDefinition | undefined, type: string): kind is AnyDefinition =>
+  kind !== undefined &&
+  (!isTable(kind.apply) || Object.hasOwn(kind.apply, type) || messageHandlerOf(kind, { type }) !== undefined);
 
 const describeDrop = (type: string): string =>
   `a handler in onMessage returned a result of the type ${JSON.stringify(type.slice(0, 100))}, which was dropped, because the sender has no handler for that type.`;

@@ -6,6 +6,7 @@
 
 import { binaryText } from '../../base/binary-text.ts';
 import { readUtf8 } from '../../base/utf8.ts';
+import type { Savepoints } from '../definition/timer-changes.ts';
 import { commandBudget, ROUTE_COST, WRITE_COST } from '../environment/command-budget.ts';
 import { type Content, RouteWrites, type Write } from './route-writes.ts';
 
@@ -14,7 +15,7 @@ const SEARCHED_ROUTES_MAX = 16;
 /** The objects of this many routing keys are kept for the next transaction. */
 const KEPT_ROUTES_MAX = 128;
 
-export class RouteTable {
+export class RouteTable implements Savepoints {
   /** The first `count` belong to the transaction. */
   readonly routes = [new RouteWrites()];
   count = 1;
@@ -76,12 +77,22 @@ export class RouteTable {
   write(route: RouteWrites, name: string, value: Content | undefined, ttlMs: number, entry: number): void {
     commandBudget.charge(WRITE_COST, sizeOf(name, value));
     const pending = route.find(name);
-    const savepoint = this.#numbers[this.#depth];
+    const savepoint = this.current;
     if (isNeededFor(savepoint, pending)) {
       this.#written[this.#logged] = route;
       this.#replaced[this.#logged++] = pending && { ...pending };
     } else if (pending !== undefined) refund(pending);
     route.set(pending, name, value, ttlMs, entry).savepoint = savepoint;
+  }
+
+  get current(): number {
+    return this.#numbers[this.#depth];
+  }
+
+  countAround(savepoint: number): number {
+    let depth = this.#depth;
+    while (this.#numbers[depth] > savepoint) depth--;
+    return depth;
   }
 
   /** Opens a savepoint, which `release` must close. Returns its position in the log. */

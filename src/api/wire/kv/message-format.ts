@@ -33,7 +33,10 @@ export const MESSAGE_COMMAND = 1;
 export const MESSAGE_JOB = 2;
 /** A command that `from` has refused, on its way back to its sender `to`. `extra` is the JSON of the error's code. */
 export const MESSAGE_RETURN = 3;
-/** A return that its sender keeps as failed without calling `onReturn`, because Synod has refused it or no handler takes the reply. */
+/**
+ * A return that its sender keeps as failed without calling `onReturn`, because Synod has refused it or no handler takes the
+ * reply. Among the failed messages, only such a reply has this kind.
+ */
 export const MESSAGE_FAILURE = 4;
 /**
  * A failed timer of the routing key `to`. `from` is its name, `extra` the JSON of the error's code, and `body` its stored

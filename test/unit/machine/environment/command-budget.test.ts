@@ -62,7 +62,6 @@ test('a loop of a billion steps is a bug, changes nothing, and leaves the next c
     [1 << 17, (state, _context, i) => state.put(`seat/${i}`, 1)],
     [1 << 17, (state, _context, i) => state.delete(`seat/${i}`)],
     [1 << 19, (_state, { setTimer }, i) => setTimer(`t${i}`, 1)],
-    [1 << 19, (_state, { cancelTimer }) => cancelTimer('t')],
     [1 << 24, (state, _context, i) => state.put('same', i)],
   ];
   const shard = open();
@@ -133,6 +132,31 @@ test('overwritten values are refunded, also within and across nested calls', () 
     ['a', 'b', 'c'].map((key) => shard.read(key)),
     [2, 2, 1],
   );
+});
+
+test('replaced timers are refunded, and an undone call restores the timer that it has replaced', () => {
+  const shard = open();
+  const fired: string[] = [];
+  const named = (text: string) => ({ ...job(() => fired.push(text)), padding: LARGE });
+  const replace = (text: string, count: number): Work => {
+    const value = named(text);
+    return (_state, { setTimer }) => times(count, () => setTimer('flush', 1, value));
+  };
+  const [own, kept] = [replace('own', TOO_MANY_LARGE), job(replace('kept', 40))];
+  const undone = job((state, context) => {
+    replace('undone', 40)(state, context);
+    throw refusal('NO');
+  });
+  const command = job((state, context) => {
+    replace('replaced', 40)(state, context);
+    context.call('b', kept);
+    catching(() => context.call('b', undone));
+    own(state, context);
+  });
+  shard.propose('a', command);
+  shard.logTimeMs += 5;
+  shard.apply();
+  assert.equal(fired, ['own', 'kept']);
 });
 
 test('what a call has made is refunded when it is undone, and so are the keys that it has only visited', () => {
@@ -248,7 +272,7 @@ test('in a plain state, setTimer throws at the budget, and a handler may catch t
     init: () => ({}),
     apply(_state, _command, { cancelTimer }) {
       let steps = 0;
-      catching(() => times(BILLION, (i) => cancelTimer(`${(steps = i) > 0}`.padEnd(900))));
+      catching(() => times(BILLION, (i) => cancelTimer(`${(steps = i)}`.padEnd(900))));
       return steps;
     },
     onTimer() {},

@@ -163,7 +163,7 @@ test("a result becomes a command only if the sender's kind has a handler for its
   }
 });
 
-test('a reply without a handler passes no schema, and is kept in the partition of the key that has returned it', () => {
+test('a reply without a handler passes no schema, and stays with the key that has returned it, also after a retry', () => {
   const validate = (value: Any) => (value.type === 'send' ? { value } : { issues: [{ message: 'unknown' }] });
   const command = { '~standard': { version: 1, vendor: 'test', validate } };
   const [shard, warnings] = withWarnings(() => new MessageShard(machineWith('partitioned', 1, { command }), 0, 1));
@@ -174,8 +174,11 @@ test('a reply without a handler passes no schema, and is kept in the partition o
     shard.failed().map(({ from, to }) => `${from} ${to}`),
     ['{a}bob {a}ann', '{b}bob {a}ann'],
   );
-  assert.is(warnings.length, 1);
-  assert.match(warnings[0], /it is a reply for which that key has no handler/);
+  const failed = shard.failed();
+  for (const { id } of failed) shard.run(encodeOperation(OP_RETRY, [], id));
+  deliver(shard);
+  assert.equal([shard.failed(), shard.read('{a}ann'), warnings.length], [failed, [], 1]);
+  assert.match(warnings[0], /no handler for this reply, whose type is "gold"/);
 });
 
 test('a single function as apply gets a result without a type, unless that may be meant for call', () => {
@@ -236,6 +239,9 @@ test('until the switch, new code keeps a reply for which only it has a handler a
   const ask = (type: string) => send(shard, 'ann', 'bob', { type: 'answer', result: { type } });
   ask('gold');
   ask('note');
+  // An early retry must not lead the reply to onReturn, which would send Ann a note.
+  shard.run(encodeOperation(OP_RETRY, [], shard.failed()[0].id));
+  deliver(shard);
   shard.switchTo(2);
   ask('gold');
   assert.equal(shard.read('ann'), ['bob', 'gold']);
