@@ -5,6 +5,7 @@
 import type { Node } from '../../../../src/engine/node.ts';
 import type { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
+import type { Process } from '../system/world.ts';
 import type { Callers } from './callers.ts';
 import { HOUR_MS } from './generator.ts';
 import { CHANGE_MS, FAILOVER_MS, LATE_MS } from './tolerance.ts';
@@ -154,6 +155,13 @@ const MINORITY_FAULTS: Record<string, (operator: Operator) => Promise<unknown>> 
     await leader.execute(() => leader.node?.transferLeadership(shard, id)).catch(() => {});
     await operator.idle(300);
   },
+  async 'crash of a worker'(operator) {
+    const { leader } = leaderOf(operator);
+    await leader.execute(() => leader.crashWorker());
+    // Only the worker fails, and no later snapshot thread.
+    (leader.process as Process).failsThreadStart = false;
+    await operator.around.world.sleep(CALENDAR_MS);
+  },
   async 'isolated leader'(operator) {
     const { id } = leaderOf(operator).leader;
     operator.network.isolated.add(id);
@@ -168,6 +176,8 @@ async function minorityFault(scene: Scene): Promise<void> {
   await disrupt(scene, FAILOVER_MS, () => MINORITY_FAULTS[name](scene.operator));
 }
 
+const rollingResharding = (scene: Scene): Promise<void> => disrupt(scene, FAILOVER_MS, () => reshard(scene, 'rolling'));
+
 /** Wall clocks step by up to hours, and leaders change. Only dates follow a wall clock, so no step reaches one. */
 async function wrongClocks(scene: Scene): Promise<void> {
   const { operator, callers, now } = scene;
@@ -181,7 +191,7 @@ async function wrongClocks(scene: Scene): Promise<void> {
     for (const { id } of members) if (prng.chance(0.7)) skewsMs.set(id, Math.round(limitMs * (2 * prng.float() - 1)));
     around.trace(`the clocks are off by ${JSON.stringify([...skewsMs])}`);
     await operator.idle(prng.pick([0, CALENDAR_MS]));
-    if (members.length > 1) await minorityFault(scene);
+    if (members.length > 1) await (prng.chance(0.85) ? minorityFault : rollingResharding)(scene);
     // A restarted node gets its shards back after two seconds.
     await operator.idle(prng.pick([0, 4000]));
     await callers.auditTime(false);
@@ -200,11 +210,7 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
   },
   restore: { weight: 2, run: restore },
   resharding: { weight: 1, run: (scene) => disrupt(scene, CHANGE_MS, () => reshard(scene, true)) },
-  'rolling resharding': {
-    weight: 1,
-    needsMajority: true,
-    run: (scene) => disrupt(scene, FAILOVER_MS, () => reshard(scene, 'rolling')),
-  },
+  'rolling resharding': { weight: 1, needsMajority: true, run: rollingResharding },
   'fault of a minority': { weight: 2, needsMajority: true, run: minorityFault },
   'wrong clocks': { weight: 4, run: wrongClocks },
   'loss of the majority': {

@@ -82,7 +82,7 @@ const BULK: Record<Bulk, (state: State, context: Context, n: number) => void> = 
   put: (state, _, n) => state.put(`bulk/${n}`, BULK_TEXT),
   overwrite: (state) => state.put('bulk/0', BULK_TEXT),
   delete: (state, _, n) => state.delete(`${BULK_NAME}${n}`),
-  setTimer: (_, context, n) => context.setTimer(`bulk/${n}`, 1, { handler: FAILING, repeats: 0, text: BULK_TEXT }),
+  setTimer: (_, context, n) => context.setTimer(`bulk/${n}`, 1 + n, { handler: FAILING, repeats: 0, text: BULK_TEXT }),
   cancelTimer: (_, context, n) => context.cancelTimer(`bulk/${n}`),
   send: (_, context) => context.send(context.key, { type: 'receive', scope: BULK_TEXT, handler: FAILING }),
   enqueue: (_, context) => context.enqueue(QUEUE, BULK_TEXT, { delayMs: 0 }),
