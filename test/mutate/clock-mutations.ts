@@ -24,6 +24,7 @@ export const CLOCK_MUTATIONS: readonly Mutation[] = [
   m(TIMETABLES, 'periodOf(last).start === last', 'false', 'cron: a job of 0.13 loses its delayed run', JOBS),
   m(TIMETABLES, 'isNew ? []', 'false ? []', 'cron: a job that is moved back runs at once', JOBS),
   m(TIMETABLES, 'isNew ? []', 'true ? []', 'cron: two deployments erase each other', JOBS),
+  m(TIMETABLES, ', Date.now());', ');', 'cron: a corrected clock skips matches', JOBS),
   m(TIMETABLES, '< ABANDONED_MS', '< Infinity', 'cron: an ended expression stays in force', JOBS),
   m(
     'machine/environment/time-zone',

@@ -39,8 +39,8 @@ export class TimetableRecord {
     const { id, periodOf } = this.#timetable;
     const entries = (await this.#store.get(KEY, options))?.value;
     const own = entries?.find((entry) => entry.id === id);
-    // The record may come from a clock that is ahead.
-    let since = Math.min(this.#since ?? this.#startedAt, own?.since ?? Number.POSITIVE_INFINITY);
+    // The record may come from a clock that is ahead, and this process's own may have been set back since.
+    let since = Math.min(this.#since ?? this.#startedAt, own?.since ?? Number.POSITIVE_INFINITY, Date.now());
     if (entries === undefined) {
       // 0.13 has recorded only the last period. If that is one of this timetable, the job is taken to be unchanged.
       const last = await readLast();

@@ -140,4 +140,10 @@ test('a process whose clock was ahead does not hold the job back', async () => {
   assert.equal(await new Service().visit(['20T12:00', AT_3], ['01T12:00', AT_3], ['02T12:00', AT_3]), ['02T03:00']);
 });
 
+test('a job that starts while its clock is ahead runs at the first match after the correction', async () => {
+  const service = await new Service().start('20T12:00', AT_3);
+  for (const time of ['01T12:00', '02T03:00']) await service.wake(time);
+  assert.equal(await service.stop(), ['02T03:00']);
+});
+
 test.run();
