@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
+import { readInfo } from '../../src/api/wire/kv/decode.ts';
 import {
   encodeAtomic,
   encodeChanges,
@@ -13,7 +14,7 @@ import {
   encodeUpgrade,
   item,
 } from '../../src/api/wire/kv/encode.ts';
-import { kv } from '../../src/api/wire/kv/single-key.ts';
+import { KV_GET, kv } from '../../src/api/wire/kv/single-key.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { RULES_07 } from '../../src/base/rules.ts';
 import { GatheredCommands, ReplyRun } from '../../src/machine/command-batch.ts';
@@ -59,6 +60,7 @@ function hashOf(parts: Iterable<Uint8Array>): string {
   return hash.digest('hex').slice(0, 12);
 }
 
+const MALFORMED = new Uint8Array(8);
 const ENDS = [new Uint8Array(), Buffer.from('key-2'), Buffer.from('k\0')];
 const QUERIES = [
   ...['key-1', 'key-2', 'key-7', 'key-14', 'key-40', 'none'].map((key) => Uint8Array.from(kv.get(key))),
@@ -151,7 +153,10 @@ class Player {
   }
 
   #observe(): string {
-    const query = (bytes: Uint8Array): Uint8Array => this.#calls.query(bytes, this.#nowMs);
+    // At version 1, the recorded machine rejected every query but a get. Queries are not logged, so that could change.
+    const isFirst = readInfo(this.#calls.query(encodeInfo(), this.#nowMs)).version === 1;
+    const query = (bytes: Uint8Array): Uint8Array =>
+      this.#calls.query(isFirst && bytes[0] !== KV_GET ? MALFORMED : bytes, this.#nowMs);
     const info = query(encodeInfo());
     const revision = Buffer.from(info).readInt32LE(8);
     const recent = [1, 40, 3000, 100_000].map((back) => encodeHistory(Math.max(0, revision - back)));

@@ -39,6 +39,8 @@ const LOOK_MS = 50;
 const START_MS_MAX = 120_000;
 /** How long the load runs before the first restart and after each one. */
 const SETTLED_MS = 2000;
+/** Log lines that tell nothing about the upgrade: information, stack frames, and the advice at each start of a Redis port. */
+const NOISE = /^(info: |\s+at |warning: Redis clients: )/;
 
 interface Restart {
   id: number;
@@ -93,14 +95,14 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const nodes: ChildProcess[] = [];
   const start = (id: number, program: string, firstStart = '--bootstrap'): void => {
     const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), firstStart];
-    place.push('--resp-listen', `${redisPorts[id - 1]}`);
+    place.push('--shards', '4', '--resp-listen', `${redisPorts[id - 1]}`);
     if (roundTripMs > 0) place.push('--listen', `127.0.0.1:${ports[id - 1]}`, '--transport', 'tcp');
     if (machine !== undefined) place.push('--machine', machineFor(program, directory, machine));
     const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
     createInterface({ input: child.stderr }).on('line', (line) => {
-      if (line.startsWith('info: ')) return;
+      if (NOISE.test(line)) return;
       said.push(`node ${id}: ${line}`);
       onStep(`  node ${id}: ${line}`);
     });

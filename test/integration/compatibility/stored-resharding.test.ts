@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { kv, openNode } from '../../../src/index.ts';
 import { readNodeFile } from '../../../src/storage/datadir/stored-formats.ts';
 import { freePorts } from '../../support/node-process.ts';
@@ -30,10 +31,10 @@ for (const [title, state, request, shards] of [
       await using node = await openNode({ id: 1, members, directory, spinUs: 0, timeoutMs: 60_000, ...request });
       assert.is(node.status().shards.length, shards);
       for (let i = 0; i < 20; i++) assert.is((await kv(node).get(`key-${i}`))?.value, `${i}`);
-      await until(() => readNodeFile(directory)?.rules !== undefined);
+      await until(() => readNodeFile(directory)?.rules === LATEST_LEVEL);
       const after = readNodeFile(directory);
       const generation = before?.prepared?.shards === shards ? before.prepared : before;
-      assert.equal([after?.format, after?.clusterId], [10, generation?.clusterId]);
+      assert.equal([after?.format, after?.clusterId], [12, generation?.clusterId]);
     } finally {
       rmSync(directory, { recursive: true });
     }
