@@ -19,7 +19,7 @@ import { show } from './value-types.ts';
 export interface Given {
   value: unknown;
   source: string;
-  /** True if the value is the count that `workers: 'auto'` chose. */
+  /** True if the value is a count of workers or shards that Synod chose. */
   isChosen?: boolean;
 }
 
@@ -28,6 +28,10 @@ export interface Given {
  * and validated again as options, and only a count that the user wrote may make resharding lower the number of logs.
  */
 export const CHOSEN_WORKERS = 'chosenWorkers';
+/** The same for a shard count that the user has left open. It is chosen again, because the directory or machine may differ. */
+export const CHOSEN_SHARDS = 'chosenShards';
+/** Each of those keys, by the name of its setting. */
+export const CHOSEN_KEYS = Object.entries({ workers: CHOSEN_WORKERS, shards: CHOSEN_SHARDS });
 
 export type Layer = ReadonlyMap<string, Given>;
 
@@ -115,9 +119,11 @@ export function layerOfObject(
     }
   };
   enter(given, []);
-  const workers = layer.get('workers');
-  if (workers?.value !== undefined && workers.value === layer.get(CHOSEN_WORKERS)?.value) workers.isChosen = true;
-  layer.delete(CHOSEN_WORKERS);
+  for (const [name, key] of CHOSEN_KEYS) {
+    const count = layer.get(name);
+    if (count?.value !== undefined && count.value === layer.get(key)?.value) count.isChosen = true;
+    layer.delete(key);
+  }
   return layer;
 }
 

@@ -11,13 +11,15 @@ import { isLoopback } from '../api/net/loopback.ts';
 import { type Address, formatMember, isUnspecified, type Member } from './addresses.ts';
 import { defaultLimit, laneBytesFor } from './command-limit.ts';
 import { type LayoutSettings, planLayout } from './layout-plan.ts';
-import { CHOSEN_WORKERS, fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
+import { CHOSEN_KEYS, fail, type Given, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import { type Setting, settingsOf } from './settings.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
 
 export const CLUSTER_SETTINGS = settingsOf('cluster');
 export const NODE_SETTINGS = settingsOf('node');
 const PLAIN_NODE_SETTINGS = NODE_SETTINGS.filter(({ name }) => !name.includes('.'));
+/** The default shard count of a new cluster with a machine. */
+const MACHINE_SHARDS = 4;
 
 /**
  * Validates the options of an in-process cluster and fills in defaults. For an invalid option it throws
@@ -37,14 +39,12 @@ function optionsLayer(settings: typeof CLUSTER_SETTINGS, options: unknown): Laye
 }
 
 export function clusterConfig(resolved: Resolved): Readonly<Config> {
-  takeStoredShards(resolved);
   complete(resolved);
   checkRelations(resolved);
   return freeze(pick(resolved, CLUSTER_SETTINGS) as unknown as Config);
 }
 
 export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
-  takeStoredShards(resolved);
   complete(resolved);
   checkRelations(resolved);
   const members = get<readonly Member[] | undefined>(resolved, 'members');
@@ -77,19 +77,11 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
   return freeze(config);
 }
 
-/** Marks complete settings whose `shards` the user has not set. A spread copies it, and validation does not see it. */
-const DEFAULT_SHARDS = Symbol.for('synod.defaultShards');
-
-/** True if the options leave the shard count open, also if they come from `loadConfig`. */
-export function hasDefaultShards(options: { shards?: unknown }): boolean {
-  return options.shards === undefined || options.shards === Reflect.get(options, DEFAULT_SHARDS);
-}
-
 /** Returns the values of these settings, keyed by name. */
 function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, unknown> {
   const values = Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
-  if (resolved.get('shards')?.source === 'default') Reflect.set(values, DEFAULT_SHARDS, values['shards']);
-  return resolved.get('workers')?.isChosen ? { ...values, [CHOSEN_WORKERS]: values['workers'] } : values;
+  for (const [name, key] of CHOSEN_KEYS) if (resolved.get(name)?.isChosen) values[key] = values[name];
+  return values;
 }
 
 function chooseWorkers(resolved: Resolved): void {
@@ -106,18 +98,27 @@ function usedDirectory(resolved: Resolved): string | undefined {
   return get(resolved, 'durability') === 'memory' ? undefined : get(resolved, 'directory');
 }
 
-function takeStoredShards(resolved: Resolved): void {
+/**
+ * A directory keeps its count. In a new one, the store gets one shard for each worker that the user asks for, because
+ * further shards on a worker only cost time and split transactions. A machine's handlers can use more workers.
+ */
+function chooseShards(resolved: Resolved): void {
+  const [shards, workers] = [resolved.get('shards'), resolved.get('workers')] as Given[];
+  if (shards.value !== undefined && !shards.isChosen) return;
   const directory = get<string | undefined>(resolved, 'directory');
-  if (directory === undefined || resolved.get('shards')?.source !== 'default') return;
-  const shards = storedShards(directory);
-  if (shards !== undefined) replace(resolved, 'shards', shards);
+  const ofStore = workers.value === 'auto' || workers.isChosen ? 1 : workers.value;
+  const ofNew = get(resolved, 'machine') === 'kv' ? ofStore : MACHINE_SHARDS;
+  const value = (directory === undefined ? undefined : storedShards(directory)) ?? ofNew;
+  if (workers.isChosen && value !== shards.value) replace(resolved, 'workers', 'auto');
+  resolved.set('shards', { ...shards, value, isChosen: true });
 }
 
 /**
- * Fills in the defaults that must be computed: the worker count, the lease time, the random seed, and the sizes of
+ * Fills in the defaults that must be computed: the shard and worker counts, the lease time, the random seed, and the sizes of
  * commands and of the request buffer.
  */
 function complete(resolved: Resolved): void {
+  chooseShards(resolved);
   if (get(resolved, 'workers') === 'auto') chooseWorkers(resolved);
   if (get(resolved, 'leaseMs') === 'auto') replace(resolved, 'leaseMs', electionTimeoutMs(resolved) >> 1);
   if (get(resolved, 'seed') === undefined) replace(resolved, 'seed', randomBytes(4).readUInt32LE());
@@ -230,7 +231,8 @@ const IDENTITY_FILES = ['node.json', 'cluster.json', 'restored.json'];
  * no metadata file is readable. Damaged metadata is reported later, when the directory is opened.
  */
 export function storedShards(directory: string): number | undefined {
-  return storedCount(directory, 'shards');
+  // A replica's folder that becomes a node has the count among the settings of its cluster.
+  return storedCount(directory, 'shards') ?? storedMetadata(directory, ['identity.json'])?.shape?.shards;
 }
 
 /** Returns the number of members that a node's directory records, if they have changed since the first start. */

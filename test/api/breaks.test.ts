@@ -31,7 +31,7 @@ test('in the real build, a removed export, a changed default and a new required 
     await check();
     writeFileSync(path, text);
   };
-  const [shards] = SETTINGS.filter(({ name }) => name === 'shards');
+  const [replicas] = SETTINGS.filter(({ name }) => name === 'replicas');
   try {
     const filter = (path: string): boolean => path.endsWith('.d.ts') || statSync(path).isDirectory();
     cpSync(join(ROOT, 'dist/src'), join(root, 'dist/src'), { recursive: true, filter });
@@ -42,10 +42,10 @@ test('in the real build, a removed export, a changed default and a new required 
     await withEdit('config/types.d.ts', /interface Logger \{/, '$&\n    trace(): void;', () =>
       expectBreak('Logger: trace is a new required member', /\+ +trace\(\)/),
     );
-    Object.assign(shards, { default: 8 });
-    await expectBreak('setting shards (both) = 4 is gone or has changed', /\+ .* = 8/);
+    Object.assign(replicas, { default: 5 });
+    await expectBreak('setting replicas (cluster) = 3 is gone or has changed', /\+ .* = 5/);
   } finally {
-    Object.assign(shards, { default: 4 });
+    Object.assign(replicas, { default: 3 });
     rmSync(root, { recursive: true });
   }
 });

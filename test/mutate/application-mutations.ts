@@ -48,7 +48,13 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
 
 export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   m('api/transactions-option', 'shards === 1 ||', 'true ||', 'atomic call: the machine opens on several shards', [
-    'unit/open/machine-shards',
+    'unit/open/shard-count',
+  ]),
+  m('config/validate', '!shards.isChosen', 'true', 'shards: a default in loaded settings counts as given', [
+    'unit/open/shard-count',
+  ]),
+  m('open/shard-count', '!isOpen(config) ||', 'true ||', 'shards: a node rejoins with the default count', [
+    'integration/open/default-shards',
   ]),
   m(MACHINE, 'this.#options.shards !== 1', 'false', 'atomic call: one of several shards applies it', ATOMIC),
   m(

@@ -22,7 +22,7 @@ const one = new Uint8Array(Int32Array.of(1, 0).buffer);
 let root = '';
 
 async function withCluster(options: ClusterOptions, check: (cluster: Cluster) => Promise<void>): Promise<void> {
-  const cluster = await openCluster(options);
+  const cluster = await openCluster({ shards: 4, ...options });
   try {
     await check(cluster);
   } finally {

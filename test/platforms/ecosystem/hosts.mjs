@@ -6,7 +6,7 @@ export const KINDS = ['embedded', 'remote'];
 /** Opens an in-process cluster, or a client of a single node. */
 export async function openHost(kind) {
   if (kind === 'embedded') {
-    const host = await openCluster({ durability: 'memory' });
+    const host = await openCluster({ durability: 'memory', shards: 4 });
     return { host, close: () => host.close() };
   }
   const node = await openNode({
@@ -15,6 +15,7 @@ export async function openHost(kind) {
     listen: '127.0.0.1:0',
     client: { listen: '127.0.0.1:0' },
     durability: 'memory',
+    shards: 4,
     bootstrap: true,
   });
   await node.ready();

@@ -36,7 +36,7 @@ const get = async (path) => (await fetch(node.clientUrl + path)).json();
 beforeAll(async () => {
   const [listen, members] = ['127.0.0.1:0', '1@127.0.0.1:1'];
   const listeners = { listen, client: { listen }, monitorListen: listen };
-  node = await openNode({ id: 1, members, ...listeners, durability: 'memory', bootstrap: true });
+  node = await openNode({ id: 1, members, ...listeners, durability: 'memory', shards: 4, bootstrap: true });
   await node.ready();
   await kv(node).put('a', 'x');
   await vi.waitUntil(async () => (await get('/overview')).kind === 'node', { timeout: 50_000 });
@@ -63,7 +63,7 @@ test('the responses of a node, and the status of a cluster, match their schemas'
   };
   for (const path of ['/status', '/overview', '/readyz', '/healthz', '/routing'])
     expect(errorsOf(path, await get(path)), path).toEqual([]);
-  const cluster = await openCluster({ durability: 'memory' });
+  const cluster = await openCluster({ durability: 'memory', shards: 4 });
   await kv(cluster).put('a', 'x');
   const status = JSON.parse(JSON.stringify(cluster.status()));
   await cluster.close();

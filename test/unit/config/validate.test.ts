@@ -37,7 +37,7 @@ function refusal(options: unknown): string {
 test('only the directory is required, and the result is frozen', () => {
   const config = validateOptions({ directory: '/data' });
   assert.is(config.replicas, 3);
-  assert.is(config.shards, 4);
+  assert.is(config.shards, 1);
   assert.is(config.machine, 'kv');
   assert.is(config.durability, 'auto');
   assert.throws(() => {
@@ -55,12 +55,12 @@ test('leaseMs defaults to half the election timeout', () => {
 
 test('every setting is present in the result under its name, with its default', () => {
   const config = validateOptions({ directory: '/data' }) as unknown as Record<string, unknown>;
-  const drawn = ['directory', 'seed', 'workers', 'leaseMs', 'laneBytes'];
+  const drawn = ['directory', 'seed', 'shards', 'workers', 'leaseMs', 'laneBytes'];
   for (const { name, default: preset } of CLUSTER_SETTINGS) {
     assert.ok(name in config, name);
     if (!drawn.includes(name)) assert.is(config[name], preset, name);
   }
-  assert.equal(Object.keys(config), [...CLUSTER_SETTINGS.map(({ name }) => name), 'chosenWorkers']);
+  assert.equal(Object.keys(config), [...CLUSTER_SETTINGS.map(({ name }) => name), 'chosenWorkers', 'chosenShards']);
 });
 
 test('automatic workers follow the cores for a new directory or count, and otherwise the logs', () => {
@@ -85,7 +85,7 @@ test('given values win over defaults; undefined counts as not given', () => {
   const config = validateOptions({ directory: '/d', replicas: 5, workers: 3, shards: undefined, seed: 7 });
   assert.is(config.replicas, 5);
   assert.is(config.workers, 3);
-  assert.is(config.shards, 4);
+  assert.is(config.shards, 3);
   assert.is(config.seed, 7);
 });
 
@@ -154,7 +154,7 @@ test('a logger with the four methods is accepted unchanged', () => {
 test('inherited properties are ignored, and a key that would pollute the prototype is unknown', () => {
   const inherited = Object.create({ shards: 7 }) as ClusterOptions;
   inherited.directory = '/d';
-  assert.is(validateOptions(inherited).shards, 4);
+  assert.is(validateOptions(inherited).shards, 1);
   const hostile = JSON.parse('{ "directory": "/d", "__proto__": { "shards": 7 } }');
   assert.match(refusal(hostile), /^__proto__: unknown option/);
   assert.match(refusal({ directory: '/d', constructor: 1 }), /^constructor: unknown option/);
@@ -190,7 +190,7 @@ test('a node listens on its own member address and has no client endpoint by def
   assert.equal(config.resp, { listen: undefined, connectionsMax: 10_000 });
   assert.match(nodeRefusal({ resp: { listen: '0.0.0.0:6379' } }), /^resp.listen.*TLS is off/);
   const plain = NODE_SETTINGS.filter(({ name }) => !name.includes('.')).map(({ name }) => name);
-  assert.equal(Object.keys(config).sort(), [...plain, 'client', 'resp', 'chosenWorkers'].sort());
+  assert.equal(Object.keys(config).sort(), [...plain, 'client', 'resp', 'chosenWorkers', 'chosenShards'].sort());
 });
 
 test('the settings of a node are deeply frozen', () => {
@@ -240,7 +240,7 @@ test('shards defaults to the count in the directory, and an explicit count is ke
   const node = { id: 1, members: '1@127.0.0.1:7101', directory };
   try {
     assert.is(storedShards(directory), undefined);
-    assert.is(validateOptions({ directory }).shards, 4);
+    assert.is(validateOptions({ directory }).shards, 1);
     writeFileSync(join(directory, 'restored.json'), '{"shards":7}');
     assert.is(validateOptions({ directory }).shards, 7);
     assert.is(validateNodeOptions(node).shards, 7);
