@@ -100,7 +100,7 @@ export interface MemoryOverview {
   limitBytes: number;
   isFull: boolean;
   /** The keys and the bytes of each shard's kv store. */
-  shards: [keys: number, bytes: number][];
+  shards?: [keys: number, bytes: number][];
 }
 
 /** The messages and jobs of a store-backed machine, in all shards. `oldestMs` is the age of the oldest pending one. */

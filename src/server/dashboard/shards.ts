@@ -13,7 +13,7 @@ export function showShards({ nodes, memory }: Overview): number | undefined {
     return row;
   });
   for (const [shard, { cells }] of rows.entries()) {
-    const [keys, size] = memory?.shards[shard] ?? [0, 0];
+    const [keys, size] = memory?.shards?.[shard] ?? [0, 0];
     const texts = [String(shard), nodes[leaders[shard]]?.name ?? 'none', whole.format(keys), bytes(size)];
     for (const [cell, text] of texts.entries()) setText(cells[cell], text);
   }
@@ -27,7 +27,7 @@ export function showShards({ nodes, memory }: Overview): number | undefined {
     return undefined;
   }
   const shard = field.valueAsNumber;
-  const [leader, [keys, size] = [0, 0]] = [nodes[leaders[shard]], memory?.shards[shard]];
+  const [leader, [keys, size] = [0, 0]] = [nodes[leaders[shard]], memory?.shards?.[shard]];
   const led = leader === undefined ? 'has no leader' : `is led by ${leader.name}`;
   fill('shard-says', `${led} · ${counted(keys, 'key')} · ${bytes(size)}`);
   return shard;

@@ -49,18 +49,4 @@ test('a reader can show a key, and only an operator can drop its partition', asy
   assert.equal(after, { key: '{Zeta%20Inc}', shard, size: { values: 0, bytes: 0 } });
 });
 
-test('show does not take a key for empty because the routing is that of the previous release', async () => {
-  const wallet = defineMachine({ state: 'store', apply: (state) => state.put('balance', 5), query: () => null });
-  await using db: Any = await openTestCluster({ machine: wallet, shards: 1, timeoutMs });
-  const { isStoreBacked: _isStoreBacked, ...routing } = await db.inBytes.routing;
-  const run = async (exchange: Any): Promise<void> => exchange.json(200, routing);
-  const routes = new Map(ROUTES).set('/routing', { method: 'GET', role: 'read', run });
-  const listen = { host: '127.0.0.1', port: 0 };
-  const server = await HttpServer.open({ target: db.inBytes, payloadBytesMax: 1 << 16, timeoutMs, listen, routes });
-  await using _server = { [Symbol.asyncDispose]: () => server.close() };
-  await db.propose('ann', null);
-  const { stdout } = await runCli(['show', 'ann', '--url', server.url, '--timeout', `${timeoutMs}`]);
-  assert.equal(stdout.split('\n').slice(1), ['values:', '  balance  5', '']);
-});
-
 test.run();

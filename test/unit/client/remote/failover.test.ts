@@ -1,4 +1,5 @@
 /** The client over real HTTP, with nodes and proxies that misbehave. */
+import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer, type RequestListener, type ServerResponse } from 'node:http';
@@ -22,6 +23,8 @@ import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
+
+const routingOf = (routing: object): string => JSON.stringify({ ...routing, level: PROTOCOL_LEVEL });
 
 const test = suite('client/remote/failover');
 const cleanups: (() => unknown)[] = [];
@@ -148,7 +151,7 @@ test('an address that refuses the handshake does not stay the preferred one', as
 test('the path prefix of a URL is kept, and a token is trimmed', async () => {
   const url = await proxy((request, response) => {
     const echo = `${request.url} ${request.headers.authorization}`;
-    response.end(request.url === '/staging/routing' ? '{"shards":1}' : echo);
+    response.end(request.url === '/staging/routing' ? routingOf({ shards: 1 }) : echo);
   });
   for (const prefix of ['/staging', '/staging/']) {
     await using client = openClient({ url: url + prefix, token: 'secret\n' });
@@ -160,7 +163,7 @@ test('the path prefix of a URL is kept, and a token is trimmed', async () => {
 test('a proxy that rejects the Upgrade or never answers it is used over plain HTTP', async () => {
   for (const isSilent of [false, true]) {
     const url = await proxy((request, response) => {
-      if (request.headers.upgrade === undefined) response.end(request.url === '/routing' ? '{"shards":1}' : 'reply');
+      if (request.headers.upgrade === undefined) response.end(request.url === '/routing' ? routingOf({ shards: 1 }) : 'reply');
       else if (!isSilent) response.writeHead(400).end();
     });
     await using client = openClient({ url, timeoutMs: 60_000 });
@@ -324,7 +327,7 @@ test('a repeatable command is routed again if all its attempts were refused for 
     const routing = { shards: 2, byTag: true };
     const held: ServerResponse[] = [];
     const url = await proxy((request, response) => {
-      if (request.method !== 'POST') response.end(JSON.stringify(routing));
+      if (request.method !== 'POST') response.end(routingOf(routing));
       else if (request.url?.includes('shards=3')) response.end('done');
       else held.push(response);
     });
@@ -369,7 +372,7 @@ test('a write that was refused under another shard count is sent again after the
   const url = await proxy((request, response) => {
     const { pathname, searchParams } = new URL(request.url as string, 'http://127.0.0.1');
     const error = { code: 'ERR_SYNOD_CROSS_SHARD', message: `The cluster now has ${routing.shards} shards.` };
-    if (request.method !== 'POST') response.end(JSON.stringify(routing));
+    if (request.method !== 'POST') response.end(routingOf(routing));
     else if (Number(searchParams.get('shards')) !== routing.shards) {
       refusals += 1;
       response.writeHead(400, { 'content-type': 'application/json' }).end(JSON.stringify({ error }));

@@ -1,4 +1,5 @@
 /** A slow node or link that shows progress gets no copies and keeps its connection. A silent one is still left. */
+import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { persistent } from '../../../../src/api/calls.ts';
@@ -105,7 +106,7 @@ test('a download that has outlasted its timeout does not delay the next failover
 test("over plain HTTP, a subscription's query does not wait for the status, which would split its batch", async () => {
   await using service = new VirtualService();
   const paths: string[] = [];
-  HttpClient.prototype.upgrade = async () => Buffer.from(JSON.stringify(service.cluster.routing));
+  HttpClient.prototype.upgrade = async () => Buffer.from(JSON.stringify({ ...service.cluster.routing, level: PROTOCOL_LEVEL }));
   HttpClient.prototype.attempt = async (_node, { path }) => {
     paths.push(path);
     return Buffer.from('{}');
