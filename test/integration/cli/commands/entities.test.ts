@@ -2,9 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../../src/client/index.ts';
-import { defineMachine } from '../../../../src/index.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
-import { ROUTES } from '../../../../src/server/http/routes.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { openTestCluster } from '../../../../src/testing/index.ts';
 import { runCli } from '../../../support/run-cli.ts';

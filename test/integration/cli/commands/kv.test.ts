@@ -22,7 +22,9 @@ test.before(async () => {
   endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 10_000, timeoutMs: 1000 });
 });
 test.before.each(() => {
-  const machine = new MachineCalls(createMachine({ groupId: 0, replicaIndex: 0 }));
+  const store = createMachine({ groupId: 0, replicaIndex: 0 });
+  store.useLatestStore(0, 0);
+  const machine = new MachineCalls(store);
   target.answer = async (bytes) =>
     target.calls.at(-1)?.startsWith('read') ? machine.query(bytes) : machine.apply(bytes);
 });

@@ -30,7 +30,9 @@ test("the file gives the baseline and the trials' settings, but never their dire
 });
 
 test("a node's file measures one replica, against the workers that a node would get", async () => {
-  const { load, baseline, members } = await subjectOf('members: 1@127.0.0.1:1,2@127.0.0.1:2\nshards: 4\nmemoryBytesMax: 0\n');
+  const { load, baseline, members } = await subjectOf(
+    'members: 1@127.0.0.1:1,2@127.0.0.1:2\nshards: 4\nmemoryBytesMax: 0\n',
+  );
   assert.equal([load.options.replicas, members, baseline(1)], [1, 2, { shards: 4, workers: 4 }]);
 });
 

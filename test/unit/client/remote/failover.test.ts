@@ -1,5 +1,5 @@
 /** The client over real HTTP, with nodes and proxies that misbehave. */
-import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer, type RequestListener, type ServerResponse } from 'node:http';
@@ -10,9 +10,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ReadOptions } from '../../../../src/api/options.ts';
 import { keysOfShards } from '../../../../src/api/routing.ts';
-import { KV_UPGRADE } from '../../../../src/api/wire/kv/layout.ts';
+import { KV_RUN } from '../../../../src/api/wire/kv/layout.ts';
 import { startsWithMark } from '../../../../src/api/wire/kv/sidecar-mark.ts';
 import { asRetryable, SynodError } from '../../../../src/base/errors.ts';
+import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { RespServer } from '../../../../src/server/resp/server.ts';
@@ -163,7 +164,8 @@ test('the path prefix of a URL is kept, and a token is trimmed', async () => {
 test('a proxy that rejects the Upgrade or never answers it is used over plain HTTP', async () => {
   for (const isSilent of [false, true]) {
     const url = await proxy((request, response) => {
-      if (request.headers.upgrade === undefined) response.end(request.url === '/routing' ? routingOf({ shards: 1 }) : 'reply');
+      if (request.headers.upgrade === undefined)
+        response.end(request.url === '/routing' ? routingOf({ shards: 1 }) : 'reply');
       else if (!isSilent) response.writeHead(400).end();
     });
     await using client = openClient({ url, timeoutMs: 60_000 });
@@ -332,7 +334,7 @@ test('a repeatable command is routed again if all its attempts were refused for 
       else held.push(response);
     });
     await using client = openClient({ url, timeoutMs: 60_000 });
-    const code = codeOf(client.propose('key', Uint8Array.of(KV_UPGRADE)));
+    const code = codeOf(client.propose('key', Uint8Array.of(KV_RUN)));
     await until(() => held.length === 3);
     routing.shards = 3;
     const refusal = JSON.stringify({ error: { code: 'ERR_SYNOD_CROSS_SHARD', message: 'There are 3 shards.' } });
@@ -357,7 +359,7 @@ test('a command that waits for the new shard count is not sent if its key has le
       return;
     }
     if (posted.length > 0) code ??= codeOf(KvCalls.of(client).propose(route, kv.put(key, 'v')));
-    response.end(JSON.stringify(posted.length > 0 ? next : { ...next, shards: 1 }));
+    response.end(routingOf(posted.length > 0 ? next : { ...next, shards: 1 }));
   });
   await using client = openClient({ url, timeoutMs: 60_000 });
   await codeOf(kv(client).get('a'));
@@ -380,7 +382,7 @@ test('a write that was refused under another shard count is sent again after the
     else response.end('done');
   });
   await using client = openClient({ url, timeoutMs: 60_000 });
-  const write = (key: string) => client.propose(key, Uint8Array.of(KV_UPGRADE));
+  const write = (key: string) => client.propose(key, Uint8Array.of(KV_RUN));
   const slow = codeOf(write(slowKey));
   await until(() => held.length > 0);
   routing.shards = 3;

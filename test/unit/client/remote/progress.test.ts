@@ -1,10 +1,11 @@
 /** A slow node or link that shows progress gets no copies and keeps its connection. A silent one is still left. */
-import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { persistent } from '../../../../src/api/calls.ts';
 import { toFollowQuery } from '../../../../src/api/wire/subscription-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/store/open.ts';
 import type { Watcher } from '../../../../src/store/watcher.ts';
@@ -106,7 +107,8 @@ test('a download that has outlasted its timeout does not delay the next failover
 test("over plain HTTP, a subscription's query does not wait for the status, which would split its batch", async () => {
   await using service = new VirtualService();
   const paths: string[] = [];
-  HttpClient.prototype.upgrade = async () => Buffer.from(JSON.stringify({ ...service.cluster.routing, level: PROTOCOL_LEVEL }));
+  HttpClient.prototype.upgrade = async () =>
+    Buffer.from(JSON.stringify({ ...service.cluster.routing, level: PROTOCOL_LEVEL }));
   HttpClient.prototype.attempt = async (_node, { path }) => {
     paths.push(path);
     return Buffer.from('{}');

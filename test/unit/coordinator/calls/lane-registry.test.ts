@@ -25,7 +25,11 @@ function make() {
       book.uncount(group);
     },
   };
-  const config = { ...validateOptions({ durability: 'memory', shards: 4 }), laneBytes: 1 << 14, completionBytes: 1 << 14 };
+  const config = {
+    ...validateOptions({ durability: 'memory', shards: 4 }),
+    laneBytes: 1 << 14,
+    completionBytes: 1 << 14,
+  };
   const book = new LaneRegistry(config, router, workers);
   return { told, book, other: () => new LaneRegistry(config, router, workers, book.counts) };
 }
