@@ -64,7 +64,7 @@ export default defineMachine({
       audit(balance).catch(ignore);
       void unreplicated(async () => {
         try {
-          await ship(crypto.randomUUID());
+          await ship(`${crypto.randomUUID()} ${state.get('balance')}`);
         } catch {}
       });
       span.end();

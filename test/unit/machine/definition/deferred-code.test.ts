@@ -1,40 +1,54 @@
-/** A handler with `await` is refused when its machine is defined, and its nearest correct neighbors are not. */
-import { doesNotThrow, strictEqual, throws } from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
+/** A handler that awaits with its state or context is refused when its machine is defined, and its correct neighbors are not. */
+import { strictEqual, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
-import { awaits, refuseAwait } from '../../../../src/machine/definition/deferred-code.ts';
+import { defers } from '../../../../src/machine/definition/deferred-code.ts';
 
 const test = suite('machine/definition/deferred-code');
 
 /** Returns the function with this body, which must be valid. */
-const handlerWith = (body: string): unknown => new Function(`return (state, command) => { ${body} };`)();
-const hasAwait = (body: string, mayBeRenamed = true): boolean => awaits(String(handlerWith(body)), () => mayBeRenamed);
+const handlerWith = (body: string, head = 'state, command, { call, key }'): unknown =>
+  new Function(`return (${head}) => { ${body} };`)();
 
-test('the keyword is found in every kind of deferred code', () => {
-  for (const body of [
+function expect(isRefused: boolean, bodies: string[], head?: string, isStore = true): void {
+  for (const body of bodies) strictEqual(defers(String(handlerWith(body, head)), isStore), isRefused, body);
+}
+
+test('every kind of deferred code is found', () => {
+  expect(true, [
     'command.skus.forEach(async (sku) => { await call(sku); state.put(sku, 1); });',
-    'each(command.skus, async () => await 0);',
-    'queue.add(async () => await 0);',
-    'setImmediate(async () => await 0);',
-    '(async () => { await (0); })();',
-    'return (async () => await 0)();',
-    'async function later() { for await (const line of lines) {} }',
-    'const later = async () => { await using file = open(); };',
-    'const later = async () => `sum ${await total}`;',
-    'const later = async () => [...await list];',
-    'const later = async () => ({ key: await /* the value */ { then } });',
-    'const later = async () => total / await count / 2;',
-    'unreplicated(() => log(")")); const later = async () => await 0;',
-  ])
-    strictEqual(hasAwait(body), true, body);
+    'command.skus.forEach(async (sku) => found.push(await state.get(sku)));',
+    'limit(async () => { await 0; call("other"); });',
+    'limit(async () => { await 0; add(state, 1); });',
+    'queue.add(async () => await state.get("n"));',
+    'setImmediate(async () => state.delete(await name));',
+    '(async () => { await (0); state.put("n", 1); })();',
+    'async function later() { for await (const line of lines) { state.put(line, 1); } }',
+    'const later = async () => { await using file = open(state); };',
+    'const later = async () => `sum ${await state.get("n")}`;',
+    'const later = async () => [...await state.list()];',
+    'const later = async () => { if (await (state.get("n"))) { seen[key] = 1; } };',
+    'unreplicated(() => log(")")); const later = async () => await call();',
+  ]);
+});
+
+test('the state and the context are followed through the variables of the handler', () => {
+  const bodies = [
+    'limit(async () => { await 0; context.send("other"); });',
+    'const { call: run } = context; limit(async () => { await run("other"); });',
+    'const one = 1, add = (n) => state.put("n", n); limit(async () => add(await one));',
+    'function add(n) { state.put("n", n); } command.forEach(async (n) => add(await n));',
+  ];
+  expect(true, bodies, 'state, command, context');
+  const ofPlain = [
+    'const { cart } = state; command.forEach(async (n) => cart.push(await n));',
+    'limit(async () => { state.sums[key].total += await 1; });',
+  ];
+  expect(true, ofPlain, undefined, false);
 });
 
 test('strings, templates, regular expressions, comments and the names of properties do not count', () => {
-  for (const body of [
+  const bodies = [
     `return ['await', "we await (it)"];`,
     'return `await ${state} await ${`await`} await`;',
     'if (command) /await [(]/.test(command); return /await it/;',
@@ -43,53 +57,60 @@ test('strings, templates, regular expressions, comments and the names of propert
     'const { await: wait } = command; return { await: 1 };',
     'return { await() {}, get await() {}, async await(a = (1)) {} };',
     'return class { await = 1; #await; static await; await };',
-    'ship(command).catch(() => {}); ship(command).then(async () => {});',
-  ])
-    strictEqual(hasAwait(body), false, body);
-  strictEqual(
-    awaits('await(state, command) { return 1; }', () => false),
+  ];
+  expect(
     false,
+    bodies.map((body) => `command.forEach(async (n) => { state.put(n, 1); ${body} });`),
   );
 });
 
-test('await is allowed inside unreplicated, in each form that compilers and bundlers give that call', () => {
+test('anything is allowed inside unreplicated, in each form that compilers and bundlers give that call', () => {
   const callees = ['unreplicated', 'synod.unreplicated', 'unreplicated?.', 'synod["unreplicated"]', 'unreplicated2'];
-  for (const callee of [...callees, 'unreplicated$1', '(0, _synod.unreplicated)', '(0,__vi_import_0__.unreplicated)'])
-    strictEqual(hasAwait(`${callee}(async () => { await ship(f(1)); await 0; });`, false), false, callee);
+  callees.push('unreplicated$1', '(0, _synod.unreplicated)', '(0,__vi_import_0__.unreplicated)');
+  expect(
+    false,
+    callees.map((callee) => `${callee}(async () => { await ship(describe(state)); await 0; });`),
+  );
 });
 
-test('another function can stand for it only in a machine whose files mention it', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'synod-await-'));
-  using _ = { [Symbol.dispose]: () => rmSync(folder, { recursive: true }) };
-  const file = join(folder, 'machine.mjs');
-  writeFileSync(file, "import { quietly } from './log.mjs';");
-  for (const body of ['quietly(async () => await 0);', '(0, log.q)(function () { (async () => await 0)(); });']) {
-    const check = (): void => refuseAwait({ apply: handlerWith(body) } as never, pathToFileURL(file).href);
-    writeFileSync(join(folder, 'log.mjs'), "export { unreplicated as quietly } from 'synod';");
-    doesNotThrow(check);
-    writeFileSync(join(folder, 'log.mjs'), 'export const quietly = (work) => work();');
-    throws(check, /apply has an await/);
-  }
+test('a logger may read in a renamed unreplicated, and where a minifier has put it', () => {
+  const reads = 'await f(key, balance.toFixed(), state.get("n"), { state: 1 }, command.state)';
+  const loggers = [
+    `u(async () => { ${reads}; });`,
+    `(0, log.q)(() => tracer.trace("pay", async (span) => ${reads}));`,
+    `(async function () { ${reads}; })().catch(() => {});`,
+    `!async function () { ${reads}; }().catch(() => {});`,
+  ];
+  expect(
+    false,
+    loggers.map((logger) => `const balance = state.get("n"); ${logger} state.put("n", 1);`),
+  );
+  expect(false, ['u(async () => await f(state, state.sum, state.list.join()));'], undefined, false);
 });
 
-test('a minified handler loads, but one that has only lost its white space is checked', () => {
-  const inlined = '{(async function(t){await f(t)})("paid").catch(()=>{})}';
-  for (const head of ['pay(t,{amount:e})', 't=>', '(t,e)=>', 'function(t)', '()=>'])
-    strictEqual(
-      awaits(head + inlined, () => false),
-      false,
-      head,
-    );
-  for (const head of ['pay(state,{amount})', 'state=>', '(t, e) => '])
-    strictEqual(
-      awaits(head + inlined, () => false),
-      true,
-      head,
-    );
+test("in minified code, a logger's own variables are told from those of the handler", () => {
+  const head = 't,{skus:e,at:o=Date.now(),note:i="no note"},{call:n}';
+  const loggers = [
+    'async function(t){await t.put()}',
+    'async t=>{await f(t)}',
+    'async({line:t},...n)=>await n(t)',
+    'async e=>{const o=await e,t=o.body,{ok:n}=o;n(t)}',
+    'async e=>{try{await new Promise((t,n)=>n(t))}catch{}}',
+    'async e=>{try{await e}catch(t){f(t)}}',
+    'async e=>{for(const[t,n]of e)await n(t,Date.now())}',
+  ];
+  expect(
+    false,
+    loggers.map((logger) => `e.forEach(${logger}),t.put(e,n(e))`),
+    head,
+  );
+  expect(true, ['e.forEach(async e=>{await n(e)})', 'e.forEach(async function(n){await 0,t.put(n,1)})'], head);
+  for (const source of ['t=>f(async e=>t.put(await e))', '["pay"](t){f(async e=>t.put(await e))}'])
+    strictEqual(defers(source, true), true, source);
 });
 
 test('defineMachine names the handler and the remedy', () => {
-  const [late, apply] = [handlerWith('[1].forEach(async (n) => await n);'), { pass() {} }];
+  const [late, apply] = [handlerWith('[1].forEach(async (n) => state.put(await n));'), { pass() {} }];
   for (const [path, options] of Object.entries({
     apply: { apply: late },
     'apply.order': { apply: { order: late } },
