@@ -145,7 +145,7 @@ export class SynodError extends Error {
   readonly retryable: boolean;
   /** The `code` of the error that a machine's `query` or a store-backed `apply` threw, if it had one. */
   declare machineCode?: string | number;
-  /** The `data` of the machine's `refusal`. */
+  /** The `data` of the machine's `refusal`, if it fits in 4 KiB. */
   declare machineData?: unknown;
   /** For `ERR_SYNOD_VALUE`: why a command or value does not match its schema. */
   declare issues?: readonly SchemaIssue[];

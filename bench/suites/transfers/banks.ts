@@ -30,7 +30,7 @@ export function machineFor(design: Design, dist: URL): string {
   const source = `import { defineMachine, refusal } from ${JSON.stringify(new URL('src/index.js', dist))};
     function add(state, name, amount) {
       const balance = (state.get(name) ?? ${FUNDS}) + amount;
-      if (balance < 0) throw refusal('FUNDS');
+      if (balance < 0) throw refusal('FUNDS', 'Insufficient funds.');
       state.put(name, balance);
       return balance;
     }

@@ -10,7 +10,7 @@ const MARK: PropertyDescriptor = { value: true };
 export interface Refusal extends Error {
   /** Callers receive it as `machineCode`. */
   code: string | number;
-  /** Callers receive it as `machineData`. The machine's codec must hold it in 4 KiB, or the refusal is a bug. */
+  /** Callers receive it as `machineData`, if it fits in 4 KiB. Data that the machine's codec refuses is a bug. */
   data?: unknown;
 }
 

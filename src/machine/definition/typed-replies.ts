@@ -38,7 +38,7 @@ export function refusedCode(thrown: unknown, rules: number): string | number | u
   return codeOf(thrown) ?? 'ERR_SYNOD_REJECTED';
 }
 
-/** Returns `thrown`, or a bug in its place if it is a refusal whose `data` would not reach the caller. */
+/** Returns `thrown`, or a bug in its place if it is a refusal whose `data` the codec cannot hold. */
 export function checkedRefusal(thrown: unknown, codec: Codec<unknown>, rules: number): unknown {
   if (rules < CHECKED_REFUSAL_DATA_FROM) return checkedJsonRefusal(thrown, codec);
   try {
@@ -67,15 +67,16 @@ function encodeData(data: unknown, codec: Codec<unknown>): Uint8Array {
   if (codec.encode === json.encode) refuseJsonLoss(data, 'The data');
   const bytes = codec.encode(data);
   if (!types.isUint8Array(bytes)) throw new TypeError('The codec has not returned a Uint8Array.');
-  if (bytes.length <= REFUSAL_DATA_BYTES_MAX) return bytes;
-  throw new RangeError(`It has ${bytes.length} bytes, and the limit is ${REFUSAL_DATA_BYTES_MAX}. Pass less data.`);
+  return bytes;
 }
 
 /** Returns the encoded `data` of a thrown value, or undefined if it has none that a caller can receive. */
 function dataOf(error: unknown, codec: Codec<unknown>): Uint8Array | undefined {
   try {
     const { data } = error as { data?: unknown };
-    return data === undefined ? undefined : encodeData(data, codec);
+    if (data === undefined) return undefined;
+    const bytes = encodeData(data, codec);
+    return bytes.length <= REFUSAL_DATA_BYTES_MAX ? bytes : undefined;
   } catch {
     return undefined;
   }

@@ -184,10 +184,9 @@ const withoutLists: Codec<unknown> = {
   decode: (bytes) => (Array.isArray(json.decode(bytes)) ? fail(new Error('No list.')) : json.decode(bytes)),
 };
 
-test('a refusal whose data would not reach the caller is a bug, with any codec', () => {
+test('a refusal whose data the codec cannot hold is a bug, with any codec', () => {
   const cases: [Codec<unknown>, lost: unknown, kept: unknown][] = [
     [json, { until: new Date(0) }, { until: 0 }],
-    [json, 'x'.repeat(4095), 'x'.repeat(4094)],
     [structured, { until: new WeakMap() }, { until: new Date(0) }],
     [withoutLists, [1], { first: 1 }],
   ];
@@ -199,6 +198,15 @@ test('a refusal whose data would not reach the caller is a bug, with any codec',
     const correct = shardOf(() => fail(refusal('LOCKED', 'Locked.', kept)), LATEST_LEVEL, codec);
     for (const error of errorsOfCommands(correct.shard)) deepStrictEqual(error.machineData, kept);
   }
+});
+
+test('a refusal whose data exceeds 4 KiB keeps its code and its message', () => {
+  const { shard } = shardOf(() => fail(refusal('ROWS', 'Bad rows.', 'x'.repeat(4095))));
+  for (const error of errorsOfCommands(shard))
+    deepStrictEqual(
+      [error.code, error.machineCode, error.message, error.machineData],
+      ['ERR_SYNOD_REJECTED', 'ROWS', 'Bad rows.', undefined],
+    );
 });
 
 test("a raw machine's query shows only the message of a refusal", () => {
