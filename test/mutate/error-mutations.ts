@@ -39,9 +39,10 @@ export const ERROR_MUTATIONS: readonly Mutation[] = [
   m(WATCH, 'chained.add(parent)', '0', 'errors: an awaited promise counts as not chained', PROMISES),
   m(WATCH, '|| isVerdict(reason)', '', 'errors: a caught refusal commits half', PROMISES),
   m(WATCH, 'rules >= UNHANDLED_REJECTIONS_FROM', 'true', 'errors: old rejections replay as caught', PROMISES),
-  m(DEFERRED, "name.includes('unreplicated')", 'false', 'errors: await is refused in unreplicated', AWAITS),
-  m(DEFERRED, '|| MINIFIED.test(source)', '', 'errors: a minified logger is refused', AWAITS),
-  m(DEFERRED, 'mayBeRenamed());', 'true);', 'errors: any helper hides await', AWAITS),
+  m(WATCH, '|| isNoted(reason)', '', "errors: the state's error in a chained promise commits half", PROMISES),
+  m(DEFERRED, "?.includes('unreplicated')", " === ''", 'errors: await is refused in unreplicated', AWAITS),
+  m(DEFERRED, 'this.#tokens.declaredIn(span)', 'new Set()', 'errors: a minified logger is refused', AWAITS),
+  m(DEFERRED, '|| handles.mayChange(use)', '', 'errors: any helper hides await', AWAITS),
   m(
     'machine/plain-state/plain-machine',
     'rules >= APPLIED_REPLIES_FROM',

@@ -19,6 +19,32 @@ let keepsHook = false;
 /** False under earlier rules, for which every rejection counts. */
 let notesChains = false;
 const chained = new WeakSet<object>();
+/** What the state and the context have thrown since `beginPromiseWatch`. A loop of caught errors must hold no memory. */
+let verdicts: { objects: WeakSet<object>; others: Set<unknown> } | undefined;
+
+/** Notes that a method of the state or the context throws this value, as it does on every replica, and returns the value. */
+export function asVerdict(thrown: unknown): unknown {
+  if (!isWatching) return thrown;
+  verdicts ??= { objects: new WeakSet(), others: new Set() };
+  (Object(thrown) === thrown ? verdicts.objects : verdicts.others).add(thrown as object);
+  return thrown;
+}
+
+/** Returns a function like `method`, whose exceptions are verdicts. */
+export function withVerdicts<Given extends unknown[], Result>(
+  method: (...given: Given) => Result,
+): (...given: Given) => Result {
+  return (...given) => {
+    try {
+      return method(...given);
+    } catch (error) {
+      throw asVerdict(error);
+    }
+  };
+}
+
+const isNoted = (reason: unknown): boolean =>
+  verdicts !== undefined && (verdicts.objects.has(reason as object) || verdicts.others.has(reason));
 
 /**
  * `return promise` in an `async` function chains to that promise only after the handler has ended, but reads its `then` at
@@ -55,6 +81,7 @@ export function beginPromiseWatch(ownsThread: boolean, rules: number): void {
 export function endPromiseWatch(): void {
   isWatching = false;
   created = undefined;
+  verdicts = undefined;
   if (keepsHook) return;
   removeHook?.();
   removeHook = undefined;
@@ -69,7 +96,8 @@ export function throwRejection(isVerdict: (reason: unknown) => boolean): void {
   if (rejected.length === 0) return;
   // Reading the reasons chains to the promises.
   const areCaught = rejected.map((promise) => chained.has(promise));
-  for (const [at, reason] of reasonsOf(rejected).entries()) if (!areCaught[at] || isVerdict(reason)) throw reason;
+  for (const [at, reason] of reasonsOf(rejected).entries())
+    if (!areCaught[at] || isVerdict(reason) || isNoted(reason)) throw reason;
 }
 
 const STATE_ONLY: InspectOptions = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };
