@@ -60,6 +60,7 @@ export class Callers {
   readonly #generator: Generator;
   readonly #now: () => number;
   readonly #sent: { key: string; command: Input; options: Options }[] = [];
+  #checkFirstRead: (() => void) | undefined;
 
   constructor(operator: Operator, generator: Generator, now: () => number, usesStore: boolean) {
     this.#operator = operator;
@@ -97,6 +98,10 @@ export class Callers {
     return { actual, span: { from: from - 1, to: this.#now() + 1 } };
   }
 
+  #meetsDeadline({ from, to }: Span): boolean {
+    return (this.model.advance(from)?.from ?? Infinity) <= to;
+  }
+
   #fail(what: string, found: string): never {
     this.#operator.around.world.fail(`${what}: ${found}`);
     throw new Error(found);
@@ -115,7 +120,7 @@ export class Callers {
     await this.sleepUntil(this.startedUpAt);
     for (let waitedMs = 0; ;) {
       const { actual, span } = await this.#call(call);
-      if ((this.model.advance(span.from)?.from ?? Infinity) <= span.to) continue;
+      if (this.#meetsDeadline(span)) continue;
       const found = difference(actual, expect(this.model.at(span)));
       if (found === undefined) return this.#operator.tally('compared calls');
       if (waitedMs >= patienceMs) this.#fail(what, found);
@@ -309,8 +314,8 @@ export class Callers {
     }
   }
 
-  /** Compares everything that depends on time. */
-  async auditTime(hasRightClocks = true): Promise<void> {
+  /** The reads of the values, the store's keys and an index, and what they must return. */
+  #stateReads(hasRightClocks: boolean): [what: string, call: Call, expect: (model: Model) => unknown] {
     // The time that is left of a date follows the wall clocks.
     const usesStore = this.usesStore && (hasRightClocks || !this.#generator.has('dates'));
     const name = this.#generator.has('indexes') ? this.#operator.prng.pick(['pairs', 'tags'] as const) : undefined;
@@ -327,13 +332,44 @@ export class Callers {
       ]);
       return { values, store, entries, count };
     };
-    await this.#read(`the state${name ? ` and the index ${name}` : ''}`, read, (model) => ({
+    const expect = (model: Model): unknown => ({
       values: KEYS.map((key) => model.read(key, { prefix: OWN })),
       store: usesStore && KEYS.map((key) => model.get(key)),
       entries: name && { reply: model.index(name).entries },
       count: name && { reply: model.index(name).entries.length },
-    }));
+    });
+    return [`the state${name ? ` and the index ${name}` : ''}`, read, expect];
+  }
+
+  /** Compares everything that depends on time. */
+  async auditTime(hasRightClocks = true): Promise<void> {
+    await this.#read(...this.#stateReads(hasRightClocks));
     if (this.usesStore && this.#generator.has('jobs')) await this.#auditJobs();
+  }
+
+  /** Reads at the first node that opens after a stop, which may have no leader yet. `endOutage` checks the answer. */
+  async readFirst(): Promise<void> {
+    const { members, around } = this.#operator;
+    while (members.every(({ node, process }) => node === undefined && process !== undefined))
+      await around.world.sleep(2);
+    const host = members.find(({ node }) => node !== undefined);
+    if (host === undefined) return;
+    const [what, call, expect] = this.#stateReads(true);
+    const from = this.#now() - 1;
+    const actual = await host.execute(() => call(host.node as Node & Handle));
+    const span = { from, to: this.#now() + 1 };
+    this.#checkFirstRead = () => {
+      if (this.#meetsDeadline(span)) return;
+      const found = difference(actual, expect(this.model.at(span)));
+      if (found !== undefined) this.#fail(`the first read of ${what}`, found);
+      this.#operator.tally('first reads after a stop');
+    };
+  }
+
+  endOutage(span: Span, stoppedMs: number): void {
+    this.model.outage(span, stoppedMs);
+    this.#checkFirstRead?.();
+    this.#checkFirstRead = undefined;
   }
 
   async audit(): Promise<void> {

@@ -55,7 +55,7 @@ async function disrupt(scene: Scene, lateMs: number, fault: () => Promise<unknow
   allowChange(scene, lateMs);
   await fault();
   await ready(scene);
-  callers.model.outage({ from, to: now() }, world.wallStepMs - stepMs);
+  callers.endOutage({ from, to: now() }, world.wallStepMs - stepMs);
   await (await insisting)?.();
 }
 
@@ -76,12 +76,14 @@ async function startAll(scene: Scene): Promise<void> {
   const { operator } = scene;
   skipTime(scene);
   for (const host of operator.members) host.start();
-  if (operator.prng.chance(0.8)) return;
-  await operator.idle(1000);
-  operator.count('second stop during a start');
-  for (const host of operator.members) host.kill(true);
-  allowChange(scene, CHANGE_MS);
-  for (const host of operator.members) host.start();
+  if (operator.prng.chance(0.15)) {
+    await operator.idle(1000);
+    operator.count('second stop during a start');
+    for (const host of operator.members) host.kill(true);
+    allowChange(scene, CHANGE_MS);
+    for (const host of operator.members) host.start();
+  }
+  if (operator.prng.chance(0.6)) await scene.callers.readFirst();
 }
 
 function leaderOf({ members, prng }: Operator): { leader: Host; shard: number } {
@@ -141,7 +143,7 @@ async function restore(scene: Scene): Promise<void> {
   allowChange(scene, CHANGE_MS);
   await startAll(scene);
   await ready(scene);
-  callers.model.outage({ from, to: now() }, around.world.wallStepMs - stepMs);
+  callers.endOutage({ from, to: now() }, around.world.wallStepMs - stepMs);
 }
 
 /** A majority runs throughout each of these. */

@@ -45,6 +45,11 @@ await runCommand('npm run verify -- promises', FLAGS, async (values) => {
   await simulateInBatches(from, Number(values['seeds']), onResult, options, batches);
   for (const [what, count] of Object.entries(totals).sort())
     if (count > 0) console.log(`${`${count}`.padStart(8)}  ${what}`);
+  const undecided = Object.entries(totals).reduce(
+    (sum, [what, count]) => sum + (what.startsWith('undecided') ? count : 0),
+    0,
+  );
+  console.log(`${undecided} of the runs that passed ended early, at two events without an order.`);
   const each = (ms: number): string => (ms / 1000 / (passed + failed)).toFixed(2);
   console.log(
     `From seed ${from} at commit ${gitCommit()}. A seed took ${each(cpuMs)} CPU s, and simulated ${each(virtualMs)} s.`,

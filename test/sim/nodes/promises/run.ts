@@ -113,13 +113,13 @@ class Comparison implements Scene {
     const { operator, callers } = this;
     const { prng } = operator;
     const isHeavy = this.#generator.has('large commands') || this.#generator.has('many failed timers');
-    for (const host of this.found(prng.chance(isHeavy ? 0.8 : 0.4) ? 1 : 3, true)) host.start();
+    for (const host of this.found(prng.chance(isHeavy ? 0.8 : 0.5) ? 1 : 3, true)) host.start();
     await ready(this);
     await operator.until('the machine is active', () =>
       operator.members.every(({ node }) => node?.status().machine?.activeVersion === 1),
     );
     for (const host of operator.members) host.commandLine = { members: host.commandLine.members };
-    for (let episodes = prng.range(1, 4); episodes > 0; episodes--) {
+    for (let episodes = prng.pick([1, 1, 1, 2, 3]); episodes > 0; episodes--) {
       for (let calls = prng.range(4, 12); calls > 0; calls--) await callers.any();
       if (prng.chance(0.4)) await this.#watch();
       await this.#episode();
