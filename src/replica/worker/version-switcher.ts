@@ -4,7 +4,7 @@
  * of any further command from any lane or node.
  */
 import { align } from '../../base/bits.ts';
-import { includesRules, OLDEST_PEER_RULES, TERMS_FROM } from '../../base/rules.ts';
+import { includesRules, OLDEST_PEER_RULES, RULES_06, TERMS_FROM } from '../../base/rules.ts';
 import {
   BATCH_HEADER_BYTES,
   RECORD_ALIGNMENT,
@@ -40,7 +40,7 @@ export class VersionSwitcher {
     this.#driver = driver;
     this.#log = log;
     this.#beganVersioned = setup.beganVersioned === true;
-    this.agreement = setup.agreement ?? { isAgreed: false };
+    this.agreement = setup.agreement ?? { isAgreed: false, rules: RULES_06 };
   }
 
   get isDue(): boolean {
@@ -49,7 +49,7 @@ export class VersionSwitcher {
 
   #isLevelDue(): boolean {
     const { applier } = this.#driver;
-    const { rules = 0 } = this.agreement;
+    const { rules } = this.agreement;
     if (includesRules(applier.version.rules, rules) || applier.isClosing) return false;
     return rules <= OLDEST_PEER_RULES || this.#hasAgreedMembers();
   }
@@ -73,7 +73,7 @@ export class VersionSwitcher {
 
   /** True until the agreed record of RULES_08 is applied. Commands wait for it, so that they get exact log time. */
   get awaitsTerms(): boolean {
-    return this.#isLevelDue() && (this.agreement.rules ?? 0) >= TERMS_FROM;
+    return this.#isLevelDue() && this.agreement.rules >= TERMS_FROM;
   }
 
   /**
@@ -85,7 +85,7 @@ export class VersionSwitcher {
     const { state, quiescence } = this.#driver.replica;
     const { leadershipSerial } = state;
     const hasTerms = this.#driver.applier.version.rules >= TERMS_FROM;
-    const { rules: agreed = 0 } = this.agreement;
+    const { rules: agreed } = this.agreement;
     const rules = hasTerms ? agreed : Math.min(agreed, TERMS_FROM);
     if (this.#raisedIn === leadershipSerial && includesRules(this.#raisedTo, rules)) return true;
     if (hasTerms && !time.open(false)) return false;

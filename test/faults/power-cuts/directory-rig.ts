@@ -5,6 +5,7 @@
  *
  *   each run: open the directory ─▶ recover all logs ─▶ check ─▶ votes, promises and markers in any order ─▶ power cut
  */
+
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,6 +13,7 @@ import { softwareChecksum } from '../../../src/base/crc32c.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../src/base/limits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
+import { RULES_13 } from '../../../src/base/rules.ts';
 import { type OpenedDirectory, openDirectory } from '../../../src/storage/datadir/cluster-directory.ts';
 import { ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE } from '../../../src/storage/wal/format.ts';
 import { openWal } from '../../../src/storage/wal/open.ts';
@@ -226,6 +228,7 @@ export class DirectoryRig {
     const mayRejoin = isLost ? 'rejoin' : lostReplicas;
     const isFirst = this.cuts === 0;
     const opened = openDirectory({
+      rules: RULES_13,
       directory: this.#root,
       replicas: 3,
       shards: this.#logCount * GROUPS_PER_LOG,

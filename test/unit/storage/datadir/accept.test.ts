@@ -1,9 +1,11 @@
 /** An operator takes a directory as it is. */
+
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
@@ -70,7 +72,14 @@ test('names that are no other members, or that leave no majority, are rejected',
 });
 
 test('every replica of an in-process cluster is examined', () => {
-  openDirectory({ directory: root, replicas: 3, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
+  openDirectory({
+    rules: RULES_13,
+    directory: root,
+    replicas: 3,
+    shards: 1,
+    workers: 1,
+    lostReplicas: 'refuse',
+  }).release();
   assert.equal(
     acceptDirectory(root).map(({ wasInDoubt }) => wasInDoubt),
     [false, false, false],

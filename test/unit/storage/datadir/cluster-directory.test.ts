@@ -1,4 +1,5 @@
 /** The directory is made once, belongs to one cluster and one process, and is never started empty by mistake (S13). */
+
 import {
   cpSync,
   existsSync,
@@ -16,6 +17,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { type OpenedDirectory, openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { mintId } from '../../../../src/storage/datadir/files.ts';
 import { readCounted } from '../../../../src/storage/datadir/start-count.ts';
@@ -41,6 +43,7 @@ const identity = (replica: number) =>
 
 function open(changes: Partial<Parameters<typeof openDirectory>[0]> = {}): OpenedDirectory {
   return openDirectory({
+    rules: RULES_13,
     directory: join(root, 'data'),
     replicas: 3,
     shards: 4,

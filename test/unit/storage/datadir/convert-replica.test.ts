@@ -1,9 +1,11 @@
 /** The home of a replica opens as a node's directory: once, whole, and only as what it was. */
+
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { type OpenedDirectory, openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { movedCluster } from '../../../../src/storage/datadir/convert-replica.ts';
 import { clusterIdOf, openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
@@ -18,7 +20,14 @@ test.before.each((context) => {
 test.after.each(({ root }) => rmSync(root, { recursive: true, force: true }));
 
 const openCluster = (root: string): OpenedDirectory =>
-  openDirectory({ directory: join(root, 'data'), replicas: 3, shards: 5, workers: 2, lostReplicas: 'refuse' });
+  openDirectory({
+    rules: RULES_13,
+    directory: join(root, 'data'),
+    replicas: 3,
+    shards: 5,
+    workers: 2,
+    lostReplicas: 'refuse',
+  });
 
 /** A cluster that was opened, and closed; its id. */
 function makeCluster(root: string): number {

@@ -1,16 +1,19 @@
 /** A directory is never taken for an empty one because it was opened with the wrong function. */
+
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 
 const test = suite<{ root: string }>('storage/datadir/directory-kinds');
 const COMMON = { shards: 1, workers: 1, lostReplicas: 'refuse' } as const;
 
-const asCluster = (directory: string): void => openDirectory({ ...COMMON, directory, replicas: 3 }).release();
+const asCluster = (directory: string): void =>
+  openDirectory({ rules: RULES_13, ...COMMON, directory, replicas: 3 }).release();
 const asNode = (directory: string, bootstrap = true): void =>
   openNodeDirectory({ ...COMMON, directory, cluster: 'synod', id: 1, memberIds: [1], bootstrap }).release();
 

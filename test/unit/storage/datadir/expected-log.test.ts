@@ -1,9 +1,11 @@
 /** Every reader of a WAL compares it with the same facts from its data directory (rule T18). */
+
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { readExpectedLog } from '../../../../src/storage/datadir/expected-log.ts';
 import { readJson, writeDurably } from '../../../../src/storage/datadir/files.ts';
@@ -69,7 +71,7 @@ test('an end tells leftovers apart until a start has checked it, but not if rele
 });
 
 test("so does a cluster's directory", ({ root }) => {
-  const directory = openDirectory({ ...LAYOUT, directory: root, replicas: 2 });
+  const directory = openDirectory({ rules: RULES_13, ...LAYOUT, directory: root, replicas: 2 });
   directory.settle();
   directory.release([[], [4096, 8192]]);
   const identity = { clusterId: directory.clusterId, nodeId: 2, logNumber: 0 };

@@ -1,9 +1,11 @@
 /** Tools work on the directory of a node only while it does not run, and know whose it is. */
+
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import { appendAuditLine, lockOfflineDirectory } from '../../../../src/storage/datadir/offline-directory.ts';
@@ -39,7 +41,14 @@ test('other kinds of directory are rejected with a description', ({ root }) => {
   writeRestored(root, { clusterId: 1, shards: 1, routesByTag: true, origin: {} });
   assert.throws(() => lockOfflineDirectory(root), /has not started yet: start it/);
   rmSync(join(root, 'restored.json'));
-  openDirectory({ directory: root, replicas: 1, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
+  openDirectory({
+    rules: RULES_13,
+    directory: root,
+    replicas: 1,
+    shards: 1,
+    workers: 1,
+    lostReplicas: 'refuse',
+  }).release();
   assert.throws(() => lockOfflineDirectory(root), /holds all replicas of an in-process cluster/);
   assert.throws(() => lockOfflineDirectory(join(root, 'replica-0')), /open the directory above it with openCluster/);
 });

@@ -1,9 +1,11 @@
 /** A restored directory becomes that of any node, or of a cluster in one process, once. */
+
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { RULES_13 } from '../../../../src/base/rules.ts';
 import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
@@ -62,7 +64,8 @@ test('a restored.json that an earlier copy has left does not make a member set i
 for (const kind of ['node', 'cluster'])
   test(`a restored directory that was copied over another ${kind}'s is refused`, ({ root }) => {
     const options = { directory: root, replicas: 1, shards: 2, workers: 1, lostReplicas: 'refuse' as const };
-    const open = () => (kind === 'node' ? openNodeDirectory(asked(root)) : openDirectory(options));
+    const open = () =>
+      kind === 'node' ? openNodeDirectory(asked(root)) : openDirectory({ ...options, rules: RULES_13 });
     open().release();
     writeRestored(root, { ...HOME, clusterId: 100 });
     assert.throws(open, /files of another cluster.*again into an empty directory/);
@@ -70,12 +73,12 @@ for (const kind of ['node', 'cluster'])
 
 test('every replica of an in-process cluster gets the restored state', ({ root }) => {
   const options = { directory: root, replicas: 3, shards: 2, workers: 1, lostReplicas: 'refuse' as const };
-  const cluster = openDirectory(options);
+  const cluster = openDirectory({ ...options, rules: RULES_13 });
   assert.equal([cluster.clusterId, cluster.isUnverified(1)], [99, false]);
   cluster.release();
   for (const replica of [0, 1, 2]) assert.ok(existsSync(join(root, `replica-${replica}`, IMAGE)));
   assert.not(existsSync(join(root, 'snapshots')));
-  openDirectory(options).release();
+  openDirectory({ ...options, rules: RULES_13 }).release();
 });
 
 test('another shard count is refused with the stored one, and nothing changes', ({ root }) => {
