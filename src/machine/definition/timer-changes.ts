@@ -2,7 +2,7 @@
 import { binaryText } from '../../base/binary-text.ts';
 import { UNORDERED_DIGESTS_FROM } from '../../base/rules.ts';
 import { compareNames, isShortAscii } from '../../base/utf8.ts';
-import { commandBudget, TIMER_COST } from '../environment/command-budget.ts';
+import { BUDGET_BYTES, commandBudget, TIMER_COST } from '../environment/command-budget.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { TIMER_NAME_BYTES_MAX, type TimerChange, type TimerWriter } from '../timers.ts';
 import { recycle, spareCopy, spareUtf8 } from './spare-bytes.ts';
@@ -26,11 +26,10 @@ export interface Savepoints {
 }
 
 /**
- * Replaced changes are dropped whenever the cost of all changes has doubled, within these bounds for its growth. A lookup
- * for each change would slow every command. The bounds belong to the rules, like the budget.
+ * Replaced changes are dropped when all changes cost this much, because a lookup for each would slow every command. If that
+ * frees less than half, it is not tried again, so that a loop of distinct timers ends soon. This belongs to the rules.
  */
-const GROWTH_MIN = 1 << 20;
-const GROWTH_MAX = 1 << 25;
+const HELD_MAX = BUDGET_BYTES / 2;
 
 export class TimerChanges {
   /** Only a store-backed machine has them. */
@@ -39,7 +38,7 @@ export class TimerChanges {
   /** The number of changes that the call has made, including those that are gone. */
   count = 0;
   /** The cost that may be added until replaced changes are dropped. */
-  #room = GROWTH_MIN;
+  #room = HELD_MAX;
 
   /** Adds a change of a timer of the routing key `bytes[from, to)`. */
   add(
@@ -71,27 +70,32 @@ export class TimerChanges {
 
   /** Keeps the last change of each timer, and those that would be the last if a running call were undone. */
   #dropReplaced(): void {
-    const seen = new Set<string>();
+    const namesByGroup = new Map<string, Set<string>>();
     const kept: PendingChange[] = [];
-    let cost = 0;
+    let [cost, names] = [0, new Set<string>()];
+    let later: PendingChange | undefined;
     for (const change of this.#changes?.toReversed() ?? []) {
       const { route, name, size, savepoint } = change;
-      const id = `${this.savepoints?.countAround(savepoint)} ${route.length} ${binaryText(route, 0, route.length)}${name}`;
-      if (seen.has(id)) commandBudget.refund(TIMER_COST, size);
+      if (route !== later?.route || savepoint !== later.savepoint) {
+        const group = `${this.savepoints?.countAround(savepoint)} ${binaryText(route, 0, route.length)}`;
+        names = namesByGroup.getOrInsertComputed(group, () => new Set());
+      }
+      later = change;
+      if (names.has(name)) commandBudget.refund(TIMER_COST, size);
       else {
-        seen.add(id);
+        names.add(name);
         kept.push(change);
         cost += TIMER_COST + size;
       }
     }
     this.#changes = kept.reverse();
-    this.#room = Math.min(Math.max(cost, GROWTH_MIN), GROWTH_MAX);
+    this.#room = 2 * cost <= HELD_MAX ? HELD_MAX - cost : Number.POSITIVE_INFINITY;
   }
 
   discard(): void {
     this.#changes = undefined;
     this.count = 0;
-    this.#room = GROWTH_MIN;
+    this.#room = HELD_MAX;
   }
 
   /** Undoes the changes after the first `count`. */

@@ -34,6 +34,8 @@ const machine: Any = defineMachine({
   query: (state: Any) => state.get('log'),
 });
 
+const success = (stdout: string) => ({ code: 0, stdout, stderr: '' });
+
 async function serve(options: object) {
   const db: Any = await openTestCluster({ shards: 4, timeoutMs, ...options });
   const entries = (['read', 'write'] as const).map((role) => ({ name: role, role, token: digestOf(role) }));
@@ -103,14 +105,17 @@ test('--all covers every shard once, although they fail again, and keeps the ord
   assert.ok(new Set(others.map((key) => db.shardOf(key))).size > 1);
   await fail('ann', { count: 300 });
   await db.propose('bob', { type: 'open' });
-  assert.is((await run('write', 'retry', '--all', '--only', 'messages')).stdout, 'retried 0 timers and 300 messages\n');
+  assert.equal(
+    await run('write', 'retry', '--all', '--only', 'messages'),
+    success('retried 0 timers and 300 messages\n'),
+  );
   await db.delivered();
   assert.equal(await db.read('bob', null), [...Array(300).keys()]);
   for (const key of others) await fail(key, { count: 1 });
-  assert.is((await run('write', 'retry', '--all')).stdout, 'retried 303 timers and 0 messages\n');
+  assert.equal(await run('write', 'retry', '--all'), success('retried 303 timers and 0 messages\n'));
   await db.advance(1);
-  assert.is((await run('write', 'remove', '--all')).stdout, 'removed 303 timers and 0 messages\n');
-  assert.is((await run('read', 'list')).stdout, '');
+  assert.equal(await run('write', 'remove', '--all'), success('removed 303 timers and 0 messages\n'));
+  assert.equal(await run('read', 'list'), success(''));
 });
 
 test('it needs exactly one of an id and --all, and a store-backed machine', async () => {

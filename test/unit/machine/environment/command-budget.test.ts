@@ -144,7 +144,7 @@ test('replaced timers are refunded, and an undone call restores the timer that i
   };
   const [own, kept] = [replace('own', TOO_MANY_LARGE), job(replace('kept', 40))];
   const undone = job((state, context) => {
-    replace('undone', 40)(state, context);
+    replace('undone', 1200)(state, context);
     throw refusal('NO');
   });
   const command = job((state, context) => {
