@@ -5,14 +5,7 @@
  * delays of jobs and rate limits, whose entries are rewritten. The timers and values that have ended in the outage get the
  * dates at which they did, and so expire in their order (timer-order.ts).
  */
-import {
-  CALENDAR_BASE,
-  CHANGE_EXPIRY,
-  EXPIRIES_MAX,
-  LEASE_ID_MAX,
-  PARKED_DELAYED,
-  PARKED_TIMER,
-} from '../../api/wire/kv/layout.ts';
+import { CALENDAR_BASE, CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_DELAYED, PARKED_TIMER } from '../../api/wire/kv/layout.ts';
 import { hasPrefix } from '../../api/wire/kv/partition-format.ts';
 import { CATCH_UP_KEY, parkedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
@@ -21,13 +14,10 @@ import { DECIMAL_WORDS, readDecimal, writeDecimal } from './decimal.ts';
 import { LATER } from './job-scan.ts';
 import { blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
 import type { KvRecords } from './records.ts';
-import { expiryAt } from './timer-order.ts';
+import { datedUpTo, expiryAt, JITTER_MS } from './timer-order.ts';
 
-// None of these numbers may change without a new level of rules.
-/** Two leaders' wall clocks may differ by this much without ending a TTL early. */
-export const CLOCK_ERROR_MS = 1000;
-/** The calendars of one wall clock differ by less than this. */
-const JITTER_MS = 100;
+/** Two leaders' wall clocks may differ by this much without ending a TTL early. It must not change without a new level. */
+const CLOCK_ERROR_MS = 1000;
 const US_PER_MS = 1000;
 
 const NOTHING = new Uint8Array(0);
@@ -79,8 +69,7 @@ function* countOutage(records: KvRecords, ms: number, logTimeMs: number, offsetB
   const { store, order } = records;
   const endMs = logTimeMs + ms;
   const { keepsTimers } = order;
-  const hold = (_records: KvRecords, block: number): void =>
-    void store.setExpiry(block, records.hashOf(block), expiryAt(store.expiry(block) + offsetBefore));
+  const hold = (_records: KvRecords, block: number): void => records.hold(block, offsetBefore);
   /** Returns the entry's new address, or 0 if it has ended. */
   const shorten = (block: number, end = remove): number => {
     if (store.expiry(block) > endMs) return store.setExpiry(block, records.hashOf(block), store.expiry(block) - ms);
@@ -135,11 +124,7 @@ function beginCatchUp(records: KvRecords, untilMs: number): void {
 /** Moves the dates up to `passedMs` back with the calendar, so that no value returns and no timer waits again. */
 function* keepDatesPassed(records: KvRecords, passedMs: number, ms: number): Generator<void> {
   const { store } = records;
-  const last = Math.min(expiryAt(passedMs), -LEASE_ID_MAX - 1);
-  const blocks: number[] = [];
-  for (store.bound.first(); store.bound.block !== 0 && store.expiry(store.bound.block) <= last; store.bound.next())
-    blocks.push(store.bound.block);
-  for (const [count, block] of blocks.entries()) {
+  for (const [count, block] of datedUpTo(store, passedMs).entries()) {
     if (count % EXPIRIES_MAX === 0) yield;
     heartbeat.beat();
     store.setExpiry(block, records.hashOf(block), expiryAt(store.expiry(block) - CALENDAR_BASE - ms));

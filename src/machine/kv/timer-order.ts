@@ -2,7 +2,8 @@
  * Lets late timers fire in the order of their due times, and shows each the machine's values of that time.
  *
  * A value that ends while a timer is due is *held*: callers no longer find it, but it stays stored until that timer has
- * fired. So is a timer that would otherwise overtake it. A running timer sees every stored value.
+ * fired. So is a timer that would otherwise overtake it. A running timer sees every stored value, whereas indexes and
+ * subscriptions learn of the end at once.
  *
  *   in the order of expiry   value   timer   timer │ value   lock      timer
  *                            removed due     due   │ held    removed   held
@@ -12,12 +13,14 @@
  * entries, so snapshots and resharding keep it.
  * @hot
  */
-import { CALENDAR_BASE, PARKED_TIMER, RESERVED_TIMER } from '../../api/wire/kv/layout.ts';
+import { CALENDAR_BASE, LEASE_ID_MAX, PARKED_TIMER, RESERVED_TIMER } from '../../api/wire/kv/layout.ts';
 import { CATCH_UP_KEY, DUE_RANGE, parkedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { areEqual, compareKeys, hashKey } from './block.ts';
 import type { DroppedPartitions } from './dropped-partitions.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
 
+/** The calendars of one wall clock differ by less than this. It must not change without a new level of rules. */
+export const JITTER_MS = 100;
 const OPENING_BRACE = 0x7b;
 const wordsOf = (key: Uint8Array): Int32Array => new Int32Array(key.buffer);
 const PARKED_TIMERS = wordsOf(parkedKey(PARKED_TIMER, new Uint8Array(0)));
@@ -31,6 +34,8 @@ export class TimerOrder {
   /** True if a machine takes the due timers, and if it keeps its values in this store. Both are set before each batch. */
   hasTimers = false;
   hasValues = false;
+  /** The log time of the last batch. */
+  readonly logTimeMs = new Float64Array(1);
   /** True while a timer or a migration runs. Nothing expires meanwhile. */
   showsHeld = false;
   readonly #store: KvHashTable;
@@ -91,3 +96,12 @@ export class TimerOrder {
 
 /** Returns the expiry field for a date. */
 export const expiryAt = (dateMs: number): number => CALENDAR_BASE + Math.max(1, dateMs);
+
+/** Returns the addresses of the entries with a date up to this one, in order. */
+export function datedUpTo(store: KvHashTable, dateMs: number): number[] {
+  const { bound } = store;
+  const last = Math.min(expiryAt(dateMs), -LEASE_ID_MAX - 1);
+  const blocks: number[] = []; // reason: only for a migration, or a step of the wall clock
+  for (bound.first(); bound.block !== 0 && store.expiry(bound.block) <= last; bound.next()) blocks.push(bound.block);
+  return blocks;
+}

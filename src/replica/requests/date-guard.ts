@@ -32,8 +32,8 @@ export class DateGuard {
   /** The last calendar that was applied when the wait began, and the time of that. Both outlast a batch. */
   #lastCalendarEnd = -1;
   readonly #sinceMs = new Float64Array(1);
-  /** True from the first query that has waited for timers until one need not. */
-  #awaitsTimers = false;
+  /** When a query first waited for the timers of the last outage, or Infinity. */
+  readonly #timersSinceMs = Float64Array.of(Number.POSITIVE_INFINITY);
 
   constructor(driver: GroupDriver, log: Pick<Wal, 'isFull'>) {
     this.#driver = driver;
@@ -65,7 +65,8 @@ export class DateGuard {
 
   /** Runs `QueryRunner.run`. Returns REPLY_OK if its reply is valid, WAIT, or the status with which it is refused. */
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): number {
-    const { applier } = this.#driver;
+    const driver = this.#driver;
+    const { applier } = driver;
     const { calendarEnd } = applier;
     // Commands and other lanes have also left dates.
     applier.takeEarliestDate();
@@ -74,29 +75,27 @@ export class DateGuard {
     if (!this.#sawOverdueKey() || calendarEnd > this.#firstFreshSlot) return REPLY_OK;
     if (calendarEnd !== this.#lastCalendarEnd) {
       this.#lastCalendarEnd = calendarEnd;
-      this.#beginWait();
+      driver.readClock();
+      this.#sinceMs[0] = driver.replica.state.clock[0];
     }
-    return this.#verdict();
+    const verdict = this.#refusal();
+    if (verdict === WAIT) this.#waitedAt = driver.appliedWatermark;
+    return verdict;
   }
 
   /** Returns REPLY_OK if a query of the user's machine may run, WAIT, or the status with which it is refused. */
-  admitsUserQuery(): number {
-    const wasWaiting = this.#awaitsTimers;
-    this.#awaitsTimers = this.#driver.applier.isCatchingUp;
-    if (!this.#awaitsTimers) return REPLY_OK;
-    if (!wasWaiting) this.#beginWait();
-    return this.#verdict();
-  }
-
-  #beginWait(): void {
-    this.#driver.readClock();
-    this.#sinceMs[0] = this.#driver.replica.state.clock[0];
-  }
-
-  #verdict(): number {
-    const verdict = this.#refusal();
-    if (verdict === WAIT) this.#waitedAt = this.#driver.appliedWatermark;
-    return verdict;
+  admitsUserQuery(bytes: Uint8Array, offset: number, length: number): number {
+    const { applier, replica } = this.#driver;
+    const since = this.#timersSinceMs;
+    if (!applier.isCatchingUp) since[0] = Number.POSITIVE_INFINITY;
+    else if (applier.awaitsTimers(bytes, offset, length)) {
+      if (this.#log.isFull) return REPLY_NO_SPACE;
+      this.#driver.readClock();
+      since[0] = Math.min(since[0], replica.state.clock[0]);
+      // Unless the backlog delays them, the timers fire in the next batch.
+      return applier.delaysTimers && replica.state.clock[0] - since[0] >= WAIT_MS_MAX ? REPLY_NO_CALENDAR : WAIT;
+    }
+    return REPLY_OK;
   }
 
   #refusal(): number {

@@ -7,7 +7,8 @@ import { sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
 import { encodeTrim } from '../../../src/api/wire/kv/message-commands.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { ONE_CLOCK_FROM, RULES_13 } from '../../../src/base/rules.ts';
+import { ONE_CLOCK_FROM, RULES_13, rulesOf } from '../../../src/base/rules.ts';
+import { combineMachines } from '../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';
 import type { MessageSource } from '../../../src/machine/hosted-machine.ts';
@@ -62,6 +63,7 @@ function start(
   const replica = new AppliedMachine(machine, options, { name: 'late' }, slice);
   fired = [];
   replica.raiseRules(level);
+  if (machine.definition.version === 1) replica.switchTo(1);
   replica.apply();
   return replica;
 }
@@ -231,12 +233,80 @@ test('while the backlog delays the timers of an outage, commands are refused, an
   assert.equal([replica.applier.isCatchingUp, replica.propose('ann', {})], [false, timers.length]);
 });
 
-test('a full backlog refuses no command that sends nothing, if no timer fell due in the outage', () => {
+test('without an outage, a full backlog refuses no command that sends nothing', () => {
   const replica = start();
   replica.propose('ann', { timers: range(12, 2000, 10), action: 'send' });
   run(replica, 5000);
   assert.ok(fired.length < 12);
   assert.is(replica.propose('ann', {}), fired.length);
+});
+
+type Reader = { count(prefix: []): number; list(prefix: []): unknown[] };
+
+const indexed = (transactions: 'partitioned' | boolean) => {
+  const kind = defineMachine<Command, null, unknown>({
+    state: 'store',
+    apply: MACHINE.definition.apply,
+    onTimer: (_state: unknown, _timer: unknown, { send }: { send(key: string, command: Command): void }) =>
+      send('other', { values: new Array(400).fill(1000) }),
+    query: (_state: unknown, _query: unknown, { index }: { index(name: string): Reader }) => [
+      index('all').count([]),
+      index('all').list([]).length,
+    ],
+    indexes: { all: { of: '*', by: () => [1] } },
+  } as never);
+  return combineMachines({ name: 'late', version: 1, transactions, kinds: { '': kind } } as never);
+};
+
+for (const [reach, transactions, keys, refused] of [
+  ['routing key', false, ['ann', 'an', 'anna', 'bob'], 1],
+  ['partition', 'partitioned', ['{a}ann', '{a}b', '{ab}ann', '{b}ann'], 2],
+  ['shard', true, ['ann', 'an', 'anna', 'bob'], 4],
+] as const)
+  test(`the delayed timers of an outage keep callers only from their ${reach}`, () => {
+    const replica = start(indexed(transactions), undefined, rulesOf(ONE_CLOCK_FROM, transactions === true));
+    replica.propose(keys[0], { timers: range(12, 2000, 10) });
+    replica.propose(keys[3], { timers: [2 * DAY_MS] });
+    stop(replica, DAY_MS);
+    const expected = keys.map((_, at) => at < refused);
+    const queries = keys.map((key) => replica.protocol.encodeQuery(key, null));
+    assert.equal(
+      queries.map((query) => replica.applier.awaitsTimers(query, 0, query.length)),
+      expected,
+    );
+    assert.equal(
+      keys.map((key) => codeOf(() => replica.propose(key, {})) === 'ERR_SYNOD_FULL'),
+      expected,
+    );
+  });
+
+test('an index answers without the values that are held, also after a restore', () => {
+  const machine = indexed(true);
+  const replica = start(machine, undefined, rulesOf(ONE_CLOCK_FROM, true));
+  const readIndex = (): unknown => {
+    while (replica.machine.indexes?.isBusy) replica.machine.indexes.step();
+    return replica.read('bob');
+  };
+  replica.propose('ann', { timers: range(12, 2000, 10) });
+  replica.propose('bob', { values: [3000, DAY_MS] });
+  assert.equal(readIndex(), [2, 2]);
+  run(replica, 5000);
+  assert.equal(readIndex(), [1, 1]);
+  replica.restart(machine);
+  assert.equal(readIndex(), [1, 1]);
+});
+
+test("a migration does not see an ended value for the sake of another key's timer, or of a later one", () => {
+  const seen: number[] = [];
+  const migrations = { 1: (state: StoreState) => void seen.push(...state.list<number>('').map(({ value }) => value)) };
+  const replica = start();
+  replica.propose('ann', { timers: range(501, 2000, 1), values: [5000] });
+  replica.propose('bob', { values: [5001] });
+  replica.propose('cy', { timers: [5500], values: [5002, 5501] });
+  run(replica, 6000);
+  replica.restart(defineMachine({ ...machineOf(1).definition, migrations } as never));
+  replica.switchTo(1);
+  assert.equal(seen, [5000, 5501]);
 });
 
 test('a calendar that goes back neither revives a held value nor delays a held timer', () => {

@@ -82,9 +82,9 @@ scripted('timers fire once and in order across a failover, and one that throws h
   await expectAt(operator, hosts, 'fired', ['first', 'last']);
 });
 
-scripted('log time stands still without a leader, and then a key expires at every node', async (operator) => {
+scripted("a value's TTL counts the time without a leader, and then ends at every node", async (operator) => {
   const hosts = await startVoters(operator, 3);
-  await propose(hosts[0], { type: 'hold', name: 'seat', ms: 8000 });
+  await propose(hosts[0], { type: 'hold', name: 'seat', ms: 28_000 });
   for (const host of hosts) await host.stop('kill');
   await operator.around.world.sleep(20_000);
   await operator.start(hosts);

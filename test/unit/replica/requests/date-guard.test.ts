@@ -119,4 +119,22 @@ test('if the leader cannot log a calendar, overdue reads stop holding up the oth
   assert.equal(ask(DATED), [ABSENT]);
 });
 
+test("a machine's query waits for the timers of an outage, and is refused only if the backlog keeps delaying them", () => {
+  const { cluster, ask, answers } = make([]);
+  const { applier } = cluster.members[1].driver;
+  const set = (fields: object): void => {
+    for (const [name, value] of Object.entries(fields))
+      Object.defineProperty(applier, name, { value, configurable: true });
+  };
+  Object.assign(applier.queries, { hasUserCode: true });
+  set({ isCatchingUp: true, awaitsTimers: (bytes: Uint8Array, offset: number) => bytes[offset] === DATED });
+  assert.equal(ask(PERMANENT, DATED), [FOUND]);
+  cluster.ticks(400);
+  assert.equal(answers(), []);
+  set({ delaysTimers: true });
+  assert.equal(ask(PERMANENT, DATED), [-REPLY_NO_CALENDAR, FOUND, -REPLY_NO_CALENDAR]);
+  set({ isCatchingUp: false });
+  assert.equal(ask(DATED), [FOUND]);
+});
+
 test.run();
