@@ -60,7 +60,7 @@ const FIRST_REPLY: Receiver<SentQuery> = {
   fail: ({ receiver, context }, error) => receiver.fail(context, error),
 };
 
-/** Sends the calls of a machine whose queries may use `context.index`. */
+/** Sends the calls of a machine whose queries may use `context.index`, or wait for timers (machine/hosting/catch-up). */
 export class IndexAwaitingSender implements Sender {
   readonly #host: ByteHost;
   readonly #sender: Sender;

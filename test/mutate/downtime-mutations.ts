@@ -10,7 +10,13 @@ const KEEPER = ['unit/replica/worker/time-keeper.test'];
 const LATE = ['unit/machine/late-timers.test'];
 
 export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
-  m('replica/apply/applier', 'rules >= ONE_CLOCK_FROM', 'rules >= 0', 'one clock: an old log counts it', LATE),
+  m(
+    'replica/apply/applier',
+    'hasOneClock = this.version.rules >= ONE_CLOCK_FROM',
+    'hasOneClock = true',
+    'one clock: an old log counts it',
+    LATE,
+  ),
   m('replica/apply/applier', 'this.#logTime[0] = 1;', ';', 'one clock: an outage at log time 0 ends nothing', LATE),
   m(DOWNTIME, 'keepsTimers && order.isValue(block)', 'false', 'one clock: a value ends before its timer', LATE),
   m(DOWNTIME, 'isDelayOfJob(keyOfBlock(store, block)) &&', '', "one clock: a job's claim ends early", KV),
@@ -37,8 +43,15 @@ export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
     'one clock: a read precedes a timer',
     ['unit/replica/requests/date-guard.test'],
   ),
+  m(SERVICE, 'kind === HEARTBEAT &&', 'false &&', 'downtime: a restarted follower trusts its clock', KEEPER),
   m(SERVICE, ' && message[ACCEPT_FLAGS] < PRECEDES_CALENDAR', '', 'downtime: a short leadership hides it', KEEPER),
-  m('replica/worker/time-keeper', 'this.#reopen();', ';', 'downtime: a level and a version hide it', KEEPER),
+  m(
+    'replica/worker/time-keeper',
+    '!needsTime && this.#openingEnd < 0',
+    'false',
+    'downtime: it precedes a new level',
+    KEEPER,
+  ),
   m('replica/worker/open-wal', 'data.hasServed === true', 'false', 'downtime: a resharding trusts a clock', [
     'sim/nodes/handlers/unequal-clocks.test',
   ]),

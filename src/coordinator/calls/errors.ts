@@ -155,9 +155,8 @@ export function replyError(
     case REPLY_NO_CALENDAR:
       return new SynodError(
         'ERR_SYNOD_TIMEOUT',
-        "The read found a key whose date has passed by this node's clock, but the shard cannot log its expiry, or it " +
-          'waited for timers that fell due while the shard was down. ' +
-          "Check the members' disks and clocks and the backlog of messages, and try again.",
+        "The read found a key whose date has passed by this node's clock, but the shard cannot log its expiry. " +
+          'Check the disks and clocks of the members, and try again.',
       );
     case REPLY_QUERY_FAILED:
       return queryFailure(bytes, offset, length);

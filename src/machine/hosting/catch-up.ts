@@ -12,7 +12,7 @@ import {
   REFUSAL_HEADER_BYTES,
 } from '../../api/wire/atomic-protocol.ts';
 import { OP_INDEX } from '../../api/wire/kv/index-format.ts';
-import { operationOf } from '../../api/wire/kv/message-commands.ts';
+import { operationOf, WAITING } from '../../api/wire/kv/message-commands.ts';
 import { FOLLOW_PREFIX_BYTES, isFollowQuery } from '../../api/wire/subscription-protocol.ts';
 import {
   EXTENDED_BYTES,
@@ -20,19 +20,23 @@ import {
   KEYED_HEADER_BYTES,
   keyEnd,
   TYPED_BACKLOG,
+  TYPED_INDEX_PENDING,
 } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { allowsTransactions } from '../../base/rules.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
 import { encodeRejection, writeReply } from '../definition/typed-replies.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { awaitsCatchUp } from '../kv/overdue-timers.ts';
 import type { KvRecords } from '../kv/records.ts';
 import type { AdaptedMachine } from './adapt-machine.ts';
 
-const REFUSAL = new SynodError(
-  'ERR_SYNOD_FULL',
-  "The key's timers must fire first, because they were due when the shard started again, but they wait for its backlog of messages. The command had no effect. Try again later, and check for failed messages and stopped shards.",
-);
+const NOTHING = new Uint8Array(0);
+const CAUSE =
+  'Timers that were due when the shard started again must fire first, but they wait for its backlog of messages.';
+const REMEDY = 'Try again later, and check for failed messages and stopped shards.';
+const REFUSAL = new SynodError('ERR_SYNOD_FULL', `${CAUSE} The command had no effect. ${REMEDY}`);
+const PENDING = encodeUtf8(`${CAUSE} ${REMEDY}`);
 
 export type Call = Pick<HostedCommand, 'bytes' | 'offset' | 'length' | 'rules'>;
 
@@ -59,7 +63,12 @@ export function afterCatchUp(
 ): AdaptedMachine['calls'] {
   return {
     isPartitioned: calls.isPartitioned === true,
-    query: (query, reply) => calls.query(query, reply),
+    query(query: HostedCommand, reply: HostedReply): void {
+      // The caller repeats the query, as for an index that is not up to date (client/index-wait).
+      if (!awaitsTimers(query)) calls.query(query, reply);
+      else if (operationOf(query.bytes, query.offset, query.length) === OP_INDEX) writeReply(reply, WAITING, NOTHING);
+      else writeReply(reply, TYPED_INDEX_PENDING, PENDING);
+    },
     apply(command: HostedCommand, reply: HostedReply): void {
       if (awaitsTimers(command)) refuse(command, reply);
       else calls.apply(command, reply);

@@ -76,7 +76,7 @@ function* countOutage(records: KvRecords, ms: number, logTimeMs: number, offsetB
     end(records, block);
     return 0;
   };
-  yield* shortenTtls(records, ms, endMs, (_, block) =>
+  yield* shortenTtls(records, ms, keepsTimers ? endMs : ms, (_, block) =>
     (keepsTimers && order.isValue(block) ? hold : remove)(records, block),
   );
   yield* eachWithTtl(records, TIMERS, (block) => shorten(block, hold));

@@ -8,17 +8,21 @@
  * from a majority, or from the old leader, and so learns of the last chosen slot unless that member has restarted since.
  *
  * A leader's slots before its first calendar do not count. It might fail before it has logged the downtime, which the
- * next leader must then do.
+ * next leader must then do. A replica that has just started also believes the heartbeat of a leader that was elected
+ * without it, because it may be needed before the next proposal.
  * @hot
  */
 import type { Slot } from '../../base/types.ts';
 import {
   ACCEPT,
   ACCEPT_FLAGS,
+  HEARTBEAT,
   LAST_SERVICE_AGE,
+  M_BALLOT,
   M_KIND,
   M_SLOT,
   PRECEDES_CALENDAR,
+  PREPARE,
   STATUS_REPLY,
   TRANSFER,
 } from '../../paxos/message.ts';
@@ -37,6 +41,8 @@ export class LastService {
   /** The last leadership in which this replica has logged a calendar, and the slot of its first. */
   #calendarSerial = -1;
   #calendarSlot: Slot = 0;
+  /** The highest ballot of an election that this replica has witnessed. */
+  readonly #electedBallot = Float64Array.of(-1);
 
   constructor(clock: DriverClock, state: { readonly leadershipSerial: number }) {
     this.#clock = clock;
@@ -70,6 +76,10 @@ export class LastService {
     if (!this.#precedesCalendar(slot)) this.#noteIteration();
   }
 
+  get #isKnown(): boolean {
+    return this.#atMs[0] !== Number.NEGATIVE_INFINITY;
+  }
+
   #precedesCalendar(slot: number): boolean {
     return this.#calendarSerial !== this.#state.leadershipSerial || slot < this.#calendarSlot;
   }
@@ -78,13 +88,15 @@ export class LastService {
   onSend(message: Float64Array): void {
     const kind = message[M_KIND];
     if (kind === ACCEPT) message[ACCEPT_FLAGS] = this.#precedesCalendar(message[M_SLOT]) ? PRECEDES_CALENDAR : 0;
-    else if ((kind === STATUS_REPLY || kind === TRANSFER) && this.#atMs[0] !== Number.NEGATIVE_INFINITY)
+    else if ((kind === STATUS_REPLY || kind === TRANSFER) && this.#isKnown)
       message[LAST_SERVICE_AGE] = 1 + Math.min(Math.floor(this.#clock.ms[0] - this.#atMs[0]), AGE_MS_MAX);
   }
 
   onReceive(message: Float64Array): void {
     const kind = message[M_KIND];
     if (kind === ACCEPT && message[ACCEPT_FLAGS] < PRECEDES_CALENDAR) this.#noteIteration();
+    else if (kind === PREPARE) this.#electedBallot[0] = Math.max(this.#electedBallot[0], message[M_BALLOT]);
+    else if (kind === HEARTBEAT && message[M_BALLOT] > this.#electedBallot[0] && !this.#isKnown) this.#noteIteration();
     else if ((kind === STATUS_REPLY || kind === TRANSFER) && message[LAST_SERVICE_AGE] > 0) {
       this.#clock.read();
       this.#atMs[0] = Math.max(this.#atMs[0], this.#clock.ms[0] - (message[LAST_SERVICE_AGE] - 1));

@@ -32,8 +32,6 @@ export class DateGuard {
   /** The last calendar that was applied when the wait began, and the time of that. Both outlast a batch. */
   #lastCalendarEnd = -1;
   readonly #sinceMs = new Float64Array(1);
-  /** When a query first waited for the timers of the last outage, or Infinity. */
-  readonly #timersSinceMs = Float64Array.of(Number.POSITIVE_INFINITY);
 
   constructor(driver: GroupDriver, log: Pick<Wal, 'isFull'>) {
     this.#driver = driver;
@@ -85,17 +83,10 @@ export class DateGuard {
 
   /** Returns REPLY_OK if a query of the user's machine may run, WAIT, or the status with which it is refused. */
   admitsUserQuery(bytes: Uint8Array, offset: number, length: number): number {
-    const { applier, replica } = this.#driver;
-    const since = this.#timersSinceMs;
-    if (!applier.isCatchingUp) since[0] = Number.POSITIVE_INFINITY;
-    else if (applier.awaitsTimers(bytes, offset, length)) {
-      if (this.#log.isFull) return REPLY_NO_SPACE;
-      this.#driver.readClock();
-      since[0] = Math.min(since[0], replica.state.clock[0]);
-      // Unless the backlog delays them, the timers fire in the next batch.
-      return applier.delaysTimers && replica.state.clock[0] - since[0] >= WAIT_MS_MAX ? REPLY_NO_CALENDAR : WAIT;
-    }
-    return REPLY_OK;
+    const { applier } = this.#driver;
+    // The timers fire in the next batch. If the backlog delays them, the query's reply makes its caller wait instead.
+    if (!applier.isCatchingUp || applier.delaysTimers || !applier.awaitsTimers(bytes, offset, length)) return REPLY_OK;
+    return this.#log.isFull ? REPLY_NO_SPACE : WAIT;
   }
 
   #refusal(): number {

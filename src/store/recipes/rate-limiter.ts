@@ -1,6 +1,6 @@
 /**
- * A token bucket per key, shared by all processes. A bucket refills steadily according to the shard's replicated clock
- * (log time), and each call costs one command.
+ * A token bucket per key, shared by all processes. A bucket refills steadily by the shard's log time and downtime,
+ * and each call costs one command.
  */
 
 import type { CallOptions } from '../../api/options.ts';

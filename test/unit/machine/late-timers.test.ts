@@ -216,6 +216,7 @@ test('while the backlog delays the timers of an outage, commands are refused, an
     codeOf(() => replica.propose('ann', {})),
     'ERR_SYNOD_FULL',
   );
+  assert.equal([codeOf(() => replica.read('ann')), replica.read('bob')], ['ERR_SYNOD_TIMEOUT', 0]);
   const keys = replica.machine.store?.storeKeys();
   replica.apply(Buffer.concat([sidecarPrefix(), encodeAtomic([], [item.put(Buffer.from('lock'), Buffer.of(1), 70)])]));
   assert.is(replica.applier.dueMs, replica.applier.logTimeMs + 70);

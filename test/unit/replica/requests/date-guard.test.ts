@@ -119,7 +119,7 @@ test('if the leader cannot log a calendar, overdue reads stop holding up the oth
   assert.equal(ask(DATED), [ABSENT]);
 });
 
-test("a machine's query waits for the timers of an outage, and is refused only if the backlog keeps delaying them", () => {
+test("a machine's query waits for the timers of an outage, but not in its lane if the backlog delays them", () => {
   const { cluster, ask, answers } = make([]);
   const { applier } = cluster.members[1].driver;
   const set = (fields: object): void => {
@@ -132,8 +132,8 @@ test("a machine's query waits for the timers of an outage, and is refused only i
   cluster.ticks(400);
   assert.equal(answers(), []);
   set({ delaysTimers: true });
-  assert.equal(ask(PERMANENT, DATED), [-REPLY_NO_CALENDAR, FOUND, -REPLY_NO_CALENDAR]);
-  set({ isCatchingUp: false });
+  assert.equal(ask(PERMANENT, DATED), [FOUND, FOUND, FOUND]);
+  set({ isCatchingUp: false, delaysTimers: false });
   assert.equal(ask(DATED), [FOUND]);
 });
 

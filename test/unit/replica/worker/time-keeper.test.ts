@@ -1,8 +1,10 @@
 /** The terms, log times and calendars that a leader gives its batches (S19). */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RULES_07, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
-import { ACCEPT, M_KIND } from '../../../../src/paxos/message.ts';
+import { ACCEPT, HEARTBEAT, M_KIND, MESSAGE_FIELDS } from '../../../../src/paxos/message.ts';
+import { LastService } from '../../../../src/replica/group/last-service.ts';
 import { fakeStore } from '../../../support/fake-store.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
@@ -96,6 +98,14 @@ class Scene {
   terms(): number[] {
     return this.drivers.map(({ applier }) => applier.term);
   }
+}
+
+/** Something waits for its time, and the leader has yet to log its first calendar. */
+function waitingScene(rules: number): Scene {
+  const scene = new Scene();
+  scene.setDue(HOUR_MS);
+  scene.agree(rules);
+  return scene;
 }
 
 const test = suite('replica/worker/time-keeper');
@@ -326,8 +336,7 @@ test('quiesced followers replace a silent leader after one missed checkpoint', (
 
 test('only the first calendar of a leader counts downtime, and only from RULES_13 on', () => {
   for (const rules of [RULES_08, RULES_13]) {
-    const scene = new Scene(rules);
-    scene.setDue(HOUR_MS);
+    const scene = waitingScene(rules);
     scene.cluster.ticks(150);
     scene.stepMs = HOUR_MS;
     scene.cluster.ticks(150);
@@ -336,8 +345,7 @@ test('only the first calendar of a leader counts downtime, and only from RULES_1
 });
 
 test('a leader that saw the shard run limits the downtime to what it has measured, whatever its wall clock says', () => {
-  const scene = new Scene(RULES_13);
-  scene.setDue(HOUR_MS);
+  const scene = waitingScene(RULES_13);
   scene.cluster.ticks(100);
   scene.drivers[1].wallMs = () => scene.wallMs + HOUR_MS;
   for (const successor of [1, 0, 1, 0]) {
@@ -354,11 +362,12 @@ test('a leader that saw the shard run limits the downtime to what it has measure
 
 for (const how of ['a transfer', 'an election'])
   test(`a member that has not seen the shard run learns of it in ${how}`, () => {
-    const scene = new Scene(RULES_13);
+    const scene = waitingScene(RULES_13);
     const { lastService } = scene.drivers[1];
     const onReceive = lastService.onReceive.bind(lastService);
     lastService.onReceive = (message) => (message[M_KIND] === ACCEPT ? undefined : onReceive(message));
-    scene.setDue(HOUR_MS);
+    scene.drivers[2].replica.inputs.setLagging(true);
+    scene.drivers[2].replica.inputs.setLagging = () => {};
     scene.cluster.ticks(500);
     const down = new Set(how === 'a transfer' ? [] : [0]);
     if (down.size === 0) scene.drivers[0].transfer(1);
@@ -371,13 +380,37 @@ for (const how of ['a transfer', 'an election'])
   });
 
 test('a leader that leaves before its first calendar leaves the downtime to its successor', () => {
-  const scene = new Scene(RULES_13);
+  const scene = new Scene(RULES_08);
   assert.ok(scene.slots() > 0);
   for (const { lastService } of scene.drivers) assert.is(lastService.downMsMax(), NEVER);
   scene.setDue(HOUR_MS);
+  scene.cluster.members[1].host.agreeOnMachine({ isAgreed: false, rules: RULES_13 });
   scene.drivers[0].transfer(1);
   scene.cluster.ticks(50);
   assert.equal([scene.cluster.leader(), scene.machines[2].downtimes], [1, [NEVER]]);
+});
+
+test('a member that has started beside a running leader needs only its heartbeat', () => {
+  const { driver } = new Scene(RULES_13).cluster.members[1];
+  const lastService = new LastService({ ms: Float64Array.of(5000), read: () => {} }, driver.replica.state);
+  const heartbeat = new Float64Array(MESSAGE_FIELDS);
+  heartbeat[M_KIND] = HEARTBEAT;
+  lastService.onReceive(heartbeat);
+  assert.ok(lastService.downMsMax() <= 0);
+});
+
+test('a leader that raises the level logs the downtime after it, and ahead of its reads', () => {
+  const scene = new Scene(RULES_08);
+  scene.drivers[0].transfer(1);
+  const { replica } = scene.drivers[1];
+  scene.cluster.members[1].host.agreeOnMachine({ isAgreed: false, rules: RULES_13 });
+  Object.assign(scene.machines[1], { due: HOUR_MS });
+  const before = scene.slots(1);
+  for (let turn = 0; !replica.isLeader; turn++) scene.cluster.turn(new Set(turn % 2 === 0 ? [1] : [0, 2]));
+  scene.cluster.settle(new Set([0, 2]));
+  assert.equal([replica.readIndex, replica.commitWatermark], [before + 2, before]);
+  scene.cluster.ticks(10);
+  assert.equal(scene.machines[1].downtimes, [NEVER]);
 });
 
 test('the downtime precedes a switch of the version, even if a level of rules has come first', () => {
