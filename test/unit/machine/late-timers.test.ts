@@ -289,7 +289,7 @@ test('an index answers without the values that are held, also after a restore', 
     return replica.read('bob');
   };
   replica.propose('ann', { timers: range(12, 2000, 10) });
-  replica.propose('bob', { values: [3000, DAY_MS] });
+  replica.propose('bob', { values: [3000, 5050] });
   assert.equal(readIndex(), [2, 2]);
   run(replica, 5000);
   assert.equal(readIndex(), [1, 1]);
