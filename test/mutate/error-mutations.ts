@@ -41,7 +41,7 @@ export const ERROR_MUTATIONS: readonly Mutation[] = [
   m(WATCH, 'rules >= UNHANDLED_REJECTIONS_FROM', 'true', 'errors: old rejections replay as caught', PROMISES),
   m(WATCH, '|| isNoted(reason)', '', "errors: the state's error in a chained promise commits half", PROMISES),
   m(DEFERRED, "?.includes('unreplicated')", " === ''", 'errors: await is refused in unreplicated', AWAITS),
-  m(DEFERRED, 'this.#tokens.declaredIn(span)', 'new Set()', 'errors: a minified logger is refused', AWAITS),
+  m(DEFERRED, 'tokens.declaredIn(span)', 'new Set()', 'errors: a minified logger is refused', AWAITS),
   m(DEFERRED, '|| handles.mayChange(use)', '', 'errors: any helper hides await', AWAITS),
   m(
     'machine/plain-state/plain-machine',

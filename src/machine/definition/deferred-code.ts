@@ -14,6 +14,8 @@ const TAKES_NOTHING = /^(?:async )?(?:function (?:[\w$]+ )?)?\( \) /;
 /** After these tokens, `await` names a field. An operator would need an operand. */
 const ENDS_NAME = [':', '=', ';', '}'];
 const ASSIGNS = /^(?:\+\+|--|(?:[-+*/%&|^?]*|<<|>>>?)=)$/;
+/** The methods that change an array, a map, a set or a date. */
+const MUTATES = /^(?:push|pop|shift|unshift|splice|sort|reverse|fill|add|delete|clear|set\w*)$/;
 
 function isAwait(tokens: FunctionTokens, at: number): boolean {
   const { all } = tokens;
@@ -30,41 +32,59 @@ function calleeOf(tokens: FunctionTokens, open: number): { at: number; isMethod:
   return { at, isMethod: !isImported && !tokens.isVariable(at) };
 }
 
-/** The variables through which a handler reaches its state and context. */
+/** The variables through which one `async` function of a handler can reach the state and the context. */
 class Handles {
   readonly #tokens: FunctionTokens;
+  readonly #span: Span;
   readonly #isStore: boolean;
   readonly #state: string[];
   readonly #context: string[];
-  /** These two, and the variables of the handler's body whose values use them. */
+  /** These two, and the variables of the enclosing blocks whose values use them. */
   readonly #names: Set<string>;
+  /** Minifiers give the function's own variables the same names. */
+  readonly #own: Set<string>;
 
-  constructor(tokens: FunctionTokens, isStore: boolean) {
-    const { parameters, body } = tokens.head();
+  constructor(tokens: FunctionTokens, span: Span, isStore: boolean) {
     this.#tokens = tokens;
+    this.#span = span;
     this.#isStore = isStore;
-    [this.#state = [], , this.#context = []] = parameters;
+    this.#own = tokens.declaredIn(span);
+    [this.#state = [], , this.#context = []] = tokens.head().parameters;
     this.#names = new Set([...this.#state, ...this.#context]);
-    for (const [from, to] of tokens.declarationsOf(body))
+    for (const [from, to] of tokens.groupsAround(span[0]).flatMap((open) => tokens.declarationsOf(open)))
       if (tokens.usesOf(this.#names, [from, to]).length > 0)
         for (const name of tokens.namesOf(from)) this.#names.add(name);
   }
 
-  /** Returns the indexes at which a function uses them. Minifiers give its own variables the same names. */
-  usesIn(span: Span): number[] {
-    return this.#tokens.usesOf(this.#names.difference(this.#tokens.declaredIn(span)), span);
+  /** Returns the indexes at which the function uses them. */
+  uses(): number[] {
+    return this.#tokens.usesOf(this.#names.difference(this.#own), this.#span);
+  }
+
+  /** True if the function changes what a loop or a callback has taken from a plain state. */
+  changesPart(isCallback: boolean): boolean {
+    const tokens = this.#tokens;
+    const [from] = this.#span;
+    const statement = tokens.split(tokens.head().body, [';', ',']).find(([, end]) => end > from);
+    const before: Span = [statement?.[0] ?? 0, from];
+    if (this.#isStore || tokens.usesOf(this.#names, before).length === 0) return false;
+    const parts = tokens.declaredIn(before).difference(this.#own);
+    const parameter = from + (tokens.all[from + 1] === 'function' ? 2 : 1);
+    if (isCallback) for (const name of tokens.namesOf(parameter)) parts.add(name);
+    return tokens.usesOf(parts, this.#span).some((at) => tokens.isMember(at + 2) && this.mayChange(at));
   }
 
   /** False if the use at `at` only reads a value. */
   mayChange(at: number): boolean {
     const tokens = this.#tokens;
     const { all } = tokens;
+    if (this.#isStore && this.#state.includes(all[at])) return !['get', 'list', 'ttlMs'].includes(all[at + 2]);
     let end = at + 1;
     while (all[end] === '[' || tokens.isMember(end) || tokens.isMember(end + 1)) end = tokens.after(end);
-    const isState = this.#state.includes(all[at]);
-    if (isState && this.#isStore) return !['get', 'list', 'ttlMs'].includes(all[at + 2]);
-    if (all[end] === '(') return end === at + 1 || (end === at + 3 && this.#context.includes(all[at]));
-    return isState && ASSIGNS.test(all[end] ?? '');
+    if (all[end] === '(' && (end === at + 1 || (end === at + 3 && this.#context.includes(all[at])))) return true;
+    if (this.#isStore) return false;
+    if (all[end] === '(') return MUTATES.test(all[end - 1]);
+    return ASSIGNS.test(all[end] ?? '') || ['++', '--', 'delete'].includes(all[at - 1]);
   }
 }
 
@@ -76,7 +96,6 @@ export function defers(source: string, isStore: boolean): boolean {
   if (!source.includes('await')) return false;
   const tokens = new FunctionTokens(source);
   const { all } = tokens;
-  const handles = new Handles(tokens, isStore);
   let loggerEnd = 0;
   for (let at = 0; at < all.length; at++) {
     if (all[at] === '(') {
@@ -90,7 +109,9 @@ export function defers(source: string, isStore: boolean): boolean {
       if (!all.slice(from, to).some((_, i) => isAwait(tokens, from + i))) continue;
       const isCalled = all[to] === '(' || (all[to] === ')' && all[to + 1] === '(');
       const mayRead = at < loggerEnd || isCalled;
-      if (handles.usesIn([from, to]).some((use) => !mayRead || handles.mayChange(use))) return true;
+      const handles = new Handles(tokens, [from, to], isStore);
+      if (handles.uses().some((use) => !mayRead || handles.mayChange(use))) return true;
+      if (handles.changesPart(!isCalled)) return true;
     }
   }
   return false;

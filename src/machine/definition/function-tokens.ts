@@ -30,6 +30,11 @@ export class FunctionTokens {
     return (this.#closings.get(at) ?? at) + 1;
   }
 
+  /** Returns the opening brackets of the groups that hold the token at `at`, the outermost first. */
+  groupsAround(at: number): number[] {
+    return [...this.#closings.keys()].filter((open) => open < at && at < this.after(open)).reverse();
+  }
+
   isMember(at: number): boolean {
     return this.all[at - 1] === '.' || this.all[at - 1] === '?.';
   }

@@ -37,12 +37,18 @@ test('the state and the context are followed through the variables of the handle
     'limit(async () => { await 0; context.send("other"); });',
     'const { call: run } = context; limit(async () => { await run("other"); });',
     'const one = 1, add = (n) => state.put("n", n); limit(async () => add(await one));',
+    'if (command) { const add = (n) => state.put("n", n); limit(async () => add(await 1)); }',
     'function add(n) { state.put("n", n); } command.forEach(async (n) => add(await n));',
   ];
   expect(true, bodies, 'state, command, context');
   const ofPlain = [
     'const { cart } = state; command.forEach(async (n) => cart.push(await n));',
     'limit(async () => { state.sums[key].total += await 1; });',
+    '(async () => { await 0; state.lines.push(command); })();',
+    'const order = state.orders[key]; (async () => { await 0; order.paid = true; })();',
+    'limit(async () => { await 0; delete state.orders[key]; });',
+    'for (const order of state.orders) command.forEach(async (id) => { await 0; order.paid = id; });',
+    'Object.values(state.orders).forEach(async (order) => { await 0; order.paid = true; });',
   ];
   expect(true, ofPlain, undefined, false);
 });
@@ -85,7 +91,12 @@ test('a logger may read in a renamed unreplicated, and where a minifier has put 
     false,
     loggers.map((logger) => `const balance = state.get("n"); ${logger} state.put("n", 1);`),
   );
-  expect(false, ['u(async () => await f(state, state.sum, state.list.join()));'], undefined, false);
+  const ofPlain = [
+    'u(async () => await f(state, state.sum, state.list.join()));',
+    'state.orders.forEach(async (order) => { sent.push(await f(order.id, order.lines.join())); });',
+    'if (state.sum > 0) (async function (line) { line.sent = await f(line); })({});',
+  ];
+  expect(false, ofPlain, undefined, false);
 });
 
 test("in minified code, a logger's own variables are told from those of the handler", () => {
