@@ -18,12 +18,12 @@ import { loadRelease } from './release-api.ts';
 export const THIS_CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url));
 
 export const machineOf = (checkout: string): string => `
-import { defineMachine } from ${JSON.stringify(pathToFileURL(join(checkout, 'dist/src/index.js')))};
+import { defineMachine, refusal } from ${JSON.stringify(pathToFileURL(join(checkout, 'dist/src/index.js')))};
 export default defineMachine({
   name: 'tickets', version: 1, state: 'store',
   apply(state, command) {
     state.put('sold', (state.get('sold') ?? 0) + 1);
-    if (command === null || command.isRefused) throw new Error('refused');
+    if (command === null || command.isRefused) throw refusal('REFUSED');
     return state.get('sold');
   },
   query: (state) => state.get('sold'),
