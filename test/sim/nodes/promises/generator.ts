@@ -10,11 +10,11 @@ const TIMERS = ['t', 'u', 'v'];
 const PARTS = [undefined, null, false, true, -1.5, 0, 2, 10, '', '10', 'B', 'a'];
 const UNSORTABLE = [['paid'], { amount: 1 }];
 
-/** The kinds of steps and calls. A seed draws the ones that its run uses. */
+/** The kinds of steps, calls and clusters. A seed draws the ones that its run uses. */
 export const FEATURES = [
   ...['times to live', 'timers', 'repeating timers', 'dates', 'short delays', 'ids', 'messages', 'replies', 'jobs'],
   ...['refusals', 'bugs', 'unhandled replies', 'unsortable values', 'rate limits', 'locks', 'unequal clocks'],
-  ...['indexes', 'large commands', 'many failed timers'],
+  ...['indexes', 'large commands', 'many failed timers', 'three nodes'],
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

@@ -38,7 +38,12 @@ const SETTINGS: NodeOptions = {
   ...{ payloadBytesMax: 1 << 16, laneBytes: 1 << 18 },
 };
 /** The share of the runs that have a feature. Two of them cost as much as several runs. */
-const SHARES: Record<string, number> = { timers: 0.9, 'large commands': 0.02, 'many failed timers': 0.02 };
+const SHARES: Record<string, number> = {
+  timers: 0.9,
+  'three nodes': 0.5,
+  'large commands': 0.02,
+  'many failed timers': 0.02,
+};
 const SHARE = 0.75;
 /** A run watches a deadline pass if it is this near. */
 const NEAR_MS = 3000;
@@ -112,8 +117,7 @@ class Comparison implements Scene {
   async play(): Promise<void> {
     const { operator, callers } = this;
     const { prng } = operator;
-    const isHeavy = this.#generator.has('large commands') || this.#generator.has('many failed timers');
-    for (const host of this.found(prng.chance(isHeavy ? 0.8 : 0.5) ? 1 : 3, true)) host.start();
+    for (const host of this.found(this.#generator.has('three nodes') ? 3 : 1, true)) host.start();
     await ready(this);
     await operator.until('the machine is active', () =>
       operator.members.every(({ node }) => node?.status().machine?.activeVersion === 1),
