@@ -1,7 +1,7 @@
 /** Which rejected promises count as the exception of the handler that has created them. */
 import { deepStrictEqual, strictEqual, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
-import { LATEST_LEVEL, RULES_13 } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, RULES_13, rulesOf } from '../../../../src/base/rules.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
@@ -11,10 +11,18 @@ import { AppliedMachine } from '../../../support/applied-machine.ts';
 
 const test = suite('machine/environment/promise-watch');
 
-function replicaOf(work: (state: StoreState) => unknown, level = LATEST_LEVEL): AppliedMachine {
-  const run = (state: StoreState): string => [work(state), 'done'][1] as string;
-  const replica = new AppliedMachine(defineMachine({ state: 'store', apply: run, query: run as never }));
-  replica.raiseRules(level);
+type Context = Record<string, (...given: unknown[]) => unknown> & { key: unknown };
+
+function replicaOf(work: (state: StoreState, context: Context) => unknown, level = LATEST_LEVEL): AppliedMachine {
+  const run = (state: StoreState, _input: unknown, context: Context): string =>
+    [work(state, context), 'done'][1] as string;
+  const apply = (state: StoreState, input: unknown, context: Context): string => {
+    if ((context.key as unknown) === 'callee') throw input ?? new TypeError('A bug.');
+    return run(state, input, context);
+  };
+  const machine = defineMachine({ state: 'store', transactions: true, apply, query: run, onTimer() {} } as never);
+  const replica = new AppliedMachine(machine, { shards: 1 });
+  replica.raiseRules(rulesOf(level, true));
   return replica;
 }
 
@@ -97,6 +105,36 @@ test('a refusal or an error of Synod counts although it is caught, also after th
     throws(() => refuses.propose('k', 0), { code: 'ERR_SYNOD_REJECTED', machineCode: 'LOW' });
     const writes = replicaOf((state) => catches(async () => state.put('n', 1n) as never));
     throws(() => writes.propose('k', 0), { code: 'ERR_SYNOD_MACHINE_BUG', machineCode: 'ERR_SYNOD_VALUE' });
+  }
+});
+
+const MISTAKES: ((state: StoreState, context: Context) => unknown)[] = [
+  (state) => state.put('n', 1, { ttlMs: 0.5 }),
+  (state) => state.get(1 as never),
+  (state) => state.ttlMs(1 as never),
+  (state) => state.list('', { limit: -1 }),
+  (_state, { setTimer }) => setTimer('t', Number.NaN),
+  (_state, { cancelTimer }) => cancelTimer(1),
+  (_state, { send }) => send('other', 'x'.repeat(70_000)),
+  (_state, { enqueue }) => enqueue('', 1),
+  (_state, { call }) => call('callee', null),
+  (_state, { call }) => call('callee', 'a text'),
+  (_state, { read }) => read('other', 0),
+  (_state, { index }) => index('any'),
+  () => crypto.randomUUID(),
+];
+
+test('whatever the state or the context throws counts in a chained promise, but not if a try has caught it', () => {
+  const uninstall = installEnvironment(undefined);
+  try {
+    for (const mistake of MISTAKES) {
+      const chains = replicaOf((...given) => Promise.all([(async () => mistake(...given))()]).catch(ignore));
+      throws(() => chains.propose('k', 0), { code: 'ERR_SYNOD_MACHINE_BUG' }, String(mistake));
+      const catches = replicaOf((...given) => [throws(() => mistake(...given)), down().catch(ignore)]);
+      strictEqual(catches.propose('k', 0), 'done');
+    }
+  } finally {
+    uninstall();
   }
 });
 
