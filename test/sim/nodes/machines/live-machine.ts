@@ -61,7 +61,8 @@ const page = defineMachine({
   state: 'store',
   apply: {},
   query(_state, steps: Step[], { key, index, read }) {
-    if (key !== FRESH) probe.runs += 1;
+    if (key === FRESH) probe.runsBeforeFresh = probe.runs;
+    else probe.runs += 1;
     return steps.map((step): unknown => {
       if ('note' in step) return read(step.note, null);
       if ('workMs' in step) return work.run(step.workMs) ?? null;

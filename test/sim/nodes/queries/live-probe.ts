@@ -7,6 +7,8 @@ export const FRESH = 'page:fresh';
 export const probe = {
   /** The number of queries that pages have run. */
   runs: 0,
+  /** The value of `runs` when the latest fresh read ran. */
+  runsBeforeFresh: 0,
   /** The indexes of the latest replicas, by member index and shard. */
   indexes: [[], [], []] as Indexes[][],
 };

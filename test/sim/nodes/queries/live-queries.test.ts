@@ -162,7 +162,8 @@ scripted(
         await shopAt(host).propose('order:1', { name: 'note', value });
         const { runs } = probe;
         await shopAt(host).read(FRESH, []);
-        return probe.runs - runs;
+        // The worker runs further queries while the answer is on its way.
+        return probe.runsBeforeFresh - runs;
       });
       assert.ok(passed <= 2 * RUNS_IN_FLIGHT_MAX, `${passed} queries ran during a read`);
       await world.sleep(200);
