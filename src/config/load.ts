@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { checkOptionNames } from '../api/option-names.ts';
 import { SynodError } from '../base/errors.ts';
 import { layerOfFile } from './config-file.ts';
-import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
+import { CHOSEN_SHARDS, fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import { type Setting, variableOf } from './settings.ts';
 import { type Environment, layerOfEnvironment, layerOfFlags } from './sources.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions } from './types.ts';
@@ -32,7 +32,7 @@ const SOURCES = ['options', 'flags', 'environment', 'file'];
 
 /** A validated configuration, and the source of each of its values. */
 export interface LoadedConfig<C> {
-  /** The complete, frozen settings. Pass them to `openCluster` or `openNode`. */
+  /** The complete, frozen settings. Pass them to `openCluster` or `openNode`. A copy omits a default `shards`. */
   config: Readonly<C>;
   /** The value of every setting and where it came from, keyed by the setting's full name, such as `tls.ca`. */
   resolved: Resolved;
@@ -50,7 +50,7 @@ export interface LoadedConfig<C> {
 export async function loadConfig(sources: ConfigSources<ClusterOptions>): Promise<LoadedConfig<Config>> {
   checkOptionNames('loadConfig', sources, SOURCES);
   const resolved = resolveSettings(CLUSTER_SETTINGS, await layersOf(CLUSTER_SETTINGS, sources));
-  return { config: clusterConfig(resolved), resolved };
+  return { config: leaveShardsOpen(clusterConfig(resolved)), resolved };
 }
 
 /**
@@ -65,7 +65,18 @@ export async function loadConfig(sources: ConfigSources<ClusterOptions>): Promis
 export async function loadNodeConfig(sources: ConfigSources<NodeOptions>): Promise<LoadedConfig<NodeConfig>> {
   checkOptionNames('loadNodeConfig', sources, SOURCES);
   const resolved = resolveSettings(NODE_SETTINGS, await layersOf(NODE_SETTINGS, sources));
-  return { config: nodeConfig(resolved), resolved };
+  return { config: leaveShardsOpen(nodeConfig(resolved)), resolved };
+}
+
+/**
+ * Hides a shard count that the user has not given from copies. In `{ ...config, machine }` it is then chosen again, and in
+ * `{ ...config, shards: 1 }` it counts as given, whatever the default was.
+ */
+function leaveShardsOpen<C extends { shards: number }>(config: Readonly<C>): Readonly<C> {
+  if (!(CHOSEN_SHARDS in config)) return config;
+  const copy = { ...config };
+  Reflect.deleteProperty(copy, CHOSEN_SHARDS);
+  return Object.freeze(Object.defineProperty(copy, 'shards', { enumerable: false }));
 }
 
 /** A configuration that several nodes or programs share. */

@@ -28,7 +28,7 @@ export interface Given {
  * and validated again as options, and only a count that the user wrote may make resharding lower the number of logs.
  */
 export const CHOSEN_WORKERS = 'chosenWorkers';
-/** The same for a shard count that the user has left open. It is chosen again, because the directory or machine may differ. */
+/** Marks validated settings whose shard count the user has left open. */
 export const CHOSEN_SHARDS = 'chosenShards';
 /** Each of those keys, by the name of its setting. */
 export const CHOSEN_KEYS = Object.entries({ workers: CHOSEN_WORKERS, shards: CHOSEN_SHARDS });

@@ -344,7 +344,7 @@ function describeHello(hello: Hello, self: Self, reason: Reason): string {
         'restored from different backups or with different --shards'
       );
     case 'shards':
-      return `node ${hello.nodeId} has ${plural(hello.shards, 'shard')}, node ${own.nodeId} has ${own.shards}`;
+      return `node ${hello.nodeId} has ${plural(hello.shards, 'shard')}, node ${own.nodeId} has ${own.shards}; in a new cluster an omitted count follows workers, so set shards on every node and empty the new directories`;
     case 'oldBoot':
       return `node ${hello.nodeId} reports boot counter ${hello.bootCounter}`;
     case 'wrongIncarnation':

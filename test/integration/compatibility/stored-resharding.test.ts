@@ -20,6 +20,7 @@ for (const [title, state, request, shards] of [
   ['a prepared change is completed from its stored build', 'prepared', { shards: 3, reshard: true }, 3],
   ['a prepared change is abandoned if the request is removed', 'prepared', {}, 2],
   ['a committed change is completed even without the request', 'installing', {}, 3],
+  ['a default count does not undo a committed change', 'installing', { reshard: true }, 3],
 ] as const) {
   test(title, async () => {
     const directory = mkdtempSync(join(tmpdir(), 'synod-stored-resharding-'));

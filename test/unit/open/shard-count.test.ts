@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type ClusterOptions, validateOptions } from '../../../src/config/index.ts';
+import { type ClusterOptions, loadConfig, validateOptions } from '../../../src/config/index.ts';
 import { withMachineShards } from '../../../src/open/shard-count.ts';
 
 const test = suite('open/shard-count');
@@ -26,11 +26,18 @@ test('the store gets one shard, or one for each worker that is given, and a mach
   ]);
 });
 
-test('loaded settings leave the count open, also in a copy for another thread, unless it is given', () => {
-  const loaded = structuredClone(validateOptions(BARE));
-  assert.equal(countsOf({ ...loaded, ...MACHINE }), countsOf(MACHINE));
-  assert.equal([countsOf({ ...loaded, workers: 2 })[0], countsOf({ ...loaded, shards: 8 })[0]], [2, 8]);
-  assert.is(countsOf({ ...validateOptions({ ...BARE, shards: 1 }), ...MACHINE })[0], 1);
+test('loaded settings leave the count open, also in a copy for another thread, unless it is given', async () => {
+  const { config } = await loadConfig({ options: BARE });
+  assert.is(config.shards, 1);
+  for (const loaded of [config, structuredClone(config)]) {
+    assert.equal(countsOf({ ...loaded, ...MACHINE }), countsOf(MACHINE));
+    const given = [{ workers: 2 }, { shards: 8 }, { ...MACHINE, shards: 1 }];
+    assert.equal(
+      given.map((options) => countsOf({ ...loaded, ...options })[0]),
+      [2, 8, 1],
+    );
+  }
+  assert.is(countsOf({ ...(await loadConfig({ options: { ...BARE, shards: 1 } })).config, ...MACHINE })[0], 1);
 });
 
 test('a cluster, a node, a restored backup and the folder of a replica keep their count, even with reshard', () => {

@@ -2,8 +2,10 @@
  * The resharding that must end before a node opens: an attempt that was prepared before a restart, and a change that
  * `reshard: true` asks for.
  */
+
 import { machineLabel } from '../../../api/machine-identity.ts';
 import type { NodeConfig, StoredLayout } from '../../../config/index.ts';
+import { CHOSEN_SHARDS } from '../../../config/resolve.ts';
 import type { NodeCoordinator } from '../../../coordinator/coordinator.ts';
 import type { ReshardNotice, ReshardWish } from '../../../coordinator/membership/description.ts';
 import { type MachineDeployment, prepareMachine } from '../../../coordinator/rollout/machine-deployment.ts';
@@ -41,6 +43,8 @@ export async function reshardAtStart(config: DurableConfig, held: HeldDirectory,
   if (stored?.prepared !== undefined) await change(stored.shards).resume(stored.prepared);
   if (config.reshard !== true) return;
   const layout = await presentLayout(config, ports.material);
+  // An open count was that of the directory, which the interrupted change may just have replaced.
+  if (CHOSEN_SHARDS in config && layout?.shards !== config.shards) return;
   // Spare WALs do not keep the node from serving, so it drops them as with `reshard: 'rolling'`.
   if ([undefined, 'fewer logs'].includes(changeFrom(layout, config))) return;
   // The user's `canLead` may not allow any leader before the application has opened its node.
