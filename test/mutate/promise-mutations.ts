@@ -5,13 +5,7 @@ const DOWNTIME = 'machine/kv/downtime';
 const MODEL = ['sim/nodes/promises/model.test'];
 
 export const PROMISE_MUTATIONS: readonly Mutation[] = [
-  m(
-    'replica/apply/applier',
-    'hasOneClock = this.version.rules >= ONE_CLOCK_FROM',
-    'hasOneClock = false',
-    'model: timers stand still in a stop',
-    MODEL,
-  ),
+  m('machine/kv/machine', 'this.#records.hasOneClock = true;', ';', 'model: timers stand still in a stop', MODEL),
   m(
     'replica/worker/time-keeper',
     'this.#driver.lastService.downMsMax()',
