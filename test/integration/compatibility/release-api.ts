@@ -5,7 +5,10 @@ import * as client from '../../../src/client/index.ts';
 import * as recipes from '../../../src/client/recipes/index.ts';
 import * as main from '../../../src/index.ts';
 
-export type ReleaseApi = Pick<typeof main, 'kv' | 'openCluster' | 'openNode'> &
+export type ReleaseApi = Pick<
+  typeof main,
+  'kv' | 'openCluster' | 'openNode' | 'defineMachine' | 'combineMachines' | 'refusal' | 'structured'
+> &
   Pick<typeof client, 'openClient'> &
   typeof recipes;
 

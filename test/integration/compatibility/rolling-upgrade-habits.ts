@@ -1,7 +1,6 @@
 /** During an upgrade, clients of both releases send their nodes the commands whose results the new rules change. */
 import { isDeepStrictEqual } from 'node:util';
-import { structured } from '../../../src/index.ts';
-import { type Form, type Habit, habitsOf, keysOf } from '../../support/habits-13.ts';
+import { defineHabits, type Form, type Habit, habitsOf, keysOf } from '../../support/habits-13.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { until } from '../../support/until.ts';
 import type { ClientSide } from './release-api.ts';
@@ -10,9 +9,8 @@ import type { ClientSide } from './release-api.ts';
 export function startHabits(form: Form, sides: readonly ClientSide[]) {
   const habits = habitsOf(form);
   const keys = keysOf(form);
-  const options = form === 'structured' ? { codec: structured } : {};
   const clients = sides.flatMap(({ api, urls }) =>
-    urls.map((url) => api.openClient<UntypedMachine>({ url, ...options })),
+    urls.map((url) => api.openClient<UntypedMachine>({ url, machine: defineHabits(api, form) })),
   );
   const seenBefore = new Set<Habit>();
   const problems = new Set<string>();
