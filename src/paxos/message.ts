@@ -89,7 +89,7 @@ export const PROMISE_PAYLOAD = M_VALUE_CRC;
 /** Phase 2a: the leader asks the acceptors to vote, at BALLOT, for the attached value in SLOT. */
 export const ACCEPT = 4;
 /**
- * The driver adds PRECEDES_CALENDAR if the slot precedes the leader's first calendar (replica/group/last-service.ts). The
+ * The driver adds PRECEDES_CALENDAR until the leader's first calendar is chosen (replica/group/last-service.ts). The
  * lower 32 bits hold the hash of the log.
  */
 export const ACCEPT_FLAGS = M_AUX;
@@ -124,6 +124,8 @@ export const HEARTBEAT_LEASE_MS = M_AUX2;
  * (quiescence.ts).
  */
 export const HEARTBEAT_QUIESCE = M_VALUE_LENGTH;
+/** The driver sends this in place of a 0 in that field until the leader's first calendar is chosen. */
+export const BEFORE_CALENDAR = 2;
 /**
  * In a commit notice, the number of slots from COMMIT on for which the leader's own votes are durable. If it is above 0,
  * the message is a vote notice (vote-notices.ts).

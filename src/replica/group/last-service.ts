@@ -7,20 +7,22 @@
  * While anything waits for its time, a leader proposes once a second, even in a quiesced shard. A candidate has heard
  * from a majority, or from the old leader, and so learns of the last chosen slot unless that member has restarted since.
  *
- * A leader's slots before its first calendar do not count. It might fail before it has logged the downtime, which the
- * next leader must then do. A replica that has just started also believes the heartbeat of a leader that was elected
- * without it, because it may be needed before the next proposal.
+ * What a leader sends does not count until its first calendar is chosen. It might fail before that, and the next leader
+ * must then log the downtime. The heartbeat that follows counts once, as does the first one that a restarted replica
+ * gets, because the leader may fail before its next proposal.
  * @hot
  */
 import type { Slot } from '../../base/types.ts';
 import {
   ACCEPT,
   ACCEPT_FLAGS,
+  BEFORE_CALENDAR,
   HEARTBEAT,
+  HEARTBEAT_QUIESCE,
+  isCommitNotice,
   LAST_SERVICE_AGE,
   M_BALLOT,
   M_KIND,
-  M_SLOT,
   PRECEDES_CALENDAR,
   PREPARE,
   STATUS_REPLY,
@@ -33,18 +35,26 @@ const CHECKPOINT_MS = 1000;
 /** An older age is sent as this one. It exceeds what a calendar can name as a limit, and stays below STOP_SIGN. */
 const AGE_MS_MAX = 2 ** 29;
 
+interface LeaderState {
+  readonly leadershipSerial: number;
+  readonly commitWatermark: Slot;
+}
+
 export class LastService {
   readonly #clock: DriverClock;
-  readonly #state: { readonly leadershipSerial: number };
+  readonly #state: LeaderState;
   /** The monotonic time at which the shard is last known to have run. */
   readonly #atMs = Float64Array.of(Number.NEGATIVE_INFINITY);
-  /** The last leadership in which this replica has logged a calendar, and the slot of its first. */
+  /** The last leadership in which this replica has proposed a calendar, and the slot of its first. */
   #calendarSerial = -1;
   #calendarSlot: Slot = 0;
+  #hasNotedCalendar = false;
   /** The highest ballot of an election that this replica has witnessed. */
   readonly #electedBallot = Float64Array.of(-1);
+  /** The ballot of a leader whose last message preceded its first calendar, or -1. */
+  readonly #markedBallot = Float64Array.of(-1);
 
-  constructor(clock: DriverClock, state: { readonly leadershipSerial: number }) {
+  constructor(clock: DriverClock, state: LeaderState) {
     this.#clock = clock;
     this.#state = state;
   }
@@ -70,36 +80,66 @@ export class LastService {
   onFirstCalendar(slot: Slot): void {
     this.#calendarSerial = this.#state.leadershipSerial;
     this.#calendarSlot = slot;
+    this.#hasNotedCalendar = false;
   }
 
-  onProposed(slot: Slot): void {
-    if (!this.#precedesCalendar(slot)) this.#noteIteration();
+  onProposed(): void {
+    if (this.#hasChosenCalendar) this.#noteIteration();
   }
 
   get #isKnown(): boolean {
     return this.#atMs[0] !== Number.NEGATIVE_INFINITY;
   }
 
-  #precedesCalendar(slot: number): boolean {
-    return this.#calendarSerial !== this.#state.leadershipSerial || slot < this.#calendarSlot;
+  /** It is valid only while this replica leads. */
+  get #hasChosenCalendar(): boolean {
+    return this.#calendarSerial === this.#state.leadershipSerial && this.#state.commitWatermark > this.#calendarSlot;
   }
 
   /** Fills in the fields of an outgoing message that the core leaves empty. */
   onSend(message: Float64Array): void {
     const kind = message[M_KIND];
-    if (kind === ACCEPT) message[ACCEPT_FLAGS] = this.#precedesCalendar(message[M_SLOT]) ? PRECEDES_CALENDAR : 0;
-    else if ((kind === STATUS_REPLY || kind === TRANSFER) && this.#isKnown)
-      message[LAST_SERVICE_AGE] = 1 + Math.min(Math.floor(this.#clock.ms[0] - this.#atMs[0]), AGE_MS_MAX);
+    if (kind === ACCEPT) message[ACCEPT_FLAGS] = this.#hasChosenCalendar ? 0 : PRECEDES_CALENDAR;
+    else if (kind === HEARTBEAT) this.#markHeartbeat(message);
+    else if (kind === STATUS_REPLY || kind === TRANSFER) {
+      if (kind === TRANSFER) this.#noteCalendar();
+      const ageMs = Math.min(Math.floor(this.#clock.ms[0] - this.#atMs[0]), AGE_MS_MAX);
+      if (this.#isKnown) message[LAST_SERVICE_AGE] = 1 + ageMs;
+    }
+  }
+
+  #markHeartbeat(message: Float64Array): void {
+    this.#noteCalendar();
+    if (!this.#hasChosenCalendar && !isCommitNotice(message) && message[HEARTBEAT_QUIESCE] === 0)
+      message[HEARTBEAT_QUIESCE] = BEFORE_CALENDAR;
+  }
+
+  #noteCalendar(): void {
+    if (this.#hasNotedCalendar || !this.#hasChosenCalendar) return;
+    this.#hasNotedCalendar = true;
+    this.#noteIteration();
   }
 
   onReceive(message: Float64Array): void {
     const kind = message[M_KIND];
     if (kind === ACCEPT && message[ACCEPT_FLAGS] < PRECEDES_CALENDAR) this.#noteIteration();
+    else if (kind === ACCEPT) this.#markedBallot[0] = message[M_BALLOT];
     else if (kind === PREPARE) this.#electedBallot[0] = Math.max(this.#electedBallot[0], message[M_BALLOT]);
-    else if (kind === HEARTBEAT && message[M_BALLOT] > this.#electedBallot[0] && !this.#isKnown) this.#noteIteration();
+    else if (kind === HEARTBEAT && !isCommitNotice(message)) this.#onHeartbeat(message);
     else if ((kind === STATUS_REPLY || kind === TRANSFER) && message[LAST_SERVICE_AGE] > 0) {
       this.#clock.read();
       this.#atMs[0] = Math.max(this.#atMs[0], this.#clock.ms[0] - (message[LAST_SERVICE_AGE] - 1));
     }
+  }
+
+  #onHeartbeat(message: Float64Array): void {
+    if (message[HEARTBEAT_QUIESCE] === BEFORE_CALENDAR) {
+      this.#markedBallot[0] = message[M_BALLOT];
+      return;
+    }
+    // A leader of 0.13 marks nothing, so one whose election this replica has witnessed may lack its calendar.
+    const isOfRunningLeader = !this.#isKnown && message[M_BALLOT] > this.#electedBallot[0];
+    if (isOfRunningLeader || message[M_BALLOT] === this.#markedBallot[0]) this.#noteIteration();
+    this.#markedBallot[0] = -1;
   }
 }

@@ -390,13 +390,27 @@ test('a leader that leaves before its first calendar leaves the downtime to its 
   assert.equal([scene.cluster.leader(), scene.machines[2].downtimes], [1, [NEVER]]);
 });
 
-test('a member that has started beside a running leader needs only its heartbeat', () => {
-  const { driver } = new Scene(RULES_13).cluster.members[1];
-  const lastService = new LastService({ ms: Float64Array.of(5000), read: () => {} }, driver.replica.state);
-  const heartbeat = new Float64Array(MESSAGE_FIELDS);
-  heartbeat[M_KIND] = HEARTBEAT;
-  lastService.onReceive(heartbeat);
-  assert.ok(lastService.downMsMax() <= 0);
+test("a member that has just started believes a heartbeat, but only once its leader's first calendar is chosen", () => {
+  const clock = { ms: Float64Array.of(5000), read: () => {} };
+  const state = { leadershipSerial: 1, commitWatermark: 7 };
+  const [leader, follower] = [state, { ...state }].map((own) => new LastService(clock, own));
+  const limitAfterHeartbeat = (): number => {
+    const heartbeat = new Float64Array(MESSAGE_FIELDS);
+    heartbeat[M_KIND] = HEARTBEAT;
+    leader.onSend(heartbeat);
+    follower.onReceive(heartbeat);
+    return follower.downMsMax();
+  };
+  assert.is(limitAfterHeartbeat(), NEVER);
+  leader.onFirstCalendar(7);
+  leader.onProposed();
+  const accept = new Float64Array(MESSAGE_FIELDS);
+  accept[M_KIND] = ACCEPT;
+  leader.onSend(accept);
+  follower.onReceive(accept);
+  assert.equal([limitAfterHeartbeat(), leader.downMsMax()], [NEVER, NEVER]);
+  state.commitWatermark = 8;
+  assert.ok(limitAfterHeartbeat() <= 0 && leader.downMsMax() <= 0);
 });
 
 test('a leader that raises the level logs the downtime after it, and ahead of its reads', () => {
