@@ -34,6 +34,8 @@ export interface BackupHead {
   /** The name of the built-in state machine, or '' for a user machine. */
   machine: string;
   madeAt: string;
+  /** The moment whose state the backup holds. A backup of 0.13 lacks it. */
+  stateAt?: string | undefined;
   /** The time zone of a `defineMachine` machine. */
   timeZone?: string | undefined;
 }

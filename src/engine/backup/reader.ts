@@ -24,6 +24,7 @@ const CARRIAGE_RETURN = 13;
 const STANDARD_INPUT = 0;
 /** The pause before an empty pipe is read again. */
 const PIPE_MS = 5;
+const DAMAGE_CODES = ['ERR_SYNOD_SNAPSHOT_DAMAGED', 'ERR_SYNOD_DIRECTORY_MISMATCH', 'ERR_SYNOD_INVARIANT'];
 
 /** A reader that has read only the head, in a form that can be sent to another thread. */
 export interface ReaderPosition {
@@ -113,13 +114,13 @@ export class BackupReader {
     const before = this.#position;
     const line = this.#line()?.length === 0 ? this.#line() : undefined;
     const content = line === undefined ? undefined : contentOf<Partial<BackupPart & BackupEnd>>(line);
-    if (content === undefined) throw line === undefined ? cutShort(this.#name) : this.damaged();
+    if (content === undefined) throw line === undefined ? cutShort(this.#name) : this.#damaged();
     if (content.shard === this.#nextShard && this.#nextShard < this.head.shards) {
       this.#nextShard += 1;
       return content as BackupPart;
     }
     const isEnd = content.end === this.head.id && content.bytes === before && this.#nextShard === this.head.shards;
-    if (!isEnd) throw this.damaged();
+    if (!isEnd) throw this.#damaged();
     return undefined;
   }
 
@@ -139,7 +140,12 @@ export class BackupReader {
     };
   }
 
-  damaged(cause?: unknown): SynodError {
+  /** Reports the backup as damaged if `error`, from reading a snapshot, is of a kind that damage causes. */
+  explain(error: unknown): unknown {
+    return error instanceof SynodError && DAMAGE_CODES.includes(error.code) ? this.#damaged(error) : error;
+  }
+
+  #damaged(cause?: unknown): SynodError {
     return noBackup(
       `${this.#name} is damaged near byte ${this.#position}: use another backup. Nothing was changed.`,
       cause,

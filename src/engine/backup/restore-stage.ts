@@ -3,7 +3,6 @@
  * builder thread (resharding/build/builder-thread.ts).
  */
 import { dirname } from 'node:path';
-import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
@@ -81,7 +80,7 @@ export async function stageBackup(
         await runner.run(write(shard, latestSlot, await runner.run(repartition.image(shard))));
     }
   } catch (error) {
-    throw isDamage(error) ? reader.damaged(error) : error;
+    throw reader.explain(error);
   }
   onProgress({ ...progress });
   return { machine, bytes: progress.bytes, messageLosses: channels.losses };
@@ -101,14 +100,4 @@ function* rewritePartForRestore(
   const { clusterId, machine } = reader.head;
   const chunks = readSnapshot(reader.source(part), { clusterId, group: part.shard, watermark: part.slot }, crc);
   yield* rewriteImageForRestore(chunks, machine, leastRevision, onSwitched);
-}
-
-/**
- * True if `error` is of a kind that a damaged backup causes, so that the caller should report the backup as damaged.
- */
-function isDamage(error: unknown): boolean {
-  return (
-    error instanceof SynodError &&
-    ['ERR_SYNOD_SNAPSHOT_DAMAGED', 'ERR_SYNOD_DIRECTORY_MISMATCH', 'ERR_SYNOD_INVARIANT'].includes(error.code)
-  );
 }
