@@ -24,6 +24,10 @@ const CONSISTENCY = {
 const MACHINE_VALUES = { ...text('machineValues', 'Include the values of a store-backed machine.'), schema: BOOLEAN };
 const REPEATED = header('Idempotency-Key', 'A unique name. For a day, a repeated request gets the first response.');
 const TOKEN = text('token', 'The token of the session.', true);
+const ENCODED = {
+  ...text('encoded', "The body is in Synod's own format, and may name any key. Never set it for a user's body."),
+  schema: BOOLEAN,
+};
 const MATCH = header('If-Match', 'Entity tags of which the key must have one, or * if it must exist.');
 const NONE_MATCH = header('If-None-Match', 'Entity tags that the key must not have, or * if it must not exist.');
 
@@ -162,7 +166,7 @@ export const OPENAPI = {
       ),
     }),
     '/openapi.json': get('getOpenApi', 'Read this description', [], { 200: json('The description.', ANY_OBJECT) }),
-    '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT, REPEATED], {
+    '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT, ENCODED, REPEATED], {
       200: bytes("The machine's reply."),
       422: REUSED,
     }),
@@ -186,13 +190,17 @@ export const OPENAPI = {
           schema: { ...INTEGER, minimum: 1 },
         },
         TIMEOUT,
+        text('key', 'The routing key, in the shard of the session. A store-backed machine requires it.'),
+        ENCODED,
       ],
       { 200: bytes("The machine's reply."), 409: failure('It was applied, but this node lacks the reply.'), 410: GONE },
     ),
     '/session/close': post('closeSession', 'Close a session', [TOKEN, TIMEOUT], {
       202: json('The session is closing or already closed.', object({ closing: BOOLEAN })),
     }),
-    '/read': post('read', 'Run a query', [ROUTED, CONSISTENCY, TIMEOUT], { 200: bytes("The machine's reply.") }),
+    '/read': post('read', 'Run a query', [ROUTED, CONSISTENCY, TIMEOUT, ENCODED], {
+      200: bytes("The machine's reply."),
+    }),
     '/transfer': post(
       'transferLeadership',
       'Transfer the leadership of a shard',
