@@ -118,7 +118,7 @@ export const FLAGS: readonly Flag[] = [
   flag(
     'command',
     undefined,
-    "the command for --machine; $n in it stands for the key's number",
+    'the command for --machine; $n in it stands for the number of the command',
     anyText('JSON, or text for a raw machine'),
   ),
   flag('save', undefined, 'write the results to this file', anyText('a path')),

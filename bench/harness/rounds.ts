@@ -29,9 +29,11 @@ export interface Reading {
   slowestPerSecond?: number;
   /** The share of the calls that a user's machine rejected. */
   rejectedShare?: number;
+  /** The least share of the commands to a user's store-backed machine that wrote nothing. */
+  unchangedShare?: number;
 }
 
-const DETAILS = ['cpuUs', 'slowestPerSecond'] as const;
+const DETAILS = ['cpuUs', 'slowestPerSecond', 'unchangedShare'] as const;
 
 /** Runs a load for about `ms` milliseconds, and leaves nothing in flight. */
 export type Round = (ms: number) => Promise<Reading>;

@@ -1,5 +1,6 @@
 /** Formats the results of the default run as one table, followed by what its columns mean. */
 
+import { describeUnchanged } from '../../src/cli/load/store-changes.ts';
 import { HEADLINE } from '../harness/flags.ts';
 import type { Row } from '../harness/row.ts';
 import { FLOORS, type Floor, PEERS } from '../suites/headline/cases.ts';
@@ -71,6 +72,7 @@ export function warnings(rows: readonly Row[]): string[] {
           `The machine rejected up to ${rounded(100 * Number(row['rejectedShare']), 2)} % of a round of ${row.case}; rejected calls are counted.`,
         ]
       : []),
+    ...describeUnchanged(Number(row['unchangedShare'] ?? 0)).map((text) => `${row.case}: ${text}`),
     ...(PEERS.some(({ key }) => has([row], `${key}Times`)) && (row['durability'] === 'memory' || row['replicas'] !== 3)
       ? ['The peers ignore the settings for durability and replicas, so they did other work than Synod.']
       : []),

@@ -13,7 +13,8 @@ import {
   refusedBy,
   yieldLoop,
 } from '../../../src/cli/load/drive.ts';
-import { acceptedKeys, type KeyAt } from '../../../src/cli/load/user-commands.ts';
+import { watchChanges } from '../../../src/cli/load/store-changes.ts';
+import { acceptedKeys, isNumbered, type KeyAt } from '../../../src/cli/load/user-commands.ts';
 import type { Cluster, Store } from '../../../src/index.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { Context } from '../../harness/harness.ts';
@@ -24,7 +25,7 @@ import { zipfian } from '../../loads/zipfian.ts';
 import { type Call, closedLoop } from '../calls/load.ts';
 import { type Closers, fillStore, keysOf, textOf, type Version } from '../calls/setup.ts';
 import { BATCH, CALLERS, type Load, type Setup, SKEWED_CALLERS } from './cases.ts';
-import { commandsOf, firstCommandError, machineOf } from './user-machine.ts';
+import { commandsOf, firstCommandError, machineOf, templateOf } from './user-machine.ts';
 
 type Handle = Pick<Cluster, 'lane' | 'propose' | 'proposeMany'>;
 
@@ -117,12 +118,37 @@ async function machineLoads(handle: Handle, settings: Settings): Promise<(load: 
   );
   const entries = keys.map((key, n) => [keyAt(key, n), commandAt(n) as Uint8Array] as const);
   const at = (n: number): (typeof entries)[number] => entries[(n * 7919) % entries.length];
-  const propose: Call = (n) => handle.propose(at(n)[0], at(n)[1]);
-  const proposeOnce: Call = (n) => handle.propose(at(n)[0], at(n)[1], { id: randomUUID() });
-  return (load) =>
-    load === 'propose-many'
-      ? batches((some) => handle.proposeMany(some), at, settings)
-      : calls(load === 'propose' ? propose : proposeOnce, CALLERS);
+  const isNew = isNumbered(templateOf(settings));
+  // All loads of the cluster share this number, so that none repeats a command of another.
+  let number = 0;
+  const next = (n: number): ReturnType<typeof at> => (isNew ? [at(n)[0], commandAt(++number) as Uint8Array] : at(n));
+  const propose: Call = (n) => {
+    const entry = next(n);
+    return handle.propose(entry[0], entry[1]);
+  };
+  const proposeOnce: Call = (n) => {
+    const entry = next(n);
+    return handle.propose(entry[0], entry[1], { id: randomUUID() });
+  };
+  const proposeNew: Call = (n) => handle.proposeMany(Array.from({ length: BATCH }, (_, i) => next(n * BATCH + i)));
+  const roundOf = (load: Load): CountedRound => {
+    if (load !== 'propose-many') return calls(load === 'propose' ? propose : proposeOnce, CALLERS);
+    if (isNew) return calls(proposeNew, Math.ceil(settings.inFlight / BATCH), { entries: BATCH });
+    return batches((some) => handle.proposeMany(some), at, settings);
+  };
+  return (load) => (settings.machine === 'kv' ? roundOf(load) : withChanges(roundOf(load), handle as Cluster));
+}
+
+/** A round that also returns the number of its commands. */
+type CountedRound = (ms: number) => Promise<Reading & { commands: number }>;
+
+function withChanges(round: CountedRound, cluster: Cluster): Round {
+  return async (ms) => {
+    const unchangedShare = await watchChanges(cluster);
+    const reading = await round(ms);
+    const share = await unchangedShare(reading.commands);
+    return share === null ? reading : { ...reading, unchangedShare: share };
+  };
 }
 
 /** A closed loop of calls. A call that the machine rejects has been replicated and applied, so it counts. */
@@ -130,7 +156,7 @@ export function calls(
   call: Call,
   callers: number,
   { timedEach = callers >= CALLERS ? 8 : 1, entries = 1 } = {},
-): Round {
+): CountedRound {
   const latency = new Histogram();
   // Each round continues with the keys after those of the previous one.
   let made = 0;
@@ -144,11 +170,20 @@ export function calls(
     };
     latency.reset();
     const perSecond = entries * (await closedLoop(next, callers, ms, { latency, timedEach, onError }));
-    return { perSecond, ...quantilesOf(latency), rejectedShare: rejected / (made - before) };
+    return {
+      perSecond,
+      ...quantilesOf(latency),
+      rejectedShare: rejected / (made - before),
+      commands: entries * (made - before),
+    };
   };
 }
 
-function batches<Entry>(send: (entries: Entry[]) => unknown, at: (n: number) => Entry, settings: Settings): Round {
+function batches<Entry>(
+  send: (entries: Entry[]) => unknown,
+  at: (n: number) => Entry,
+  settings: Settings,
+): CountedRound {
   const all = Array.from({ length: Math.ceil(settings.keys / BATCH) }, (_, batch) =>
     Array.from({ length: BATCH }, (_, n) => at(batch * BATCH + n)),
   );

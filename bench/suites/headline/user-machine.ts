@@ -15,7 +15,7 @@ export function machineOf({ machine }: Settings, dist: URL): string {
   return machine === 'kv' ? walletFor(dist) : machine;
 }
 
-const templateOf = ({ machine, command }: Settings): string =>
+export const templateOf = ({ machine, command }: Settings): string =>
   command ?? (machine === 'kv' ? JSON.stringify(DEPOSIT) : EXAMPLE_COMMAND);
 
 /** Throws if the machine cannot be loaded or the command is not what it takes. */

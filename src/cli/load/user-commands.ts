@@ -9,9 +9,10 @@ import { FlagError } from '../args/flags.ts';
 export const EXAMPLE_COMMAND = '{"from":"cash","to":"account-$n","amount":1}';
 /** The keys of a partitioned machine are spread over this many partitions, so that the shards get similar loads. */
 const PARTITIONS = 1024;
-const KEYS_TRIED = 32;
+/** The search for keys that accept the command uses the numbers below this. */
+export const KEYS_TRIED = 32;
 
-/** Makes the command for the routing key with the number `n`. */
+/** Makes the command with the number `n`. */
 export type CommandAt = (n: number) => unknown;
 
 /**
@@ -87,6 +88,9 @@ export function commandError(command: string, error: unknown, remedy = ''): Flag
     `pass a command that the machine accepts; '${command}' failed with: ${reason}${remedy}`,
   );
 }
+
+/** True if each command of the template is another. They must then be made as they are sent. */
+export const isNumbered = (template: string): boolean => template.includes('$n');
 
 export function textAt(template: string, n: number): string {
   return template.replaceAll('$n', String(n));

@@ -3,6 +3,7 @@
 import { formatBytes } from '../../base/format-bytes.ts';
 import { reshardAdvice } from '../../base/reshard-advice.ts';
 import { budgetBytes } from '../../config/memory-budget.ts';
+import { describeUnchanged } from '../load/store-changes.ts';
 import { settingsLines } from './apply-advice.ts';
 import { counted, type Found, type Layout, layoutText } from './search.ts';
 import type { Size } from './sizing.ts';
@@ -80,6 +81,7 @@ export function adviceText(advice: Advice, subject: Subject, { baseline }: Plan,
     ...found.reasons.map((reason) => `  ${reason}`),
     verdictText(found),
     ...(rejected > 0 ? [`The machine rejected ${rejected} % of the calls, so --command may not be typical.`] : []),
+    ...(rejected > 50 ? [] : describeUnchanged(last.unchangedShare)),
     `\nEach of ${counted(subject.members, subject.isNode ? 'node' : 'replica')}, with ${counted(keys, 'key')}, needs about`,
     `  threads  ${size.threads} busy`,
     `  memory   ${formatBytes(size.memoryBytes)}${fits ? '' : ', which is more than this process may use'}`,

@@ -6,7 +6,17 @@ import { Histogram } from '../../base/histogram.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../index.ts';
 import { FlagError } from '../args/flags.ts';
 import { KEY_BYTES, keyName } from '../load/key-table.ts';
-import { acceptedKeys, acceptedList, type CommandAt, commandError, type KeyAt, textAt } from '../load/user-commands.ts';
+import { watchChanges } from '../load/store-changes.ts';
+import {
+  acceptedKeys,
+  acceptedList,
+  type CommandAt,
+  commandError,
+  isNumbered,
+  KEYS_TRIED,
+  type KeyAt,
+  textAt,
+} from '../load/user-commands.ts';
 import type { BackupData } from './backup-data.ts';
 import type { Layout } from './search.ts';
 import { KEY_MEMORY_BYTES } from './sizing.ts';
@@ -21,8 +31,8 @@ export interface Load {
   inFlight: number;
   /** The flag `--command` and its commands. Without them, the load puts values into the store. */
   commands?: { text: string; at: CommandAt } | undefined;
-  /** The flag `--key`. */
-  key?: string | undefined;
+  /** The flag `--key`, and the number of keys after which they repeat, which may be infinite. */
+  key?: { text: string; count: number } | undefined;
   /** The data with which each trial begins. */
   backup?: BackupData | undefined;
 }
@@ -45,6 +55,8 @@ export interface Measured {
   p99Ms: number;
   /** The share of the calls that the user's machine rejected. They count, because they were replicated and applied. */
   rejectedShare: number;
+  /** The least share of a store-backed machine's commands that wrote nothing. It is null for other loads. */
+  unchangedShare: number | null;
   /** The size of the state per key without its indexes, or null if it was not measured or that took too long. */
   bytesPerKey: number | null;
   device: string;
@@ -77,12 +89,17 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
     cluster = (await openCluster({ ...load.options, ...place, ...layout })) as Cluster;
     const stored = await load.backup?.keysIn(cluster, String(load.options.machine ?? 'kv'), load.keys, plan.signal);
     const call = await callsOf(cluster, load, stored?.byKind ?? []);
+    const sizeAfter = async (sent: number): Promise<number | null> =>
+      plan.measuresState === true ? stateBytes(cluster as Cluster, await fillSample(call, sent, load)) : null;
+    // Commands that create records make the state grow for as long as the trial runs.
+    const sizeAtFirst = isGrowing(load) ? await sizeAfter(0) : undefined;
+    const unchangedShare = await watchChanges(cluster);
     const { sent, ...figures } = await runCallers(call, load.inFlight, plan);
     const [worker] = cluster.status().workers;
     return {
       ...figures,
-      bytesPerKey:
-        plan.measuresState === true ? await stateBytes(cluster, await fillSample(call, sent, load.keys)) : null,
+      unchangedShare: await unchangedShare(sent),
+      bytesPerKey: sizeAtFirst === undefined ? await sizeAfter(sent) : sizeAtFirst,
       device: worker?.device ?? 'unknown',
       durable: worker?.durable ?? false,
     };
@@ -92,59 +109,77 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
   }
 }
 
-/** Makes the call with the number `n`. The calls go through the keys in order, and then start again. */
-type Call = (n: number) => Promise<unknown>;
+/** Makes the next call. The calls go through the keys in order, and then start again. */
+type Call = () => Promise<unknown>;
+
+const isGrowing = ({ commands, key }: Load): boolean =>
+  commands !== undefined && (isNumbered(commands.text) || (key !== undefined && isNumbered(key.text)));
 
 /** `stored` has the routing keys of a backup, by kind. */
 async function callsOf(cluster: Cluster, load: Load, stored: readonly string[][]): Promise<Call> {
-  const { payload, inFlight, commands, options, key } = load;
-  let { keys } = load;
-  let keyAt: KeyAt = (name) => name;
+  const { payload, inFlight, commands } = load;
   const size = batchSize(inFlight);
-  const over = <Value>(
-    valueAt: (n: number) => Value,
+  /** Prepares the entries of one pass over the keys, so that the measurement does not include their cost. */
+  const repeating = <Value>(
+    entries: [string, Value][],
     one: (key: string, value: Value) => Promise<unknown>,
     many: (entries: [string, Value][]) => Promise<unknown>,
   ): Call => {
-    const entries = Array.from({ length: keys }, (_, n): [string, Value] => [keyAt(keyName(n), n), valueAt(n)]);
-    if (size === 1) return (n) => one(entries[n % keys][0], entries[n % keys][1]);
-    const batches = Array.from({ length: Math.ceil(keys / size) }, (_, batch) =>
-      Array.from({ length: size }, (_, n) => entries[(batch * size + n) % keys]),
+    let calls = 0;
+    if (size === 1)
+      return () => {
+        const entry = entries[calls++ % entries.length];
+        return one(entry[0], entry[1]);
+      };
+    const batches = Array.from({ length: Math.ceil(entries.length / size) }, (_, batch) =>
+      Array.from({ length: size }, (_, n) => entries[(batch * size + n) % entries.length]),
     );
-    return (n) => many(batches[n % batches.length]);
+    return () => many(batches[calls++ % batches.length]);
   };
   if (commands === undefined) {
     const [store, value] = [kv(cluster), 'x'.repeat(payload - KEY_BYTES)];
-    return over(
-      () => value,
+    return repeating(
+      Array.from({ length: load.keys }, (_, n) => [keyName(n), value]),
       (key, text) => store.put(key, text),
       (entries) => store.putMany(entries),
     );
   }
   const commandAt = commands.at as (n: number) => Uint8Array;
-  const first = (tried: KeyAt): Promise<unknown> => cluster.propose(tried(keyName(0), 0), commandAt(0));
-  const lists = key === undefined ? stored : [Array.from({ length: keys }, (_, n) => textAt(key, n))];
+  const keys = await keysFor(cluster, load, commands, stored);
+  if (!isGrowing(load))
+    return repeating(
+      keys.map((key, n) => [key, commandAt(n)]),
+      (key, command) => cluster.propose(key, command),
+      (entries) => cluster.proposeMany(entries),
+    );
+  let number = KEYS_TRIED;
+  const next = (): [string, Uint8Array] => {
+    const n = number++;
+    return [load.key === undefined ? keys[n % keys.length] : textAt(load.key.text, n % load.key.count), commandAt(n)];
+  };
+  return size === 1 ? () => cluster.propose(...next()) : () => cluster.proposeMany(Array.from({ length: size }, next));
+}
+
+/** Returns routing keys that accept the command, or the first ones of `--key`. Throws FlagError if it finds none. */
+async function keysFor(
+  cluster: Cluster,
+  { keys, key, options, backup }: Load,
+  { text, at }: NonNullable<Load['commands']>,
+  stored: readonly string[][],
+): Promise<string[]> {
+  const propose = (tried: string, n: number): Promise<unknown> => cluster.propose(tried, at(n) as Uint8Array);
+  const lists =
+    key === undefined
+      ? stored
+      : [Array.from({ length: Math.min(key.count, KEYS_TRIED) }, (_, n) => textAt(key.text, n))];
   try {
-    if (lists.length === 0) keyAt = await acceptedKeys(String(options.machine), first);
-    else {
-      const list = await acceptedList(lists, (tried, n) => cluster.propose(tried, commandAt(n)));
-      keys = list.length;
-      keyAt = (_name, n) => list[n];
-    }
+    if (lists.length > 0) return await acceptedList(lists, propose);
+    const keyAt = await acceptedKeys(String(options.machine), (tried: KeyAt) => propose(tried(keyName(0), 0), 0));
+    return Array.from({ length: keys }, (_, n) => keyAt(keyName(n), n));
   } catch (error) {
-    const remedy =
-      load.backup === undefined
-        ? ' (if it needs data, pass --from)'
-        : lists.length === 0
-          ? ' (name its routing keys with --key)'
-          : '';
-    throw commandError(commands.text, error, remedy);
+    const withBackup = lists.length === 0 ? ' (name its routing keys with --key)' : '';
+    throw commandError(text, error, backup === undefined ? ' (if it needs data, pass --from)' : withBackup);
   }
-  return over(
-    commandAt,
-    (key, command) => cluster.propose(key, command),
-    (entries) => cluster.proposeMany(entries),
-  );
 }
 
 type Figures = Pick<Measured, 'perSecond' | 'p50Ms' | 'p99Ms' | 'rejectedShare'> & { sent: number };
@@ -172,10 +207,9 @@ async function runCallers(call: Call, inFlight: number, { warmMs, measureMs, sig
   };
   const loop = async (): Promise<void> => {
     while (perSecond === undefined && failure === undefined && signal?.aborted !== true) {
-      const n = started++;
-      const start = n % timedEach === 0 ? performance.now() : undefined;
+      const start = started++ % timedEach === 0 ? performance.now() : undefined;
       try {
-        await call(n);
+        await call();
       } catch (error) {
         if (error instanceof SynodError && /^ERR_SYNOD_(REJECTED|MACHINE_BUG)$/.test(error.code)) rejected += 1;
         else failure ??= error;
@@ -201,13 +235,15 @@ function explained(error: unknown, inFlight: number): unknown {
 
 /**
  * Writes further keys if the `sent` commands were few, because a shard's fixed memory would then count as theirs. Returns
- * the number of keys. A load of batches has always sent enough.
+ * the number of keys.
  */
-async function fillSample(call: Call, sent: number, keys: number): Promise<number> {
+async function fillSample(call: Call, sent: number, { keys, inFlight }: Load): Promise<number> {
+  const size = batchSize(inFlight);
+  const calls = Math.ceil(SAMPLE.atOnce / size);
   const end = performance.now() + SAMPLE.msMax;
   let written = sent;
-  while (written < Math.min(keys, SAMPLE.keys) && performance.now() < end)
-    await Promise.allSettled(Array.from({ length: SAMPLE.atOnce }, () => call(written++)));
+  for (; written < Math.min(keys, SAMPLE.keys) && performance.now() < end; written += calls * size)
+    await Promise.allSettled(Array.from({ length: calls }, call));
   return Math.min(written, keys);
 }
 

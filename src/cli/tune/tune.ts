@@ -52,7 +52,7 @@ const FLAGS: readonly FlagSetting[] = [
     name: 'command',
     default: undefined,
     ...anyText('JSON, or text for a raw machine'),
-    doc: "a typical command of your machine; $n in it stands for the key's number",
+    doc: 'a typical command of your machine; $n in it stands for the number of the command',
   },
   {
     name: 'from',
@@ -64,7 +64,7 @@ const FLAGS: readonly FlagSetting[] = [
     name: 'key',
     default: undefined,
     ...anyText('text'),
-    doc: 'the routing key of --command, as a plain state in --from needs; $n in it counts from 0, below --keys',
+    doc: 'the routing key of --command, as a plain state in --from needs; $n in it is the number of the command, modulo --keys if you pass that',
   },
   { name: 'payload', default: 64, ...sizeIn(PAYLOAD_MIN, PAYLOAD_BYTES_SMALL), doc: 'bytes of a key and its value' },
   {

@@ -86,8 +86,8 @@ test("the default cases run a user's machine with the settings of a file, and ne
   assert.match(refused.stderr, /^--command: .*no seat/);
   const [row] = rowsOf(bench(...args, '--command', '{"seat":$n}').stdout);
   assert.equal(
-    [row.ok, row['machine'], row['shards'], row['replicas'], row['rejectedShare']],
-    [true, machine, 2, 1, 0],
+    [row.ok, row['machine'], row['shards'], row['replicas'], row['rejectedShare'], row['unchangedShare']],
+    [true, machine, 2, 1, 0, 1],
   );
   assert.ok(
     Number(row.opsPerSecond) > 0 && Number(row['p99Us']) >= Number(row['p50Us']) && Number(row['floorTimes']) > 0,

@@ -214,7 +214,8 @@ test('synod bench spreads the commands of a machine over partitions', async () =
   assert.equal([code, JSON.parse(stdout).errors], [0, {}]);
   const entries = await all.db.index('byN').list().toArray();
   assert.ok(entries.length > 1);
-  for (const { key, value } of entries) assert.is(key, `{p${value}}item:synod-bench-${value}`);
+  for (const { key } of entries) assert.match(key, /^\{p(\d+)\}item:synod-bench-\1$/);
+  assert.is(new Set(entries.map(({ value }: Any) => value)).size, entries.length, 'each command has another number');
   for (const flags of [
     ['--command', '{"refuses":true}'],
     ['--command', '{'],

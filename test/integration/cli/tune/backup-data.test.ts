@@ -51,6 +51,25 @@ test("a command goes to the backup's keys of its kind, also with another shard c
   assert.match(await failureOf(trial(modules, { machine, from: machine })), /not a.* backup/);
 });
 
+test('$n makes each command new, and the trial counts the commands that change nothing', async () => {
+  using modules = new MachineModules();
+  const machine = modules.define(`state: 'store', query() {},
+    apply(state, { id = 'only' }) { if (state.get(id) === undefined) state.put(id, 1); }`);
+  const from = await backUp(modules, machine, ['acme', 'zeta']);
+  const unchanged = async (flags: Partial<SubjectFlags>): Promise<number | null> => {
+    const { load } = await readSubject(
+      { payload: 64, inFlight: 8, replicas: 1, durability: 'fs', machine, from, ...flags },
+      2,
+    );
+    const plan = { directory: join(modules.root, 'trial'), warmMs: 0, measureMs: 20 };
+    return (await runTrial({ shards: 2, workers: 1 }, load, plan)).unchangedShare;
+  };
+  assert.is(await unchanged({ command: '{"id":"t$n"}' }), 0);
+  assert.is(await unchanged({ command: '{"id":"t$n"}', inFlight: 4352 }), 0);
+  assert.is(await unchanged({ command: '{}', key: 'order:$n' }), 0);
+  assert.is(await unchanged({ command: '{}' }), 1);
+});
+
 test('the keys of a plain state are named with --key', async () => {
   using modules = new MachineModules();
   const machine = modules.define(`init: () => ({}), query() {}, apply: {
