@@ -22,7 +22,7 @@ export interface TopKey {
    * or the kind of a recipe, such as 'queue'.
    */
   type: string;
-  /** The key with its store's prefix, or the name of the partition or recipe. */
+  /** The key with its store's prefix, or the name of the partition or recipe. A binary key is in hexadecimal, after `0x`. */
   key: string;
   /** The shard that holds it. */
   shard: number;

@@ -13,3 +13,7 @@ export function readValidUtf8(bytes: Uint8Array): string | undefined {
   // The replacement character stands for invalid bytes, unless it was in the input.
   return Buffer.byteLength(text) === bytes.length && Buffer.from(text).equals(bytes) ? text : undefined;
 }
+
+/** Shows a key or value that may be binary. */
+export const textOrHex = (bytes: Uint8Array): string =>
+  readValidUtf8(bytes) ?? `0x${Buffer.from(bytes).toString('hex')}`;

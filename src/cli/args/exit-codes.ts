@@ -1,5 +1,6 @@
 /** The exit codes and error output that all commands share. The manual lists the same table. */
 import { SynodError } from '../../base/errors.ts';
+import { printable, printableJson, printableLines } from '../../base/printable.ts';
 import { DirectoryError, FlagError } from './flags.ts';
 import type { ShownValue } from './machine-values.ts';
 
@@ -39,17 +40,19 @@ export function describeError(error: unknown, isJson: boolean, machineData?: Sho
   const { machineCode, issues } = error instanceof SynodError ? error : ({} as Partial<SynodError>);
   if (isJson) {
     const retryable = error instanceof SynodError && error.retryable;
-    return JSON.stringify({
+    return printableJson({
       error: { code: code ?? 'ERR_SYNOD_INVARIANT', message, retryable, machineCode, machineData, issues },
     });
   }
   if (error instanceof SynodError) {
     const details = machineCode === undefined ? '' : ` (${[machineCode, machineData?.text ?? []].flat().join(': ')})`;
-    // A machine's message may quote its users, whose text must not control the terminal.
-    return `synod: ${error.code}: ${message}${details}`.replace(/[^\P{Cc}\n\t]/gu, '\ufffd');
+    // A machine's refusal may quote its users, whose text must not begin a line.
+    const isOfMachine =
+      machineCode !== undefined || error.code === 'ERR_SYNOD_REJECTED' || error.code === 'ERR_SYNOD_VALUE';
+    return (isOfMachine ? printable : printableLines)(`synod: ${error.code}: ${message}${details}`);
   }
-  if (isUsageError(error)) return `synod: ${message}`;
-  return error instanceof Error && error.stack !== undefined ? error.stack : message;
+  if (isUsageError(error)) return printableLines(`synod: ${message}`);
+  return printableLines(error instanceof Error && error.stack !== undefined ? error.stack : message);
 }
 
 export const REQUEST_EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_UNKNOWN];

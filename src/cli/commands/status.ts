@@ -1,5 +1,6 @@
 /** `synod status` prints a running node's view of its cluster, its metrics, or whether it is ready. */
 
+import { printableLines } from '../../base/printable.ts';
 import type { ClusterStatus, NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HttpClient } from '../../client/remote/http-client.ts';
@@ -65,7 +66,7 @@ async function runStatus({ values }: Call): Promise<number> {
     const status = JSON.parse(text) as ClusterStatus | NodeStatus;
     const notes =
       'id' in status ? [explainUnverified(status), status.reshard && describeResharding(status.reshard)] : [];
-    console.log([await summaryOf(client), ...notes, statusTable(status)].filter(Boolean).join('\n\n'));
+    console.log(printableLines([await summaryOf(client), ...notes, statusTable(status)].filter(Boolean).join('\n\n')));
   }
   return EXIT_OK;
 }

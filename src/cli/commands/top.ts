@@ -1,6 +1,7 @@
 /**
  * `synod top` is a terminal version of the web dashboard. It polls a node once a second and shows its overview.
  */
+import { printableJson } from '../../base/printable.ts';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Overview, PastOverview } from '../../api/status/overview.ts';
 import { TOP_KEYS_DEFAULT } from '../../api/top-keys.ts';
@@ -57,7 +58,7 @@ async function runTop({ values }: Call): Promise<number> {
   const client = await clientOf(values);
   if (values['keys'] === true) {
     const lists = await remoteTopKeys(client, { limit: limit ?? TOP_KEYS_DEFAULT }, true);
-    console.log(values['json'] === true ? JSON.stringify(lists) : keyTables(lists));
+    console.log(values['json'] === true ? printableJson(lists) : keyTables(lists));
     return EXIT_OK;
   }
   const past = emptyHistory();
@@ -76,7 +77,7 @@ async function runTop({ values }: Call): Promise<number> {
     await delay(POLL_MS);
     now = await refresh();
   }
-  console.log(values['json'] === true ? JSON.stringify(now) : screen(now, past));
+  console.log(values['json'] === true ? printableJson(now) : screen(now, past));
   return EXIT_OK;
 }
 

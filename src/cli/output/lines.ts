@@ -1,6 +1,6 @@
 /** Prints records one to a line: as JSON, or as columns in which users' text stays text. */
-import { printable } from '../../base/printable.ts';
-import { textOf } from '../args/bytes-input.ts';
+import { printable, printableJson } from '../../base/printable.ts';
+import { textOrHex } from '../../base/valid-utf8.ts';
 import type { FlagValues } from '../args/flags.ts';
 
 type Columns = readonly (string | Uint8Array)[];
@@ -8,16 +8,14 @@ type Columns = readonly (string | Uint8Array)[];
 /** A long list is written in pieces of about this many characters. */
 const PIECE_LENGTH = 1 << 15;
 
-export const textOrHex = (value: Uint8Array): string => textOf(value) ?? `0x${Buffer.from(value).toString('hex')}`;
-
 /** Quotes and escapes text with which stored data could add output lines, control the terminal or turn the writing direction. */
 function quoted(value: string | Uint8Array): string {
   const text = typeof value === 'string' ? value : textOrHex(value);
-  return printable(text) === text ? text : printable(JSON.stringify(text));
+  return printable(text) === text ? text : printableJson(text);
 }
 
 export function lineOf(values: FlagValues, record: () => object, columns: Columns): string {
-  return `${values['json'] === true ? JSON.stringify(record()) : columns.map(quoted).join('\t')}\n`;
+  return `${values['json'] === true ? printableJson(record()) : columns.map(quoted).join('\t')}\n`;
 }
 
 /**

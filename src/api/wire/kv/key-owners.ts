@@ -5,6 +5,7 @@
  *   session:7 ─▶ ksession:7      {ann}balance ─▶ mann      {acme}{order:1}total ─▶ pacme      a job ─▶ rqueue\0mail
  */
 import { binaryText } from '../../../base/binary-text.ts';
+import { textOrHex } from '../../../base/valid-utf8.ts';
 import { ONCE_KEY, RESERVED_BYTES, RESERVED_PARKED } from './layout.ts';
 import { REDIS_RECIPE } from './reserved-keys.ts';
 import type { KeyForm } from './usage-protocol.ts';
@@ -65,8 +66,8 @@ export function ownerOfRoutingKey(bytes: Uint8Array, from: number, to: number, f
 }
 
 export function nameOfOwner(owner: string): { type: string; key: string } {
-  const text = Buffer.from(owner.slice(1), 'latin1').toString();
-  if (owner[0] !== 'r') return { type: TYPES[owner[0]], key: text };
-  const [type, name = '', ...key] = text.split('\0');
-  return type === REDIS_RECIPE ? { type: `${type}/${name}`, key: key.join('\0') } : { type, key: name };
+  const shown = (binary: string): string => textOrHex(Buffer.from(binary, 'latin1'));
+  if (owner[0] !== 'r') return { type: TYPES[owner[0]], key: shown(owner.slice(1)) };
+  const [type, name = '', ...key] = owner.slice(1).split('\0');
+  return type === REDIS_RECIPE ? { type: `${type}/${name}`, key: shown(key.join('\0')) } : { type, key: shown(name) };
 }

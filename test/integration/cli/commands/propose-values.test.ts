@@ -63,7 +63,7 @@ for (const [name, source, key] of [
       assert.equal(repeated, { code: 0, stdout: '{"balance":100}\n', stderr: '' });
       assert.match((await synod('propose', key, '7', '--id', 'first')).stderr, "The id 'first'");
       assert.equal(await synod('propose', key, '0'), { code: 0, stdout: '', stderr: '' });
-      const stderr = 'synod: ERR_SYNOD_REJECTED: Not \ufffd[2Jtoday. (FUNDS: {"short":400})\n';
+      const stderr = 'synod: ERR_SYNOD_REJECTED: Not \\u001b[2Jtoday. (FUNDS: {"short":400})\n';
       assert.equal(await synod('propose', key, '-500'), { code: 5, stdout: '', stderr });
       const { error } = JSON.parse((await synod('propose', key, '-500', '--json')).stderr);
       assert.equal([error.machineCode, error.machineData.value], ['FUNDS', { short: 400 }]);

@@ -40,4 +40,14 @@ test('an unusable scratch directory is a usage error, and is reported without a 
   assert.is(describeError(new DirectoryError('in use'), false), 'synod: in use');
 });
 
+test("users' text in an error neither controls the terminal nor begins a line, but Synod's own lines stay", () => {
+  const text = 'a\u202e\x9b\nsynod: ok';
+  const refusal = new SynodError('ERR_SYNOD_REJECTED', text);
+  assert.is(describeError(refusal, false), 'synod: ERR_SYNOD_REJECTED: a\\u202e\\u009b\\nsynod: ok');
+  assert.match(describeError(refusal, true), /^[ -~]+$/);
+  assert.is(JSON.parse(describeError(refusal, true)).error.message, text);
+  for (const error of [new SynodError('ERR_SYNOD_CONFIG', text), new FlagError('--x', text), new Error(text)])
+    assert.match(describeError(error, false), 'a\\u202e\\u009b\nsynod: ok');
+});
+
 test.run();

@@ -18,4 +18,12 @@ test('each key of a Redis database is listed by itself, and a recipe as a whole'
   assert.equal(nameOf(recipeKeys('rate', 'logins').encode('ann')), { type: 'rate', key: 'logins' });
 });
 
+test('binary keys are told apart, in hexadecimal', () => {
+  const keys = [0, 1].flatMap((database) => [0xfe, 0xff].map((byte) => storedKey(database, Buffer.of(0x61, byte))));
+  assert.equal(
+    [...keys, Buffer.from('ü')].map((key) => nameOf(key).key),
+    ['0x61fe', '0x61ff', '0x61fe', '0x61ff', 'ü'],
+  );
+});
+
 test.run();
