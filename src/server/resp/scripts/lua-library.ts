@@ -13,6 +13,8 @@ const ADDRESSES = `return {${TABLES.map((name) => `tostring(${name})`)}}`;
 
 /** The message that a script logs when it changes a setting. */
 export const SETTINGS_CHANGED = 'settings changed';
+/** The start of the message that a script logs when it calls `setresp`. The version follows. */
+export const PROTOCOL_CHOSEN = 'setresp ';
 /** The setters of `cjson`, each with the arguments that restore its default. */
 const CJSON_DEFAULTS = {
   encode_sparse_array: 'false, 2, 10',
@@ -65,6 +67,14 @@ end
 local function results_of(name, ok, ...)
   if ok then return ... end
   error(((...):gsub('^user_script:%d+: ', ''):gsub("'%?'", "'" .. name .. "'")), 3)
+end
+
+local setresp = redis.setresp
+function redis.setresp(version, is_of_host)
+  if is_of_host then return setresp(version) end
+  local ok, problem = pcall(setresp, version)
+  if not ok then return results_of('setresp', ok, problem) end
+  log(redis.LOG_DEBUG, '${PROTOCOL_CHOSEN}' .. version)
 end
 
 local function report_calls(library, name)

@@ -5,7 +5,7 @@
 import { type LuaEngine, load, type ReplyValue } from 'lua-redis-wasm';
 import { REPLY_BYTES_MAX } from '../../../base/limits.ts';
 import { array, bulk, errorLine, integer, latin1, nilOf } from '../replies.ts';
-import { correctLibraries, memoryOf, resetSettings, SETTINGS_CHANGED } from './lua-library.ts';
+import { correctLibraries, memoryOf, PROTOCOL_CHOSEN, resetSettings, SETTINGS_CHANGED } from './lua-library.ts';
 import { JobFailure } from './view.ts';
 
 /** The instructions that one script may execute. They take about 50 ms. */
@@ -20,8 +20,12 @@ const STACK_END = [32 << 10, 48 << 10] as const;
 const UNTOUCHED = Buffer.alloc(STACK_END[1] - STACK_END[0]);
 /** Placed before a script, so that it is compiled but not run. It is on the first line to keep the line numbers. */
 const COMPILE_ONLY = 'do return end ';
-/** The engine returns a chunk's last value, and Redis its first. The source starts on line 1 here too. */
-const firstValueOf = (source: string): string => `return ((function(...) ${source}\nend)())`;
+/**
+ * The engine returns a chunk's last value, and Redis its first. It also converts tables such as `{map=…}` only after
+ * `setresp(3)`, and Redis always. The source starts on line 1 here too.
+ */
+const firstValueOf = (source: string): string =>
+  `local value = (function(...) ${source}\nend)() if type(value) == 'table' then redis.setresp(3, true) end return value`;
 const REDIS_FIELDS = {
   REDIS_VERSION: { value: '7.0.0' },
   REDIS_VERSION_NUM: { value: 0x070000 },
@@ -45,6 +49,8 @@ export class Lua {
   #failedLine: string | undefined;
   /** True if the last script has changed a setting of a library, which the next one must not inherit. */
   #hasChangedSettings = false;
+  /** True if the script has called `setresp(3)`. Its booleans are otherwise 1 and nil. */
+  #hasBooleans = false;
 
   static async open(): Promise<Lua> {
     return new Lua(await load({ limits: { maxFuel: STEPS_MAX }, profile: 'redis-7.0', redisProps: REDIS_FIELDS }));
@@ -56,8 +62,10 @@ export class Lua {
       redisCall: call,
       redisPcall: call,
       log: (_level, message) => {
-        if (latin1(message) === SETTINGS_CHANGED) this.#hasChangedSettings = true;
-        else this.#failedLine = /:(\d+):/.exec(latin1(message))?.[1];
+        const text = latin1(message);
+        if (text === SETTINGS_CHANGED) this.#hasChangedSettings = true;
+        else if (text.startsWith(PROTOCOL_CHOSEN)) this.#hasBooleans = text.endsWith('3');
+        else this.#failedLine = /:(\d+):/.exec(text)?.[1];
       },
     });
     correctLibraries(this.#engine);
@@ -88,8 +96,10 @@ export class Lua {
     };
     if (this.#hasChangedSettings) this.#eval(resetSettings(), [], []);
     this.#hasChangedSettings = false;
+    this.#hasBooleans = false;
     const value = this.#eval(firstValueOf(script.source), script.keys.map(bytesOf), script.args.map(bytesOf));
-    if (!isError(value) || value.meta === undefined) return formatReply(value, protocol, { bytes: 0 });
+    if (!isError(value) || value.meta === undefined)
+      return formatReply(value, protocol, { bytes: 0, hasBooleans: this.#hasBooleans });
     let { kind, name, line } = value.meta;
     let message = `${value.code} ${latin1(value.err.subarray(0, MESSAGE_BYTES_MAX)).replace(/\0$/, '')}`;
     if (message.endsWith(OUT_OF_STEPS)) throw new JobFailure(`ERR the script exceeded ${STEPS_MAX} steps`);
@@ -142,7 +152,7 @@ function parseReply(reply: string, cursor: { at: number }): ReplyValue {
   return bytesOf(reply.slice(end + 2, end + 2 + length));
 }
 
-function formatReply(value: ReplyValue, protocol: 2 | 3, used: { bytes: number }): string {
+function formatReply(value: ReplyValue, protocol: 2 | 3, used: { bytes: number; hasBooleans: boolean }): string {
   const count = (bytes: number): void => {
     used.bytes += bytes;
     if (used.bytes > REPLY_BYTES_MAX) throw new JobFailure(`ERR the script's reply exceeds ${REPLY_BYTES_MAX} bytes`);
@@ -155,6 +165,7 @@ function formatReply(value: ReplyValue, protocol: 2 | 3, used: { bytes: number }
   const isResp3 = protocol === 3;
   count(4);
   if (value === null) return nilOf(protocol);
+  if (typeof value === 'boolean' && !used.hasBooleans) return value ? integer(1) : nilOf(protocol);
   if (typeof value === 'boolean') return isResp3 ? `#${value ? 't' : 'f'}\r\n` : integer(Number(value));
   if (typeof value !== 'object') return integer(`${value}`);
   if (Buffer.isBuffer(value)) return bulk(text(value));
@@ -170,5 +181,10 @@ function formatReply(value: ReplyValue, protocol: 2 | 3, used: { bytes: number }
     const number = `${value.double}`.replace('Infinity', 'inf').toLowerCase();
     return isResp3 ? `,${number}\r\n` : bulk(number);
   }
-  return bulk(text('big_number' in value ? value.big_number : value.verbatim_string.string));
+  if ('big_number' in value) {
+    const digits = text(value.big_number).replace(/[\r\n]/g, ' ');
+    return isResp3 ? `(${digits}\r\n` : bulk(digits);
+  }
+  const { format, string } = value.verbatim_string;
+  return isResp3 ? `=${bulk(`${latin1(format).padEnd(3).slice(0, 3)}:${text(string)}`).slice(1)}` : bulk(text(string));
 }

@@ -77,6 +77,18 @@ redis.call('GET','none')==false|redis.call('SET','a',1).ok|error('boo')|+`
   "local a = 1\nredis.call('GET', {})",
   "redis.call('SET', 'a', '9223372036854775807') return redis.pcall('INCR', 'a')",
   'redis.setresp(3) return {{double=1.5}, {map={a=1}}, {set={a=true}}, true, false}',
+  ...['', 'redis.setresp(3) ', 'redis.setresp(3) redis.setresp(2) '].flatMap((start) =>
+    [
+      '{map={left=3}}',
+      '{double=1.5}',
+      '{set={a=true}}',
+      "{big_number='12345678901234567890\\r\\n'}",
+      "{verbatim_string={format='md', string='a\\r\\nb'}}",
+      "{1, true, {map={a={false, {double=2}}}}, {ok='fine'}, {map=1}}",
+      'false',
+    ].map((value) => `${start}return ${value}`),
+  ),
+  'return {(pcall(redis.setresp, 4)), true}',
   "return {pcall(redis.call, 'GET')}",
   "redis.call('SET', 'a', 'kept')\nreturn redis.call('INCR', 'a')",
   "redis.call('SET', 'b', 1, 'PX', 5000) return {redis.call('TTL', 'b'), redis.call('PERSIST', 'b')}",
