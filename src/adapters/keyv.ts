@@ -20,28 +20,33 @@ const REFUSALS: readonly string[] = ['ERR_SYNOD_PAYLOAD_TOO_LARGE', 'ERR_SYNOD_S
 /** Keyv 5 assigns this namespace at first, and the program may then choose another. */
 const DEFAULT_NAMESPACE = 'keyv';
 
-/** Keyv 6 assigns no namespace to this adapter. It puts the namespace and this text before each key instead. */
+/** Keyv 6 stores an entry as `/<namespace>::<key>`, and without a namespace as `/<key>`. */
 const SEPARATOR = '::';
+/** A key with the separator and without a namespace has this prefix instead, which no escaped namespace gives. */
+const SEPARATED_PREFIX = ':/';
 
 const isInvalidKey = (error: unknown): boolean => (error as SynodError).code === 'ERR_SYNOD_KEY';
 
-/** Yields the entries that belong to no namespace of Keyv 6. If it has skipped any, it throws at the end. */
-async function* withoutNamespace<Entry extends { key: string }>(entries: AsyncIterable<Entry>): AsyncGenerator<Entry> {
-  let hasSkipped = false;
-  for await (const entry of entries) {
-    if (entry.key.includes(SEPARATOR)) hasSkipped = true;
-    else yield entry;
-  }
-  if (hasSkipped)
-    throw new SynodError(
-      'ERR_SYNOD_CONFIG',
-      `Keyv has no namespace, so it has skipped the keys with "${SEPARATOR}", which may belong to other instances. ` +
-        "Give it a namespace. To delete the entries of all instances, pass the adapter's prefix to kv(cluster).clear().",
-    );
+/** Keyv 6 assigns its namespace only to an adapter that has these methods. Some releases of Keyv 5 call them wrongly. */
+function furtherMethods(adapter: KeyvSynod): object {
+  return {
+    has: async (key: string) => (await adapter.get(key)) !== undefined,
+    hasMany: async (keys: string[]) => (await adapter.getMany(keys)).map((value) => value !== undefined),
+    async setMany(entries: { key: string; value: string; ttl?: number }[]): Promise<boolean[]> {
+      const results: boolean[] = [];
+      for (const { key, value, ttl } of entries) results.push(await adapter.set(key, value, ttl));
+      return results;
+    },
+    async deleteMany(keys: string[]): Promise<boolean[]> {
+      const results: boolean[] = [];
+      for (const key of keys) results.push(await adapter.delete(key));
+      return results;
+    },
+  };
 }
 
 /**
- * Stores Keyv's entries under `<prefix><namespace>/<key>`. The default prefix is `'keyv/'`.
+ * Stores Keyv's entries under a prefix, by default `'keyv/'`, and keeps their namespaces apart.
  *
  * @example
  * const cache = new Keyv({ store: new KeyvSynod(cluster), namespace: 'prices' });
@@ -49,8 +54,8 @@ async function* withoutNamespace<Entry extends { key: string }>(entries: AsyncIt
  */
 export class KeyvSynod extends EventEmitter {
   #namespace: string | undefined;
-  /** Keyv 5 assigns the namespace even if it has none, and Keyv 6 never does. */
-  #isAssigned = false;
+  /** Keyv 5 assigns the namespace even if it has none, and never asks for the capabilities. */
+  #version: 5 | 6 | undefined;
   /**
    * Keyv 5 offers `iterator()` only if `opts.dialect` names a database on Keyv's fixed list. Synod is not on that list,
    * so this adapter reports etcd, the most similar one.
@@ -74,8 +79,15 @@ export class KeyvSynod extends EventEmitter {
     this.#store = kv(host, checkAdapterOptions(options, 'keyv/'));
   }
 
+  /** @internal Keyv 6 reads this before it looks for methods. Without capabilities, it passes times to live as Keyv 5 does. */
+  get capabilities(): undefined {
+    if (this.#version === undefined) Object.assign(this, furtherMethods(this));
+    this.#version ??= 6;
+    return undefined;
+  }
+
   /**
-   * The namespace of the entries, which Keyv 5 assigns. `clear` and `iterator` cover only this namespace. Replacing a
+   * The namespace of the entries, which Keyv assigns. `clear` and `iterator` cover only this namespace. Replacing a
    * chosen namespace throws `ERR_SYNOD_CONFIG`, because two Keyv instances would then share their entries.
    */
   get namespace(): string | undefined {
@@ -85,25 +97,24 @@ export class KeyvSynod extends EventEmitter {
   /** Called by Keyv. */
   set namespace(name: string | undefined) {
     const chosen = this.#namespace;
-    if (chosen && chosen !== DEFAULT_NAMESPACE && chosen !== name)
+    if (chosen && (chosen !== DEFAULT_NAMESPACE || this.#version === 6) && chosen !== name)
       throw new SynodError(
         'ERR_SYNOD_CONFIG',
         `This adapter already serves the namespace ${JSON.stringify(chosen)}. Create a separate KeyvSynod for each namespace.`,
       );
     this.#namespace = name;
-    this.#isAssigned = true;
+    this.#version ??= 5;
   }
 
   /** Reads the string that Keyv stored. Resolves with undefined if the key is missing or has expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    return (await this.#store.get(this.#prefix() + key))?.value as Value | undefined;
+    return (await this.#store.get(this.#storedKey(key)))?.value as Value | undefined;
   }
 
   /** Reads several keys in one batch. The results are in the order of `keys`, with undefined for a missing one. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    const prefix = this.#prefix();
     try {
-      const entries = await this.#store.getMany(keys.map((key) => prefix + key));
+      const entries = await this.#store.getMany(keys.map((key) => this.#storedKey(key)));
       return entries.map((entry) => entry?.value as Value | undefined);
     } catch (error) {
       if (!isInvalidKey(error)) throw error;
@@ -115,7 +126,7 @@ export class KeyvSynod extends EventEmitter {
 
   /** `value` is the string that Keyv's serializer produced. `ttl` is in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    const name = this.#prefix() + key;
+    const name = this.#storedKey(key);
     const write = this.#store.put(name, value, expiryAfter(ttl));
     this.#writes.set(name, write);
     try {
@@ -133,48 +144,48 @@ export class KeyvSynod extends EventEmitter {
 
   /** Deletes a key. Resolves with false if it did not exist. */
   delete(key: string): Promise<boolean> {
-    return this.#store.delete(this.#prefix() + key);
+    return this.#store.delete(this.#storedKey(key));
   }
 
-  /**
-   * Deletes all keys of the namespace. It is not atomic.
-   *
-   * @throws {SynodError} `ERR_SYNOD_CONFIG` if Keyv 6 has no namespace, and keys with `::` remain. The others are deleted.
-   */
+  /** Deletes all keys of the namespace. It is not atomic. */
   async clear(): Promise<void> {
-    const prefix = this.#prefix();
-    if (this.#isAssigned) {
-      await this.#store.clear(prefix);
+    if (!this.#sharesPrefix) {
+      await this.#store.clear(this.#prefix());
       return;
     }
     // A weaker listing could miss an acknowledged write, which would then outlive the call.
-    const all = this.#store.list(prefix, { keysOnly: true, consistency: 'linearizable' });
+    const all = this.#store.list(this.#prefix(), { keysOnly: true, consistency: 'linearizable' });
     const keys: string[] = [];
-    try {
-      for await (const { key } of withoutNamespace(all)) keys.push(key);
-    } finally {
-      await this.#store.deleteMany(keys);
-    }
+    for await (const { key } of all) if (!key.includes(SEPARATOR)) keys.push(key);
+    await Promise.all([this.#store.deleteMany(keys), this.#store.clear(SEPARATED_PREFIX)]);
   }
 
   /**
-   * Yields `[key, value]` for each entry of the namespace, in key order.
+   * Yields `[key, value]` for each entry of the namespace.
    *
-   * @param namespace The namespace of the calling Keyv instance.
-   * @throws {SynodError} `ERR_SYNOD_CONFIG` at the end, if Keyv 6 has no namespace and keys with `::` were skipped.
+   * @param _namespace The namespace of the calling Keyv instance, which has already assigned it.
    */
-  async *iterator<Value>(namespace?: string): AsyncGenerator<(string | Awaited<Value> | undefined)[], void> {
-    const prefix = this.#prefix();
-    const all = this.#store.list(prefix);
-    for await (const { key, value } of this.#isAssigned || namespace ? all : withoutNamespace(all))
-      yield [key.slice(prefix.length), value];
+  async *iterator<Value>(_namespace?: string): AsyncGenerator<(string | Awaited<Value> | undefined)[], void> {
+    const [prefix, isShared] = [this.#prefix(), this.#sharesPrefix];
+    for await (const { key, value } of this.#store.list(prefix))
+      if (!(isShared && key.includes(SEPARATOR))) yield [key.slice(prefix.length), value];
+    if (!isShared) return;
+    for await (const { key, value } of this.#store.list(SEPARATED_PREFIX))
+      yield [key.slice(SEPARATED_PREFIX.length), value];
   }
 
-  /**
-   * Returns the key prefix of the current namespace. The namespace is URL-escaped, because otherwise namespace `a`
-   * would also match the keys of namespace `a/b`.
-   */
+  /** True if the entries of all namespaces of Keyv 6 have this adapter's prefix too. */
+  get #sharesPrefix(): boolean {
+    return this.#version !== 5 && !this.#namespace;
+  }
+
+  #storedKey(key: string): string {
+    return (this.#sharesPrefix && `${key}`.includes(SEPARATOR) ? SEPARATED_PREFIX : this.#prefix()) + key;
+  }
+
+  /** The namespace of Keyv 5 is URL-escaped, because otherwise namespace `a` would also match the keys of `a/b`. */
   #prefix(): string {
-    return `${encodeURIComponent(this.namespace ?? '')}/`;
+    const name = this.#namespace ?? '';
+    return this.#version === 6 && name ? `/${name}${SEPARATOR}` : `${encodeURIComponent(name)}/`;
   }
 }

@@ -27,37 +27,40 @@ test('invalid arguments are rejected at once', async () => {
   assert.throws(() => expressSessionStore(cluster as never, cluster), /express-session module/);
 });
 
-test('two instances of Keyv 6 that share an adapter keep their entries apart', async () => {
-  await using cluster = await openTestCluster();
-  const store = new KeyvSynod(cluster);
-  const [users, prices] = ['users', 'prices'].map((namespace) => new Keyv({ store, namespace }));
-  await Promise.all([users.set('ann', 1), prices.set('ann', 2)]);
-  assert.equal([await users.get('ann'), await prices.get('ann')], [1, 2]);
+test('each instance of Keyv 6 needs its own adapter, and keeps its entries where 0.13 has stored them', async () => {
+  const host = new KvCluster().process();
+  const store = new KeyvSynod(host);
+  const users = new Keyv({ store, namespace: 'users' });
+  assert.throws(() => new Keyv({ store, namespace: 'prices' }), /separate KeyvSynod/);
+  const [prices, plain] = [{ namespace: 'prices' }, {}].map(
+    (more) => new Keyv({ store: new KeyvSynod(host), ...more }),
+  );
+  await Promise.all([
+    users.set('ann', 1),
+    prices.setMany([{ key: 'ann', value: 2, ttl: 60_000 }]),
+    plain.set('ann', 3),
+  ]);
+  const stored = await Array.fromAsync(kv(host).list(''), ({ key }) => key);
+  assert.equal(stored, ['keyv//ann', 'keyv//prices::ann', 'keyv//users::ann']);
+  assert.ok(((await kv(host).ttl('keyv//prices::ann')) as number) <= 60_000);
+  assert.equal([await prices.get('ann'), await prices.hasMany(['ann', 'bob'])], [2, [true, false]]);
   await prices.clear();
-  assert.equal([await users.get('ann'), await prices.get('ann')], [1, undefined]);
+  assert.equal([await users.get('ann'), await prices.has('ann'), await plain.get('ann')], [1, false, 3]);
+  assert.equal(await new Keyv({ store, namespace: 'users' }).deleteMany(['ann', 'bob']), [true, false]);
 });
 
-test('Keyv 6 without a namespace neither deletes nor lists the entries of a namespace', async () => {
-  await using cluster = await openTestCluster();
-  const [plain, users] = [{}, { namespace: 'users' }].map(
-    (more) => new Keyv({ store: new KeyvSynod(cluster), ...more }),
-  );
+test('Keyv 6 without a namespace lists and clears all of its own entries, and reaches no others', async () => {
+  const host = new KvCluster().process();
+  const [plain, users] = [{}, { namespace: 'users' }].map((more) => new Keyv({ store: new KeyvSynod(host), ...more }));
   const errors: SynodError[] = [];
   plain.on('error', (error) => errors.push(error));
-  await plain.set('gone', 1);
-  await plain.clear();
-  assert.equal([await kv(cluster).count('keyv/'), errors], [0, []]);
   await Promise.all([plain.clear(), users.set('ann', 2)]);
-  await plain.set('zoe', 1);
-  errors.length = 0;
-  assert.equal(await Array.fromAsync(plain.iterator()), [['zoe', 1]]);
+  assert.is(await plain.get('users::ann'), undefined);
+  const own = Object.entries({ zoe: 1, '2001:db8::1': 3, 'users::ann': 4 });
+  for (const [key, value] of own) await plain.set(key, value);
+  assert.equal(await Array.fromAsync(plain.iterator()), own);
   await plain.clear();
-  assert.equal([await plain.get('zoe'), await Array.fromAsync(users.iterator())], [undefined, [['ann', 2]]]);
-  assert.equal(
-    errors.map(({ code }) => code),
-    ['ERR_SYNOD_CONFIG', 'ERR_SYNOD_CONFIG'],
-  );
-  assert.match(errors[0].message, 'Give it a namespace');
+  assert.equal([await kv(host).count(''), await Array.fromAsync(users.iterator()), errors], [1, [['ann', 2]], []]);
 });
 
 test('clear() deletes the keys that a stale read would miss', async () => {
