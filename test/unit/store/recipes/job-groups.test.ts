@@ -64,6 +64,7 @@ for (const remedy of ['retry', 'remove'] as const)
     await until(async () => (await jobs.status()).failed === 1 && (await jobs.status()).taken === 0);
     assert.equal([...started].sort(), ['a1', 'a1', 'b1', 'b2']);
     assert.equal(await jobs.status(), { waiting: 2, taken: 0, failed: 1 });
+    assert.equal(await Array.fromAsync(jobs.failed(), ({ id, group }) => [id, group]), [['a1', 'a']]);
     assert.equal([await jobs.cancel('a1'), await jobs.remove('a2')], [false, false]);
     isBroken = false;
     assert.ok(await jobs[remedy]('a1'));
