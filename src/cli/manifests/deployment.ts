@@ -5,7 +5,8 @@ export interface Deployment {
   name: string;
   /** The number of nodes at the cluster's first start. All of them vote. */
   nodes: number;
-  shards: number;
+  /** Without it, the nodes keep the count of their directories, or choose the default for a new cluster. */
+  shards?: number | undefined;
   /** True if the nodes may move their data to `shards` once all of them have been restarted with it. */
   reshard?: boolean;
   image: string;
@@ -61,7 +62,7 @@ export function settingsOf({ name, shards, reshard }: Deployment, members: strin
   return {
     SYNOD_CLUSTER: name,
     SYNOD_MEMBERS: members,
-    SYNOD_SHARDS: String(shards),
+    ...(shards !== undefined && { SYNOD_SHARDS: String(shards) }),
     ...(reshard === true && { SYNOD_RESHARD: 'rolling' }),
     SYNOD_DIRECTORY: DATA_PATH,
     // A member's name may not resolve yet at startup, so the container listens on all its addresses. `[::]` covers

@@ -42,7 +42,12 @@ export const MANIFESTS: Command = {
       doc: 'name of the cluster',
     },
     { name: 'nodes', default: 3, ...oddIn(1, 15), doc: 'number of nodes at the first start' },
-    { name: 'shards', default: 16, ...integerIn(1, SHARDS_MAX), doc: 'number of shards' },
+    {
+      name: 'shards',
+      default: undefined,
+      ...integerIn(1, SHARDS_MAX),
+      doc: "number of shards; without it, an existing cluster keeps its count, and a new one gets a node's default",
+    },
     {
       name: 'reshard',
       default: false,
@@ -86,7 +91,7 @@ async function runManifests({ values, words }: Call): Promise<number> {
   const deployment = parseDeployment(kind, values);
   const text = KINDS[kind](deployment);
   for (const { name, default: value } of MANIFESTS.flags)
-    if (value !== undefined && values[name] !== value && KINDS[kind]({ ...deployment, [name]: value }) === text)
+    if (values[name] !== value && KINDS[kind]({ ...deployment, [name]: value }) === text)
       console.error(`synod manifests: --${name} has no effect on the ${kind} file.`);
   process.stdout.write(text);
   return EXIT_OK;

@@ -78,4 +78,16 @@ deploymentTest('the member list and the shared settings have the form that nodes
   assert.equal([settings['SYNOD_MEMBERS'], settings['SYNOD_ID']], [members, undefined]);
 });
 
+deploymentTest('without --shards, the files set no count, so that a cluster keeps its own', async () => {
+  for (const kind of ['k8s', 'compose']) {
+    const [plain, given] = await Promise.all(
+      [[], ['--shards', '16']].map((more) => runCli(['manifests', kind, '--reshard', ...more])),
+    );
+    assert.equal(
+      [plain.stderr, /SYNOD_SHARDS/.test(plain.stdout), /SYNOD_SHARDS/.test(given.stdout)],
+      ['', false, true],
+    );
+  }
+});
+
 deploymentTest.run();
