@@ -22,6 +22,8 @@ export function checkClientOptions(options: { tls?: object; timeoutMs?: number }
   const unset = isUndefinedIn(options, 'tls') ? 'tls' : isUndefinedIn(options.tls, 'ca') ? 'tls.ca' : undefined;
   if (unset !== undefined && parseUrls(Reflect.get(options, 'url')).some(({ protocol }) => protocol === 'https:'))
     throw undefinedOption(unset, 'Omit it to trust every authority that Node.js trusts.');
+  if (process.permission?.has('net') === false)
+    throw invalid('The process runs with --permission, so it cannot connect to a node. Add --allow-net.');
   const limit = options.timeoutMs;
   if (limit !== undefined && !(typeof limit === 'number' && limit >= 0))
     throw invalid(`Invalid timeoutMs: expected a number of milliseconds, 0 or more, got ${inspect(limit)}.`);

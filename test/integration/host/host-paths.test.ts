@@ -76,6 +76,13 @@ test('a directory that the permission model forbids is reported with the flag', 
   assert.match(output, /^ERR_SYNOD_DIRECTORY .* without --permission/);
 });
 
+test('a remote client that the permission model keeps from the network names the flag', () => {
+  const program = (src: URL): string => `import { openClient } from '${src}client/index.js';
+    try { await openClient({ url: 'http://127.0.0.1:1' }).close(); console.log('opened'); } catch (error) { console.log(error.code, error.message); }`;
+  assert.match(outputOf(program, ['--permission', '--allow-fs-read=*']), /^ERR_SYNOD_CONFIG .* --allow-net/);
+  assert.is(outputOf(program, ['--permission', '--allow-fs-read=*', '--allow-net']), 'opened');
+});
+
 test('a worker of node:cluster binds the address of a node itself, and not through its primary', () => {
   const output = outputOf(
     (src) => `import cluster from 'node:cluster';
