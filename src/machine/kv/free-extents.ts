@@ -5,7 +5,6 @@
  *
  * @hot
  */
-import { BLOCK_ALIGNMENT } from './block.ts';
 
 /** Access to the memory that contains the free extents. */
 export interface ExtentMemory {
@@ -64,36 +63,5 @@ export class FreeExtents {
     }
     if (this.#top >= first) this.#top = first - 1;
     return 0;
-  }
-
-  /**
-   * Rebuilds the free lists from the current extents plus the words marked in the bitmap `free`. Adjacent free ranges
-   * within a page are merged.
-   */
-  merge(free: Int32Array, pageWords: number): void {
-    for (let list = 0; list <= this.#top; list++) {
-      for (let at = this.heads[list]; at !== 0; at = this.#memory.read(at + 1))
-        markFree(free, at, this.#memory.read(at));
-    }
-    this.clear();
-    const page = pageWords / BLOCK_ALIGNMENT;
-    for (let unit = 0; unit < 32 * free.length;) {
-      const start = unit;
-      const end = Math.min(start - (start % page) + page, 32 * free.length);
-      while (unit < end && ((free[unit >> 5] >>> unit) & 1) !== 0)
-        unit += (unit & 31) === 0 && free[unit >> 5] === -1 ? 32 : 1;
-      if (unit > start) this.add(start * BLOCK_ALIGNMENT, (unit - start) * BLOCK_ALIGNMENT);
-      else unit = free[unit >> 5] === 0 ? (unit | 31) + 1 : unit + 1;
-    }
-  }
-}
-
-/** Marks the `size` words at `address` as free in the bitmap `free`, which has one bit per BLOCK_ALIGNMENT words. */
-export function markFree(free: Int32Array, address: number, size: number): void {
-  const end = (address + size) / BLOCK_ALIGNMENT;
-  for (let unit = address / BLOCK_ALIGNMENT; unit < end;) {
-    const isWhole = (unit & 31) === 0 && unit + 32 <= end;
-    free[unit >> 5] = isWhole ? -1 : free[unit >> 5] | (1 << unit);
-    unit += isWhole ? 32 : 1;
   }
 }

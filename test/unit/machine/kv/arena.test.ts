@@ -2,6 +2,8 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { Prng } from '../../../../src/base/prng.ts';
+import { classWords, FINE_CLASSES } from '../../../../src/machine/kv/block.ts';
 import { ARENA_PAGE_BITS, ARENA_PAGE_MASK, ARENA_PAGE_WORDS, KvArena } from '../../../../src/machine/kv/arena.ts';
 
 const test = suite('machine/kv/arena');
@@ -62,6 +64,63 @@ test('a cleared arena has capacity for the image that is loaded into it', () => 
   arena.fill(3 * ARENA_PAGE_WORDS, new Int32Array(32).fill(7));
   assert.equal([arena.pages.length, arena.pages[2]?.[ARENA_PAGE_WORDS - 1], arena.pages[3]?.[31]], [4, 6, 7]);
   assert.is(arena.allocate(4), 3 * ARENA_PAGE_WORDS + 32);
+});
+
+test('a merge follows no list, and links only a page that has room', () => {
+  const arena = new KvArena();
+  const blocks = Array.from({ length: ARENA_PAGE_WORDS / 2 }, () => arena.allocate(4));
+  // Every other block is free, and only the last page has a larger gap.
+  for (const [at, block] of blocks.entries()) if (at % 2 === 0 || at === blocks.length - 5) arena.release(block, 4);
+  let touched = 0;
+  const { read, link } = KvArena.prototype;
+  arena.read = (address) => {
+    touched += 1;
+    return read.call(arena, address);
+  };
+  arena.link = (address, size, next) => {
+    touched += 1;
+    link.call(arena, address, size, next);
+  };
+  const { end } = arena;
+  assert.is(arena.allocate(5, true), blocks[blocks.length - 6]);
+  assert.ok(touched < blocks.length / 10, `${touched}`);
+  for (let n = 0; n < blocks.length / 2 - 1; n++) arena.allocate(4, true);
+  assert.is(arena.end, end, 'all other free blocks are still found');
+});
+
+test('merged blocks never overlap, and no memory is lost, also if the arena passes to another thread', () => {
+  const prng = new Prng(1);
+  const classes = Array.from({ length: FINE_CLASSES - 4 }, (_, at) => at + 4).filter(
+    (one) => classWords(one) >= 16 && classWords(one) <= 4096,
+  );
+  let arena = new KvArena(true);
+  const live: [block: number, sizeClass: number][] = [];
+  let [words, most] = [0, 0];
+  for (let round = 0; round < 40; round++) {
+    const some = [prng.pick(classes), prng.pick(classes), prng.pick(classes)];
+    while (words < 2 * ARENA_PAGE_WORDS) {
+      const sizeClass = prng.pick(some);
+      live.push([arena.allocate(sizeClass, true), sizeClass]);
+      words += classWords(sizeClass);
+    }
+    live.sort(([one], [other]) => one - other);
+    assert.ok(
+      live.every(([block, sizeClass], at) => block + classWords(sizeClass) <= (live[at + 1]?.[0] ?? arena.end)),
+    );
+    if (round % 3 === 0) arena = new KvArena(true, structuredClone(arena.parts));
+    for (const entry of live.splice(0)) {
+      if (round % 4 !== 3 && prng.chance(0.3)) live.push(entry);
+      else {
+        arena.release(...entry);
+        words -= classWords(entry[1]);
+      }
+    }
+    most = arena.end;
+  }
+  // The last round has released everything. Only the first words of the arena and the ends of pages are unusable.
+  for (let page = 1; page < Math.floor(most / ARENA_PAGE_WORDS); page++) arena.allocate(ARENA_PAGE_BITS - 1, true);
+  assert.is(arena.end, most);
+  assert.ok(most < 6 * ARENA_PAGE_WORDS, `${most / ARENA_PAGE_WORDS} pages`);
 });
 
 test.run();
