@@ -51,7 +51,7 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
       const address = formatAddress(entries[at] as Address);
       return { ...row, address, ...(clockOffsetMs !== undefined && { clockOffsetMs }) };
     });
-    return { ...seen, nodes };
+    return { ...seen, nodes, abandonedReshards: node.rolling?.abandonedAttempts ?? 0 };
   };
   const source: MonitorSource = {
     ...{ cluster: config.cluster, kind: 'node', canBreak: false, observe },

@@ -69,6 +69,7 @@ export function watchScene(scene: Scene, now: number): Monitor {
       },
       leaders: leaders.join(''),
       commands: second * RATE,
+      stageSamples: second,
       ...{ p50: 1.4, p99: 2.4 + Math.sin(second / 5) / 4, stages: STAGES, device: 'direct', durable: true, lost: null },
     };
   };

@@ -8,7 +8,11 @@
 import type { ExpiringPart } from './credential-status.ts';
 
 export type Level = 'ok' | 'wait' | 'warn' | 'bad';
-export type MemberState = 'up' | 'down' | 'starting';
+/**
+ * A member is `joining` while it has just been added, and has not connected yet. It is `unknown` to a node that was
+ * removed or excluded.
+ */
+export type MemberState = 'up' | 'down' | 'starting' | 'joining' | 'unknown';
 export type LogState = 'sound' | 'full' | 'slow' | 'failed';
 /** Why a shard has stopped on a member: its log differs from the others', its state does, or anything else. */
 export type Fault = 'forked' | 'diverged' | 'stopped';
@@ -99,8 +103,8 @@ export interface MemoryOverview {
   usedBytes: number;
   limitBytes: number;
   isFull: boolean;
-  /** The keys and the bytes of each shard's kv store. */
-  shards?: [keys: number, bytes: number][];
+  /** The keys and the bytes of each shard. They are null if the state is not in the kv store, which alone reports them. */
+  shards?: [keys: number | null, bytes: number | null][];
 }
 
 /** The messages and jobs of a store-backed machine, in all shards. `oldestMs` is the age of the oldest pending one. */
@@ -164,6 +168,8 @@ export interface Overview extends Verdict, CallRates {
   at: number;
   /** When `title`, the headline of the health summary, last changed. */
   since: number;
+  /** When the reporting process began to observe. What has lasted since then may have begun earlier. */
+  observedSince: number;
   cluster: string;
   kind: 'node' | 'replica';
   /** The index in `nodes` of the node that produced this overview. */
@@ -190,7 +196,7 @@ export interface Overview extends Verdict, CallRates {
    * or '' if none has.
    */
   scope: string;
-  /** The latencies of the calls that entered through the reporting process in the last second. */
+  /** The latencies inside the reporting process, of a sample of the calls that entered through it in the last second. */
   p50: number | null;
   p99: number | null;
   /** The commands that the reporting process has applied. One command may carry many calls. */
@@ -202,10 +208,13 @@ export interface Overview extends Verdict, CallRates {
   lost: number | null;
   /**
    * The median and p99 latency of each stage of processing a command, such as the disk write or replication; null if no
-   * command was timed.
+   * command was timed in the last seconds.
    */
   stages: [number, number][] | null;
-  /** One character per shard: its leader's index in `nodes` in base 36, or '-' if it has no leader. */
+  /**
+   * One character per shard: its leader's index in `nodes` in base 36, '-' if the reporting process knows no leader, or
+   * '?' if that process is out of touch with the cluster.
+   */
   leaders: string;
   nodes: MemberOverview[];
   /** The most recent events, oldest first. */

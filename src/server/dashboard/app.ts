@@ -2,21 +2,20 @@
  * The dashboard's entry point. It renders each cluster overview that the node returns. Page elements that are always
  * present are created once and then updated in place.
  */
-import type { Overview } from '../../api/status/overview.ts';
+import type { MemberOverview, Overview } from '../../api/status/overview.ts';
 import { byId, element, fill, fillList, inside, setSign } from './dom.ts';
-import { ago, bytes, clock, counted, hour, milliseconds, short, whole, ZONE } from './format.ts';
+import { ago, bytes, clock, counted, DASH, hour, milliseconds, orDash, short, whole, ZONE } from './format.ts';
 import { showNodes } from './nodes.ts';
 import { drawClock, drawLine } from './plots.ts';
 import { scaleFor } from './scale.ts';
 import { showShards } from './shards.ts';
 import { poll } from './source.ts';
 import { buildStages, showStages } from './stages.ts';
-import { remember, state } from './state.ts';
+import { PAST_SECONDS, remember, state } from './state.ts';
 
 const TITLE_SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
 /** The plots span two minutes in the demo, and 15 minutes otherwise. */
 const DEMO_SECONDS = 120;
-const PAST_SECONDS = 900;
 
 const scales = { rate: 0, p99: 0 };
 /** The time at the left end of the plots. */
@@ -61,13 +60,26 @@ function showLabels(now: Overview): void {
   for (const label of document.querySelectorAll('.own')) label.textContent = `in ${selfOf(now)}`;
   fill('scope', now.scope === '' ? 'not measured yet' : `through ${now.scope}`);
   byId('break').hidden = !now.canBreak;
-  const peers = now.nodes.flatMap(({ name, url }, index) =>
-    index !== now.self && url !== null && /^https?:/.test(url) ? [{ href: url, textContent: name }] : [],
-  );
+  const peers = peersOf(now).filter(({ href }) => href !== undefined);
   byId('others').hidden = peers.length === 0;
-  fillList('others', peers, () =>
-    peers.flatMap((peer, at) => [at > 0 ? ', ' : 'Other dashboards: ', element('a', peer)]),
-  );
+  fillList('others', peers, () => linksTo(peers, 'Other dashboards: '));
+}
+
+interface Peer {
+  name: string;
+  href: string | undefined;
+}
+
+function peersOf(now: Overview, isWanted = (_node: MemberOverview): boolean => true): Peer[] {
+  const others = now.nodes.filter((node, index) => (now.isRemoved || index !== now.self) && isWanted(node));
+  return others.map(({ name, url }) => ({ name, href: url !== null && /^https?:/.test(url) ? url : undefined }));
+}
+
+function linksTo(peers: readonly Peer[], lead: string): (Node | string)[] {
+  return peers.flatMap(({ name, href }, at) => [
+    at > 0 ? ', ' : lead,
+    href === undefined ? name : element('a', { href, textContent: name }),
+  ]);
 }
 
 function showVerdict(now: Overview): void {
@@ -95,7 +107,8 @@ function stateOf(now: Overview): string {
   const { memory } = now;
   if (memory === undefined) return '';
   const limit = memory.limitBytes === 0 ? '' : ` of ${bytes(memory.limitBytes)}`;
-  return `In ${selfOf(now)}: ${counted(memory.keys, 'key')} · ${bytes(memory.usedBytes)}${limit} of memory`;
+  const keys = memory.shards?.[0]?.[0] === null ? '' : `${counted(memory.keys, 'key')} · `;
+  return `In ${selfOf(now)}: ${keys}${bytes(memory.usedBytes)}${limit} of memory`;
 }
 
 /** Most machines send nothing, so the figures appear only while there are messages. */
@@ -112,10 +125,11 @@ function refusalsOf({ refusedCalls }: Overview): string {
 function proofOf(now: Overview): [string, string, string] {
   if (state.gone !== undefined)
     return [ago(performance.now() - state.receivedMs), 'without updates', 'the figures below are stale'];
+  if (now.nodes.some((node) => node.state === 'unknown')) return [DASH, 'nodes vote', 'ask a current member'];
   if (now.lost === null) {
     const voters = now.nodes.filter(({ isNonVoting }) => !isNonVoting);
     const running = now.nodes.filter((node) => node.state !== 'down');
-    if (running.length < now.nodes.length && running.every(({ isNew }) => isNew))
+    if (running.length > 0 && running.length < now.nodes.length && running.every(({ isNew }) => isNew))
       return [`${running.length} of ${now.nodes.length}`, 'nodes are connected', 'all needed for the first start'];
     const vote = voters.length === 1 ? `${now.kind} votes` : `${now.kind}s vote`;
     return [
@@ -133,7 +147,11 @@ function showProblems({ at, problems }: Overview): void {
   fillList('problems', problems, () => problems.map(describeProblem));
   for (const [index, { since }] of problems.entries()) {
     const item = list.children[index];
-    if (item) inside(item, '.since').textContent = `for ${ago(at - since)}, since ${hour.format(since)}`;
+    const age = ago(at - since);
+    if (item)
+      inside(item, '.since').textContent = state.starts.has(since)
+        ? `for at least ${age}`
+        : `for ${age}, since ${hour.format(since)}`;
   }
 }
 
@@ -217,18 +235,25 @@ function readMoment(now: Overview, { seconds, from, cursor, rate, reads, p99 }: 
   const index = cursor ?? seconds - 1;
   input.value = String(index);
   const when = cursor === undefined ? 'now' : clock.format(from + cursor * 1000);
-  const [written, read] = [rate[index], reads[index]].map((value) => (value === null ? '–' : whole.format(value)));
+  const [written, read] = [rate[index], reads[index]].map((value) => orDash(value, whole.format));
   const slow = p99[index];
   input.setAttribute(
     'aria-valuetext',
-    `${when}: ${written} writes and ${read} reads per second, p99 ${slow ?? '–'} ms`,
+    `${when}: ${written} writes and ${read} reads per second, p99 ${slow ?? DASH} ms`,
   );
   fill('rate', written);
   fill('reads', read);
-  fill('p99', slow === null ? '–' : milliseconds(slow));
-  fill('flight', cursor === undefined ? `${whole.format(now.inFlight)} in flight` : `at ${when}`);
-  const median = now.p50 === null ? 'no calls' : `median ${milliseconds(now.p50)}`;
-  fill('p50', cursor === undefined ? median : `at ${when}`);
+  fill('p99', orDash(slow, milliseconds));
+  const flight = `${now.scope === '' ? DASH : whole.format(now.inFlight)} in flight`;
+  fill('flight', cursor === undefined ? flight : `at ${when}`);
+  const isIdle = cursor === undefined && now.p50 === null;
+  const busy =
+    isIdle && now.kind === 'node' && !now.isRemoved
+      ? peersOf(now, ({ calls }) => (calls?.rate ?? 0) + (calls?.readRate ?? 0) > 0)
+      : [];
+  const text =
+    cursor !== undefined ? `at ${when}` : now.p50 === null ? 'no call timed here' : `median ${milliseconds(now.p50)}`;
+  fillList('p50', [text, busy], () => [text, ...linksTo(busy, '; see ')]);
 }
 
 function showEvents({ events }: Overview): void {
@@ -241,18 +266,21 @@ function showEvents({ events }: Overview): void {
   fillList('events', events, items);
 }
 
+/** The last second stands for the present, so the figures go on from there. */
 function read(index: number | undefined): void {
-  state.cursor = index === undefined ? undefined : plotFrom + 1000 * index;
+  state.cursor = index === undefined || index >= Number(moment.max) ? undefined : plotFrom + 1000 * index;
   show();
 }
 
 const moment = byId<HTMLInputElement>('moment');
 moment.addEventListener('input', () => read(moment.valueAsNumber));
-moment.addEventListener('pointermove', ({ offsetX }) => {
-  const last = Number(moment.max);
-  read(Math.min(last, Math.max(0, Math.round((offsetX / moment.clientWidth) * last))));
-});
-moment.addEventListener('pointerleave', () => read(undefined));
+for (const type of ['pointerdown', 'pointermove'] as const)
+  moment.addEventListener(type, ({ offsetX }) =>
+    read(Math.max(0, Math.round((offsetX / moment.clientWidth) * Number(moment.max)))),
+  );
+// A finger leaves after every tap.
+moment.addEventListener('pointerleave', ({ pointerType }) => pointerType === 'touch' || read(undefined));
+moment.addEventListener('keydown', ({ key }) => key === 'Escape' && read(undefined));
 moment.addEventListener('blur', () => read(undefined));
 byId('shard').addEventListener('input', show);
 window.addEventListener('resize', show);

@@ -3,10 +3,16 @@ const zone = new Intl.DateTimeFormat([], { timeZoneName: 'short' })
   .formatToParts()
   .find(({ type }) => type === 'timeZoneName');
 
+/** Stands for a figure that the node cannot know. */
+export const DASH = '–';
 export const ZONE = zone?.value ?? '';
 export const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
 export const hour = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });
 export const whole = new Intl.NumberFormat('en-US');
+
+export function orDash(value: number | null | undefined, format: (value: number) => string): string {
+  return value === null || value === undefined ? DASH : format(value);
+}
 
 export function counted(count: number, noun: string): string {
   return `${whole.format(count)} ${noun}${count === 1 ? '' : 's'}`;
@@ -20,8 +26,9 @@ export function short(value: number): string {
   return scaled(value, SHORT) ?? String(value);
 }
 
+/** The space before the unit does not break. */
 export function bytes(value: number): string {
-  return scaled(value, BYTES) ?? `${Math.round(value / 1000)} kB`;
+  return (scaled(value, BYTES) ?? `${Math.round(value / 1000)} kB`).replace(' ', '\u00a0');
 }
 
 export function ago(ms: number): string {

@@ -4,11 +4,11 @@
  */
 import type { Level, MemberOverview, Order, Overview } from '../../api/status/overview.ts';
 import { byId, element, fill, fitRows, inside, makeSign, setSign } from './dom.ts';
-import { ago, bytes, counted, milliseconds, short, whole } from './format.ts';
+import { ago, bytes, counted, DASH, milliseconds, orDash, short, whole } from './format.ts';
 import { drawMap } from './plots.ts';
 import { columnsOf } from './scale.ts';
 import { act } from './source.ts';
-import { state } from './state.ts';
+import { countLed, state } from './state.ts';
 
 const FIGURES = [
   ['writes/s', 'reads/s'],
@@ -51,20 +51,21 @@ export function showNodes(now: Overview, selected: number | undefined, show: () 
   const colours = Object.fromEntries(COLOURS.map((name) => [name, style.getPropertyValue(`--${name}`)]));
   for (const [index, row] of fitRows('nodes', now.nodes.length, () => makeRow(show)).entries()) {
     const node = now.nodes[index];
-    const leads = leaders.filter((leader) => leader === index).length;
+    const leads = countLed(index);
     showName(row, node, now);
     showFigures(row, node, leads);
     const canvas = inside<HTMLCanvasElement>(row, 'canvas');
-    canvas.setAttribute('aria-label', `${node.name} leads ${leads} of ${counted(leaders.length, 'shard')}`);
+    const share = leads === null ? 'an unknown number of shards' : `${leads} of ${counted(leaders.length, 'shard')}`;
+    canvas.setAttribute('aria-label', `${node.name} leads ${share}`);
     drawMap(canvas, { leaders, self: index, isUp: node.state === 'up', moved: state.movedAt, selected, colours });
   }
-  explainMap();
+  explainMap(now);
   if (now.canBreak) nameOrders(now, selected);
 }
 
 function showName(row: HTMLTableRowElement, node: MemberOverview, now: Overview): void {
   const isUp = node.state === 'up';
-  const isWaiting = node.state === 'starting' || node.isConnecting === true || !node.votes;
+  const isWaiting = !isUp || node.isConnecting === true || !node.votes;
   const level: Level = node.state === 'down' ? 'bad' : node.log !== 'sound' ? 'warn' : isWaiting ? 'wait' : 'ok';
   row.dataset['level'] = level;
   setSign(row, level);
@@ -73,31 +74,29 @@ function showName(row: HTMLTableRowElement, node: MemberOverview, now: Overview)
     .map((other) => now.nodes[other])
     .filter((one) => one?.state === 'up' && !one.isConnecting);
   const isApart = isUp && !node.isConnecting && others.length > 0;
-  const absence = `${now.isCutOff && node.state === 'down' ? 'unreachable' : node.state} ${ago(now.at - node.since)}`;
+  const duration = `${state.starts.has(node.since) ? 'at least ' : ''}${ago(now.at - node.since)}`;
+  const absence = `${now.isCutOff && node.state === 'down' ? 'unreachable' : node.state} ${duration}`;
   const notes = [
     now.kind === 'node' && node === now.nodes[now.self] && !now.isRemoved && 'this node',
-    node.isNonVoting && (node.isLearning ? 'joining' : 'standby'),
+    node.isNonVoting && (node.isLearning ? node.state !== 'joining' && 'joining' : 'standby'),
     isUp && (node.isConnecting ? 'starting' : !node.isNonVoting && !node.votes && 'no vote yet'),
+    node.state === 'unknown' && 'state unknown',
     isApart && `no link to ${others.map(({ name }) => name).join(', ')}`,
-    isUp && node.address !== '' ? node.address : absence,
+    (isUp || node.state === 'unknown') && node.address !== '' ? node.address : absence,
   ];
   const detail = inside(row, '.small');
   detail.classList.toggle('trouble', isApart);
   detail.textContent = notes.filter(Boolean).join(' · ');
 }
 
-function showFigures(row: HTMLTableRowElement, node: MemberOverview, leads: number): void {
+function showFigures(row: HTMLTableRowElement, node: MemberOverview, leads: number | null): void {
   const { snapshotAgeMs, flushMs, free, behind, calls } = node;
   const hasReport = node.state === 'up' && node.isHeard;
-  const whenUp = (text: string | null): string => (hasReport && text !== null ? text : '–');
+  const whenUp = (text: string | null): string => (hasReport && text !== null ? text : DASH);
   const figures: [boolean, string, string][] = [
-    [false, calls ? short(calls.rate) : '–', calls ? short(calls.readRate) : '–'],
-    [false, whole.format(leads), hasReport ? String(node.restarts) : '–'],
-    [
-      (behind ?? 0) > BEHIND_SLOTS,
-      behind === null ? '–' : short(behind),
-      whenUp(snapshotAgeMs === null ? null : ago(snapshotAgeMs)),
-    ],
+    [false, orDash(calls?.rate, short), orDash(calls?.readRate, short)],
+    [false, orDash(leads, whole.format), whenUp(String(node.restarts))],
+    [(behind ?? 0) > BEHIND_SLOTS, orDash(behind, short), whenUp(snapshotAgeMs === null ? null : ago(snapshotAgeMs))],
     [node.log === 'slow', whenUp(flushMs === null ? null : milliseconds(flushMs)), whenUp(`${bytes(node.logRate)}/s`)],
     [node.log === 'full', whenUp(free === null ? null : bytes(free)), whenUp(bytes(node.kept))],
   ];
@@ -110,22 +109,22 @@ function showFigures(row: HTMLTableRowElement, node: MemberOverview, leads: numb
   }
 }
 
-function explainMap(): void {
+function explainMap({ kind }: Overview): void {
   const { leaders } = state;
-  const without = leaders.filter((leader) => leader < 0).length;
+  const without = leaders.filter((leader) => leader === -1).length;
   const { size } = columnsOf(leaders.length, inside(document, 'canvas').clientWidth);
   const legend =
     size === 1
       ? 'one column per shard, filled at its leader'
       : `one column per ${size} shards, filled by the share led here`;
-  const missing = `${whole.format(without)} ${without === 1 ? 'shard' : 'shards'} without a leader`;
-  fill('legend', without > 0 ? missing : legend);
+  const missing = `${counted(without, 'shard')} without a ${kind === 'node' ? 'known ' : ''}leader`;
+  fill('legend', leaders.includes(null) ? 'the leaders are unknown here' : without > 0 ? missing : legend);
 }
 
 /** Labels each fault injection button with its exact effect, so that a click needs no confirmation. */
 function nameOrders(now: Overview, selected: number | undefined): void {
   const { leaders } = state;
-  const leads = (index: number): number => leaders.filter((leader) => leader === index).length;
+  const leads = (index: number): number => countLed(index) ?? 0;
   const up = now.nodes
     .map(({ name, state: is }, index) => ({ name, is, index }))
     .filter(({ is }) => is === 'up')

@@ -28,8 +28,8 @@ interface Line {
 }
 
 interface ShardMap {
-  /** The index of each shard's leader, or -1 if it has none. */
-  leaders: readonly number[];
+  /** The index of each shard's leader, -1 if it has none, or null if that is unknown. */
+  leaders: readonly (number | null)[];
   self: number;
   isUp: boolean;
   /** Maps each shard whose leader changed recently to the time of that change. */
@@ -124,7 +124,7 @@ export function drawClock(svg: SVGElement, { from, seconds, every, format, end }
 
 /**
  * Draws one node's row of shards, with a box for each shard. A box is filled if the node leads the shard, pale if it
- * follows, and outlined if the shard has no leader. If the node is down, the boxes shrink to a thin line.
+ * follows, and outlined if the shard has no leader. If the node is down or the leaders are unknown, the boxes shrink to a thin line.
  */
 export function drawMap(canvas: HTMLCanvasElement, map: ShardMap): void {
   const { leaders, self, isUp, moved, selected, colours } = map;
@@ -144,14 +144,14 @@ export function drawMap(canvas: HTMLCanvasElement, map: ShardMap): void {
     const from = column * size;
     const group = leaders.slice(from, from + size);
     const led = group.filter((leader) => leader === self).length / group.length;
-    const without = group.filter((leader) => leader < 0).length / group.length;
+    const without = group.filter((leader) => leader === -1).length / group.length;
     const x = Math.round(column * step);
     const width = Math.round((column + 1) * step) - x - gap;
     const fill = (colour: string, y: number, height: number): void => {
       paint.fillStyle = colours[colour] ?? '';
       paint.fillRect(x, y, width, height);
     };
-    if (!isUp) fill('away', high - ratio, ratio);
+    if (!isUp || group.includes(null)) fill('away', high - ratio, ratio);
     else if (without === 1) {
       paint.strokeStyle = colours['none'] ?? '';
       paint.lineWidth = 1.5 * ratio;

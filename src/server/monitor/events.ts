@@ -14,7 +14,8 @@ export interface Seen {
 
 type Change = [HappenedEvent['level'], string];
 
-export function changesBetween(before: Seen, after: Seen): HappenedEvent[] {
+/** `observer` names the node that has seen both. A shard may have a leader although that node knows none. */
+export function changesBetween(before: Seen, after: Seen, observer?: string): HappenedEvent[] {
   // Resharding replaces all links and leaders, which is no further news.
   if (after.leaders.length !== before.leaders.length)
     return [{ at: after.at, text: `the cluster now has ${plural(after.leaders.length, 'shard')}`, level: 'ok' }];
@@ -23,7 +24,7 @@ export function changesBetween(before: Seen, after: Seen): HappenedEvent[] {
     ...removed.map(({ name }): Change => ['ok', `${name} was removed`]),
     ...after.nodes.flatMap((node) => memberChanges(rowOf(before, node.name), node, after.isCutOff === true)),
     ...linkChanges(before, after),
-    ...leaderChanges(before, after),
+    ...leaderChanges(before, after, observer),
   ];
   return changes.map(([level, text]) => ({ at: after.at, text, level }));
 }
@@ -76,7 +77,8 @@ function linkChanges(before: Seen, after: Seen): Change[] {
   );
 }
 
-function leaderChanges(before: Seen, after: Seen): Change[] {
+function leaderChanges(before: Seen, after: Seen, observer: string | undefined): Change[] {
+  if (before.leaders.includes('?') || after.leaders.includes('?')) return [];
   const shards = after.leaders.length;
   const leaderOf = ({ leaders, nodes }: Seen, shard: number): string | undefined =>
     nodes[Number.parseInt(leaders[shard], 36)]?.name;
@@ -84,7 +86,9 @@ function leaderChanges(before: Seen, after: Seen): Change[] {
   const lost = changed.filter((shard) => after.leaders[shard] === '-').length;
   const gained = changed.length - lost;
   const words: Change[] = [];
-  if (lost > 0) words.push(['warn', lost === 1 ? 'a shard lost its leader' : `${lost} shards lost their leader`]);
+  if (lost > 0 && observer !== undefined)
+    words.push(['warn', `${observer} knows no leader for ${plural(lost, 'shard')}`]);
+  else if (lost > 0) words.push(['warn', lost === 1 ? 'a shard lost its leader' : `${lost} shards lost their leader`]);
   if (gained === 1)
     words.push(['ok', `shard ${changed.find((shard) => after.leaders[shard] !== '-')} has a new leader`]);
   else if (gained > 0) words.push(['ok', `${gained} shards have a new leader`]);

@@ -96,7 +96,7 @@ export function assessHealth(cluster: HealthInput): Verdict {
   // A leader may keep its role although the members that it needs ignore it.
   if (nodes.some(({ mismatch }) => mismatch === 'history') && !nodes.some(({ fault }) => fault === 'forked'))
     return say('bad', 'Writes may be blocked', advice ?? '');
-  const missing = nodes.filter(({ state }) => state !== 'up').map(({ name }) => name);
+  const missing = nodes.filter(({ state }) => state !== 'up' && state !== 'joining').map(({ name }) => name);
   const title = missing.length > 0 ? `Serving without ${joined(missing)}` : 'Serving';
   if (leaderless === shards) {
     // The message says that the members "vote" only if all of them have sent a status report. Without a report, this
@@ -146,6 +146,9 @@ function describeWorstProblem(
   const led = 'Every shard has a leader.';
   const slow = nodes.find(({ log }) => log === 'slow');
   if (slow !== undefined) return [`${slow.name} has a slow disk`, led];
+  const joining = nodes.find(({ state }) => state === 'joining');
+  if (joining !== undefined)
+    return [`${joining.name} is joining`, 'It has just been added, and no write waits for it.'];
   const connecting = nodes.find(({ isConnecting }) => isConnecting);
   if (connecting !== undefined)
     return [`${connecting.name} is starting`, 'It has just started or returned, and is connecting to the others.'];

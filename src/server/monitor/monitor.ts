@@ -12,6 +12,7 @@ import type {
   HappenedEvent,
   IndexesOverview,
   MemberOverview,
+  MemberState,
   MemoryOverview,
   MessagesOverview,
   Overview,
@@ -47,6 +48,10 @@ export interface Observation {
   p50: number | null;
   p99: number | null;
   stages: [number, number][] | null;
+  /** The number of commands that were timed for `stages`, which keep their values while it stands still. */
+  stageSamples?: number;
+  /** The attempts to reshard that this node has abandoned since its start. */
+  abandonedReshards?: number;
   device: string;
   durable: boolean;
   lost: number | null;
@@ -78,6 +83,10 @@ const START_MS_MAX = 60_000;
  * shorter than `START_MS_MAX` because waiting longer is then unlikely to help.
  */
 const DEGRADED_START_MS_MAX = 10_000;
+/** A new member that has not connected within this time is reported as down. */
+const JOIN_MS_MAX = 10_000;
+/** The latencies by stage are dropped once no command has been timed for this long. */
+const STAGES_AGE_MS_MAX = 10_000;
 
 export class Monitor {
   readonly #source: MonitorSource;
@@ -99,6 +108,11 @@ export class Monitor {
   /** Since when the clocks differ. */
   #clocksSince: number | undefined;
   #startedAt: number | undefined;
+  /** When each member was added that has not reported since, by name. */
+  readonly #addedAt = new Map<string, number>();
+  /** The last count of `stageSamples`, and when it was first seen. */
+  #timed = { count: 0, at: 0 };
+  #abandonedReshards = 0;
 
   /** `startedAt` is when the cluster or node started. The default is the time of the first look. */
   constructor(source: MonitorSource, startedAt?: number) {
@@ -141,21 +155,39 @@ export class Monitor {
     return this.#sample;
   }
 
+  /** Returns what is known of a member. A missing link alone does not always mean that it is down. */
+  #stateOf(node: Observation['nodes'][number], isOutsider: boolean, at: number): MemberState {
+    const { name, state, isHeard, isNonVoting, refusal } = node;
+    if (isOutsider) return 'unknown';
+    if (this.#overview?.nodes.every((row) => row.name !== name)) this.#addedAt.set(name, at);
+    const isNew = at - (this.#addedAt.get(name) ?? Number.NEGATIVE_INFINITY) < JOIN_MS_MAX;
+    if (isHeard || !isNew) this.#addedAt.delete(name);
+    return state === 'down' && isNew && isNonVoting === true && refusal === undefined ? 'joining' : state;
+  }
+
+  #recentStages({ stages, stageSamples }: Observation, at: number): Overview['stages'] {
+    if (stageSamples !== this.#timed.count) this.#timed = { count: stageSamples ?? -1, at };
+    return at - this.#timed.at < STAGES_AGE_MS_MAX ? stages : null;
+  }
+
   #describe(at: number, observation: Observation): Overview {
     const { cluster, kind, self, canBreak } = this.#source;
-    const { leaders, p50, p99, stages, device, durable, lost, commands, isRemoved = false } = observation;
+    const { p50, p99, device, durable, lost, commands, isRemoved = false, isExcluded = false } = observation;
     const before = this.#overview;
     const { logRates, refusedRate } = this.#ratesAt(at, observation);
-    const nodes = observation.nodes.map(({ logBytes: _, ...node }) => ({
-      ...node,
-      since: sinceOf(
-        before?.nodes.find(({ name }) => name === node.name),
-        node,
-        at,
-      ),
-      logRate: logRates.get(node.name) ?? 0,
-    }));
-    const leaderless = countOf(leaders, '-');
+    const nodes = observation.nodes.map((seen, index) => {
+      const { logBytes: _, ...node } = seen;
+      const earlier = before?.nodes.find(({ name }) => name === node.name);
+      const state = this.#stateOf(seen, isRemoved || (isExcluded && index !== self), at);
+      // The address of a dashboard is needed most while its node is out of reach.
+      const url = node.isHeard ? node.url : (node.url ?? earlier?.url ?? null);
+      const since = sinceOf(earlier, { ...node, state }, at);
+      return { ...node, state, url, since, logRate: logRates.get(node.name) ?? 0 };
+    });
+    const leaderless = countOf(observation.leaders, '-');
+    const isOutOfTouch = isRemoved || isExcluded || isCutOff(kind, nodes);
+    const leaders = isOutOfTouch ? '?'.repeat(observation.leaders.length) : observation.leaders;
+    const stages = this.#recentStages(observation, at);
     const isRecent = before !== undefined && at - before.at <= EVENT_GAP_MS_MAX;
     // Resharding ends like a start, with new links and elections.
     if (isRecent && before.leaders.length !== leaders.length) [this.#startedAt, this.#hasServed] = [at, false];
@@ -167,15 +199,20 @@ export class Monitor {
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
     const isStarting = !this.#hasServed && at - this.#startedAt < startMs;
     const isPaused = observation.isPaused === true;
-    const { isExcluded = false, isConnecting = false } = observation;
+    const { isConnecting = false, abandonedReshards = 0 } = observation;
     const own = { isStarting, isRemoved, isPaused, isExcluded, isConnecting };
     const { memory, indexes, messages } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, durable, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
     const reach = { ...(health.level === 'bad' && isCutOff(kind, nodes) && { isCutOff: true }) };
     // The first links and leaders of a start are not news.
-    if (isRecent && before.level !== 'wait' && !isRemoved)
-      this.#note(changesBetween(before, { at, leaders, nodes, ...reach }));
+    if (isRecent && before.level !== 'wait' && !isRemoved && !isExcluded)
+      this.#note(
+        changesBetween(before, { at, leaders, nodes, ...reach }, kind === 'node' ? nodes[self]?.name : undefined),
+      );
+    if (isRecent && abandonedReshards > this.#abandonedReshards)
+      this.#note([{ at, level: 'warn', text: 'an attempt to reshard was abandoned' }]);
+    this.#abandonedReshards = abandonedReshards;
     this.#indexesSince = indexProblem(indexes) !== undefined ? (this.#indexesSince ?? at) : undefined;
     const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);
     const ofState = withMemory(ofIndexes, memory, this.#memorySince ?? at);
@@ -200,6 +237,7 @@ export class Monitor {
       ...(refusedCalls > 0 && { refusedCalls }),
       at,
       since: isSame ? before.since : at,
+      observedSince: before?.observedSince ?? at,
       ...{ cluster, kind, self, canBreak, device, durable, p50, p99, stages, leaders, nodes, lost },
       acknowledged: commands,
       events: [...this.#events],

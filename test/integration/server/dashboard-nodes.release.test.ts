@@ -64,6 +64,10 @@ test('a first start, a restart and a partition are described as what they are (n
   await shows(page, '#text', 'may be serving');
   assert.is(await page.locator('#nodes tbody th', { hasText: 'unreachable' }).count(), 2);
   assert.not.match(await page.innerText('#problems'), /start it|is down/i);
+  await shows(page, '#legend', 'the leaders are unknown here');
+  await shows(page, '#others', 'node 1, node 2');
+  assert.equal(await page.locator('[data-label=leads]').allTextContents(), ['–', '–', '–']);
+  assert.not.match(await eventsOf(page), /lost (its|their) leader/);
   stage.mesh.heal();
 });
 
@@ -83,7 +87,7 @@ test('the page follows a standby and a replacement, and a node that waits says s
   await shows(page, '#proof', '3 of 3');
   await shows(waiting, '#self', 'seen from node 5');
   assert.match(await eventsOf(page), 'node 5 was added as a standby');
-  assert.not.match(await eventsOf(page), /node 5.* vote/);
+  assert.not.match(await eventsOf(page), /node 5.* (vote|down)/);
 
   await stage.node(2).close();
   await shows(page, '#title', 'Serving without node 2');
@@ -97,6 +101,12 @@ test('the page follows a standby and a replacement, and a node that waits says s
   const events = await eventsOf(page);
   for (const event of ['node 2 is down', 'node 2 was removed', 'node 4 was added']) assert.match(events, event);
   assert.not.match(events, /node 3 (is|was)/);
+
+  await stage.node(3).changeMembers(stage.members(3, 4, 5));
+  await shows(page, '#title', 'Removed');
+  await shows(page, '#proof', /^–$/);
+  assert.is(await page.locator('#nodes [data-level=bad]').count(), 0);
+  await shows(page, '#others', 'node 3, node 4, node 5');
 });
 
 test("the page follows a resharding, and has each shard's keys (needs Chromium)", async () => {
@@ -114,7 +124,7 @@ test("the page follows a resharding, and has each shard's keys (needs Chromium)"
   }
   await shows(page, '#cluster', '8 shards');
   const count = keys.filter((key) => stage.node(1).shardOf(key) === 6).length;
-  await shows(page, '#shard-says', new RegExp(`^is led by node \\d · ${count} keys · \\d+ kB$`));
+  await shows(page, '#shard-says', new RegExp(`^is led by node \\d · ${count} keys · \\d+\\skB$`));
   await shows(page, '#shards tbody tr:nth-child(7) td:nth-child(3)', new RegExp(`^${count}$`));
   await shows(page, '#scope', 'through the cluster');
   await shows(page, '#events', 'the cluster now has 8 shards');

@@ -33,7 +33,7 @@ async function serve(scene: Scene): Promise<{ url: string; close(): Promise<void
 /** Opens the page and waits for its first update. An error in the page fails the test. */
 async function look(browser: Browser, scene: Scene, size: (typeof SIZES)[0], check: (page: Page) => Promise<void>) {
   const served = await serve(scene);
-  const page = await browser.newPage({ viewport: size });
+  const page = await browser.newPage({ viewport: size, hasTouch: size.width < 400 });
   const errors: string[] = [];
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
@@ -124,9 +124,21 @@ if (path === undefined) {
       await tabTo(page, 'moment');
       await page.keyboard.press('ArrowLeft');
       assert.match((await page.textContent('#flight')) ?? '', /^at \d/);
+      for (const key of ['End', 'Escape']) {
+        await page.keyboard.press(key);
+        assert.match((await page.textContent('#flight')) ?? '', /in flight$/);
+        await page.keyboard.press('ArrowLeft');
+      }
       await tabTo(page, 'shard');
       await page.keyboard.type('1');
       assert.match((await page.textContent('#shard-says')) ?? '', /^is led by /);
+      await tabTo(page, 'shard-list');
+    }));
+
+  test('a tap on a plot leaves a reading', () =>
+    look(browser, {}, SIZES[1], async (page) => {
+      await page.tap('#moment');
+      assert.match((await page.textContent('#flight')) ?? '', /^at \d/);
     }));
 
   // Only this button has a lasting effect. An election or restart could undo the others before the page shows them.

@@ -61,6 +61,8 @@ export interface RollingPorts {
 }
 
 export class RollingResharding {
+  /** The attempts after which the node has gone back to its present shards. */
+  abandonedAttempts = 0;
   readonly #config: DurableConfig;
   readonly #ports: RollingPorts;
   readonly #exchange: MemberExchange;
@@ -325,6 +327,7 @@ export class RollingResharding {
         `Resharding has failed, so the node serves its present shards again. ${this.#retries.note(failure)}`,
       );
       pause.floors = floorsOf(old);
+      this.abandonedAttempts += 1;
     }
     this.#attempt = undefined;
     this.#verdict &&= { ...this.#verdict, detail: 'opening the shards' };

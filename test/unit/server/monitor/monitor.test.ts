@@ -187,4 +187,54 @@ test('reports that predate the first elections count as starting, and a later la
   assert.is(stuck.see(60_000, { nodes }).title, 'Not serving');
 });
 
+type Row = Observation['nodes'][number];
+const ABSENT = { state: 'down', isHeard: false, url: null } as const;
+const rowsWith = (change: (index: number) => Partial<Row>): Row[] =>
+  observation().nodes.map((node, index) => ({ ...node, ...change(index) }));
+
+test('a node that is cut off or removed claims nothing about the leaders, and keeps the links to the others', () => {
+  const { see } = watching();
+  const nodes = rowsWith((index) => ({ url: `http://${index}/` }));
+  see(0, { nodes });
+  assert.is(see(1000, { nodes, leaders: '--2' }).events.at(-1)?.text, 'node 1 knows no leader for 2 shards');
+  const apart = see(2000, { leaders: '---', nodes: rowsWith((index) => (index > 0 ? ABSENT : {})) });
+  assert.equal([apart.leaders, apart.nodes[1].url], ['???', 'http://1/']);
+  const { events, leaders } = see(3000);
+  assert.equal([leaders, events.filter(({ text }) => text.includes('leader')).length], ['012', 1]);
+  const removed = see(4000, { isRemoved: true, leaders: '---', nodes: rowsWith(() => ABSENT) });
+  assert.equal([removed.leaders, removed.nodes.map(({ state }) => state)], ['???', ['unknown', 'unknown', 'unknown']]);
+});
+
+test('a new standby is joining until it has reported, or has failed to connect for ten seconds', () => {
+  const withStandby = (more: Partial<Row>) => ({
+    nodes: [...observation().nodes, { ...observation().nodes[0], name: 'node 4', isNonVoting: true, ...more }],
+  });
+  const titlesOf = (...steps: [number, Partial<Row>][]): string[] => {
+    const { see } = watching();
+    see(0);
+    return steps.map(([at, more]) => see(at, withStandby(more)).title);
+  };
+  const [joining, without] = ['Serving, node 4 is joining', 'Serving without node 4'];
+  assert.equal(titlesOf([1000, ABSENT], [10_000, ABSENT], [11_000, ABSENT]), [joining, joining, without]);
+  assert.equal(titlesOf([1000, ABSENT], [2000, {}], [3000, ABSENT]), [joining, 'Serving', without]);
+  assert.equal(titlesOf([1000, { ...ABSENT, refusal: 'another cluster' }]), [without]);
+});
+
+test('the latencies by stage end ten seconds after the last timed command', () => {
+  const { see } = watching();
+  const stagesAt = (at: number, stageSamples: number) => see(at, { stages: [[1, 2]], stageSamples }).stages;
+  assert.equal(
+    [stagesAt(0, 5), stagesAt(9000, 5), stagesAt(10_000, 5), stagesAt(11_000, 6)],
+    [[[1, 2]], [[1, 2]], null, [[1, 2]]],
+  );
+});
+
+test('an abandoned attempt to reshard is one event', () => {
+  const { see } = watching();
+  see(0);
+  see(1000, { abandonedReshards: 1 });
+  const texts = see(2000, { abandonedReshards: 1 }).events.map(({ text }) => text);
+  assert.equal(texts, ['node 1 started', 'an attempt to reshard was abandoned']);
+});
+
 test.run();

@@ -41,6 +41,15 @@ test('a cluster has a row per replica: its workers together, and how far it lags
   assert.equal([second?.state, second?.snapshotAgeMs, second?.free], ['starting', 90, 7]);
 });
 
+test("the process has at least its shards' memory, and a plain state has none by shard", () => {
+  const shards = [1, 2].map(() => ({ leader: 0, replicas: [part({ keys: 0, stateBytes: 100 })] }));
+  const memoryOf = (kind: string) =>
+    observeCluster({ shards, workers: [worker({})], memory, machine: { kind } } as unknown as ClusterStatus, EXTRAS)
+      .memory;
+  assert.equal([memoryOf('store')?.usedBytes, memoryOf('store')?.shards?.[0]], [200, [0, 100]]);
+  assert.equal(memoryOf('plain')?.shards?.[0], [null, null]);
+});
+
 test('stage latencies combine the leading workers: the mean of their medians and the worst p99', () => {
   const timed = (p50Ms: number, p99Ms: number): object => ({ stages: [{ stage: 'log', timed: 1, p50Ms, p99Ms }] });
   const workers = [
