@@ -99,7 +99,8 @@ async function withShops(
 }
 
 const orderButton = (page: Page, sku: string) => page.getByRole('row', { name: RegExp(`^${sku}`) }).getByRole('button');
-const payButton = (page: Page, item: string) => page.getByRole('row', { name: item }).getByRole('button');
+const payButton = (page: Page, item: string) =>
+  page.getByRole('row', { name: item }).getByRole('button', { name: /Pay|Waiting/ });
 const expectRow = (page: Page, name: string) => page.getByRole('row', { name }).waitFor();
 const expectText = (page: Page, text: string | RegExp) => page.getByRole('status').getByText(text).waitFor();
 const expectNotice = (page: Page, text: string, timeout = 30_000) =>
@@ -117,6 +118,7 @@ async function put(page: Page, id: string, data: object, suffix = ''): Promise<n
 async function payAll(page: Page): Promise<void> {
   const orders = (await (await page.request.get(`${page.url()}orders`)).json()) as { key: string }[];
   for (const { key } of orders) assert.equal(await put(page, key.slice('order:'.length), {}, '/payment'), 200);
+  await page.mouse.move(0, 0);
   await page.locator('#orders tr').first().waitFor({ state: 'detached' });
 }
 
@@ -176,12 +178,19 @@ async function checkChangingRows(page: Page): Promise<void> {
   await expectRow(page, 'chair 17 3 0');
   await put(page, 'last', { sku: 'chair', units: 3 });
   await expectRow(page, '3 × chair');
-  // The pressed row moves up, and the next one takes its place under the pointer.
-  await clickAround(payButton(page, '1 × chair'), async () => {
-    await put(page, 'first', {}, '/payment');
-    await expectRow(page, 'chair 14 4 2');
-  });
+  await expectRow(page, '1 × chair (yours)');
+  // Another visitor pays the first order while the mouse rests on the second.
+  await payButton(page, '1 × chair').hover();
+  await put(page, 'first', {}, '/payment');
+  await page.getByRole('row', { name: '2 × chair' }).getByRole('button', { name: 'Closed', disabled: true }).waitFor();
+  // Nothing may happen here, although a closed row otherwise goes after three seconds.
+  await page.waitForTimeout(3500);
+  await page.mouse.down();
+  await page.mouse.up();
   await expectRow(page, 'chair 14 3 3');
+  if (screenshots !== undefined) await page.screenshot({ path: join(screenshots, 'closed.png') });
+  await page.mouse.move(0, 0);
+  await page.getByRole('row', { name: '1 × chair' }).waitFor({ state: 'detached' });
   await expectFocus(page.getByRole('heading', { name: 'Open orders' }));
 
   await orderButton(page, 'chair').focus();
@@ -318,7 +327,7 @@ async function checkOutcomes({ pages: [page, other], toggle }: Shops): Promise<v
 
   toggle(1);
   await page.waitForFunction("!document.querySelector('[aria-busy]')", null, { timeout: 60_000 });
-  for (const text of ['chair: Reserved for you.', 'desk: The shop had only 0 left.', 'lamp: The order has expired.'])
+  for (const text of ['chair: Reserved for you.', 'desk: This article is sold out.', 'lamp: The order has expired.'])
     await expectNotice(page, text);
   await payAll(other);
   await expectNotice(page, 'chair: Paid.');

@@ -15,6 +15,7 @@ const article = defineMachine({
   onMessage: {
     move(state, { units, from, to }: { units: number; from: keyof Stock; to: keyof Stock }) {
       const stock = state.get<Stock>('stock') ?? NEW_STOCK;
+      if (stock[from] === 0) throw refusal('SOLD_OUT', 'This article is sold out.');
       if (units > stock[from]) throw refusal('SOLD_OUT', `The shop had only ${stock[from]} left.`);
       state.put('stock', { ...stock, [from]: stock[from] - units, [to]: stock[to] + units });
     },
