@@ -19,11 +19,11 @@ const DEMO_USERS: User[] = [
 ];
 
 /** Asks for no password. Replace it with your own login, which must also mark the cookie `Secure`. */
-export async function demoLogin(request: IncomingMessage, response: ServerResponse) {
+export async function demoLogin(request: IncomingMessage, response: ServerResponse, head: string) {
   const user = DEMO_USERS.find(({ name }) => request.url === `/login/${name}`);
   if (!user) {
     const links = DEMO_USERS.map(({ name }) => `<p><a href="/login/${name}">Sign in as ${name}</a>`);
-    return response.writeHead(200, { 'content-type': 'text/html' }).end(links.join(''));
+    return response.writeHead(200, { 'content-type': 'text/html' }).end(head + links.join(''));
   }
   const token = randomUUID();
   await sessions.put(token, user, { ttlMs: 8 * 3_600_000 });

@@ -6,15 +6,19 @@ import { client, queryClient, trpc } from './client.ts';
 
 const ROOMS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 const user = new URLSearchParams(document.body.dataset.user);
+const { origin } = document.body.dataset;
 // Browsers offer `crypto.randomUUID` only over HTTPS and on the loopback address.
 const newId = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
+// The attribute `disabled` would take the focus from a button.
+const disabledIf = (isDisabled: boolean) => ({ 'aria-disabled': isDisabled, style: { opacity: isDisabled ? 0.5 : 1 } });
 
 function Room({ room }: { room: number }) {
   const live = useSubscription(trpc.room.subscriptionOptions(room));
   const action = useMutation({ mutationFn: (send: (id: string) => Promise<unknown>) => send(newId()) });
   const [topic, setTopic] = useState('');
-  const book = () => action.mutate((id) => client.book.mutate({ id, room, topic }));
-  const release = () => action.mutate((id) => client.release.mutate({ id, room }));
+  const canBook = !action.isPending && topic.trim() !== '';
+  const book = () => canBook && action.mutate((id) => client.book.mutate({ id, room, topic }));
+  const release = () => action.isPending || action.mutate((id) => client.release.mutate({ id, room }));
   // A refusal concerns a booking, so it goes when the room becomes free.
   // biome-ignore lint/correctness/useExhaustiveDependencies: only a change of the room may clear the refusal
   useEffect(() => {
@@ -43,10 +47,10 @@ function Room({ room }: { room: number }) {
         <label>
           Topic <input maxLength={100} value={topic} onChange={(event) => setTopic(event.target.value)} />
         </label>
-        <button type="submit" disabled={action.isPending || !topic.trim()}>
+        <button type="submit" {...disabledIf(!canBook)}>
           Book
         </button>
-        <button type="button" disabled={action.isPending} onClick={release}>
+        <button type="button" {...disabledIf(action.isPending)} onClick={release}>
           Release
         </button>
         {action.isPending && ' Waiting…'}
@@ -60,8 +64,12 @@ createRoot(document.getElementById('root')!).render(
   <QueryClientProvider client={queryClient}>
     <h1>Rooms of {user.get('team')}</h1>
     <p>You are signed in as {user.get('name')}.</p>
-    {ROOMS.map((room) => (
-      <Room key={room} room={room} />
-    ))}
+    {location.origin === origin ? (
+      ROOMS.map((room) => <Room key={room} room={room} />)
+    ) : (
+      <p role="alert">
+        The server accepts connections only from <a href={origin}>{origin}</a>.
+      </p>
+    )}
   </QueryClientProvider>,
 );

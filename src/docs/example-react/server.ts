@@ -18,8 +18,8 @@ const head = '<!doctype html><html lang="en"><meta name="viewport" content="widt
 const labelOf = ({ name, team }: User) => `${new URLSearchParams({ name, team })}`;
 
 async function answer(request: IncomingMessage, response: ServerResponse) {
-  const send = (type: string, body: string | Buffer) =>
-    response.writeHead(200, { 'content-type': `${type}; charset=utf-8`, 'cache-control': 'no-store' }).end(body);
+  const send = (type: string, body: string | Buffer, status = 200) =>
+    response.writeHead(status, { 'content-type': `${type}; charset=utf-8`, 'cache-control': 'no-store' }).end(body);
   response.setHeader('content-security-policy', "default-src 'self'; frame-ancestors 'none'");
   const [path] = request.url!.split('?');
   if (path === '/bundle.js') return send('text/javascript', script);
@@ -29,13 +29,16 @@ async function answer(request: IncomingMessage, response: ServerResponse) {
       `${head}<p>You were signed out. An action that was waiting may not have been carried out.
       <p><a href="/">Continue</a>`,
     );
-  if (isDemo && path.startsWith('/login')) return demoLogin(request, response);
+  if (path.startsWith('/login')) {
+    if (isDemo) return demoLogin(request, response, head);
+    return send('text/html', `${head}<p>This server has no login yet. Start it with --demo, or add your own.`, 404);
+  }
   if (path !== '/') return response.writeHead(404).end('Not found');
   const user = await userOf(request);
   if (!user) return response.writeHead(303, { location: '/login' }).end();
   send(
     'text/html',
-    `${head}<body data-user="${labelOf(user)}"><main id="root"></main><script src="/bundle.js"></script>`,
+    `${head}<body data-user="${labelOf(user)}" data-origin="${ORIGIN}"><main id="root"></main><script src="/bundle.js"></script>`,
   );
 }
 
@@ -84,7 +87,13 @@ applyWSSHandler({
 });
 
 const signaled = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
-await once(server.listen(Number(PORT), HOST), 'listening');
+// The WebSocket server repeats the errors of the HTTP server.
+wss.on('error', async ({ message }) => {
+  console.error(`${message}. To use another port, set PORT.`);
+  await db.close();
+  process.exit(1);
+});
+await new Promise<void>((resolve) => server.listen(Number(PORT), HOST, resolve));
 console.log(`The rooms are at ${ORIGIN}`);
 
 await signaled;

@@ -225,6 +225,10 @@ async function checkActions(ann: Page, bob: Page): Promise<void> {
     await expectRoom(bob, 7, text);
   }
 
+  await button('Book').press('Enter');
+  await expectRoom(ann, 7, `ann: ${topic}`);
+  await expectAccepted(ann, 7);
+  assert.equal(await ann.locator(':focus').textContent(), 'Book');
   await roomOf(ann, 7).getByLabel('Topic').press('Enter');
   await expectRoom(bob, 7, `ann: ${topic}`);
   await bob.setViewportSize({ width: 360, height: 740 });
@@ -339,6 +343,32 @@ async function checkEndedSession(page: Page): Promise<void> {
   server?.kill('SIGHUP');
   await page.getByText('You were signed out.').waitFor();
   assert.equal((await page.request.get(`${ORIGIN}/login/ann`)).status(), 404, 'only --demo offers the login');
+  await page.getByRole('link', { name: 'Continue' }).click();
+  await page.getByText('Start it with --demo').waitFor();
+}
+
+async function checkOtherOrigin(): Promise<void> {
+  const page = await browser.newPage();
+  await page.goto(`http://localhost:${PORT}`);
+  assert.equal(await page.locator('meta[name=viewport]').count(), 1);
+  await page.getByRole('link', { name: 'ann' }).click();
+  assert.equal(await page.getByRole('alert').getByRole('link').getAttribute('href'), ORIGIN);
+  await page.close();
+}
+
+/** A second server, with data of its own, names the port that is taken. */
+function checkTakenPort(): void {
+  const options = {
+    cwd: mkdtempSync(join(folder, 'second-')),
+    env: { PORT: `${PORT}` },
+    encoding: 'utf8',
+    timeout: 60_000,
+  } as const;
+  const { status, stderr } = spawnSync(process.execPath, [join(project, 'dist/server.js')], options);
+  assert.deepEqual(
+    [status, stderr],
+    [1, `listen EADDRINUSE: address already in use 127.0.0.1:${PORT}. To use another port, set PORT.\n`],
+  );
 }
 
 try {
@@ -351,6 +381,8 @@ try {
   const [ann, bob, cy] = [await signIn('ann'), await signIn('bob'), await signIn('cy')];
   await checkHooks(ann, bob, cy);
   await checkGuards(bob);
+  await checkOtherOrigin();
+  checkTakenPort();
   await checkLostReply();
   await checkActions(ann, bob);
   await checkOtherUser(ann, cy);
