@@ -3,7 +3,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RULES_07, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
-import { ACCEPT, HEARTBEAT, M_KIND, MESSAGE_FIELDS } from '../../../../src/paxos/message.ts';
+import { ACCEPT, HEARTBEAT, M_FROM, M_KIND, MESSAGE_FIELDS, PREPARE } from '../../../../src/paxos/message.ts';
 import { LastService } from '../../../../src/replica/group/last-service.ts';
 import { fakeStore } from '../../../support/fake-store.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
@@ -411,6 +411,32 @@ test("a member that has just started believes a heartbeat, but only once its lea
   assert.equal([limitAfterHeartbeat(), leader.downMsMax()], [NEVER, NEVER]);
   state.commitWatermark = 8;
   assert.ok(limitAfterHeartbeat() <= 0 && leader.downMsMax() <= 0);
+});
+
+test('a restarted member believes the first heartbeat of a running leader, unless it has seen that election', () => {
+  const limitAfter = (...kinds: number[]): number => {
+    const clock = { ms: Float64Array.of(5000), read: () => {} };
+    const member = new LastService(clock, { leadershipSerial: 0, commitWatermark: 7 });
+    for (const kind of kinds) member.onReceive(new Float64Array(MESSAGE_FIELDS).with(M_KIND, kind));
+    return member.downMsMax();
+  };
+  assert.ok(limitAfter(HEARTBEAT) <= 0);
+  assert.is(limitAfter(PREPARE, HEARTBEAT), NEVER);
+});
+
+test("a leader's first calendar that arrives but is never chosen leaves the downtime to its successor", () => {
+  const scene = waitingScene(RULES_08);
+  for (const { host } of scene.cluster.members.slice(1)) host.agreeOnMachine({ isAgreed: false, rules: RULES_13 });
+  let refused = 0;
+  for (const { replica } of scene.drivers.slice(1)) {
+    const step = replica.step.bind(replica);
+    // The followers cast no vote, as if they had just promised a higher ballot.
+    replica.step = (message) => (message[M_KIND] === ACCEPT && message[M_FROM] === 0 ? void refused++ : step(message));
+  }
+  for (let tick = 0; tick < 200 && refused < 2; tick++) scene.cluster.ticks(1);
+  assert.ok(refused >= 2, 'both followers have got the calendar');
+  scene.cluster.ticks(200, new Set([0]));
+  assert.equal(scene.machines[2].downtimes, [NEVER]);
 });
 
 test('a leader that raises the level logs the downtime after it, and ahead of its reads', () => {
