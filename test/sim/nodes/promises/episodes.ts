@@ -113,7 +113,11 @@ async function reshard(scene: Scene, how: true | 'rolling'): Promise<void> {
     allowChange(scene, CHANGE_MS);
     host.start();
   }
-  if (how === true) await startAll(scene);
+  if (how === true) {
+    // The old shards start first, before any handle reports their leaders.
+    allowChange(scene, CHANGE_MS);
+    await startAll(scene);
+  }
   await operator.until('all nodes are resharded', () =>
     operator.members.every(({ node }) => node?.status().shards.length === shards && !node.status().reshard?.isPaused),
   );
