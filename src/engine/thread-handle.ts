@@ -99,7 +99,6 @@ function dispatcherOf(port: MessagePort, init: ThreadInit): Dispatcher {
     { ...init, config: { ...init.config, logger: undefined }, clientDoorbell: doorbell },
     {
       routing: () => routing,
-      hasLatestStore: () => init.hasLatestStores,
       shardOf: (key) => shardOf(key, routing),
       slot: (replica, group) => workers[replica * topology.workers + workerOfGroup(group, topology)],
       announceLane: (lane, isKept) => {

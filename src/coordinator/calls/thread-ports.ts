@@ -29,8 +29,6 @@ import { type CallCounts, Traffic } from './traffic.ts';
 export interface ThreadInit extends Omit<DispatcherParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
   config: Omit<EngineConfig, 'logger'>;
   code?: MachineSetup['code'];
-  /** True if every shard is known to raise its store by itself. */
-  hasLatestStores: boolean;
   laneCounts: SharedArrayBuffer;
   /** The shared-memory control block of each worker, ordered by replica and then by worker. */
   blocks: SharedArrayBuffer[];

@@ -36,7 +36,7 @@ import type { HostedCommand } from '../hosted-machine.ts';
 import { hashKey } from './block.ts';
 
 /** The longest TTL in milliseconds. A longer one could lose precision when it is added to the log time. */
-const TTL_MAX = 2 ** 52;
+export const TTL_MAX = 2 ** 52;
 /**
  * An operation code that was never assigned. In a transaction, kv protocol version 2 accepts this code and produces no
  * result for it, while version 3 rejects it.

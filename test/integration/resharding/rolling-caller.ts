@@ -9,7 +9,10 @@ parentPort?.once('message', () => {
   isStopped = true;
 });
 let count = 0;
-const putSome = () => Promise.all(Array.from({ length: 8 }, () => store.put(`thread/${count++}`, 'v')));
+const putSome = () =>
+  Promise.all(
+    Array.from({ length: 8 }, () => store.put(`thread/${count++}`, 'v', count % 2 === 0 ? { ttlMs: 1e8 } : {})),
+  );
 await putSome();
 parentPort?.postMessage('started');
 while (!isStopped) await putSome();

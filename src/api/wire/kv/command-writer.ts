@@ -20,7 +20,7 @@ import {
   ONCE_HEADER_BYTES,
   ONCE_ID_BYTES,
 } from './layout.ts';
-import { KV_HEADER_BYTES } from './single-key.ts';
+import { KV_HEADER_BYTES, KV_PUT } from './single-key.ts';
 
 /**
  * One check or operation of a kv transaction. Unlike in `Item`, the key and value may be strings, which are encoded
@@ -51,6 +51,12 @@ export class CommandWriter {
     out.words[0] = op | (keyLength << 8);
     out.words[1] = 0;
     return out.view(valueAt + valueLength);
+  }
+
+  /** Encodes a put. A `ttlMs` of 0 means none. Throws ERR_SYNOD_KEY for an invalid key. */
+  put(key: Field, value: Field, ttlMs: number): Uint8Array {
+    if (ttlMs === 0) return this.singleKey(KV_PUT, key, value);
+    return this.conditional(undefined, { kind: ITEM_PUT, key, value, operand: 0, ttl: ttlMs });
   }
 
   /**

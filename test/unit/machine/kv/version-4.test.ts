@@ -16,6 +16,7 @@ import { DUE_RANGE, dueKey, leaseKey, readRoutedKey, timerKey } from '../../../.
 import { encodeRun } from '../../../../src/api/wire/kv/run.ts';
 import { KV_CONFLICT, KV_MALFORMED, KV_NOT_A_NUMBER, KV_OK, kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { wordAt } from '../../../../src/base/bits.ts';
+import { PACKED_TTLS_FROM, RULES_13 } from '../../../../src/base/rules.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { encodePuts } from '../../../support/encode-puts.ts';
@@ -60,6 +61,44 @@ test('PUTS gives the revisions, keys and history of its single puts', async () =
     }),
     { numRuns: 40 },
   );
+});
+
+test('PUTS with TTLs gives the revisions, keys, expiries and history of its single puts', async () => {
+  const ttl = fc.constantFrom(0, 1, 5, 2 ** 31, 2 ** 32 + 3, 2 ** 52);
+  const put = fc.tuple(fc.constantFrom('a', 'bc', 'déf', 'k'.repeat(1024)), fc.uint8Array({ maxLength: 90 }), ttl);
+  const packs = fc.array(fc.array(put, { minLength: 1, maxLength: 256, size: 'max' }), { minLength: 3, maxLength: 3 });
+  await fc.assert(
+    fc.property(packs, (list) => {
+      const [packed, single] = [open(), open()];
+      packed.calls.rules = PACKED_TTLS_FROM;
+      for (const [n, puts] of list.entries()) {
+        const reply = packed.calls.apply(encodePuts(puts), 3 * n);
+        const alone = puts.map(([key, value, ttlMs]) => encodeAtomic([], [item.put(bytes(key), value, ttlMs)]));
+        assert.equal(
+          puts.map((_, i) => wordAt(reply, 8) + wordAt(reply, 16 + 4 * i)),
+          alone.map((command) => wordAt(single.calls.apply(command, 3 * n), 8)),
+        );
+        assert.is(Buffer.compare(Buffer.concat(packed.image()), Buffer.concat(single.image())), 0);
+      }
+    }),
+    { numRuns: 15 },
+  );
+});
+
+test('PUTS with TTLs is malformed under earlier rules, and if a TTL is out of range or cut short', () => {
+  const { calls } = open();
+  const withTtl = (ttlMs: number): Uint8Array =>
+    encodePuts([
+      ['a', 'b', 9],
+      ['c', 'd', ttlMs],
+    ]);
+  calls.rules = RULES_13 + 1;
+  assert.is(calls.apply(withTtl(9))[0], KV_MALFORMED);
+  calls.rules = PACKED_TTLS_FROM;
+  for (const command of [withTtl(-1), withTtl(2 ** 52 + 1), withTtl(9).slice(0, -8), withTtl(9).slice(0, -17)])
+    assert.is(calls.apply(command)[0], KV_MALFORMED);
+  assert.is(kv.decodeReply(calls.query(kv.get('a'))).revision, 0);
+  assert.is(calls.apply(withTtl(9))[0], KV_OK);
 });
 
 test('a malformed PUTS applies none of its puts', () => {

@@ -1,0 +1,22 @@
+/** Mistakes in packing puts, and in sending a batch one command at a time. */
+import { type Mutation, m } from './mutation.ts';
+
+const [PACKER, PUTS] = ['store/put-packer', 'machine/kv/puts'];
+const PACKS = ['unit/store/put-packer'];
+const APPLYING = ['unit/machine/kv/version-4'];
+
+export const PACK_MUTATIONS: readonly Mutation[] = [
+  m(PACKER, 'this.#host.rulesIn(shard) < PACKED_TTLS_FROM', 'false', 'packs: TTLs are packed for 0.13', PACKS),
+  m(PACKER, ' + ttlBytes >', ' >', 'packs: the TTLs make a pack too long', PACKS),
+  m(PACKER, ' || this.#host.packBytesMax === 0', '', 'packs: a pack waits through a resharding', PACKS),
+  m(PUTS, 'rules < PACKED_TTLS_FROM || ', '', 'packs: TTLs apply beside 0.13, which refuses them', APPLYING),
+  m(PUTS, '* (first + i)', '* i', "packs: a put gets another's TTL", APPLYING),
+  m('machine/kv/put-group', ' && !hasTtls', '', 'packs: an overwrite loses its TTL', APPLYING),
+  m(
+    'client/remote/write-queue',
+    '!isRepeatable(entry) && end < entry.end',
+    'false',
+    'client: unsent commands stay with a slow node',
+    ['unit/client/remote/write-queue.test'],
+  ),
+];
