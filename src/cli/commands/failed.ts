@@ -123,19 +123,9 @@ async function changeAll(failures: Failures, action: Action): Promise<number> {
   return count + (await changeSome(failures[action], ids));
 }
 
-/**
- * The client sends its calls in order, so the retried messages of a key keep theirs. Over plain HTTP it sends one at a time,
- * and gives up the rest after a while, so those are repeated for as long as some succeed.
- */
+/** The client sends its calls in order, so the retried messages of a key keep theirs. */
 async function changeSome(change: (id: string) => Promise<boolean>, ids: readonly string[]): Promise<number> {
-  const results = await Promise.allSettled(ids.map(change));
-  const count = results.filter((result) => result.status === 'fulfilled' && result.value).length;
-  const errors: SynodError[] = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []));
-  if (errors.length === 0) return count;
-  const final = errors.find((error) => !error.retryable);
-  if (final !== undefined || errors.length === ids.length) throw final ?? errors[0];
-  const unsent = ids.filter((_id, i) => results[i].status === 'rejected');
-  return count + (await changeSome(change, unsent));
+  return (await Promise.all(ids.map(change))).filter(Boolean).length;
 }
 
 const kindOfId = (id: string): Kind =>

@@ -210,6 +210,28 @@ for (const [protocol, options] of [
   });
 
   if (protocol === 'HTTP')
+    test('the commands behind a slow one in its batch are sent in order, and all succeed', async () => {
+      const { client, intercept } = await open(new KvCluster(1, true, true));
+      const arrived: number[] = [];
+      intercept(async (_key, command) => {
+        if (arrived.push(command[0]) === 2) await until(() => arrived.length === 10);
+        return command;
+      });
+      const replies = await Promise.all(range(10).map((i) => client.propose('k', Uint8Array.of(i))));
+      assert.equal([replies.map(([byte]) => byte), arrived], [range(10), range(10)]);
+    });
+
+  if (protocol === 'HTTP')
+    test('an aborted batch has an unknown outcome only for the command that was sent', async () => {
+      const { client, intercept } = await open(new KvCluster(1, true, true));
+      const controller = new AbortController();
+      intercept(() => new Promise(() => controller.abort()));
+      const calls = range(3).map((i) => client.propose('k', Uint8Array.of(i), { signal: controller.signal }));
+      const codes = await Promise.all(calls.map((call) => codeOf(call)));
+      assert.equal(codes, ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_ABORTED', 'ERR_SYNOD_ABORTED']);
+    });
+
+  if (protocol === 'HTTP')
     test('without a pipeline, the writes that wait share a run, and each keeps its limits and its result', async () => {
       const cluster = new KvCluster();
       const { client, store, intercept } = await open(cluster);
