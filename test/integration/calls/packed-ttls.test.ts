@@ -36,7 +36,7 @@ const test = suite('integration/calls/packed-ttls');
 
 test('a node and a thread that opened before the new rules pack TTLs once those have begun', async () => {
   await using stage = new RedeployedNodes();
-  const machine = stage.modules.define('state: () => ({}), apply: () => 1');
+  const machine = stage.modules.define('init: () => ({}), apply: () => 1');
   const earlier = join(stage.modules.root, 'earlier.mjs');
   writeFileSync(
     earlier,
