@@ -23,6 +23,7 @@ import {
   ITEM_LAST,
   ITEM_MOVE,
   ITEM_PUT,
+  ITEM_SLICE,
   ITEM_SPLICE,
   ITEM_STAMP,
   ITEM_TAKE,
@@ -94,6 +95,7 @@ export class TransactionReader {
     this.rewind();
     for (let i = 0; i < this.checks + this.operations + this.others; i++) {
       if (!this.next() || (isQuery && !isReadingKind(this.kind))) return false;
+      if (this.kind === ITEM_SLICE && !isQuery) return false;
       if (this.kind === CHECK_GROUPS && command.rules < JOB_GROUPS_FROM) return false;
       if ((this.#isCheck && !this.isGuard) !== i < this.checks) return false;
     }
@@ -164,7 +166,7 @@ export class TransactionReader {
     if (kind === ITEM_SPLICE) return operand >= -1;
     if (kind === ITEM_CLOCK) return isCount(operand, TTL_MAX);
     if (kind === ITEM_COPY || kind === ITEM_MOVE) return this.valueLength > 0 && this.valueLength <= KEY_BYTES_MAX;
-    return isOld || (kind >= ITEM_APPEND && kind <= ITEM_CLOCK);
+    return isOld || kind === ITEM_SLICE || (kind >= ITEM_APPEND && kind <= ITEM_CLOCK);
   }
 }
 

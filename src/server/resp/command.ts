@@ -28,6 +28,8 @@ export interface Plan {
    * timestamp. A read that bypasses the log would see only the time of the last applied write.
    */
   needsClock?: boolean;
+  /** A cheaper plan with the same reply, which cannot pass through the log or be part of a transaction or script. */
+  asQuery?: Plan | undefined;
   decode(results: ItemResult[], hasPassedChecks: boolean): Reply;
 }
 

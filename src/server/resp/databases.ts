@@ -69,7 +69,8 @@ export function inDatabase(database: number, plan: Plan): Plan {
     return { kind, key: stored(key), value: hasSecondKey ? stored(value) : value, operand, ttl };
   });
   const { maySplit = false, needsClock = false, decode } = plan;
-  return { keys, operations, maySplit, needsClock, decode };
+  const asQuery = plan.asQuery && inDatabase(database, plan.asQuery);
+  return { keys, operations, maySplit, needsClock, asQuery, decode };
 }
 
 /** Returns the ranges of the database's stored keys whose client key begins with `start`. */

@@ -4,7 +4,7 @@
  * every command also works inside MULTI.
  */
 import { type ItemResult, readInspection, readLength } from '../../api/wire/kv/decode.ts';
-import { type Item, item } from '../../api/wire/kv/encode.ts';
+import { type Item, indexIn, item } from '../../api/wire/kv/encode.ts';
 import { KV_OVERFLOW, TTL_KEPT } from '../../api/wire/kv/layout.ts';
 import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import {
@@ -117,13 +117,17 @@ function setrange([key, at, value]: Buffer[], client: Client): Plan {
   return value.length === 0 ? length(key) : splice(key, offset, value, client);
 }
 
+/** An item's operands must be safe integers. No value is this long. */
+const bounded = (index: number): number => Math.max(-(2 ** 31), Math.min(index, 2 ** 31));
+
 function getrange([key, first, last]: Buffer[]): Plan {
   const [start, end] = [Number(int64(first)), Number(int64(last))];
-  return onKey(key, [item.get(key)], ([{ value }]) => {
-    if (start < 0 && end < 0 && start > end) return bulk('');
-    const clamp = (index: number): number => Math.max(0, index < 0 ? value.length + index : index);
-    return bulk(latin1(value.subarray(clamp(start), clamp(end) + 1)));
-  });
+  const reply = (bytes: Uint8Array): string => bulk(start < 0 && end < 0 && start > end ? '' : latin1(bytes));
+  const plan = onKey(key, [item.get(key)], ([{ value }]) =>
+    reply(value.subarray(indexIn(value.length, start), indexIn(value.length, end) + 1)),
+  );
+  plan.asQuery = onKey(key, [item.slice(key, bounded(start), bounded(end))], ([{ value }]) => reply(value));
+  return plan;
 }
 
 function mset(args: Buffer[], name: 'mset' | 'msetnx'): Plan {
