@@ -1,14 +1,18 @@
 /** Collects the chunks of a stream in one buffer. A list would cost an object per chunk, which may hold a single byte. */
 
+import { borrowBuffer, returnBuffer } from './buffer-pool.ts';
+
 const EMPTY: Buffer = Buffer.alloc(0);
 
 export class GrowingBytes {
   length = 0;
   #buffer = EMPTY;
   readonly #expectedMax: number;
+  readonly #isPooled: boolean;
 
-  /** No room is set aside beyond `expectedMax` bytes. */
-  constructor(expectedMax = Number.POSITIVE_INFINITY) {
+  /** No room is set aside beyond `expectedMax` bytes. With `isPooled`, the result is borrowed (buffer-pool.ts). */
+  constructor(expectedMax = Number.POSITIVE_INFINITY, isPooled = false) {
+    this.#isPooled = isPooled;
     this.#expectedMax = expectedMax;
   }
 
@@ -23,8 +27,9 @@ export class GrowingBytes {
   /** Makes room for `bytes` in all, which spares the copies of growing step by step. */
   reserve(bytes: number): void {
     if (bytes <= this.#buffer.length) return;
-    const grown = Buffer.allocUnsafe(bytes);
+    const grown = this.#isPooled ? borrowBuffer(bytes) : Buffer.allocUnsafe(bytes);
     this.#buffer.copy(grown, 0, 0, this.length);
+    returnBuffer(this.#buffer);
     this.#buffer = grown;
   }
 

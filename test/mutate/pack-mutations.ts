@@ -1,4 +1,4 @@
-/** Mistakes in packing puts, and in sending a batch one command at a time. */
+/** Mistakes in packing puts, in reusing large buffers, and in sending a batch one command at a time. */
 import { type Mutation, m } from './mutation.ts';
 
 const [PACKER, PUTS] = ['store/put-packer', 'machine/kv/puts'];
@@ -18,5 +18,22 @@ export const PACK_MUTATIONS: readonly Mutation[] = [
     'false',
     'client: unsent commands stay with a slow node',
     ['unit/client/remote/write-queue.test'],
+  ),
+  m(
+    'machine/kv/transaction-reader',
+    'this.kind === ITEM_SLICE && !isQuery',
+    'false',
+    'kv: a slice applies beside 0.13',
+    ['resp/getrange'],
+  ),
+  m('server/resp/redis-connection', 'this.#logged > 0 ? given', 'false ? given', 'redis: a slice is logged', [
+    'resp/getrange',
+  ]),
+  m(
+    'server/resp/parser',
+    'this.#reusesBuffers = reusesBuffers',
+    'this.#reusesBuffers = true',
+    'redis: a kept request is overwritten',
+    ['unit/server/resp/parser'],
   ),
 ];

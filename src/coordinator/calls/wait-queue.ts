@@ -6,6 +6,7 @@
  * urgent call arrives, they move here. The lane is then *metered* until the queue is empty: it gets only what the worker
  * takes at once, and a call that would be late is refused unsent if lane-load.ts has evidence of overload.
  */
+import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
 import { asOverloaded, type SynodError } from '../../base/errors.ts';
 import { LOG_QUEUE_MS } from '../../base/queueing.ts';
 import { LANE_BOTTLENECK_WORD } from '../../rings/layout.ts';
@@ -189,6 +190,7 @@ export class WaitQueue {
       if (refusal !== undefined) refused.push([call, refusal]);
       else if (!this.#ports.enter(call)) break;
       this.#delete(key);
+      returnBuffer(call.bytes);
       handled += 1;
     }
     for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
@@ -278,9 +280,8 @@ export class WaitQueue {
   }
 }
 
-/** The copy is allocated from Node's buffer pool, which avoids a `malloc` per call. */
 function pooledCopy(bytes: Uint8Array): Uint8Array {
-  const copy = Buffer.allocUnsafe(bytes.length);
+  const copy = borrowBuffer(bytes.length);
   copy.set(bytes);
   return copy;
 }

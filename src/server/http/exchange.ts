@@ -130,14 +130,14 @@ export class HttpExchange {
     return type.trim().toLowerCase();
   }
 
-  /** Reads the body. Rejects with ERR_SYNOD_PAYLOAD_TOO_LARGE if it exceeds the sum of the arguments. */
+  /** Reads the body into a borrowed buffer. Rejects with ERR_SYNOD_PAYLOAD_TOO_LARGE if it exceeds the sum of the arguments. */
   body(payloadBytesMax: number, headroom = 0): Promise<Uint8Array> {
     const { request } = this;
     const bytesMax = payloadBytesMax + headroom;
     const declared = Number(request.headers['content-length'] ?? bytesMax);
     if (declared > bytesMax) return Promise.reject(tooLarge(undefined, payloadBytesMax));
     return new Promise((resolve, reject) => {
-      const received = new GrowingBytes(declared);
+      const received = new GrowingBytes(declared, true);
       let length = 0;
       request.on('data', (chunk: Uint8Array) => {
         length += chunk.length;

@@ -12,6 +12,7 @@
 import { bytes } from '../../api/codecs/codecs.ts';
 import type { CallOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
+import { returnBuffer } from '../../base/buffer-pool.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
 import { kv } from '../../store/open.ts';
@@ -84,6 +85,7 @@ async function put(exchange: HttpExchange, context: RouteContext, key: string): 
     const options: PutOptions = { ...call, ...condition, ...(ttlMs === 0 ? {} : { ttlMs }) };
     const revision: number | undefined = await store.put(key, value, options);
     if (revision === undefined) continue;
+    returnBuffer(value);
     exchange.answer(200, 'application/json', `{"revision":${revision}}\n`, etagOf(revision));
     return;
   }

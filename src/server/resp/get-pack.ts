@@ -12,9 +12,9 @@ import {
 } from '../../api/wire/kv/layout.ts';
 import { KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
 import { align } from '../../base/bits.ts';
+import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
 import { copyRange, copyViewed, VIEWED_BYTES_MAX } from '../../base/copy-range.ts';
 import { bulks, errorLine, REJECTED, type Reply, TEXT_BYTES_MAX, writeLength, writeText } from './replies.ts';
-import { borrowBuffer, returnBuffer } from './reply-buffers.ts';
 
 const KEYS_MAX = 256;
 const QUERY_BYTES_MAX = 1 << 14;

@@ -4,8 +4,8 @@
  * portions, so that each completed write shows that the client is still reading.
  */
 import type { Socket } from 'node:net';
+import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
 import { type Reply, writeText } from './replies.ts';
-import { borrowBuffer, returnBuffer } from './reply-buffers.ts';
 
 const CHUNK_BYTES = 1 << 14;
 const PORTION_BYTES = 1 << 18;

@@ -8,6 +8,8 @@
  * already ends the connection.
  */
 
+import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
+
 /** The input is not RESP or exceeds a limit. The connection cannot continue. */
 export class ProtocolError extends Error {}
 
@@ -33,8 +35,9 @@ const BufferView: new (buffer: ArrayBufferLike, at: number, length: number) => B
 );
 
 export class RequestParser {
-  /** The buffer that holds the current request. Received bytes are never overwritten, so views of them stay valid. */
+  /** The buffer that holds the current request. Views of it stay valid, unless the parser reuses buffers. */
   bytes: Buffer = EMPTY;
+  readonly #reusesBuffers: boolean;
   /** The number of arguments, including the command name. */
   count = 0;
   /** Where each argument starts and ends in `bytes`. */
@@ -54,6 +57,11 @@ export class RequestParser {
   #length = 0;
   /** The size that the current request has announced so far. */
   #announced = 0;
+
+  /** With `reusesBuffers`, no view of a request may be used after the next `consume` or `push`. */
+  constructor(reusesBuffers = false) {
+    this.#reusesBuffers = reusesBuffers;
+  }
 
   /** True if input has been received that is not consumed yet. */
   get hasInput(): boolean {
@@ -88,8 +96,10 @@ export class RequestParser {
     const shift = this.#from;
     const held = this.#end - shift;
     const isCredible = this.#announced <= CREDIT_FACTOR * held;
-    const grown = Buffer.allocUnsafe(extra + Math.max(isCredible ? this.#announced : 0, 2 * held));
+    const size = extra + Math.max(isCredible ? this.#announced : 0, 2 * held);
+    const grown = this.#reusesBuffers ? borrowBuffer(size) : Buffer.allocUnsafe(size);
     this.bytes.copy(grown, 0, shift, this.#end);
+    if (this.#reusesBuffers) returnBuffer(this.bytes);
     this.bytes = grown;
     this.#from = 0;
     this.#at -= shift;
@@ -135,7 +145,10 @@ export class RequestParser {
   consume(): void {
     this.#from = this.#at;
     this.#forgetArguments();
-    if (!this.hasInput) this.clear();
+    if (this.hasInput) return;
+    // `clear` must not do this, because a connection can end while it executes a request.
+    if (this.#reusesBuffers) returnBuffer(this.bytes);
+    this.clear();
   }
 
   /** Discards all input and releases its memory. */

@@ -2,11 +2,11 @@
  * Formats replies to Redis clients. Short replies are built as latin1 strings, in which each character stands for one
  * byte. Long ones are buffers, which do not count toward the heap limit.
  */
+import { borrowBuffer } from '../../base/buffer-pool.ts';
 import { copyRange } from '../../base/copy-range.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../rejections.ts';
 import { ProtocolError } from './parser.ts';
-import { borrowBuffer } from './reply-buffers.ts';
 
 export type Reply = string | Buffer;
 

@@ -4,10 +4,10 @@
  */
 import { copyBytes } from '../../api/calls.ts';
 import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../api/wire/resp-runs.ts';
+import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
 import { copyRange } from '../../base/copy-range.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeError } from '../wire-error.ts';
-import { borrowBuffer, returnBuffer } from './reply-buffers.ts';
 
 /**
  * The bytes reserved at the start of the buffer for the message header. The header is written last, because it contains

@@ -13,6 +13,7 @@
  * KV_SKIPPED, and neither applied nor recorded, unless the last run of that slot has the preceding number.
  */
 import { align, fromWords, highWord, wordAt } from '../../../base/bits.ts';
+import { borrowBuffer } from '../../../base/buffer-pool.ts';
 import { KV_RUN, RUN_CHAINED, RUN_HEADER_BYTES } from './layout.ts';
 import { KV_MALFORMED, KV_REPLY_BYTES } from './single-key.ts';
 
@@ -54,11 +55,11 @@ export function writeRunHeader(bytes: Uint8Array, at: number, header: RunHeader,
   view.setInt32(36, highWord(header.deadlineMs), true);
 }
 
-/** The run follows `prefix`. It comes from Node's buffer pool, because a run may hold a single small command. */
+/** The run follows `prefix`. Its buffer is borrowed (base/buffer-pool). */
 export function encodeRun(header: RunHeader, commands: readonly Uint8Array[], prefix?: Uint8Array): Uint8Array {
   const start = prefix?.length ?? 0;
   let at = start + RUN_HEADER_BYTES;
-  const bytes = Buffer.allocUnsafe(commands.reduce((sum, { length }) => sum + 4 + align(length, 4), at));
+  const bytes = borrowBuffer(commands.reduce((sum, { length }) => sum + 4 + align(length, 4), at));
   if (prefix !== undefined) bytes.set(prefix);
   writeRunHeader(bytes, start, header, commands.length);
   for (const command of commands) {

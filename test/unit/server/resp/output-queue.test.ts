@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { borrowBuffer, returnBuffer } from '../../../../src/base/buffer-pool.ts';
 import { OutputQueue } from '../../../../src/server/resp/output-queue.ts';
-import { borrowBuffer, returnBuffer } from '../../../../src/server/resp/reply-buffers.ts';
 
 const test = suite('server/resp/output-queue');
 

@@ -1,5 +1,5 @@
 /**
- * Reuses the buffers of long replies. V8 starts a major collection for every 64 MB of new buffers, and their pages are
+ * Reuses the buffers of long requests and replies. V8 starts a major collection for every 64 MB of new buffers, and their pages are
  * new to the process, which together cost more than serving the values.
  */
 
@@ -7,7 +7,7 @@
 const BYTES_MIN = 1 << 12;
 const BYTES_MAX = 1 << 21;
 const FREE_BYTES_MAX = 1 << 23;
-/** A buffer exceeds the asked size by at most this factor, because the reply budget counts only the reply. */
+/** A buffer exceeds the asked size by at most this factor, because most budgets count only the content. */
 const SLACK_FACTOR = 1.25;
 
 const lent = new WeakSet<ArrayBufferLike>();
