@@ -3,7 +3,8 @@
  *
  *   ID │ tag │ id, 16 bytes   ─▶ the reply to a command with an id (machine/hosting/request-records)
  *   SWEEP │ tag               ─▶ the revision of a drop, a double │ the next key to examine (machine/kv/dropped-partitions)
- *   GENERATION │ tag          ─▶ the revision and the date of the last drop, with an expiry (machine/messages/generations)
+ *   GENERATION │ tag          ─▶ the revision and the date of the last drop, and the id of its restore if it had one, with
+ *                                an expiry (machine/messages/generations)
  *
  *   DROP      a command: tag                                     reply: DONE, or MALFORMED under earlier rules
  *   MEASURE   a query: the prefix's length │ prefix │ first key    reply: DONE │ keys, bytes │ the next key, if any
@@ -15,11 +16,16 @@ import { reservedKey } from './reserved-keys.ts';
 export const RESERVED_PARTITION_ID = 16;
 export const RESERVED_SWEEP = 17;
 export const RESERVED_GENERATION = 18;
+/** The records of a restore (api/wire/kv/restore-format). */
+export const RESERVED_RESTORE = 20;
+export const RESERVED_LOADING = 21;
+export const RESERVED_PIECE = 22;
 
 // Operations as in api/wire/kv/message-commands.
 /** Answers with 1 if the partition had any value, and otherwise with 0. */
 export const OP_DROP = 16;
 export const OP_MEASURE = 17;
+export const OP_RESTORE = 18;
 
 /** A partition with a longer tag cannot be dropped, because the keys above would be too long. */
 export const TAG_BYTES_MAX = KEY_BYTES_MAX - RESERVED_BYTES - ONCE_ID_BYTES;
@@ -35,7 +41,7 @@ export function partitionKey(kind: number, tag: Uint8Array): Uint8Array {
 /** Returns the tag in one of the keys above, or undefined for any other key. */
 export function tagOfPartitionKey(key: Uint8Array): Uint8Array | undefined {
   const kind = key[RESERVED_BYTES - 1];
-  if (!(kind >= RESERVED_PARTITION_ID && kind <= RESERVED_GENERATION)) return undefined;
+  if (!(kind >= RESERVED_PARTITION_ID && kind <= RESERVED_PIECE)) return undefined;
   if (ONCE_KEY.some((byte, at) => at < RESERVED_BYTES - 1 && key[at] !== byte)) return undefined;
   return key.subarray(RESERVED_BYTES, key.indexOf(CLOSING_BRACE, RESERVED_BYTES) + 1);
 }
