@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { isUrgent, URGENT } from '../../../../src/api/calls.ts';
+import { BYTES_RECEIVER, callCommand, isUrgent, URGENT } from '../../../../src/api/calls.ts';
 import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
 import { KV_RUN, SIDECAR_PREFIX_BYTES } from '../../../../src/api/wire/kv/layout.ts';
 import { encodeRequest } from '../../../../src/api/wire/kv/request.ts';
@@ -134,7 +134,8 @@ for (const [protocol, options] of [
         urgencies.push(isUrgent(options));
         return cluster.apply(key, command);
       });
-      const renew = (): Promise<Uint8Array> => client.propose('k', renewal, { [URGENT]: true } as object);
+      const renew = (): Promise<Uint8Array> =>
+        callCommand(client, 'k', renewal, BYTES_RECEIVER, { [URGENT]: true } as object);
       await Promise.all(Array.from({ length: 200 }, renew));
       assert.ok(urgencies.length < 20, `${urgencies.length} requests`);
       await renew();
@@ -174,7 +175,12 @@ for (const [protocol, options] of [
     losses = 1;
     assert.is(await codeOf(client.propose('k', Uint8Array.of(1))), 'ERR_SYNOD_OUTCOME_UNKNOWN');
     losses = 1;
-    await client.propose('k', encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, Uint8Array.of(2)));
+    await callCommand(
+      client,
+      'k',
+      encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, Uint8Array.of(2)),
+      BYTES_RECEIVER,
+    );
     assert.equal(applied, [1, 2, 2]);
   });
 
@@ -191,7 +197,7 @@ for (const [protocol, options] of [
     const [first, , , , second] = await Promise.all([
       store.increment('n'),
       client.propose('k', Uint8Array.of(1)),
-      client.propose('k', withId),
+      callCommand(client, 'k', withId, BYTES_RECEIVER),
       client.propose('k', Uint8Array.of(3)),
       store.increment('n'),
     ]);
