@@ -105,7 +105,7 @@ class RunningJob<Job> implements TakenJob<Job> {
 export class QueueWorkers<Job> {
   readonly #recipe: RecipeStore<unknown>;
   readonly #settings: Settings<Job>;
-  readonly #work: (job: TakenJob<Job>) => Promise<void>;
+  readonly #work: (job: TakenJob<Job>) => unknown;
   readonly #signal: AbortSignal | undefined;
   readonly #stop = new AbortController();
   /** Ends a claim that is still in flight some time after the workers were stopped. */
@@ -126,7 +126,7 @@ export class QueueWorkers<Job> {
   constructor(
     recipe: RecipeStore<unknown>,
     settings: Settings<Job>,
-    work: (job: TakenJob<Job>) => Promise<void>,
+    work: (job: TakenJob<Job>) => unknown,
     holding: Partial<HoldOptions>,
   ) {
     this.#recipe = recipe;
