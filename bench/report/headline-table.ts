@@ -35,8 +35,9 @@ export function headlineTable(rows: readonly Row[]): string[] {
 
 const has = (rows: readonly Row[], field: string): boolean => rows.some((row) => row[field] !== undefined);
 
-function besideText({ floor, floorTimes, inProcessTimes }: Row): string {
+function besideText({ floor, floorTimes, inProcessTimes, unshardedTimes }: Row): string {
   if (typeof floorTimes === 'number') return `${timesText(floorTimes)} ${FLOORS[floor as Floor].title}`;
+  if (typeof unshardedTimes === 'number') return `${timesText(unshardedTimes)} the default shards`;
   return typeof inProcessTimes === 'number' ? `${timesText(inProcessTimes)} one process` : '';
 }
 
