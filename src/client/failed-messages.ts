@@ -1,4 +1,5 @@
 /** Lists, retries and removes the messages and timers that a store-backed machine keeps as failed (machine/messages/failed). */
+import { BYTES_RECEIVER, callCommand, senderOf } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs/codecs.ts';
 import { RANGE_AFTER, RANGE_KEYS, RANGE_REVERSE, RESERVED_BYTES } from '../api/wire/kv/layout.ts';
 import {
@@ -177,7 +178,8 @@ function open<Entry extends { id: string }>(host: Host, codec: Pick<Codec<unknow
     if (typeof id !== 'string' || !ID.test(id))
       throw invalid('id', `the id of a failed ${source.noun}, from list()`, id);
     const command = encodeOperation(operation, [], Buffer.from(id.slice(0, ID_DIGITS), 'hex'));
-    const { status } = readOutcome(await calls.host.propose(id.slice(ID_DIGITS + 1), command));
+    const reply = await callCommand(senderOf(calls.host), id.slice(ID_DIGITS + 1), command, BYTES_RECEIVER);
+    const { status } = readOutcome(reply);
     if (status !== UNSUPPORTED) return status === DONE;
     const text = `Failed ${source.noun}s need a store-backed machine.`;
     throw new SynodError('ERR_SYNOD_UPGRADING', `${text} Nothing was done.`);

@@ -8,7 +8,8 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { describeJsonLoss, showPath } from '../api/codecs/json-loss.ts';
-import { findJsonProblem, findPathProblem } from './exact-values.ts';
+import { findJsonProblem } from '../base/json-problems.ts';
+import { findPathProblem, NESTING_MAX } from './exact-values.ts';
 
 export interface Range {
   /** A description of the allowed values, for help and error messages. */
@@ -133,7 +134,7 @@ export function jsonObject(): Range {
   };
   // An object holds its numbers exactly as they are.
   const problemOf = (value: unknown): string | undefined =>
-    typeof value === 'string' ? findJsonProblem(value) : undefined;
+    typeof value === 'string' ? findJsonProblem(Buffer.from(value), NESTING_MAX) : undefined;
   return { allowed: 'an object of JSON values', read, expectedFor, problemOf, parse: (words) => words };
 }
 

@@ -48,7 +48,7 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'unit/store/change-feed',
   ]),
   m(POOL, ' && !this.#isExtended', '', 'load: a long download delays the next failover', PROGRESS),
-  m('client/remote/client', ' && !isFollowQuery(bytes)', '', 'load: subscriptions wait for the status', PROGRESS),
+  m('client/remote/client', 'isFormOpen && isValue', 'isFormOpen', 'load: subscriptions wait for the status', PROGRESS),
   m(LINK, 'reader.partialTag > 0', 'false', 'load: a slow download counts as silence', PROGRESS),
   m(
     'store/own-changes',

@@ -4,7 +4,7 @@
  */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import { BYTES_RECEIVER, callQuery, type Receiver } from '../../src/api/calls.ts';
+import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../../src/api/calls.ts';
 import type { ReadOptions } from '../../src/api/options.ts';
 import { encodeRequest } from '../../src/api/wire/kv/request.ts';
 import { type Client, openClient } from '../../src/client/remote/client.ts';
@@ -22,6 +22,9 @@ const URLS = [1, 2, 3].map((port) => `http://127.0.0.1:${port}`);
 
 /** A command or query of a user's machine, which the shard echoes. */
 export const plain = (n: number): Uint8Array => Uint8Array.of(MACHINE_BYTE, n >> 8, n & 255, MACHINE_BYTE);
+/** Sends a payload that is already built, such as one of `withId`. `propose` would take it as a value. */
+export const submit = (client: Client, payload: Uint8Array, options?: ReadOptions): Promise<Uint8Array> =>
+  callCommand(client, 'k', payload, BYTES_RECEIVER, options);
 export const withId = (n: number): Uint8Array => encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, plain(n));
 
 /** One direction of the client's links. Bytes arrive in the order in which they were written. */

@@ -163,7 +163,7 @@ const staging = new StagingBuffer();
 /**
  * Returns the encoders and the reply decoder for a `defineMachine` machine. If `isStaged` is true, payloads are encoded
  * into a reused buffer and are valid only until the next payload is encoded. That is enough for a `Sender`, which
- * copies them. `isExtended` is false only for calls without a key, and for payloads that a caller has built. `routeOf`
+ * copies them. `isExtended` is false only for the values that a caller has encoded itself. `routeOf`
  * checks a key of a store-backed machine without partitions, unless that key is plain.
  */
 export function typedProtocol(
@@ -256,7 +256,8 @@ export function typedProtocol(
 const encodeJsonInput = (command: unknown, isStaged: boolean): Uint8Array =>
   (isStaged ? writeSmallJson(command) : undefined) ?? encodeUtf8(stringify(command));
 
-const UNCHANGED: Codec<unknown> = { encode: (bytes) => bytes as Uint8Array, decode: (bytes) => bytes };
+/** The codec of values that are already encoded. */
+export const UNCHANGED: Codec<unknown> = { encode: (bytes) => bytes as Uint8Array, decode: (bytes) => bytes };
 /** Puts a routing key in front of an encoded value of a plain-state machine. */
 export const extend = typedProtocol({ codec: UNCHANGED }).encodeQuery;
 

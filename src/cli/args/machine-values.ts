@@ -2,15 +2,13 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { type Codec, json } from '../../api/codecs/codecs.ts';
 import { structured } from '../../api/codecs/structured-codec.ts';
-import { tagOf } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status/status.ts';
-import { KEYED_HEADER_BYTES, keyEnd, type TypedProtocol, typedProtocol } from '../../api/wire/typed-protocol.ts';
+import { type TypedProtocol, typedProtocol, UNCHANGED } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
-import { findJsonProblem } from '../../config/exact-values.ts';
+import { findJsonProblem } from '../../base/json-problems.ts';
 import { jsonBytes, textOf } from './bytes-input.ts';
 
 const CODECS: Readonly<Record<'json' | 'structured', Codec<unknown>>> = { json, structured };
-const ENCODED: Codec<unknown> = { encode: (bytes) => bytes as Uint8Array, decode: (bytes) => bytes };
 const IN_FULL = { depth: null, maxArrayLength: null, maxStringLength: null };
 
 /** An encoded value as the command line shows it. `value` is present if JSON can represent it. */
@@ -23,7 +21,7 @@ export interface ShownValue {
 /** Returns the machine's protocol for values that are already encoded, which serves custom codecs too. */
 export function protocolOf({ kind, isPartitioned }: MachineStatus): TypedProtocol {
   const store = kind === 'store' && ({ state: 'store', transactions: isPartitioned && 'partitioned' } as const);
-  return typedProtocol({ codec: ENCODED, ...store });
+  return typedProtocol({ codec: UNCHANGED, ...store });
 }
 
 /** Encodes JSON text with a built-in codec. Throws ERR_SYNOD_VALUE, which calls the input `subject`. */
@@ -36,16 +34,9 @@ export function encodeText(codec: keyof typeof CODECS, subject: string, input: U
     const remedy = 'Put names and strings in double quotes, and the whole argument in single quotes.';
     throw new SynodError('ERR_SYNOD_VALUE', `The ${subject} is not JSON (${(cause as Error).message}). ${remedy}`);
   }
-  const problem = findJsonProblem(text, Number.POSITIVE_INFINITY);
+  const problem = findJsonProblem(input, Number.POSITIVE_INFINITY);
   if (problem !== undefined) throw new SynodError('ERR_SYNOD_VALUE', `The ${subject} is invalid: ${problem}.`);
   return CODECS[codec].encode(value);
-}
-
-/** Throws ERR_SYNOD_VALUE if the input begins with its routing key, as the body of an HTTP request may. */
-export function refuseOwnKey(key: string, input: Uint8Array): void {
-  const end = keyEnd(input, 0, input.length);
-  if (end >= 0 && [key, tagOf(key)].includes(textOf(input.subarray(KEYED_HEADER_BYTES, end)) ?? ''))
-    throw new SynodError('ERR_SYNOD_VALUE', 'The input begins with its routing key. Pass only the encoded value.');
 }
 
 /** Describes a reply. With a built-in codec, its text is JSON, or JavaScript if JSON would lose something. */
@@ -66,7 +57,7 @@ export function showingCodec(codec: MachineStatus['codec']): Codec<unknown> {
       return showValue(null, bytes);
     }
   };
-  return { ...ENCODED, decode };
+  return { ...UNCHANGED, decode };
 }
 
 /** Returns a result of `showingCodec`, or undefined, as one line. */

@@ -44,19 +44,36 @@ export interface MachineSession<Command = Uint8Array, Reply = Uint8Array> {
 
 const NOTHING = new Uint8Array(0);
 
-export async function openMachineSession(post: Post, options: SessionOptions = {}): Promise<MachineSession> {
+/** Proposes a command that the caller gave, by passing its bytes to `send`. They are only a value unless `isEncoded`. */
+export type SessionCall = (
+  command: unknown,
+  options: CallOptions | undefined,
+  send: (bytes: Uint8Array, options: CallOptions | undefined, isEncoded: boolean) => Promise<Uint8Array>,
+) => Promise<unknown>;
+
+/** The routing key of a session's commands. It is '' if the session was resumed without one. */
+export const keyOfSession = ({ key, token }: SessionOptions): string => key ?? (token === undefined ? SESSION_KEY : '');
+
+export async function openMachineSession(
+  post: Post,
+  options: SessionOptions,
+  call: SessionCall,
+): Promise<MachineSession<unknown, unknown>> {
   checkOptionNames('machineSession', options, OPTION_NAMES.session);
   const { key = SESSION_KEY, timeout } = options;
   refuseLoneSurrogate(key);
   const place = options.token === undefined ? { key } : { token: options.token };
   const answer = await post('/session', place, NOTHING, timeout === undefined ? {} : { timeout });
   const { token, lastApplied } = JSON.parse(readUtf8(answer)) as { token: string; lastApplied: number };
+  const keyOfValues = keyOfSession(options) === '' ? {} : { key };
   return {
     token,
     lastApplied,
     async propose(number, command, callOptions) {
       checkOptionNames('session.propose', callOptions, OPTION_NAMES.call);
-      return post('/session/propose', { token, number }, command, callOptions);
+      return call(command, callOptions, (bytes, rest, isEncoded) =>
+        post('/session/propose', { token, number, ...(isEncoded ? { encoded: 'true' } : keyOfValues) }, bytes, rest),
+      );
     },
     async close(callOptions) {
       checkOptionNames('session.close', callOptions, OPTION_NAMES.call);

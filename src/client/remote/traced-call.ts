@@ -4,7 +4,13 @@ import type { ReadOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { type Callee, CallTracer } from '../../api/tracing.ts';
 
-export type CallKind = 'query' | 'command' | 'raw';
+/**
+ * Synod has built the bytes of a `query` or `command`. The others hold a caller's bytes, which are only a value
+ * (api/wire/caller-value). In a `valueRequest`, the header of an id precedes them.
+ */
+export type CallKind = 'query' | 'command' | 'valueQuery' | 'valueCommand' | 'valueRequest';
+export const isQueryKind = (kind: CallKind): boolean => kind === 'query' || kind === 'valueQuery';
+
 type Enqueue = <C>(
   key: string,
   bytes: Uint8Array,
@@ -25,7 +31,7 @@ export function tracing(enqueue: Enqueue, knownRouting: () => Routing | undefine
       shard: shardOrNone(key, routing),
       send: (payload, receiver, given, rest) => enqueue(key, payload, kind, receiver, given, rest),
     };
-    tracer.send(kind === 'query' ? 'read' : 'propose', callee, bytes, to, context, options);
+    tracer.send(isQueryKind(kind) ? 'read' : 'propose', callee, bytes, to, context, options);
   };
 }
 

@@ -1,19 +1,22 @@
 /**
- * Rejects unknown query parameters, which could be meant as a condition, an expiry or a part of a key. A GET or HEAD may
- * have those that resemble no known one, because browsers and caches add parameters of their own.
+ * Rejects unknown and repeated query parameters, which could be meant as a condition, an expiry or a part of a key.
+ * Browsers and caches add parameters of their own to a GET or HEAD, so it may have those that no route has or resembles.
  */
 import { suggestName } from '../../base/suggest.ts';
 import { HttpError } from '../http-error.ts';
 import type { HttpExchange } from './exchange.ts';
 import { OPENAPI } from './openapi.ts';
 
-/** The query parameters of each path. `/kv/{key}` is listed as `/kv/`. */
+/** The query parameters of each route, such as `GET /watch`. `/kv/{key}` is listed as `/kv/`. */
 const KNOWN = new Map(
-  Object.entries(OPENAPI.paths).map(([path, operations]) => {
-    const parameters = Object.values(operations).flatMap((one) => one.parameters as { name: string; in: string }[]);
-    return [path.replace('{key}', ''), parameters.filter((one) => one.in === 'query').map(({ name }) => name)];
-  }),
+  Object.entries(OPENAPI.paths).flatMap(([path, operations]) =>
+    Object.entries(operations).map(([method, { parameters }]) => {
+      const names = (parameters as { name: string; in: string }[]).filter((one) => one.in === 'query');
+      return [`${method.toUpperCase()} ${path.replace('{key}', '')}`, names.map(({ name }) => name)] as const;
+    }),
+  ),
 );
+const OF_ANY_ROUTE = new Set([...KNOWN.values()].flat());
 /** A remote client sends the shard count by which it has routed a call. */
 const INTERNAL = 'shards';
 const NAMES_CHECKED_MAX = 16;
@@ -21,7 +24,12 @@ const NAME_SHOWN_MAX = 100;
 
 export function checkParameterNames({ parameters, request }: HttpExchange, path: string): void {
   if (parameters.size === 0) return;
-  const known = KNOWN.get(path) ?? [];
+  const method = request.method === 'HEAD' ? 'GET' : request.method;
+  const known = KNOWN.get(`${method} ${path}`);
+  // The route refuses the method.
+  if (known === undefined) return;
+  const repeated = known.find((name) => parameters.getAll(name).length > 1);
+  if (repeated !== undefined) throw new HttpError(400, `The parameter ${repeated} is repeated. Pass it once.`);
   const isRouted = path === '/propose' || path === '/read';
   const unknown = [...parameters.keys()].filter((name) => !known.includes(name) && !(isRouted && name === INTERNAL));
   for (const name of unknown.slice(0, NAMES_CHECKED_MAX)) {
@@ -29,8 +37,10 @@ export function checkParameterNames({ parameters, request }: HttpExchange, path:
     const near = suggestName(name, known) ?? known.find((one) => one === `${name}Ms`);
     if (near !== undefined && !parameters.has(near)) throw unknownParameter(name, `Did you mean ${near}?`);
   }
-  if (unknown.length > 0 && request.method !== 'GET' && request.method !== 'HEAD')
-    throw unknownParameter(unknown[0], `The parameters are ${known.join(', ')}. Percent-encode any ? or & in a key.`);
+  const refused = unknown.find((name) => method !== 'GET' || OF_ANY_ROUTE.has(name));
+  if (refused === undefined) return;
+  const listed = known.length === 0 ? 'This route has none.' : `The parameters are ${known.join(', ')}.`;
+  throw unknownParameter(refused, `${listed} Percent-encode any ? or & in a key.`);
 }
 
 function unknownParameter(name: string, remedy: string): HttpError {

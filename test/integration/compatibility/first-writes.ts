@@ -79,7 +79,7 @@ class MixedNodes implements AsyncDisposable {
 
   async proposeRaw(id: number, key: string, command: Uint8Array): Promise<void> {
     const client = new HttpClient({ urls: [new URL(this.urlOf(id))], timeoutMs: TIMEOUT_MS, tls: {} });
-    await client.post('/propose', { key }, this.#marked(command)).finally(() => client.close());
+    await client.post('/propose', { key, shards: SHARDS }, this.#marked(command)).finally(() => client.close());
   }
 
   /** Asks one replica, without anything that could raise its store. */

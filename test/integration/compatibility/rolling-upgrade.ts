@@ -34,6 +34,7 @@ const IDS = [1, 2, 3] as const;
 const WRITERS = 8;
 /** Per node. With many more, this process can fall seconds behind on a busy host, and its own requests then time out. */
 const READERS = 4;
+const SHARDS = 4;
 const TIMEOUT_MS = 5000;
 const LOOK_MS = 50;
 const START_MS_MAX = 120_000;
@@ -95,7 +96,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const nodes: ChildProcess[] = [];
   const start = (id: number, program: string, firstStart = '--bootstrap'): void => {
     const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), firstStart];
-    place.push('--shards', '4', '--resp-listen', `${redisPorts[id - 1]}`);
+    place.push('--shards', `${SHARDS}`, '--resp-listen', `${redisPorts[id - 1]}`);
     if (roundTripMs > 0) place.push('--listen', `127.0.0.1:${ports[id - 1]}`, '--transport', 'tcp');
     if (machine !== undefined) place.push('--machine', machineFor(program, directory, machine));
     const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
@@ -225,7 +226,7 @@ class Load {
     for (let n = 0; !this.#isOver;) {
       const key = `${writer}-${n}`;
       const reply = await client
-        .post('/propose', { key, timeout: TIMEOUT_MS }, Buffer.concat([this.#mark, kv.put(key, key)]))
+        .post('/propose', { key, shards: SHARDS, timeout: TIMEOUT_MS }, Buffer.concat([this.#mark, kv.put(key, key)]))
         .catch(() => undefined);
       if (reply === undefined) continue;
       const now = performance.now();
@@ -249,7 +250,9 @@ async function missingAt(url: URL, keys: readonly string[], mark: Uint8Array): P
   let next = 0;
   const read = async (): Promise<void> => {
     for (let key = keys[next++]; key !== undefined; key = keys[next++]) {
-      const { value } = kv.decodeReply(await client.query('/read', { key }, Buffer.concat([mark, kv.get(key)])));
+      const { value } = kv.decodeReply(
+        await client.query('/read', { key, shards: SHARDS }, Buffer.concat([mark, kv.get(key)])),
+      );
       if (new TextDecoder().decode(value) !== key) missing.push(`${key} at ${url.host}`);
     }
   };

@@ -8,6 +8,7 @@ import { encodeOperation } from '../../../src/api/wire/kv/message-commands.ts';
 import { OP_DROP } from '../../../src/api/wire/kv/partition-format.ts';
 import { logDrop } from '../../../src/client/drop-partition.ts';
 import { openClient } from '../../../src/client/index.ts';
+import { proposeBytes } from '../../../src/client/machine-call.ts';
 import { bytes, defineMachine, failedMessages, failedTimers, kv, openPort } from '../../../src/index.ts';
 import { SWEPT_PER_STEP } from '../../../src/machine/kv/dropped-partitions.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
@@ -198,7 +199,7 @@ test('a bad name, a machine without partitions and a forged drop are refused', a
   }
   const forged = encodeOperation(OP_DROP, [], Buffer.from('{a}'));
   for (const options of [{}, { id: 'x' }])
-    assert.is(await codeOf(remote.client.propose('{a}', forged, options)), 'ERR_SYNOD_ACCESS');
+    assert.is(await codeOf(proposeBytes(remote.client, '{a}', forged, options)), 'ERR_SYNOD_ACCESS');
   await using whole: Any = await openTestCluster({
     machine: defineMachine({ state: 'store', apply() {}, query() {} }),
   });

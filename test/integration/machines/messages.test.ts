@@ -10,6 +10,7 @@ import { encodeHold, encodeTrim } from '../../../src/api/wire/kv/message-command
 import { RESERVED_FAILED } from '../../../src/api/wire/kv/message-format.ts';
 import { reservedKey } from '../../../src/api/wire/kv/reserved-keys.ts';
 import { openClient } from '../../../src/client/index.ts';
+import { proposeBytes } from '../../../src/client/machine-call.ts';
 import { queue } from '../../../src/client/recipes/index.ts';
 import { failedMessages, kv, openNode } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/test-cluster.ts';
@@ -136,9 +137,9 @@ test('a remote client manages failed messages, and cannot send the commands of t
   await until(async () => (await node.read('bob', null)) === 5);
   const command = encodeTrim(0, { number: 9, atMs: 9 });
   for (const options of [{}, { id: 'x' }])
-    assert.is(await codeOf(client.propose('ann', command, options)), 'ERR_SYNOD_VALUE');
+    assert.is(await codeOf(proposeBytes(client, 'ann', command, options)), 'ERR_SYNOD_VALUE');
   const put = Buffer.concat([sidecarPrefix(), encodeAtomic([], [item.put(reservedKey(RESERVED_FAILED, 24), command)])]);
-  assert.is(await codeOf(client.propose('ann', put)), 'ERR_SYNOD_VALUE');
+  assert.is(await codeOf(proposeBytes(client, 'ann', put, {})), 'ERR_SYNOD_VALUE');
 });
 
 test('U6: a full store still fires its timers and delivers its messages, and the status shows those that wait', () =>

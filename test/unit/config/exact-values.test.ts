@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { findJsonProblem, isRounded } from '../../../src/config/exact-values.ts';
+import { findJsonProblem, isRounded } from '../../../src/base/json-problems.ts';
 import { type ConfigSources, loadNodeConfig } from '../../../src/config/load.ts';
 import type { NodeOptions } from '../../../src/config/types.ts';
 
@@ -26,13 +26,12 @@ test('the shortest text of a fraction is exact, and one with further digits is n
   );
 });
 
+const problemOf = (text: string): string | undefined => findJsonProblem(Buffer.from(text), 100);
+
 test('only numbers and brackets outside strings count in JSON', () => {
-  assert.is(
-    findJsonProblem(JSON.stringify([`"${'['.repeat(200)}`, '\\', '918756876419824312', 2 ** 53 - 1])),
-    undefined,
-  );
-  assert.match(String(findJsonProblem('["\\\\", 1e-999]')), 'the number 1e-999 would be rounded');
-  assert.match(String(findJsonProblem(`${'['.repeat(101)}${']'.repeat(101)}`)), 'nested more than 100');
+  assert.is(problemOf(JSON.stringify([`"${'['.repeat(200)}`, '\\', '918756876419824312', 2 ** 53 - 1])), undefined);
+  assert.match(String(problemOf('["\\\\", 1e-999]')), 'the number 1e-999 would be rounded');
+  assert.match(String(problemOf(`${'['.repeat(101)}${']'.repeat(101)}`)), 'nested more than 100');
 });
 
 test('a flag or variable with a number that would be rounded is refused', async () => {

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/store/open.ts';
-import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+import { plain, submit, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote: mixed writes');
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
@@ -26,7 +26,7 @@ const largePut: Write = ({ client }, n) => kv(client).put(`k${n}`, 'x'.repeat(20
 const remove: Write = ({ client }, n) => kv(client).delete(`k${n}`);
 const increment: Write = ({ client }) => kv(client).increment('count');
 const command: Write = ({ client }, n) => client.propose('k', plain(n));
-const commandWithId: Write = ({ client }, n) => client.propose('k', withId(n));
+const commandWithId: Write = ({ client }, n) => submit(client, withId(n));
 
 async function warmUp(service: VirtualService): Promise<void> {
   await service.settle(Promise.all([command(service, 0), put(service, 0)]));

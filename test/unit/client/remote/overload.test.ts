@@ -6,7 +6,7 @@ import { asOverloaded, SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { lock } from '../../../../src/store/recipes/lock.ts';
-import { type Call, plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+import { type Call, plain, submit, VirtualService, withId } from '../../../support/virtual-service.ts';
 import { VirtualSignals } from '../../../support/virtual-signals.ts';
 
 const test = suite('client/remote: overload');
@@ -43,9 +43,9 @@ for (const [name, payload] of [
   test(`at ten times the capacity, commands ${name} an id are served in order, and the refused ones are not sent`, async () => {
     await using service = new VirtualService();
     const { client } = service;
-    await service.settle(client.propose('k', payload(0)));
+    await service.settle(submit(client, payload(0)));
     service.costMs = 20;
-    const outcomes = await offer(service, 25, 8000, (n) => client.propose('k', payload(n), { timeout: 1000 }));
+    const outcomes = await offer(service, 25, 8000, (n) => submit(client, payload(n), { timeout: 1000 }));
     assertGoodput(outcomes, 200);
     const sent = service.calls.map(({ n }) => n as number).filter((n) => n >= outcomes.length / 2);
     assert.equal(
@@ -58,11 +58,11 @@ for (const code of ['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_ABORTED'])
   test(`a put that ends with ${code} behind a machine's commands reports overload`, async () => {
     await using service = new VirtualService();
     const [{ client }, store, signals] = [service, kv(service.client), new VirtualSignals()];
-    await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+    await service.settle(Promise.all([submit(client, withId(0)), store.put('k', '')]));
     service.costMs = 20;
     const outcomes = await offer(service, 4, 8000, (n) => {
       signals.fire();
-      if (n % 4 > 0) return client.propose('k', withId(n));
+      if (n % 4 > 0) return submit(client, withId(n));
       return store.put('k', '', code === 'ERR_SYNOD_TIMEOUT' ? { timeout: 1000 } : { signal: signals.timeout(1000) });
     });
     assert.equal([...new Set(outcomes.slice(320, 540))].sort(), ['ok', `refused ${code}`]);
@@ -98,11 +98,11 @@ test('a burst behind one silent node takes one round trip, also when another nod
 test("neither puts nor a machine's commands starve if they overload a shard together", async () => {
   await using service = new VirtualService();
   const [{ client }, store, prng] = [service, kv(service.client), new Prng(1)];
-  await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+  await service.settle(Promise.all([submit(client, withId(0)), store.put('k', '')]));
   Object.assign(service, { costMs: 20, delayMs: 60 });
   const isPut = range(960).map(() => prng.float() < 1 / 3);
   const outcomes = await offer(service, 3, 16_000, (n) =>
-    isPut[n] ? store.put('k', '', { timeout: 2000 }) : client.propose('k', withId(n), { timeout: 2000 }),
+    isPut[n] ? store.put('k', '', { timeout: 2000 }) : submit(client, withId(n), { timeout: 2000 }),
   );
   const [puts, commands] = [true, false].map((kind) => {
     const steady = outcomes.filter((_, n) => n >= outcomes.length / 2 && isPut[n] === kind);
@@ -114,11 +114,11 @@ test("neither puts nor a machine's commands starve if they overload a shard toge
 test('quick puts behind slow commands are not refused below the capacity, even if a command is', async () => {
   await using service = new VirtualService();
   const [{ client }, store] = [service, kv(service.client)];
-  await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+  await service.settle(Promise.all([submit(client, withId(0)), store.put('k', '')]));
   service.costMs = 300;
   const outcomes = await offer(service, 1, 4000, (n) => {
-    if (n % 20 === 3) void outcomeOf(client.propose('k', withId(n), { timeout: 100 }));
-    return n % 10 === 0 ? client.propose('k', withId(n)) : store.put('k', '', { timeout: 500 });
+    if (n % 20 === 3) void outcomeOf(submit(client, withId(n), { timeout: 100 }));
+    return n % 10 === 0 ? submit(client, withId(n)) : store.put('k', '', { timeout: 500 });
   });
   assert.equal([...new Set(outcomes)], ['ok']);
 });
@@ -126,19 +126,19 @@ test('quick puts behind slow commands are not refused below the capacity, even i
 test('puts that wait behind several slow commands are not refused while no command is', async () => {
   await using service = new VirtualService();
   const [{ client }, store] = [service, kv(service.client)];
-  await service.settle(Promise.all([client.propose('k', withId(0)), store.put('k', '')]));
+  await service.settle(Promise.all([submit(client, withId(0)), store.put('k', '')]));
   service.costMs = 300;
-  const calls = range(4).flatMap((n) => [client.propose('k', withId(n)), store.put('k', '', { timeout: 1700 })]);
+  const calls = range(4).flatMap((n) => [submit(client, withId(n)), store.put('k', '', { timeout: 1700 })]);
   assert.equal([...new Set(await service.settle(Promise.all(calls.map(outcomeOf))))], ['ok']);
 });
 
 test('at the onset of overload, only one group of commands is far too large', async () => {
   await using service = new VirtualService();
   const { client, time } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   service.costMs = 20;
   const endsMs: number[] = [];
-  await offer(service, 10, 4000, (n) => client.propose('k', withId(n)).then(() => endsMs.push(time.nowMs)));
+  await offer(service, 10, 4000, (n) => submit(client, withId(n)).then(() => endsMs.push(time.nowMs)));
   const longGapsMs = endsMs.map((ms, i) => ms - endsMs[i - 1]).filter((ms) => ms > 2000);
   assert.ok(longGapsMs.length <= 1, `${longGapsMs}`);
 });
@@ -261,10 +261,10 @@ test('a read whose timeout is too short for the route delays no other read', asy
 test('commands with different timeouts do not pile up at a shard that others keep busy', async () => {
   await using service = new VirtualService();
   const { client } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   service.delayMs = 130;
   const outcomes = await offer(service, 1, 5000, (n) =>
-    client.propose('k', withId(n), { timeout: n % 2 === 0 ? 1500 : 10_000 }),
+    submit(client, withId(n), { timeout: n % 2 === 0 ? 1500 : 10_000 }),
   );
   assert.equal([...new Set(outcomes)], ['ok']);
 });
@@ -277,16 +277,13 @@ for (const [pauseMs, delayMs, timeout] of [
     await using service = new VirtualService();
     const { client } = service;
     service.delayMs = delayMs;
-    await service.settle(client.propose('k', withId(0)));
+    await service.settle(submit(client, withId(0)));
     service.costMs = 100;
-    for (let i = 0; i < 4; i++) await offer(service, 4, 50, (n) => client.propose('k', withId(n)));
+    for (let i = 0; i < 4; i++) await offer(service, 4, 50, (n) => submit(client, withId(n)));
     await service.time.pass(pauseMs);
     service.costMs = 0;
     // Different timeouts put the calls into batches that wait for each other.
-    assert.equal(await offer(service, 2, 50, (n) => client.propose('k', withId(n), { timeout: timeout + n })), [
-      'ok',
-      'ok',
-    ]);
+    assert.equal(await offer(service, 2, 50, (n) => submit(client, withId(n), { timeout: timeout + n })), ['ok', 'ok']);
   });
 
 test('a first burst of large values at a distance takes one round trip', async () => {
@@ -301,7 +298,7 @@ test('a first burst of large values at a distance takes one round trip', async (
 test('a call that waits into an outage is not said to be refused because of overload', async () => {
   await using service = new VirtualService();
   const { client } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   service.delayMs = 20;
   service.intercept = ({ n }) => (n === 1 ? undefined : 'silence');
   const calls: Promise<unknown>[] = [];
@@ -311,7 +308,7 @@ test('a call that waits into an outage is not said to be refused because of over
     [withId(2), 10_000],
     [plain(3), 3000],
   ] as const) {
-    calls.push(client.propose('k', command, { timeout }));
+    calls.push(submit(client, command, { timeout }));
     await service.time.pass(30);
   }
   assert.is((await service.settle(Promise.all(calls.map(outcomeOf))))[2], 'ERR_SYNOD_TIMEOUT');
@@ -340,7 +337,7 @@ test('after reads have missed their deadline, fewer follow them into the link', 
 test('a burst that fits its timeout completes whole, and a first burst of cheap commands is one request', async () => {
   await using service = new VirtualService();
   const { client, servers } = service;
-  const burst = (count: number) => service.settle(Promise.all(range(count).map((n) => client.propose('k', withId(n)))));
+  const burst = (count: number) => service.settle(Promise.all(range(count).map((n) => submit(client, withId(n)))));
   await service.settle(client.read('k', plain(0)));
   const { requests } = servers[0];
   await burst(200);
@@ -352,7 +349,7 @@ test('a burst that fits its timeout completes whole, and a first burst of cheap 
 test('under load, a command does not get the much later deadline of its neighbor', async () => {
   await using service = new VirtualService();
   const { client } = service;
-  const propose = (n: number, timeout: number) => client.propose('k', withId(n), { timeout });
+  const propose = (n: number, timeout: number) => submit(client, withId(n), { timeout });
   await service.settle(propose(0, 9000));
   service.costMs = 150;
   for (let i = 0; i < 2; i++) await service.settle(propose(0, 9000));
@@ -363,38 +360,38 @@ test('under load, a command does not get the much later deadline of its neighbor
 test('a shard that has become slower to answer keeps its throughput', async () => {
   await using service = new VirtualService();
   const { client } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   service.delayMs = 300;
-  const outcomes = await offer(service, 10, 4000, (n) => client.propose('k', withId(n), { timeout: 1000 }));
+  const outcomes = await offer(service, 10, 4000, (n) => submit(client, withId(n), { timeout: 1000 }));
   assert.equal([...new Set(outcomes)], ['ok']);
 });
 
 test('one slow answer, as in a failover, refuses no call that waited behind it', async () => {
   await using service = new VirtualService();
   const { client } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   service.intercept = ({ n }) => void Object.assign(service, { delayMs: n === 1 ? 350 : 0 });
-  const calls = [1, 2].map((n) => outcomeOf(client.propose('k', withId(n), { timeout: 700 - 100 * n })));
+  const calls = [1, 2].map((n) => outcomeOf(submit(client, withId(n), { timeout: 700 - 100 * n })));
   assert.equal(await service.settle(Promise.all(calls)), ['ok', 'ok']);
 });
 
 test('after an outage, a steady stream of commands is served again', async () => {
   await using service = new VirtualService();
   const { client } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   service.delayMs = 60;
   service.intercept = () => (service.time.nowMs < 2000 ? 'silence' : undefined);
-  const outcomes = await offer(service, 5, 6000, (n) => client.propose('k', withId(n), { timeout: 1000 }));
+  const outcomes = await offer(service, 5, 6000, (n) => submit(client, withId(n), { timeout: 1000 }));
   assert.equal([...new Set(outcomes.slice(-200))], ['ok']);
 });
 
 test('a call that waits during an outage is not said to be refused because of overload', async () => {
   await using service = new VirtualService();
   const { client } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   await service.time.pass(10);
   service.intercept = () => 'silence';
-  const calls = [2000, 1000].map((timeout) => outcomeOf(client.propose('k', withId(1), { timeout })));
+  const calls = [2000, 1000].map((timeout) => outcomeOf(submit(client, withId(1), { timeout })));
   assert.equal(await service.settle(Promise.all(calls)), ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_TIMEOUT']);
 });
 
@@ -406,7 +403,7 @@ test("a node's refusal for overload ends the call, whereas its other timeouts le
     await using service = new VirtualService();
     const { client } = service;
     service.intercept = ({ node }) => (node === 1 ? error : undefined);
-    const calls = [client.propose('k', withId(0)), client.read('k', plain(0))].map(outcomeOf);
+    const calls = [submit(client, withId(0)), client.read('k', plain(0))].map(outcomeOf);
     assert.equal(await service.settle(Promise.all(calls)), [expected, expected]);
   }
 });
@@ -419,7 +416,7 @@ test("a renewal overtakes its holder's waiting commands, and is the only call th
   await service.settle(kv(client).touch('k', { ttlMs: 60_000 }));
   assert.not.ok(calls.some(({ options }) => isUrgent(options)));
   service.costMs = 2;
-  await service.settle(Promise.all(range(3000).map((n) => client.propose('k', withId(n)))));
+  await service.settle(Promise.all(range(3000).map((n) => submit(client, withId(n)))));
   assert.not.ok(held.signal.aborted);
   assert.ok(calls.some(({ options }) => isUrgent(options)));
   assert.ok(calls.every(({ n, options }) => n === undefined || !isUrgent(options)));
@@ -433,7 +430,7 @@ test('a leased key whose write has waited behind a burst is renewed', async () =
   const lease = await service.settle(store.lease({ ttlMs: 1800 }));
   service.costMs = 2;
   await service.settle(
-    Promise.all([...range(1500).map((n) => client.propose('k', withId(n))), store.put('k', 'v', { lease })]),
+    Promise.all([...range(1500).map((n) => submit(client, withId(n))), store.put('k', 'v', { lease })]),
   );
   await service.time.pass(4000);
   assert.is((await service.settle(store.get('k')))?.value, 'v');
@@ -446,7 +443,7 @@ test('a release deletes a leased key whose write is still waiting behind a burst
   const store = kv(client);
   const lease = await service.settle(store.lease({ ttlMs: 1800 }));
   service.costMs = 2;
-  const calls = [...range(1500).map((n) => client.propose('k', withId(n))), store.put('k', 'v', { lease })];
+  const calls = [...range(1500).map((n) => submit(client, withId(n))), store.put('k', 'v', { lease })];
   await service.time.pass(2600);
   await service.settle(Promise.all([...calls, lease.release()]));
   assert.is(await service.settle(store.get('k')), undefined);

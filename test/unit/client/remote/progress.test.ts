@@ -2,14 +2,14 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { persistent } from '../../../../src/api/calls.ts';
+import { BYTES_RECEIVER, callQuery, persistent } from '../../../../src/api/calls.ts';
 import { toFollowQuery } from '../../../../src/api/wire/subscription-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/store/open.ts';
 import type { Watcher } from '../../../../src/store/watcher.ts';
-import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+import { plain, submit, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote: progress');
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
@@ -113,7 +113,7 @@ test("over plain HTTP, a subscription's query does not wait for the status, whic
     paths.push(path);
     return Buffer.from('{}');
   };
-  await service.settle(service.client.read('k', toFollowQuery(plain(0))));
+  await service.settle(callQuery(service.client, 'k', toFollowQuery(plain(0)), BYTES_RECEIVER));
   await service.settle(service.client.read('k', plain(0)));
   assert.equal(paths, ['/read', '/status', '/read']);
 });
@@ -134,11 +134,11 @@ for (const [name, payload] of [
   test(`${name} that waits behind other clients stays at its node, and later ones stay behind it`, async () => {
     await using service = new VirtualService();
     const clients = range(20).map(() => service.connect());
-    await service.settle(Promise.all(clients.map((client) => client.propose('k', payload(0)))));
+    await service.settle(Promise.all(clients.map((client) => submit(client, payload(0)))));
     service.costMs = 100;
     const calls = clients.flatMap((client, i) => [
-      client.propose('k', payload(i)),
-      client.propose('k', payload(i), { timeout: 9000 }),
+      submit(client, payload(i)),
+      submit(client, payload(i), { timeout: 9000 }),
     ]);
     await service.settle(Promise.all(calls));
     assert.equal([service.calls.length, nodesOf(service)], [60, [1]]);
@@ -147,7 +147,7 @@ for (const [name, payload] of [
 test('a node that only refuses the calls of others, or serves those of another kind, counts as silent', async () => {
   await using service = new VirtualService();
   const { client, time } = service;
-  await service.settle(client.propose('k', withId(0)));
+  await service.settle(submit(client, withId(0)));
   const other = service.connect();
   service.intercept = ({ node, n }) => {
     if (node === 1 && n === 1) return 'silence';
@@ -155,10 +155,10 @@ test('a node that only refuses the calls of others, or serves those of another k
   };
   setInterval(() => {
     void client.read('k', plain(3), { consistency: 'stale' }).catch(() => {});
-    void other.propose('k', withId(2)).catch(() => {});
+    void submit(other, withId(2)).catch(() => {});
   }, 50);
   const startMs = time.nowMs;
-  await service.settle(client.propose('k', withId(1)));
+  await service.settle(submit(client, withId(1)));
   assert.ok(time.nowMs - startMs < 600);
 });
 

@@ -1,13 +1,13 @@
 /** A query stays with the node that runs it, and leaves a node that lacks its index. Time is virtual. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { persistent } from '../../../../src/api/calls.ts';
+import { BYTES_RECEIVER, callQuery, persistent } from '../../../../src/api/calls.ts';
 import { type ObservedReadOptions, ON_RUNNING } from '../../../../src/api/running-query.ts';
 import { encodeIndexQuery } from '../../../../src/api/wire/kv/index-format.ts';
 import { WAITING } from '../../../../src/api/wire/kv/message-commands.ts';
 import { TYPED_INDEX_PENDING } from '../../../../src/api/wire/typed-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { plain, VirtualService, withId } from '../../../support/virtual-service.ts';
+import { plain, submit, VirtualService, withId } from '../../../support/virtual-service.ts';
 
 const test = suite('client/remote/repeatable-batch');
 const [CHEAP, BAD] = [plain(1), plain(2)];
@@ -38,8 +38,7 @@ async function runFor(ms: number, notify: () => void): Promise<void> {
 /** Resolves with the reply's byte or the error's code, and the whole seconds that the read took. */
 function read({ client, time }: VirtualService, query: Uint8Array, options = {}): Promise<[unknown, number]> {
   const startMs = time.nowMs;
-  return client
-    .read('k', query, options)
+  return callQuery(client, 'k', query, BYTES_RECEIVER, options)
     .then(
       ([byte]): unknown => byte,
       ({ code }: SynodError) => code,
@@ -100,7 +99,7 @@ for (const [name, query, pending] of [
         [1, 2, 3],
       ],
     );
-    await service.settle(service.client.propose('k', withId(0)));
+    await service.settle(submit(service.client, withId(0)));
     assert.is(service.calls.at(-1)?.node, 1);
   });
 

@@ -136,13 +136,4 @@ test('the gate gives a key to payloads for plain state, and leaves an unmarked k
   assert.is(admit(put, 'k'), put);
 });
 
-test('the gate gives invalid JSON its key, so that a store-backed machine reports the real mistake', () => {
-  const gate = new CommandGate({ state: 'store' }, 'json');
-  const admit = (payload: Uint8Array) => gate.admit(payload, true, { isShardOf: () => true, key: 'a' });
-  const header = admit(Buffer.from('1')).subarray(0, -1);
-  for (const text of ['', '{x']) assert.equal([...admit(Buffer.from(text))], [...header, ...Buffer.from(text)]);
-  const put = Uint8Array.of(KV_PUT, 1, 0, 0, 107, 0, 0, 0);
-  assert.is(admit(put), put);
-});
-
 test.run();

@@ -154,6 +154,25 @@ test('a misspelled parameter is rejected, and an unrelated one is ignored', () =
     assert.is((await fetch(`${url}/kv/a?_=1&nocache=2&t=3`)).status, 404);
   }));
 
+test('a parameter of another route, or a repeated one, is rejected', () =>
+  withServer(async (url) => {
+    const noise = Array.from({ length: 20 }, (_, n) => `_${n}=1`).join('&');
+    for (const [method, target, text] of [
+      ['GET', '/watch?key=cart/ann', 'The parameters are prefix, '],
+      ['GET', `/watch?${noise}&key=cart/ann`, 'The parameters are prefix, '],
+      ['GET', '/kv/a?ttlMs=5', 'The parameters are consistency, '],
+      ['DELETE', '/kv/a?ttlMs=5', 'The parameters are timeout, '],
+      ['GET', '/routing?shard=1', 'This route has none'],
+      ['GET', '/watch?prefix=a&prefix=b', 'prefix is repeated'],
+    ]) {
+      const response = await fetch(url + target, { method });
+      assert.is(response.status, 400, target);
+      assert.match(await response.text(), text);
+    }
+    assert.is((await fetch(`${url}/kv/a?prefix=a`, { method: 'HEAD' })).status, 400);
+    assert.is((await fetch(`${url}/kv/a?timeout=9000&v=1&v=2`, { method: 'HEAD' })).status, 404);
+  }));
+
 test('a write with any unknown parameter is rejected, and changes nothing', () =>
   withServer(async (url) => {
     await fetch(`${url}/kv/a`, { method: 'PUT', body: 'old' });
