@@ -169,10 +169,13 @@ export interface CallKey extends AtKey<'call'> {}
 /** The type of `context.read`. */
 export interface ReadKey extends AtKey<'read'> {}
 
+/** A union of different indexes would have no method that can be called. */
+type AnyIndexOf<M, All = AllOf<M, 'index', 'result'>> = [All] extends [OneOf<All>] ? All : QueryIndex<Untyped>;
+
 type ByName = ((name: string) => QueryIndex) &
-  (<M>(name: OnlyAny) => AllOf<M, 'index', 'result'>) &
+  (<M>(name: OnlyAny) => AnyIndexOf<M>) &
   Overloads<'index'> &
-  (<M>(name: unknown extends M ? string : AllOf<M, 'index', 'message'>) => AllOf<M, 'index', 'result'>);
+  (<M>(name: unknown extends M ? string : AllOf<M, 'index', 'message'>) => AnyIndexOf<M>);
 
 /** The type of `context.index`. */
 export interface OpenIndex extends ByName {}

@@ -1,6 +1,5 @@
 /** Converts the arguments of store calls to the checks and operations of a kv transaction. */
 
-import { types } from 'node:util';
 import { type Codec, cannotDecode, decodeNamed, noValue } from '../api/codecs/codecs.ts';
 import type { CallOptions } from '../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../api/routing.ts';
@@ -10,6 +9,7 @@ import { calendar, type Item, item } from '../api/wire/kv/encode.ts';
 import { ITEM_PUT, TTL_KEPT } from '../api/wire/kv/layout.ts';
 import { looksLikeUnixTime } from '../base/durations.ts';
 import { SynodError } from '../base/errors.ts';
+import { dueMsOf } from '../base/temporal.ts';
 import { invalid, show } from './check-options.ts';
 import { isKeepAlive, type KeepAlive } from './keep-alive.ts';
 import type { AnyKey, Keyspace } from './keyspace.ts';
@@ -123,11 +123,12 @@ export function expiryOf({ ttlMs, expiresAt, lease }: PutOptions): number {
   if (Number(ttlMs !== undefined) + Number(expiresAt !== undefined) + Number(lease !== undefined) > 1)
     throw new SynodError('ERR_SYNOD_CONFIG', 'A key has one expiry. Pass only one of ttlMs, expiresAt and lease.');
   if (expiresAt === undefined) return checkTtl(ttlMs);
-  const unixMs = types.isDate(expiresAt) ? expiresAt.getTime() : expiresAt;
+  const dueMs = dueMsOf(expiresAt);
+  const unixMs = dueMs ?? (expiresAt as number);
   // Reject a number below UNIX_MS_MIN. It is most likely a time in seconds or a duration, and would make the key expire
   // immediately.
-  if (Number.isSafeInteger(unixMs) && (unixMs >= UNIX_MS_MIN || types.isDate(expiresAt))) return calendar(unixMs);
-  throw invalid('expiresAt', 'a Date or a Unix time in milliseconds', expiresAt);
+  if (Number.isSafeInteger(unixMs) && (unixMs >= UNIX_MS_MIN || dueMs !== undefined)) return calendar(unixMs);
+  throw invalid('expiresAt', 'a Date, an Instant, a ZonedDateTime or a Unix time in milliseconds', expiresAt);
 }
 
 export function checkAddend(by: number): number {

@@ -2,6 +2,7 @@
 
 import type { Codec } from '../api/codecs/codecs.ts';
 import type { CallOptions, ReadOptions } from '../api/options.ts';
+import type { TemporalMoment } from '../base/temporal.ts';
 
 /**
  * A key-value store on one cluster. If a key contains a hash tag (`{tag}`), the tag selects the key's shard; otherwise
@@ -61,7 +62,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     key: Key,
     options: GuardOptions &
       Named &
-      ({ ttlMs: number } | { expiresAt: Date | number }) & { if?: Expected<ValueOf<Inputs, Key>> },
+      ({ ttlMs: number } | { expiresAt: Date | TemporalMoment | number }) & { if?: Expected<ValueOf<Inputs, Key>> },
   ): Promise<boolean>;
   /**
    * Reads a key, calls `change`, and writes the result unless another writer came first, in which case it starts again.
@@ -223,10 +224,11 @@ export interface WriteOptions extends GuardOptions {
 /** The options of `put` and `update`. Give at most one of `ttlMs`, `expiresAt` and `lease`. */
 export interface PutOptions extends WriteOptions {
   /**
-   * The wall-clock time at which the key expires, as a Date or a Unix time in milliseconds. It is compared with the
+   * The wall-clock time at which the key expires, as a `Date`, an `Instant`, a `ZonedDateTime` or Unix milliseconds.
+   * It is compared with the
    * clock of the shard's leader.
    */
-  expiresAt?: Date | number;
+  expiresAt?: Date | TemporalMoment | number;
   /** The key is deleted when the lease ends, unless it has been put again without the lease. */
   lease?: Lease;
 }

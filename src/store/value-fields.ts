@@ -50,6 +50,9 @@ function isUnchanged(codec: Codec<unknown>, before: unknown, after: unknown): bo
   if (!isDeepStrictEqual(before, after)) return false;
   // The output of a schema need not be valid as its input, so encoding it may fail.
   const [one, other] = [before, after].map((value) => unlessThrown(() => encodeCopy(codec, value)));
+  // Deep equality also takes any two Temporal values of one class for equal.
+  const textOf = (value: unknown) => unlessThrown(() => JSON.stringify(value));
+  if (one === undefined && other === undefined) return textOf(before) === textOf(after);
   if (isDeepStrictEqual(one, other)) return true;
   // A schema restores its own order of fields at each read, so a difference counts only if it survives a read.
   const reread = (bytes?: Uint8Array) => bytes && unlessThrown(() => encodeCopy(codec, decodeWith(codec, bytes)));

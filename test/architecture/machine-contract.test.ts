@@ -38,7 +38,7 @@ const MEMBERS: Readonly<Record<string, string>> = {
   TimerChange: 'delayMs isDate',
 };
 const SYMBOLS =
-  'KeepAlive deterministicSources encodedData jsonRules kinds onRunning origin persistent queryDetails refusal unreplicated urgent workerMachine';
+  'KeepAlive deterministicSources encodedData jsonRules kinds onRunning origin persistent queryDetails refusal temporalRules unreplicated urgent workerMachine';
 
 const FILES = ['hosted-machine.ts', 'hosting/adapt-machine.ts', 'timers.ts'].map((path) => `src/machine/${path}`);
 /** This one never leaves the engine. */

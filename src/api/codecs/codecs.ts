@@ -5,7 +5,14 @@ import { type SchemaIssue, SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { copyPlainJson, hasUncopied, isSameJson } from './json-copy.ts';
-import { hasPrivateFields, isInstance, JSON_DEPTH_MAX, refuseJsonLoss, refuseUnrestored } from './json-loss.ts';
+import {
+  hasPrivateFields,
+  isInstance,
+  JSON_DEPTH_MAX,
+  refuseJsonLoss,
+  refuseUnrestored,
+  suitsStructured,
+} from './json-loss.ts';
 import { jsonRules } from './json-rules.ts';
 
 /**
@@ -100,8 +107,8 @@ export function stringify(value: unknown): string {
 }
 
 /** Returns the JSON text of a value that JSON reads back. `what` names the value at the start of an error's message. */
-export function exactJson(value: unknown, what: string, mustKeepTypes = false): string {
-  refuseJsonLoss(value, what, mustKeepTypes);
+export function exactJson(value: unknown, what: string, isSchemaOutput = false): string {
+  refuseJsonLoss(value, what, isSchemaOutput ? 'schemaOutput' : 'value');
   return stringify(value);
 }
 
@@ -272,8 +279,9 @@ function secondChoice(schema: Schema<unknown>, input: unknown, output: unknown, 
     result.issues === undefined
       ? 'JSON drops the content of a Map, a Set or a class instance in it'
       : `its JSON form does not match the schema: ${describeIssues(result.issues)}`;
+  const other = suitsStructured(output) ? ', or the codec `structured`' : '';
   throw noValue(
-    `The value could not be read back, because ${reason}. Use a schema that accepts the JSON form, such as z.coerce.date(), or the codec \`structured\`.`,
+    `The value could not be read back, because ${reason}. Use a schema that accepts the JSON form, such as z.coerce.date()${other}.`,
   );
 }
 
@@ -316,8 +324,8 @@ function jsonOf(...given: [schema?: Schema<unknown> | undefined]): Codec<unknown
 }
 
 /**
- * Stores values as JSON, and refuses those that it would not read back. Use `structured` for dates, maps, sets and
- * bigints.
+ * Stores values as JSON, and refuses those that it would not read back. Use `structured` for dates, Temporal values,
+ * maps, sets and bigints.
  */
 // biome-ignore lint/suspicious/noExplicitAny: reason: JSON values are of any type
 export const json: Codec<any> & {

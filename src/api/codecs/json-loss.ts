@@ -1,38 +1,49 @@
 /** Finds the parts of a value that JSON would not read back. Only `undefined` fields, annotations and the sign of -0 may be lost. */
 import { isDeepStrictEqual, types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
-import { jsonRules } from './json-rules.ts';
+import { isTemporal } from '../../base/temporal.ts';
+import { jsonRules, temporalRules } from './json-rules.ts';
 
 /** The most objects and arrays that may enclose a part of a value. Without a limit, the room on the stack would decide. */
 export const JSON_DEPTH_MAX = 1000;
 const PATH_PARTS_SHOWN = 12;
 const NAME_LENGTH_SHOWN = 64;
-const ALTERNATIVES = 'use a schema that converts it, or use the codec `structured` (only for new data)';
-const ALTERNATIVES_OF_OUTPUT =
-  'convert it in the handler instead of the schema, or use the codec `structured` (only for new data)';
+const BY_SCHEMA = 'use a schema that converts it';
+const IN_HANDLER = 'convert it in the handler instead of the schema';
+const BY_STRUCTURED = 'use the codec `structured` (only for new data)';
 const TO_DATA = 'Convert it to plain objects and arrays';
+
+/** Where a value is used, which decides the remedies: a job has neither a schema nor a choice of codec. */
+export type JsonUse = 'value' | 'schemaOutput' | 'job';
 
 interface Loss {
   kind: string;
+  /** The remedy that works everywhere. */
   remedy: string;
+  /** What else can keep the part: a schema, or that and the codec `structured`. */
+  keptBy: 'schema' | 'structured' | undefined;
   /** The keys that lead to the part, innermost first. */
   path: (string | number)[];
 }
 
-const loss = (kind: string, remedy: string): Loss => ({ kind, remedy, path: [] });
+const loss = (kind: string, remedy: string, keptBy?: Loss['keptBy']): Loss => ({ kind, remedy, keptBy, path: [] });
 
 /**
  * Throws ERR_SYNOD_VALUE if JSON would not read `value` back. `what` names the value at the start of the message.
  * For the output of a command's schema, the old rules also refuse objects with `toJSON`, such as dates.
  */
-export function refuseJsonLoss(value: unknown, what: string, isSchemaOutput = false): void {
-  if (jsonRules.areOld) refuseOldLoss(value, what, isSchemaOutput);
-  else refuse(findLoss(value, 0), what, isSchemaOutput);
+export function refuseJsonLoss(value: unknown, what: string, use: JsonUse = 'value'): void {
+  if (jsonRules.areOld) refuseOldLoss(value, what, use === 'schemaOutput');
+  else refuse(findLoss(value, 0), what, use);
 }
+
+/** True if the codec `structured` may be advised for a value that JSON does not keep. */
+export const suitsStructured = (value: unknown): boolean =>
+  temporalRules.areOld || findLoss(value, 0)?.keptBy === 'structured';
 
 /** The same for a value with a schema, which may restore what JSON has changed. `read` is what a reader would get. */
 export function refuseUnrestored(value: unknown, read: unknown): void {
-  refuse(findUnrestored(value, read, 0), 'The value');
+  refuse(findUnrestored(value, read, 0), 'The value', 'value');
 }
 
 /** Returns what JSON would lose, as in 'contains a Date at .since', or undefined if it reads `value` back. */
@@ -42,10 +53,24 @@ export function describeJsonLoss(value: unknown): string | undefined {
 }
 
 /** A handler can catch and store this error, so its text may change only with a level of the rules. */
-function refuse(lost: Loss | undefined, what: string, isSchemaOutput = false): void {
+function refuse(lost: Loss | undefined, what: string, use: JsonUse): void {
   if (lost === undefined) return;
-  const remedy = isSchemaOutput ? lost.remedy.replace(ALTERNATIVES, ALTERNATIVES_OF_OUTPUT) : lost.remedy;
-  throw new SynodError('ERR_SYNOD_VALUE', `${what} ${describe(lost)}, which JSON cannot keep. ${remedy}.`);
+  throw new SynodError('ERR_SYNOD_VALUE', `${what} ${describe(lost)}, which JSON cannot keep. ${remedies(lost, use)}.`);
+}
+
+function remedies({ remedy, keptBy }: Loss, use: JsonUse): string {
+  const { areOld } = temporalRules;
+  if (keptBy === undefined) return remedy;
+  if (use === 'job' && !areOld) return `${remedy}. A job is JSON, whatever the machine's codec`;
+  if (keptBy === 'structured')
+    return `${remedy}, ${use === 'schemaOutput' ? IN_HANDLER : BY_SCHEMA}, or ${BY_STRUCTURED}`;
+  return `${remedy}, or ${use === 'schemaOutput' && !areOld ? IN_HANDLER : BY_SCHEMA}`;
+}
+
+/** Earlier rules advise `structured` for every class. */
+function keeperOf(value: object): Loss['keptBy'] {
+  const isKept = [types.isDate, types.isMap, types.isSet, types.isUint8Array, isTemporal].some((test) => test(value));
+  return isKept || temporalRules.areOld ? 'structured' : 'schema';
 }
 
 const describe = ({ kind, path }: Loss): string =>
@@ -128,10 +153,11 @@ const isInProperties = (value: unknown): value is object =>
 
 function lossOfPrimitive(value: unknown): Loss | undefined {
   if (typeof value === 'number')
-    return Number.isFinite(value) ? undefined : loss(String(value), `Write null or a finite number, ${ALTERNATIVES}`);
+    return Number.isFinite(value) ? undefined : loss(String(value), 'Write null or a finite number', 'structured');
   if (typeof value === 'string' || typeof value === 'boolean') return undefined;
   if (value === undefined) return loss('undefined', 'Write null');
-  return loss(`a ${typeof value}`, typeof value === 'bigint' ? `Write it as a string, ${ALTERNATIVES}` : 'Remove it');
+  if (typeof value === 'bigint') return loss('a bigint', 'Write it as a string', 'structured');
+  return loss(`a ${typeof value}`, 'Remove it');
 }
 
 /** Judges an object without its members. */
@@ -139,15 +165,20 @@ function lossOfObject(value: object, depth: number): Loss | undefined {
   if (depth === JSON_DEPTH_MAX)
     return loss('a cycle or more than 1,000 levels of nesting', 'Remove the cycle, or flatten the value');
   if (typeof (value as { toJSON?: unknown }).toJSON === 'function') {
+    if (types.isDate(value) && Number.isNaN(value.getTime()) && !temporalRules.areOld)
+      return loss('an invalid Date', 'Write null', 'structured');
     const method = types.isDate(value) ? 'toISOString' : 'toJSON';
-    return loss(kindOf(value), `Write the result of its ${method}(), ${ALTERNATIVES}`);
+    return loss(kindOf(value), `Write the result of its ${method}()`, keeperOf(value));
   }
-  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype || !isInstance(value)) return undefined;
+  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) return undefined;
+  // A reader would get the parsed value, in which a long number is rounded.
+  if (JSON.isRawJSON(value) && !temporalRules.areOld)
+    return loss('a result of JSON.rawJSON', 'Write its text as a string');
+  if (!isInstance(value)) return undefined;
   if (types.isPromise(value)) return loss('a Promise', "Await it first, or remove async from a machine's callbacks");
-  if (Object.prototype.toString.call(value) !== '[object Object]')
-    return loss(kindOf(value), `${TO_DATA}, ${ALTERNATIVES}`);
+  if (Object.prototype.toString.call(value) !== '[object Object]') return loss(kindOf(value), TO_DATA, keeperOf(value));
   if (!mayHideState(value)) return undefined;
-  return loss(`${kindOf(value)} with hidden state`, `${TO_DATA}, or use a schema that converts it`);
+  return loss(`${kindOf(value)} with hidden state`, TO_DATA, 'schema');
 }
 
 /**

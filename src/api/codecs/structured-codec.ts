@@ -1,15 +1,18 @@
 /**
- * A codec for values that JSON loses: maps, sets, dates, bigints, bytes and undefined. It has its own format because
- * replicas compare bytes, and the output of `v8.serialize` changes between versions. Equal values whose members were
+ * A codec for values that JSON loses: maps, sets, dates, Temporal values, bigints, bytes and undefined. It has its own format
+ * because replicas compare bytes, and the output of `v8.serialize` changes between versions. Equal values whose members were
  * added in the same order have equal bytes. A tag byte precedes each value; lengths and numbers are little-endian.
  *
  *   'm' count key value key value …        's' length UTF-8        'n' eight bytes        'i' four bytes        't' | 'f' | '0' | 'u'
+ *   'T' length text, from TEMPORAL_VALUES_FROM on (base/temporal)
  */
 import { types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
+import { readTemporal, writeTemporal } from '../../base/temporal.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 import { copyBytes } from '../calls.ts';
 import { type Codec, notInFormat, noValue } from './codecs.ts';
+import { temporalRules } from './json-rules.ts';
 import { addProperty, SHORT_STRING_LENGTH, setProperty, shortString } from './small-json.ts';
 
 const DEPTH_MAX = 1000;
@@ -146,8 +149,14 @@ class Writer {
         const names = Object.keys(value);
         this.#count('o', names.length);
         for (const name of names) this.write(name, depth).write((value as Record<string, unknown>)[name], depth);
-      } else this.#members(inThisRealm(value, prototype), depth);
+      } else this.#instance(value, prototype, depth);
     }
+  }
+
+  #instance(value: object, prototype: object, depth: number): void {
+    const temporal = temporalRules.areOld ? undefined : writeTemporal(value);
+    if (temporal === undefined) this.#members(inThisRealm(value, prototype), depth);
+    else this.#text('T', temporal);
   }
 
   #entries(tag: string, count: number, entries: Iterable<readonly [unknown, unknown]>, depth: number): void {
@@ -182,6 +191,12 @@ function inThisRealm(value: object, prototype: object): object {
     `The codec \`structured\` cannot store an instance of ${value.constructor?.name}. Convert it to plain data.`,
   );
 }
+
+/** Old rules must fail as 0.13 does, whose text a handler can see. */
+const EARLY_TEMPORAL = new RangeError("unknown type tag 'T'");
+
+/** True if `structured` could not decode a value only because it has a Temporal value, and the rules are too old. */
+export const isEarlyTemporal = (error: unknown): boolean => (error as Error | undefined)?.cause === EARLY_TEMPORAL;
 
 const double = new DataView(new ArrayBuffer(8));
 /** Recently read property names, indexed by their hash. V8 has interned them already. */
@@ -324,6 +339,9 @@ class Reader {
         return new Map(this.#entries(depth));
       case 'o':
         return this.#plainObject(depth);
+      case 'T':
+        if (temporalRules.areOld) throw EARLY_TEMPORAL;
+        return readTemporal(this.#text());
       default:
         throw new RangeError(`unknown type tag '${tag}'`);
     }
@@ -344,7 +362,8 @@ export function readStructured(bytes: Uint8Array, from: number, to: number): unk
 }
 
 /**
- * Stores plain data including maps, sets, dates, bigints and bytes. It rejects cycles and instances of other classes.
+ * Stores plain data including maps, sets, dates, Temporal values, bigints and bytes. It rejects cycles and instances of
+ * other classes.
  */
 // biome-ignore lint/suspicious/noExplicitAny: reason: it takes values of any type
 export const structured: Codec<any> = {

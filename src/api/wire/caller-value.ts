@@ -27,7 +27,7 @@ const addWholeKey = typedProtocol(
   false,
 ).encodeQuery;
 /** The tags of `structured` with which no JSON text begins. */
-const ONLY_STRUCTURED = new Set(Buffer.from('oasimeybdu'));
+const ONLY_STRUCTURED = new Set(Buffer.from('oasimeybduT'));
 
 /** @throws {SynodError} `ERR_SYNOD_VALUE` if the machine would misread the value; `ERR_SYNOD_KEY` for an invalid key. */
 export function payloadOfValue({ kind, codec, isPartitioned }: Addressee, key: string, value: Uint8Array): Uint8Array {

@@ -6,6 +6,7 @@ import type { MachineStatus } from '../../api/status/status.ts';
 import { type TypedProtocol, typedProtocol, UNCHANGED } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { findJsonProblem } from '../../base/json-problems.ts';
+import { isTemporal } from '../../base/temporal.ts';
 import { jsonBytes, textOf } from './bytes-input.ts';
 
 const CODECS: Readonly<Record<'json' | 'structured', Codec<unknown>>> = { json, structured };
@@ -44,7 +45,19 @@ export function showValue(codec: MachineStatus['codec'], bytes: Uint8Array): Sho
   if (codec === null) return jsonBytes(bytes);
   const value = CODECS[codec].decode(bytes);
   const text = exactJson(value);
-  return { ...jsonBytes(bytes), ...(text === undefined ? { text: inspect(value, IN_FULL) } : { text, value }) };
+  return {
+    ...jsonBytes(bytes),
+    ...(text === undefined ? { text: inspect(withTemporalText(value), IN_FULL) } : { text, value }),
+  };
+}
+
+/** `inspect` shows nothing of a Temporal value. This gives each one in a decoded value its text. */
+function withTemporalText(value: unknown): unknown {
+  if (isTemporal(value)) return Object.assign(value, { [inspect.custom]: () => `${value.constructor.name} ${value}` });
+  if (typeof value === 'object' && value !== null && !ArrayBuffer.isView(value))
+    for (const member of value instanceof Map || value instanceof Set ? value : Object.values(value))
+      withTemporalText(member);
+  return value;
 }
 
 /** Returns a codec whose `decode` gives a `ShownValue`. */

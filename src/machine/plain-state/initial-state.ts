@@ -7,6 +7,7 @@ import { types } from 'node:util';
 import { json } from '../../api/codecs/codecs.ts';
 import { LATEST_LEVEL } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
+import { isTemporal } from '../../base/temporal.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import type { AnyDefinition } from '../definition/machine-definition.ts';
 import { SEE_SAFE_CODE } from '../environment/mistakes.ts';
@@ -80,7 +81,10 @@ function sharesMutableObject(one: unknown, other: unknown): boolean {
 }
 
 const isMutable = (object: object): boolean =>
-  !Object.isFrozen(object) || types.isMap(object) || types.isSet(object) || types.isDate(object);
+  !(Object.isFrozen(object) || isTemporal(object)) ||
+  types.isMap(object) ||
+  types.isSet(object) ||
+  types.isDate(object);
 
 /** Returns every object that `root` contains, including itself. Getters are not run. */
 function objectsIn(root: unknown): Set<object> {

@@ -1,6 +1,7 @@
 /** Finds where two plain states differ, without quoting their values. */
 import { types } from 'node:util';
 import { isInstance, showPath } from '../../api/codecs/json-loss.ts';
+import { isTemporal, writeTemporal } from '../../base/temporal.ts';
 import { isDeepEqual } from '../../platform/realm.ts';
 
 const VALUES_PER_STEP = 16_384;
@@ -29,11 +30,15 @@ export function* differenceOf(state: unknown, otherState: unknown): Generator<vo
       if (members !== undefined) {
         compared.set(one as object, other);
         open.push(members.reverse());
-      } else if (!isDeepEqual(one, other)) return `state${showPath(path.slice(1))}`;
+      } else if (!isSameLeaf(one, other)) return `state${showPath(path.slice(1))}`;
     }
   }
   return undefined;
 }
+
+/** Deep equality takes any two Temporal values of one class for equal. */
+const isSameLeaf = (one: unknown, other: unknown): boolean =>
+  isTemporal(one) && isTemporal(other) ? writeTemporal(one) === writeTemporal(other) : isDeepEqual(one, other);
 
 /** Pairs the members of two containers. Returns undefined for any other values, and if the pairs would miss a member. */
 function membersOf(one: unknown, other: unknown): Member[] | undefined {

@@ -5,6 +5,7 @@
  */
 
 import { types } from 'node:util';
+import { isTemporal, writeTemporal } from '../../base/temporal.ts';
 import type { Fingerprint } from '../hosted-machine.ts';
 import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.ts';
 
@@ -98,6 +99,7 @@ class Hasher implements StateVisitor {
       this.bytes += bytes.length;
     } else if (types.isDate(value)) this.#number(value.getTime());
     else if (types.isRegExp(value)) this.#text(String(value));
+    else if (isTemporal(value)) this.#text(writeTemporal(value) as string);
     else this.isDone = true;
   }
 

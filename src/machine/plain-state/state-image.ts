@@ -9,6 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Codec } from '../../api/codecs/codecs.ts';
 import { structured } from '../../api/codecs/structured-codec.ts';
+import { TEMPORAL_VALUES_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import { isBuiltinCodec, isJsonCodec } from '../definition/builtin-codecs.ts';
 import { readJsonState } from './state-json-reader.ts';
@@ -25,9 +26,10 @@ const JSON_PARSE_BYTES_MAX = 1 << 24;
 /**
  * Encodes `state` for a snapshot, yielding periodically so that a large state does not block the thread. Throws if
  * neither the built-in binary format nor the machine's codec can encode it in a form that is restored exactly.
+ * `rules` are those under which the state last changed. They are unknown for an initial or restored state.
  */
-export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[]> {
-  const image = yield* chooseImage(state, codec);
+export function* encodeState(state: unknown, codec: Codec<unknown>, rules?: number): Generator<void, Uint8Array[]> {
+  const image = yield* chooseImage(state, codec, rules);
   const bytes = image.reduce((sum, { length }) => sum + length, 0);
   if (bytes <= IMAGE_BYTES_MAX) return image;
   throw new Error(
@@ -35,15 +37,25 @@ export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<v
   );
 }
 
-function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[]> {
+function* chooseImage(state: unknown, codec: Codec<unknown>, rules: number | undefined): Generator<void, Uint8Array[]> {
   let binary = new BinaryWriter();
   yield* walkState(state, binary);
   if (binary.sharedBuffers.size > 0) {
     binary = new BinaryWriter(binary.sharedBuffers);
     yield* walkState(state, binary);
   }
-  if (binary.unstorable !== undefined) return yield* encodeUnstorable(state, codec, binary);
-  return [MARK, ...binary.chunks];
+  const { unstorable, temporal, hasAccessor } = binary;
+  // A member that runs 0.13 may have to read the image.
+  const what = unstorable ?? ((rules ?? 0) < TEMPORAL_VALUES_FROM ? temporal : undefined);
+  if (what === undefined) return [MARK, ...binary.chunks];
+  // Only a custom codec may preserve the user's classes.
+  const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec, hasAccessor);
+  if (exact !== undefined) return exact;
+  // 0.13 can neither begin with such a state nor have restored it.
+  if (unstorable === undefined && rules === undefined) return [MARK, ...binary.chunks];
+  throw new Error(
+    `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`,
+  );
 }
 
 /** A codec may reuse its buffer for the next reply, and `slice` of a `Buffer` would not copy it. */
@@ -70,19 +82,6 @@ function* encodeExactly(
   } catch {
     return undefined;
   }
-}
-
-/** Encodes a state that the binary format cannot store. Only a custom codec may preserve the user's classes. */
-function* encodeUnstorable(
-  state: unknown,
-  codec: Codec<unknown>,
-  { unstorable: what, hasAccessor }: BinaryWriter,
-): Generator<void, Uint8Array[]> {
-  const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec, hasAccessor);
-  if (exact !== undefined) return exact;
-  throw new Error(
-    `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`,
-  );
 }
 
 /** Returns why `state` would not survive a snapshot, or undefined if it would. */

@@ -3,6 +3,7 @@
  * `structured` codec's format. It works in short steps, so that a large state does not block the thread.
  */
 import { StringDecoder } from 'node:string_decoder';
+import { readTemporal } from '../../base/temporal.ts';
 import { ARRAY, MAP, OBJECT, SET, VALUES_PER_STEP } from './state-walk.ts';
 import { CONTAINER_TAGS, VIEW_TYPES } from './state-writers.ts';
 
@@ -119,6 +120,7 @@ class StateReader {
 
   #readObject(tag: string): object {
     if (tag === 'd') return new Date(this.#bytes.readDoubleLE(this.#skip(8)));
+    if (tag === 'T') return readTemporal(this.#text('utf8'));
     if (tag === 'y') return this.#content();
     if (tag === 'x')
       return Object.assign(new RegExp(this.read() as string, this.read() as string), { lastIndex: this.read() });

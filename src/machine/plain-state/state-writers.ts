@@ -11,6 +11,7 @@
  *   'h'                        a hole in an array
  */
 import { types } from 'node:util';
+import { writeTemporal } from '../../base/temporal.ts';
 import { SHORT_LENGTH } from '../../base/utf8.ts';
 import { prototypeOf } from '../../platform/realm.ts';
 import { bytesOfView, extraPropertyOf, OBJECT, type StateVisitor } from './state-walk.ts';
@@ -121,6 +122,8 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
    * continues until it finds an accessor.
    */
   unstorable: string | undefined;
+  /** Describes the first Temporal value, which 0.13 cannot read. */
+  temporal: string | undefined;
   hasAccessor = false;
   readonly #seen = new SeenObjects();
   readonly #buffers = new Set<object>();
@@ -251,7 +254,16 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
       this.#string('s', (value as RegExp).source);
       this.#string('s', (value as RegExp).flags);
       this.primitive(Number((value as RegExp).lastIndex));
-    } else this.#refuse(`an instance of ${value.constructor?.name}`);
+    } else this.#instance(value);
+  }
+
+  #instance(value: object): void {
+    const text = writeTemporal(value);
+    if (text === undefined) this.#refuse(`an instance of ${value.constructor?.name}`);
+    else {
+      this.temporal ??= `an instance of ${value.constructor?.name}`;
+      this.#content('T', Buffer.from(text));
+    }
   }
 
   open(value: object, kind: number, size: number): boolean {

@@ -104,6 +104,9 @@ exactly<number>()(index<typeof article>('drafts').list([1])[0].value);
 exactly<unknown>()(index<typeof article>('all').list()[0].value);
 exactly<number>()(byTag.count([], { from: 'a' }));
 exactly<string>()(read<typeof app>(byTag.list()[0].value.author, { type: 'name' }));
+declare const side: 'byTag' | 'drafts';
+index<typeof article>(side).list(['a']).map(({ key, value }) => [read<typeof article>(key, { type: 'summary' }), value.title]);
+index<typeof article>(side as 'byTag' | 'draft'); // error: is not assignable
 index<typeof app>('byTags'); // error: '"byTags"' is not assignable
 byTag.list([1]); // error: 'number' is not assignable to type 'string'
 byTag.count(['a'], { limit: 1 }); // error: 'limit' does not exist

@@ -8,6 +8,7 @@
 import { types } from 'node:util';
 import { crc32c } from '../../../base/crc32c.ts';
 import { SynodError } from '../../../base/errors.ts';
+import { isMoment } from '../../../base/temporal.ts';
 import { encodeUtf8 } from '../../../base/utf8.ts';
 import { copyBytes } from '../../calls.ts';
 import { readShortUtf8, SHORT_STRING_LENGTH } from '../../codecs/small-json.ts';
@@ -128,15 +129,16 @@ export function checkPartTypes({ name, given }: IndexRequest, absentTypes: numbe
     if ((absentTypes & typeBit(position, PART_TYPES.indexOf(type))) === 0) continue;
     const present = PART_TYPES.filter((_, i) => (absentTypes & typeBit(position, i)) === 0);
     if (present.length === 0) continue;
-    const isDate = types.isDate(value);
+    const isDate = types.isDate(value) || isMoment(value);
+    const byText = isMoment(value) ? 'Temporal.Instant.from(text)' : 'new Date(text), or pass date.toISOString()';
     const remedy =
       isDate && present.includes('string')
-        ? 'JSON stores a date as a string. Let by return new Date(text), or pass date.toISOString().'
+        ? `JSON stores a date as a string. Let by return ${byText}.`
         : 'Convert the value, or let by return one type there, with null for a missing value.';
     throw new SynodError(
       'ERR_SYNOD_KEY',
       `Invalid ${label}: the index ${show(name)} has ${present.map((one) => `${one}s`).join(' and ')} as part ` +
-        `${position + 1 - hiddenParts}, but got the ${isDate ? 'date' : typeof value} ${show(value)}. ${remedy} ` +
+        `${position + 1 - hiddenParts}, but got the ${isDate ? 'date' : typeof value} ${isMoment(value) ? String(value) : show(value)}. ${remedy} ` +
         'If the stored values are at fault, a list with only the earlier parts finds them.',
     );
   }

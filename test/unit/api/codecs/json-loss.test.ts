@@ -52,7 +52,7 @@ const ENCODERS: ((value: unknown) => unknown)[] = [
 test('every encoder refuses a part that would not be read back, with its path and the remedy', () => {
   const parts: [unknown, string, RegExp][] = [
     [new Date(0), 'a Date', /toISOString\(\).*schema.*structured/],
-    [new Date(Number.NaN), 'a Date', /toISOString/],
+    [new Date(Number.NaN), 'an invalid Date', /Write null/],
     [new URL('a:b'), 'a URL', /toJSON/],
     [Buffer.of(1), 'a Buffer', /structured/],
     [new Set([1]), 'a Set', /structured/],
