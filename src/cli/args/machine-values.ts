@@ -6,6 +6,7 @@ import type { MachineStatus } from '../../api/status/status.ts';
 import { type TypedProtocol, typedProtocol, UNCHANGED } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { findJsonProblem } from '../../base/json-problems.ts';
+import { printableJson, printableLines } from '../../base/printable.ts';
 import { isTemporal } from '../../base/temporal.ts';
 import { jsonBytes, textOf } from './bytes-input.ts';
 
@@ -47,7 +48,7 @@ export function showValue(codec: MachineStatus['codec'], bytes: Uint8Array): Sho
   const text = exactJson(value);
   return {
     ...jsonBytes(bytes),
-    ...(text === undefined ? { text: inspect(withTemporalText(value), IN_FULL) } : { text, value }),
+    ...(text === undefined ? { text: printableLines(inspect(withTemporalText(value), IN_FULL)) } : { text, value }),
   };
 }
 
@@ -79,14 +80,10 @@ export function lineOfValue(value: unknown): string {
   return text?.replace(/\n */g, ' ') ?? `base64:${base64}`;
 }
 
-/** JSON.stringify leaves these control characters, with which users' text could command a terminal. */
-const escapeControls = (text: string): string =>
-  text.replace(/[\x7f-\x9f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
-
 function exactJson(value: unknown): string | undefined {
   try {
-    const text = JSON.stringify(value);
-    return isDeepStrictEqual(JSON.parse(text), value) ? escapeControls(text) : undefined;
+    const text = printableJson(value);
+    return isDeepStrictEqual(JSON.parse(text), value) ? text : undefined;
   } catch {
     // reason: JSON has no bigint and no undefined.
     return undefined;
