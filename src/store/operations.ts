@@ -4,12 +4,12 @@ import { type Codec, cannotDecode, decodeNamed, noValue } from '../api/codecs/co
 import type { CallOptions } from '../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../api/routing.ts';
 import type { Field } from '../api/staging-buffer.ts';
+import { dueMsOf } from '../api/temporal.ts';
 import type { InlineItem } from '../api/wire/kv/command-writer.ts';
 import { calendar, type Item, item } from '../api/wire/kv/encode.ts';
 import { ITEM_PUT, TTL_KEPT } from '../api/wire/kv/layout.ts';
 import { looksLikeUnixTime } from '../base/durations.ts';
 import { SynodError } from '../base/errors.ts';
-import { dueMsOf } from '../base/temporal.ts';
 import { invalid, show } from './check-options.ts';
 import { isKeepAlive, type KeepAlive } from './keep-alive.ts';
 import type { AnyKey, Keyspace } from './keyspace.ts';

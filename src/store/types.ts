@@ -2,7 +2,7 @@
 
 import type { Codec } from '../api/codecs/codecs.ts';
 import type { CallOptions, ReadOptions } from '../api/options.ts';
-import type { TemporalMoment } from '../base/temporal.ts';
+import type { TemporalMoment } from '../api/temporal.ts';
 
 /**
  * A key-value store on one cluster. If a key contains a hash tag (`{tag}`), the tag selects the key's shard; otherwise

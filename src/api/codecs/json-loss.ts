@@ -1,7 +1,7 @@
 /** Finds the parts of a value that JSON would not read back. Only `undefined` fields, annotations and the sign of -0 may be lost. */
 import { isDeepStrictEqual, types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
-import { isTemporal } from '../../base/temporal.ts';
+import { isTemporal } from '../temporal.ts';
 import { jsonRules, temporalRules } from './json-rules.ts';
 
 /** The most objects and arrays that may enclose a part of a value. Without a limit, the room on the stack would decide. */

@@ -4,13 +4,13 @@
  * added in the same order have equal bytes. A tag byte precedes each value; lengths and numbers are little-endian.
  *
  *   'm' count key value key value …        's' length UTF-8        'n' eight bytes        'i' four bytes        't' | 'f' | '0' | 'u'
- *   'T' length text, from TEMPORAL_VALUES_FROM on (base/temporal)
+ *   'T' length text, from TEMPORAL_VALUES_FROM on (api/temporal)
  */
 import { types } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
-import { readTemporal, writeTemporal } from '../../base/temporal.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 import { copyBytes } from '../calls.ts';
+import { readTemporal, writeTemporal } from '../temporal.ts';
 import { type Codec, notInFormat, noValue } from './codecs.ts';
 import { temporalRules } from './json-rules.ts';
 import { addProperty, SHORT_STRING_LENGTH, setProperty, shortString } from './small-json.ts';

@@ -5,9 +5,9 @@
  */
 import { types } from 'node:util';
 import { json } from '../../api/codecs/codecs.ts';
+import { isTemporal } from '../../api/temporal.ts';
 import { LATEST_LEVEL } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
-import { isTemporal } from '../../base/temporal.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import type { AnyDefinition } from '../definition/machine-definition.ts';
 import { SEE_SAFE_CODE } from '../environment/mistakes.ts';

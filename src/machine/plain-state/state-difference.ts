@@ -1,7 +1,7 @@
 /** Finds where two plain states differ, without quoting their values. */
 import { types } from 'node:util';
 import { isInstance, showPath } from '../../api/codecs/json-loss.ts';
-import { isTemporal, writeTemporal } from '../../base/temporal.ts';
+import { isTemporal, writeTemporal } from '../../api/temporal.ts';
 import { isDeepEqual } from '../../platform/realm.ts';
 
 const VALUES_PER_STEP = 16_384;

@@ -5,7 +5,7 @@
  */
 
 import { types } from 'node:util';
-import { isTemporal, writeTemporal } from '../../base/temporal.ts';
+import { isTemporal, writeTemporal } from '../../api/temporal.ts';
 import type { Fingerprint } from '../hosted-machine.ts';
 import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.ts';
 

@@ -3,7 +3,7 @@
  * `structured` codec's format. It works in short steps, so that a large state does not block the thread.
  */
 import { StringDecoder } from 'node:string_decoder';
-import { readTemporal } from '../../base/temporal.ts';
+import { readTemporal } from '../../api/temporal.ts';
 import { ARRAY, MAP, OBJECT, SET, VALUES_PER_STEP } from './state-walk.ts';
 import { CONTAINER_TAGS, VIEW_TYPES } from './state-writers.ts';
 

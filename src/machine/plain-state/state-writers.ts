@@ -11,7 +11,7 @@
  *   'h'                        a hole in an array
  */
 import { types } from 'node:util';
-import { writeTemporal } from '../../base/temporal.ts';
+import { writeTemporal } from '../../api/temporal.ts';
 import { SHORT_LENGTH } from '../../base/utf8.ts';
 import { prototypeOf } from '../../platform/realm.ts';
 import { bytesOfView, extraPropertyOf, OBJECT, type StateVisitor } from './state-walk.ts';

@@ -22,7 +22,11 @@ const ANY_JSON = json.of({ '~standard': { validate: (value: unknown) => ({ value
 const latin1 = (reply: Uint8Array | string): string =>
   typeof reply === 'string' ? reply : Buffer.from(reply).toString('latin1');
 const keyed = (key: string, value: Uint8Array, isExtended = false): Uint8Array =>
-  typedProtocol({ codec: UNCHANGED, state: 'store' }, false, isExtended).encodeQuery(key, value);
+  typedProtocol(
+    { codec: UNCHANGED, state: 'store', transactions: key[0] === '{' && 'partitioned' },
+    false,
+    isExtended,
+  ).encodeQuery(key, value);
 const marked = (command: Uint8Array): Uint8Array => Buffer.concat([sidecarPrefix(), command]);
 
 async function serve(db: Any) {

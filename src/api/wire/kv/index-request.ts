@@ -8,12 +8,12 @@
 import { types } from 'node:util';
 import { crc32c } from '../../../base/crc32c.ts';
 import { SynodError } from '../../../base/errors.ts';
-import { isMoment } from '../../../base/temporal.ts';
 import { encodeUtf8 } from '../../../base/utf8.ts';
 import { copyBytes } from '../../calls.ts';
 import { readShortUtf8, SHORT_STRING_LENGTH } from '../../codecs/small-json.ts';
 import { checkInteger, invalid, show } from '../../invalid.ts';
 import { nameBraceOf } from '../../partitions.ts';
+import { isMoment } from '../../temporal.ts';
 import type { IndexEntry } from '../../typed-kinds.ts';
 import {
   AFTER_PARTS,

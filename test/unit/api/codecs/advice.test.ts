@@ -6,9 +6,9 @@ import { type Codec, json, type Schema, text } from '../../../../src/api/codecs/
 import { refuseJsonLoss } from '../../../../src/api/codecs/json-loss.ts';
 import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-rules.ts';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
+import { isTemporal } from '../../../../src/api/temporal.ts';
 import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { RULES_13 } from '../../../../src/base/rules.ts';
-import { isTemporal } from '../../../../src/base/temporal.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the values are of any type
 type Any = any;
