@@ -36,4 +36,12 @@ export const PACK_MUTATIONS: readonly Mutation[] = [
     'redis: a kept request is overwritten',
     ['unit/server/resp/parser'],
   ),
+  m(
+    'server/resp/set-pipeline',
+    ' && backend.rulesIn(shard) >= PACKED_TTLS_FROM',
+    '',
+    'redis: TTLs are packed for 0.13',
+    ['resp/set-pipeline'],
+  ),
+  m('server/resp/set-pipeline', ' && ttls.length === 0', '', 'redis: a lone SET loses its TTL', ['resp/set-pipeline']),
 ];

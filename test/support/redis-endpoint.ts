@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
 import * as fc from 'fast-check';
 import { SynodError } from '../../src/base/errors.ts';
+import { LATEST_LEVEL } from '../../src/base/rules.ts';
 import { REPLY_BYTES_MAX } from '../../src/base/limits.ts';
 import { RedisListener } from '../../src/server/resp/listener.ts';
 import { RespServer, type RespServerOptions } from '../../src/server/resp/server.ts';
@@ -25,8 +26,12 @@ export async function serve(
   options: Partial<RespServerOptions> = {},
   tls?: SecureContextOptions,
 ) {
-  const cluster = typeof shards === 'number' ? new KvCluster(shards) : shards;
-  const target = Object.assign(cluster.process(), { status: () => ({ shards: [] }), packBytesMax: 1 << 16 });
+  const cluster = typeof shards === 'number' ? new KvCluster(shards).logRules(LATEST_LEVEL) : shards;
+  const target = Object.assign(cluster.process(), {
+    status: () => ({ shards: [] }),
+    packBytesMax: 1 << 16,
+    rulesIn: () => (typeof shards === 'number' ? LATEST_LEVEL : 0),
+  });
   const read = target.read.bind(target);
   target.read = async (...call) => {
     const reply = await read(...call);

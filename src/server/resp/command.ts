@@ -130,10 +130,10 @@ export function checkKey(bytes: Buffer, from: number, to: number, prefixBytes: n
 export const isInt64 = (value: bigint): boolean => value >= -INT64_LIMIT && value < INT64_LIMIT;
 
 /** Parses a positive integer that is too short to overflow in any unit, or returns undefined. It spares a BigInt. */
-function parseShort(bytes: Uint8Array): number | undefined {
-  if (bytes.length === 0 || bytes.length > SHORT_DIGITS_MAX || bytes[0] === ZERO) return undefined;
+function parseShort(bytes: Uint8Array, from = 0, to = bytes.length): number | undefined {
+  if (to === from || to - from > SHORT_DIGITS_MAX || bytes[from] === ZERO) return undefined;
   let value = 0;
-  for (let i = 0; i < bytes.length; i++) {
+  for (let i = from; i < to; i++) {
     const digit = bytes[i] - ZERO;
     if (digit < 0 || digit > 9) return undefined;
     value = 10 * value + digit;
@@ -161,6 +161,10 @@ export interface Expiry {
   /** The operand for a write, if `ms` is positive: that time to live, or the date for an absolute time. */
   ttl: number;
 }
+
+/** Returns the `ttl` that `parseExpiry` gives for the duration `bytes[from, to)`, or 0 unless that is short and positive. */
+export const parseShortTtl = (bytes: Buffer, from: number, to: number, unit: 'ex' | 'px'): number =>
+  Math.min((parseShort(bytes, from, to) ?? 0) * (unit === 'ex' ? 1000 : 1), TTL_MS_MAX);
 
 export function parseExpiry(bytes: Buffer, unit: TimeUnit, name: string, mustBePositive: boolean): Expiry {
   const scale = unit === 'ex' || unit === 'exat' ? 1000 : 1;
