@@ -1,6 +1,7 @@
 /** The calls on a whole routing key or partition, which typed handles and clients have. */
 import type { CallOptions } from '../api/options.ts';
 import type { KeyDescription, PartitionDescription } from './describe.ts';
+import type { RestoredPartition } from './restore-partition.ts';
 
 /** @category Unpromised */
 export interface EntityCalls {
@@ -31,4 +32,19 @@ export interface EntityCalls {
    * await db.dropPartition('acme');
    */
   dropPartition(name: string, options?: CallOptions): Promise<boolean>;
+  /**
+   * Replaces a partition with that of a backup: its values, timers, ids, failed timers and messages, at one point of the
+   * log. The backup may be of another cluster with the same machine and version. A remote client needs the role `operate`.
+   *
+   * @param name The partition's name, without braces.
+   * @param file The path of the backup, which this process reads.
+   * @param options `timeout` limits each step. Only `signal` ends the whole call.
+   * @throws {SynodError} `ERR_SYNOD_BACKUP`: the backup is damaged, lacks the partition, or has another machine or version.
+   * @throws {SynodError} `ERR_SYNOD_DROPPED`: a drop or a later restore of the partition has ended this one.
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the partition may have been restored. Call again. After any other
+   * error, this call has not changed it.
+   * @example
+   * await db.restorePartition('acme', 'nightly.synod');
+   */
+  restorePartition(name: string, file: string, options?: CallOptions): Promise<RestoredPartition>;
 }

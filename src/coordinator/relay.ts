@@ -209,7 +209,8 @@ const failedAttempt = (error: Error): Attempt => ({ hasMoved: false, obstacle: m
 function obstacleOf({ status }: Outcome): string | undefined {
   if (status === DONE) return undefined;
   if (status === HELD) return 'A backup holds them.';
-  if (status === WAITING) return "The target has not switched to the machine's version that sent them.";
+  if (status === WAITING)
+    return "The target has not switched to the machine's version that sent them, or is restoring their partition.";
   if (status === MALFORMED)
     return `The target cannot read one of them, which is a bug if every member runs this release. ${PLEASE_REPORT}`;
   return 'The target has no messages. Build the machine with the release of Synod that runs it.';

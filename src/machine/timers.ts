@@ -160,7 +160,7 @@ export class Timers {
   *takeDue(logTimeMs: number, calendarMs: number): Generator<StoredTimer | undefined> {
     const port = this.#port(false);
     if (port === undefined) return;
-    const { records } = port.direct;
+    const { records, restores } = port.direct;
     const { order, revision } = records;
     const lastRevision = revision[0] + REVISIONS_PER_BATCH;
     for (let count = 0; (count < TIMERS_PER_BATCH && revision[0] <= lastRevision) || order.isCatchingUp;) {
@@ -175,6 +175,8 @@ export class Timers {
       const { bytes, length } = port.buffers.reply;
       const [{ key, value }] = readRange(bytes, 0, length).entries;
       const parts = readRoutedKey(key);
+      // The later timers wait too, because each must see the values of its due time.
+      if (parts !== undefined && restores?.covers(parts.route) === true) return;
       if (parts !== undefined) setName(parts.route, parts.name);
       const dateMs = parts !== undefined && readTimes(port, logTimeMs) > 1 ? times[1] : 0;
       port.begin(logTimeMs);

@@ -24,7 +24,7 @@ export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
   m(DOWNTIME, 'offset < before - JITTER_MS', 'false', 'one clock: a held value returns', LATE),
   m(ORDER, 'store.keyLength(last)) < 0', 'store.keyLength(last)) < -1e9', 'one clock: a newer timer overtakes', LATE),
   m('machine/timers', ' || order.isCatchingUp', '', "one clock: a command precedes an outage's timers", LATE),
-  m(SIDECAR, '=> this.awaitsTimers(command)', '=> false', 'one clock: a command overtakes delayed timers', LATE),
+  m(SIDECAR, 'this.awaitsTimers(call) ?', 'false ?', 'one clock: a command overtakes delayed timers', LATE),
   m(SIDECAR, 'records.order.showsHeld = true;', '', 'one clock: a timer finds an unconverted value', LATE),
   m('machine/kv/records', 'return areDatesHeld ?', 'return false ?', 'one clock: a held value hides a lock', LATE),
   m(

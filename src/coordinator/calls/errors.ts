@@ -14,6 +14,7 @@ import {
   REPLY_QUERY_SKIPPED,
   REPLY_SESSION_EXPIRED,
   REPLY_TOO_LARGE,
+  REPLY_UNPACKING,
 } from '../../rings/layout.ts';
 
 export function forged(): SynodError {
@@ -162,6 +163,11 @@ export function replyError(
       return queryFailure(bytes, offset, length);
     case REPLY_QUERY_SKIPPED:
       return new SynodError('ERR_SYNOD_TIMEOUT', 'The query was interrupted by a change of the leader. Try again.');
+    case REPLY_UNPACKING:
+      return new SynodError(
+        'ERR_SYNOD_FULL',
+        'The read reaches a partition that is being restored. Try again in a moment.',
+      );
     case REPLY_QUERY_CRASHED:
       return new SynodError(
         'ERR_SYNOD_MACHINE_FAILED',

@@ -1,6 +1,7 @@
 /**
  * Keeps callers from the routing keys whose timers fell due in an outage, and still wait for a full backlog. A command
  * could otherwise pay an order that its timer has yet to cancel. Messages pass, because only they can drain the backlog.
+ * Callers are kept from a partition in the same way while its restore is being unpacked.
  */
 
 import { partitionEnd } from '../../api/partitions.ts';
@@ -32,11 +33,22 @@ import type { KvRecords } from '../kv/records.ts';
 import type { AdaptedMachine } from './adapt-machine.ts';
 
 const NOTHING = new Uint8Array(0);
-const CAUSE =
-  'Timers that were due when the shard started again must fire first, but they wait for its backlog of messages.';
-const REMEDY = 'Try again later, and check for failed messages and stopped shards.';
-const REFUSAL = new SynodError('ERR_SYNOD_FULL', `${CAUSE} The command had no effect. ${REMEDY}`);
-const PENDING = encodeUtf8(`${CAUSE} ${REMEDY}`);
+
+/** Why a call cannot run yet, as a command and a query are told. */
+export interface Obstacle {
+  refusal: SynodError;
+  pending: Uint8Array;
+}
+
+const obstacle = (cause: string, remedy: string): Obstacle => ({
+  refusal: new SynodError('ERR_SYNOD_FULL', `${cause} The command had no effect. ${remedy}`),
+  pending: encodeUtf8(`${cause} ${remedy}`),
+});
+export const OVERDUE_TIMERS = obstacle(
+  'Timers that were due when the shard started again must fire first, but they wait for its backlog of messages.',
+  'Try again later, and check for failed messages and stopped shards.',
+);
+export const UNPACKING = obstacle('The partition is being restored.', 'Try again in a moment.');
 
 export type Call = Pick<HostedCommand, 'bytes' | 'offset' | 'length' | 'rules'>;
 
@@ -46,6 +58,13 @@ export function meetsOverdueTimer(records: KvRecords, call: Call, isPartitioned:
   const operation = operationOf(bytes, offset, length);
   if (operation !== 0) return operation === OP_INDEX;
   if (!isPartitioned && allowsTransactions(rules)) return true;
+  const route = routeOf(call, isPartitioned);
+  // The machine refuses a call without a valid key.
+  return route.length > 0 && awaitsCatchUp(records, route, isPartitioned);
+}
+
+/** Returns the routing key or the partition of a call that is no operation. It is empty if the call has none. */
+export function routeOf({ bytes, offset, length }: Call, isPartitioned: boolean): Uint8Array {
   const end = offset + length;
   let at = offset;
   if (isFollowQuery(bytes, offset, length)) at += FOLLOW_PREFIX_BYTES;
@@ -53,31 +72,32 @@ export function meetsOverdueTimer(records: KvRecords, call: Call, isPartitioned:
   if (isExtended(bytes, at, end - at)) at += EXTENDED_BYTES;
   const from = at + KEYED_HEADER_BYTES;
   const to = isPartitioned ? partitionEnd(bytes, from, keyEnd(bytes, at, end)) : keyEnd(bytes, at, end);
-  // The machine refuses a call without a valid key.
-  return to > from && awaitsCatchUp(records, bytes.subarray(from, to), isPartitioned);
+  return to > from ? bytes.subarray(from, to) : NOTHING;
 }
 
 export function afterCatchUp(
   calls: AdaptedMachine['calls'],
-  awaitsTimers: (command: Call) => boolean,
+  obstacleOf: (command: Call) => Obstacle | undefined,
 ): AdaptedMachine['calls'] {
   return {
     isPartitioned: calls.isPartitioned === true,
     query(query: HostedCommand, reply: HostedReply): void {
+      const found = obstacleOf(query);
       // The caller repeats the query, as for an index that is not up to date (client/index-wait).
-      if (!awaitsTimers(query)) calls.query(query, reply);
+      if (found === undefined) calls.query(query, reply);
       else if (operationOf(query.bytes, query.offset, query.length) === OP_INDEX) writeReply(reply, WAITING, NOTHING);
-      else writeReply(reply, TYPED_INDEX_PENDING, PENDING);
+      else writeReply(reply, TYPED_INDEX_PENDING, found.pending);
     },
     apply(command: HostedCommand, reply: HostedReply): void {
-      if (awaitsTimers(command)) refuse(command, reply);
-      else calls.apply(command, reply);
+      const found = obstacleOf(command);
+      if (found === undefined) calls.apply(command, reply);
+      else refuse(command, reply, found.refusal);
     },
   };
 }
 
-function refuse({ bytes, offset, length }: HostedCommand, reply: HostedReply): void {
-  const rejection = encodeRejection(REFUSAL, false);
+function refuse({ bytes, offset, length }: HostedCommand, reply: HostedReply, refusal: SynodError): void {
+  const rejection = encodeRejection(refusal, false);
   const hasEntries = isAtomic(bytes, offset, length);
   if (hasEntries) writeReply(reply, ATOMIC_REFUSED, Buffer.concat([Uint8Array.of(0, TYPED_BACKLOG), rejection]));
   else writeReply(reply, TYPED_BACKLOG, rejection);

@@ -12,6 +12,7 @@ import { LookAhead, UNREAD } from './look-ahead.ts';
 import { prefetchKeys } from './prefetch.ts';
 import type { KvRecords } from './records.ts';
 import { copyPadded, Region, regionOf } from './region.ts';
+import { RestoredPartitions } from './restored-partitions.ts';
 
 const NOWHERE = new Region(new Int32Array(0));
 const NO_CELLS = new Int32Array(0);
@@ -19,6 +20,8 @@ const hashes = new Int32Array(PREFETCH_COMMANDS_MAX);
 
 export class DirectAccess {
   readonly ahead = new LookAhead();
+  /** An engine of 0.13 lacks it. */
+  readonly restores: RestoredPartitions | undefined = new RestoredPartitions(this);
   /** The value that was found last begins at the byte `at` of `region`. It is valid until the next write, and must not be changed. */
   region = NOWHERE;
   at = 0;

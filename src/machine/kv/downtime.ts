@@ -113,7 +113,8 @@ function refill(records: KvRecords, block: number, ms: number): void {
   copyWords(decimal, 0, (length + 3) >> 2, store.page(resized), store.valueAt(resized));
 }
 
-function beginCatchUp(records: KvRecords, untilMs: number): void {
+/** Makes the timers that are due by this date fire before any call that they may affect. */
+export function beginCatchUp(records: KvRecords, untilMs: number): void {
   const { length } = CATCH_UP_KEY;
   const key = wordsOfKey(CATCH_UP_KEY);
   const hash = records.store.hash(key, 0, length);

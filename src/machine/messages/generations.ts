@@ -10,7 +10,10 @@
 import { item } from '../../api/wire/kv/encode.ts';
 import {
   encodeNumbers,
+  FAILED_TIMER,
   MESSAGE_COMMAND,
+  MESSAGE_JOB,
+  type Message,
   type RecordReader,
   rangeOfKind,
   readNumbers,
@@ -43,6 +46,16 @@ export function readStamp({ bytes, extraAt, bodyAt }: RecordReader): { at: numbe
 export const senderGeneration = (message: RecordReader): number =>
   message.extraAt === message.bodyAt ? 0 : readStamp(message).sender;
 
+/** True for a command or a return between two keys of the partition. */
+export const isWithin = ({ kind, from, to }: Message, tag: Uint8Array): boolean =>
+  kind !== MESSAGE_JOB && kind !== FAILED_TIMER && hasPrefix(from, tag) && hasPrefix(to, tag);
+
+/** Returns the generation that a return, or a command within a partition, is for. */
+export function ownGeneration(message: RecordReader): number {
+  const { sender, receiver = 0 } = readStamp(message);
+  return message.kind === MESSAGE_COMMAND ? sender : receiver;
+}
+
 export class Generations {
   readonly #store: ReservedStore;
   /** False if no drop is remembered, which spares the lookups. */
@@ -56,9 +69,10 @@ export class Generations {
     this.#hasDrops = this.#store.first(rangeOfKind(RESERVED_GENERATION)) !== undefined;
   }
 
-  begin(tag: Uint8Array, generation: number, calendarMs: number): void {
-    const key = partitionKey(RESERVED_GENERATION, tag);
-    this.#store.write([item.put(key, encodeNumbers(generation, calendarMs), GENERATION_KEPT_MS)]);
+  /** `restore` is the id of the restore that the drop is part of, if any. */
+  begin(tag: Uint8Array, generation: number, calendarMs: number, restore?: number): void {
+    const value = encodeNumbers(generation, calendarMs, ...(restore === undefined ? [] : [restore]));
+    this.#store.write([item.put(partitionKey(RESERVED_GENERATION, tag), value, GENERATION_KEPT_MS)]);
     this.#hasDrops = true;
   }
 
@@ -69,8 +83,13 @@ export class Generations {
     const tag = key.subarray(0, key.indexOf(CLOSING_BRACE) + 1);
     const value = this.#store.get(partitionKey(RESERVED_GENERATION, tag));
     if (value === undefined) return undefined;
-    const [generation, atMs] = readNumbers(value, 2);
-    return { tag, generation, atMs };
+    const [generation, atMs, restore] = readNumbers(value, 3);
+    return { tag, generation, atMs, restore };
+  }
+
+  /** True if the partition's last drop was the switch of this restore. */
+  isOfRestore(tag: Uint8Array, id: number): boolean {
+    return this.#dropOf(tag, 0, tag.length)?.restore === id;
   }
 
   /** Returns the generation of the partition of a whole key. */
@@ -90,9 +109,9 @@ export class Generations {
     const { bytes, kind, fromAt, toAt, extraAt, atMs } = message;
     const drop = this.#dropOf(bytes, toAt, extraAt);
     if (drop === undefined) return undefined;
-    const { sender, receiver } = readStamp(message);
-    if (kind !== MESSAGE_COMMAND) return (receiver ?? 0) === drop.generation ? undefined : 'discard';
-    if (hasPrefix(bytes, drop.tag, fromAt, toAt)) return sender === drop.generation ? undefined : 'discard';
+    if (kind !== MESSAGE_COMMAND || hasPrefix(bytes, drop.tag, fromAt, toAt))
+      return ownGeneration(message) === drop.generation ? undefined : 'discard';
+    const { receiver } = readStamp(message);
     return (receiver === undefined ? atMs <= drop.atMs : receiver !== drop.generation) ? 'return' : undefined;
   }
 }

@@ -145,7 +145,7 @@ export class Inbox {
       if (end > payload.length || !message.read(at + 4, end) || message.kind === FAILED_TIMER) status = MALFORMED;
       else if (rules < DEFERRED_MESSAGES_FROM && (message.depth > 0 || message.kind === MESSAGE_FAILURE))
         status = MALFORMED;
-      else if (message.version > version) status = WAITING;
+      else if (message.version > version || this.#isForUnpacking(message)) status = WAITING;
       if (status !== DONE) break;
       at = align(end, 4);
       if (!isAfter(message.atMs, number, cursor)) continue;
@@ -199,9 +199,14 @@ export class Inbox {
     return this.#refuse(message, source, position, depth, code);
   }
 
+  #isForUnpacking({ bytes, toAt, extraAt }: RecordReader): boolean {
+    return this.#parts.store.port.direct.restores?.covers(bytes, toAt, extraAt) === true;
+  }
+
   /** Returns or discards a message for a dropped partition. Returns undefined for any other message. */
   #turnAway(message: RecordReader, source: number, position: Position, depth: number): number | undefined {
-    const verdict = this.#parts.generations.judge(message);
+    // Only a message that was deferred before a restore's switch can meet its partition, whatever its date says.
+    const verdict = this.#parts.generations.judge(message) ?? (this.#isForUnpacking(message) ? 'return' : undefined);
     if (verdict === 'return') return this.#refuse(message, source, position, depth, 'ERR_SYNOD_DROPPED');
     return verdict === 'discard' ? 4 : undefined;
   }

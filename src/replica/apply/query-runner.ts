@@ -7,7 +7,8 @@ import { assert } from '../../base/assert.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { emptyCommand, emptyReply, isLength, type ReplyMemory } from '../../machine/command-batch.ts';
 import type { HostedCommand, HostedMachine, HostedReply } from '../../machine/hosted-machine.ts';
-import { REPLY_OK, REPLY_QUERY_FAILED, REPLY_TOO_LARGE } from '../../rings/layout.ts';
+import { PartitionUnpacking } from '../../machine/hosting/unpacking-guard.ts';
+import { REPLY_OK, REPLY_QUERY_FAILED, REPLY_TOO_LARGE, REPLY_UNPACKING } from '../../rings/layout.ts';
 import { KeyUsage } from './key-usage.ts';
 import type { MachineVersion } from './machine-version.ts';
 import type { ApplyPhase } from './phase.ts';
@@ -78,7 +79,7 @@ export class QueryRunner {
       this.status = fits ? REPLY_OK : REPLY_TOO_LARGE;
       this.length = fits ? reply.length : 0;
     } catch (error) {
-      this.status = REPLY_QUERY_FAILED;
+      this.status = error instanceof PartitionUnpacking ? REPLY_UNPACKING : REPLY_QUERY_FAILED;
       this.length = encodeMessage(error, reply.bytes, reply.capacity);
     }
   }

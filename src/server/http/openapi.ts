@@ -222,6 +222,9 @@ export const OPENAPI = {
         ),
       },
     ),
+    '/partition/restore': post('restorePartition', 'Apply one step of synod partition restore', [TIMEOUT], {
+      200: bytes("The step's outcome. Like the body, it is in Synod's own format."),
+    }),
     '/members': post(
       'changeMembers',
       'Change the members',

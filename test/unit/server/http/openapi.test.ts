@@ -2,6 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DONE } from '../../../../src/api/wire/kv/message-commands.ts';
+import { RESTORE_PATH } from '../../../../src/api/net/paths.ts';
+import { encodeOperation } from '../../../../src/api/wire/kv/message-commands.ts';
+import { OP_RESTORE } from '../../../../src/api/wire/kv/partition-format.ts';
 import { OPENAPI } from '../../../../src/server/http/openapi.ts';
 import { ROUTES } from '../../../../src/server/http/routes.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
@@ -11,6 +14,7 @@ const BINARY = { 'content-type': 'application/octet-stream' };
 const PARTITIONED = { routing: { shards: 2, isPartitioned: true }, propose: async () => Uint8Array.of(DONE) };
 
 const test = suite('server/http/openapi');
+const STEP = Buffer.from(encodeOperation(OP_RESTORE, [1, 1, 1, 0, 0], Buffer.from('{a}')));
 
 test('every path of the server is described with its method, and no other', () => {
   const described = Object.entries(OPENAPI.paths)
@@ -40,7 +44,8 @@ test('the server answers each described operation with a status and a type that 
             .map(({ name, example = '1' }): [string, string] => [name, example]),
         );
         if (path === '/partition/drop') Object.assign(target, PARTITIONED);
-        const body = method === 'get' || method === 'delete' ? {} : { body: 'x', headers: BINARY };
+        const body =
+          method === 'get' || method === 'delete' ? {} : { body: path === RESTORE_PATH ? STEP : 'x', headers: BINARY };
         const at = `${url}${path.replace('{key}', 'a')}?${query}`;
         const { signal } = controller;
         const response = await fetch(at, { method: method.toUpperCase(), signal, ...body });

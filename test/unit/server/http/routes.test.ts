@@ -26,8 +26,8 @@ test('routes that change state require a POST with a content type that web pages
   for (const [path, { method }] of ROUTES) {
     assert.is(
       method,
-      ['/propose', '/read', '/transfer', '/snapshot', '/backup', '/partition/drop', '/members'].includes(path) ||
-        path.startsWith('/session')
+      ['/propose', '/read', '/transfer', '/snapshot', '/backup', '/members'].includes(path) ||
+        /^\/(session|partition)/.test(path)
         ? 'POST'
         : 'GET',
       path,
