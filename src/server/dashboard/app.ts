@@ -246,6 +246,7 @@ function readMoment(now: Overview, { seconds, from, cursor, rate, reads, p99 }: 
   fill('p99', orDash(slow, milliseconds));
   const flight = `${now.scope === '' ? DASH : whole.format(now.inFlight)} in flight`;
   fill('flight', cursor === undefined ? flight : `at ${when}`);
+  byId('sampled').hidden = slow === null;
   const isIdle = cursor === undefined && now.p50 === null;
   const busy =
     isIdle && now.kind === 'node' && !now.isRemoved

@@ -31,6 +31,7 @@ export function showShards({ kind, nodes, memory }: Overview): number | undefine
     'rest-of',
     isKnown ? `${kind === 'replica' ? 'further replicas, ' : ''}indexes and buffers` : 'all shards together',
   );
+  byId('beside').hidden = isKnown && memory?.usedBytes === inShards;
   fill('rest', orDash(memory && memory.usedBytes - inShards, bytes));
 
   const field = byId<HTMLInputElement>('shard');

@@ -145,6 +145,11 @@ test('eight tabs load, a chosen moment stays, and a slow clock does not hide sta
   await until(async () => (await page.inputValue('#moment')) !== place);
   assert.is(await page.textContent('#flight'), moment);
 
+  for (let n = 0; n < 50; n++) await kv(stage.node(1)).put('key', `${n}`);
+  await shows(page, '#stages .number', /ms$/);
+  await shows(page, '#stages-of', 'no recent command');
+  assert.not.match(await page.innerText('#stages tbody'), /\d/);
+
   await page.clock.setSystemTime(Date.now() - 120_000);
   await stage.node(1).close();
   await shows(page, '#proof', /^[2-9] s$/);
