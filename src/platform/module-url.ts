@@ -27,7 +27,8 @@ export function moduleUrlFrom(here: string | undefined, path: string): URL {
     'ERR_SYNOD_CONFIG',
     'synod was bundled, so it cannot find the files of its worker threads. Mark it as external (esbuild ' +
       "--external:synod; webpack externals: [/^synod\\b(?!-)/] with externalsType: 'node-commonjs'; Vite ssr.external; " +
-      'Next.js serverExternalPackages). If it was not bundled, its files were removed: reinstall it.',
+      "Next.js serverExternalPackages). A single executable must load it with createRequire(process.execPath)('synod'). " +
+      'If it was not bundled, its files were removed: reinstall it.',
   );
 }
 
