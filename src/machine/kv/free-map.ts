@@ -10,14 +10,14 @@
  */
 import { BLOCK_ALIGNMENT } from './block.ts';
 import type { FreeExtents } from './free-extents.ts';
+import { allocateWords } from './region.ts';
 
 /** Each bit stands for BLOCK_ALIGNMENT words. */
 const WORDS_PER_MARK = 32 * BLOCK_ALIGNMENT;
 
 /** Returns the marks for a segment of this many words, of which none is free. */
 export function createMarks(words: number, isShared: boolean): Int32Array {
-  const bytes = (4 * words) / WORDS_PER_MARK;
-  return new Int32Array(isShared ? new SharedArrayBuffer(bytes) : new ArrayBuffer(bytes));
+  return allocateWords(words / WORDS_PER_MARK, isShared);
 }
 
 /** Returns the first bit from `from` on that differs from those of `skipped`, which is 0 or -1, or the number of bits. */

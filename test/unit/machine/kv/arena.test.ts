@@ -123,4 +123,27 @@ test('merged blocks never overlap, and no memory is lost, also if the arena pass
   assert.ok(most < 6 * ARENA_PAGE_WORDS, `${most / ARENA_PAGE_WORDS} pages`);
 });
 
+test('blocks of up to a page never overlap through merges and the ends of pages', () => {
+  const prng = new Prng(2);
+  const classes = Array.from({ length: FINE_CLASSES - 4 }, (_, at) => at + 4).filter(
+    (one) =>
+      classWords(one) === 16 || (classWords(one) >= ARENA_PAGE_WORDS / 16 && classWords(one) <= ARENA_PAGE_WORDS),
+  );
+  const arena = new KvArena();
+  const live: [block: number, sizeClass: number][] = [];
+  for (let step = 0; step < 3000; step++) {
+    if (live.length > 0 && prng.chance(live.length / 160))
+      arena.release(...live.splice(prng.range(0, live.length), 1)[0]);
+    else {
+      const sizeClass = prng.pick(classes);
+      const block = arena.allocate(sizeClass, true);
+      const end = block + classWords(sizeClass);
+      assert.is(block >>> ARENA_PAGE_BITS, (end - 1) >>> ARENA_PAGE_BITS);
+      assert.ok(live.every(([other, otherClass]) => end <= other || other + classWords(otherClass) <= block));
+      live.push([block, sizeClass]);
+    }
+  }
+  assert.ok(arena.pages.length > 16, 'the arena has several segments');
+});
+
 test.run();
