@@ -1,6 +1,6 @@
 /**
- * Applies each request (api/wire/kv/request) once. The first reply is kept under an idempotency key of the kv
- * machine, so it expires, and survives snapshots and resharding, like the reply to a write of the store.
+ * Applies each request (api/wire/kv/request) once. The first reply is kept in the kv machine's log of ids, or before
+ * ID_LOG_FROM as an ordinary entry. It expires, and survives snapshots and resharding, like the reply to a write of the store.
  *
  *   record   fingerprint, 8 bytes │ 1 if the reply was kept │ the reply's digested length │ 0 0 │ the machine's reply
  *
@@ -21,22 +21,34 @@ import {
   KV_ID_REUSED,
   KV_REPLY_EVICTED,
   KV_SKIPPED,
+  KV_VERSION_REQUIRED,
   ONCE_HEADER_BYTES,
   ONCE_ID_BYTES,
   ONCE_REPLY_BYTES_MAX,
   RESERVED_BYTES,
   ROUTED_ID,
 } from '../../api/wire/kv/layout.ts';
+import { LOGGED_ID_AT, LOGGED_TAG_AT, LOGGED_TAG_BYTES_MAX } from '../../api/wire/kv/logged-ids.ts';
 import { RESERVED_PARTITION_ID, TAG_BYTES_MAX } from '../../api/wire/kv/partition-format.ts';
 import { ID_UNUSED_AT, KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../api/wire/kv/request.ts';
 import { keptBitsIn, NUMBER_WORD, numberIn } from '../../api/wire/kv/request-numbers.ts';
 import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../api/wire/typed-protocol.ts';
 import { fromWords } from '../../base/bits.ts';
-import { DROPS_FROM, NUMBERED_REQUESTS_FROM, ROUTED_IDS_FROM, UNUSED_ID_REPLIES_FROM } from '../../base/rules.ts';
+import {
+  DROPS_FROM,
+  ID_LOG_FROM,
+  NUMBERED_REQUESTS_FROM,
+  ROUTED_IDS_FROM,
+  UNUSED_ID_REPLIES_FROM,
+} from '../../base/rules.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
+import { copyWords } from '../kv/block.ts';
+import { newIdKey } from '../kv/id-log.ts';
+import type { KvRecords } from '../kv/records.ts';
+import { copyPadded, Region, regionOf } from '../kv/region.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
 import { noteNumber, wasDropped } from './late-copies.ts';
 
@@ -48,12 +60,15 @@ const DIGESTED_AT = IS_KEPT_AT + 1;
 const IS_ROUTED_AT = IS_KEPT_AT + 2;
 const REPLY_AT = FINGERPRINT_BYTES + 4;
 const ROUTED_REPLY_AT = REPLY_AT + FINGERPRINT_BYTES;
-/** A reply of up to this many bytes is copied faster by a loop than through a view. */
-const LOOP_BYTES_MAX = 64;
 
-/** The key of the current request's record. */
+/** The keys of the current request's record: in the log, and as an ordinary entry. */
+const loggedKey = newIdKey();
 const sharedKey = new KeyBuffer(reservedKey(0, ONCE_ID_BYTES));
 const partitionKey = new KeyBuffer(reservedKey(RESERVED_PARTITION_ID, 0));
+const loggedKeyRegion = new Region(loggedKey);
+const partitionKeyRegion = new Region(partitionKey.words);
+/** The memory of the last reply. `regionOf` remembers only one region, which the machine's writes need. */
+let replies = loggedKeyRegion;
 
 /** Writes the request's partition and id to `partitionKey`. Returns false if it has no partition that fits there. */
 function setPartitionKey({ bytes, offset, length }: HostedCommand): boolean {
@@ -73,10 +88,29 @@ function setPartitionKey({ bytes, offset, length }: HostedCommand): boolean {
   return true;
 }
 
-/** Reads the record that a partition has from before DROPS_FROM, unless a drop has yet to remove it. */
-function readEarlier(port: KvPort, logTimeMs: number): number {
-  const sweep = port.direct.records.drops.find(partitionKey.bytes, RESERVED_BYTES, partitionKey.length);
-  return sweep === 0 ? port.read(sharedKey, logTimeMs) : -1;
+/** Writes the request's id and `tagBytes` of `partitionKey` to `loggedKey`, and returns its length. */
+function setLoggedKey({ words, offset }: HostedCommand, tagBytes: number): number {
+  copyWords(words, (offset + ID_AT) >> 2, ONCE_ID_BYTES / 4, loggedKey, LOGGED_ID_AT / 4);
+  if (tagBytes > 0) copyPadded(partitionKeyRegion, RESERVED_BYTES, loggedKeyRegion, LOGGED_TAG_AT, tagBytes);
+  return LOGGED_TAG_AT + tagBytes;
+}
+
+function findEntry({ store }: KvRecords, key: KeyBuffer): number {
+  return store.find(key.words, 0, key.length, store.hash(key.words, 0, key.length));
+}
+
+function findLive(records: KvRecords, key: KeyBuffer, logTimeMs: number): number {
+  const block = findEntry(records, key);
+  return block === 0 || records.isExpired(block, logTimeMs) ? 0 : block;
+}
+
+/** Returns the address of the request's record if that is an ordinary entry, or 0. */
+function findOrdinary(records: KvRecords, hasPartition: boolean, logTimeMs: number): number {
+  if (!hasPartition) return findLive(records, sharedKey, logTimeMs);
+  const block = findLive(records, partitionKey, logTimeMs);
+  // A record from before DROPS_FROM has no tag, so it does not count while a drop has yet to remove it.
+  if (block !== 0 || records.drops.find(partitionKey.bytes, RESERVED_BYTES, partitionKey.length) !== 0) return block;
+  return findLive(records, sharedKey, logTimeMs);
 }
 
 function numberOf({ words, offset, rules }: HostedCommand): number {
@@ -112,10 +146,16 @@ export function applyRequest(
   const key = hasPartition ? partitionKey : sharedKey;
   const number = numberOf(command);
   const mayBeCopy = hasPartition && number > 0 && !noteNumber(port, command, number, keptMs);
-  let foundLength = port.read(key, logTimeMs);
-  if (foundLength < 0 && hasPartition) foundLength = readEarlier(port, logTimeMs);
-  if (foundLength >= 0) {
-    const found = port.buffers.reply.bytes.subarray(KV_REPLY_BYTES, KV_REPLY_BYTES + foundLength);
+  const { records } = port.direct;
+  const { store } = records;
+  const tagBytes = key.length - sharedKey.length;
+  const isLogged = rules >= ID_LOG_FROM && tagBytes <= LOGGED_TAG_BYTES_MAX;
+  const loggedLength = isLogged ? setLoggedKey(command, tagBytes) : 0;
+  let block = isLogged ? records.findId(loggedKey, loggedLength, logTimeMs) : 0;
+  if (block === 0 && store.recordCount > 0) block = findOrdinary(records, hasPartition, logTimeMs);
+  if (block !== 0) {
+    const from = 4 * store.valueAt(block);
+    const found = store.region(block).bytes.subarray(from, from + store.valueLength(block));
     repeat(found, command.bytes.subarray(4 * fingerprintWord, 4 * fingerprintWord + FINGERPRINT_BYTES), reply);
     return;
   }
@@ -144,11 +184,22 @@ export function applyRequest(
   }
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
   const keptLength = isKept ? length : 0;
-  port.begin(logTimeMs, true);
   const route = rules >= ROUTED_IDS_FROM && !hasPartition && number === 0 ? words[(offset >> 2) + 1] : 0;
   const headBytes = route === 0 ? REPLY_AT : ROUTED_REPLY_AT;
-  const recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
-  const record = port.buffers.request.words;
+  let target: Region;
+  let recordAt: number;
+  if (isLogged) {
+    port.buffers.request.logTimeMs = logTimeMs;
+    port.requireVersion(KV_VERSION_REQUIRED);
+    block = records.addId(loggedKey, loggedLength, headBytes + keptLength, logTimeMs, keptMs);
+    target = store.region(block);
+    recordAt = 4 * store.valueAt(block);
+  } else {
+    port.begin(logTimeMs, true);
+    target = regionOf(port.buffers.request.words);
+    recordAt = port.add(ITEM_PUT, key, headBytes + keptLength, keptMs);
+  }
+  const record = target.words;
   if (route !== 0) {
     record[recordAt >> 2] = ROUTED_ID;
     record[(recordAt >> 2) + 1] = route;
@@ -158,18 +209,13 @@ export function applyRequest(
   record[storedWord + 1] = words[fingerprintWord + 1];
   record[(recordAt + IS_KEPT_AT) >> 2] =
     (isKept ? 1 : 0) | ((digestedLength & 0xff) << 8) | (route === 0 ? 0 : 1 << 16);
-  if (keptLength > LOOP_BYTES_MAX)
-    port.buffers.request.bytes.set(reply.bytes.subarray(at, at + length), recordAt + headBytes);
-  else copyPadded(reply.words, at >> 2, record, (recordAt + headBytes) >> 2, keptLength);
-  port.commit();
+  if (replies.words !== reply.words) replies = regionOf(reply.words);
+  copyPadded(replies, at, target, recordAt + headBytes, keptLength);
+  if (!isLogged) {
+    port.commit();
+    store.countRequest(findEntry(records, key), 1);
+  }
   finish(reply, KV_OK, isLength(length, capacity) ? length : reply.capacity, digestedLength);
-}
-
-/** Copies `length` bytes between word positions, and pads them with zeros. */
-function copyPadded(source: Int32Array, from: number, target: Int32Array, to: number, length: number): void {
-  const whole = length >> 2;
-  for (let i = 0; i < whole; i++) target[to + i] = source[from + i];
-  target[to + whole] = source[from + whole] & ((1 << (8 * (length & 3))) - 1);
 }
 
 function repeat(record: Uint8Array, fingerprint: Uint8Array, reply: HostedReply): void {

@@ -3,7 +3,7 @@
  * a SWEEP record (api/wire/kv/partition-format). While that exists, the partition's values, timers and ids with no higher
  * revision count as expired. Snapshots, restores and resharding keep the revisions of keys, and so continue the sweep.
  *
- *   begin ─▶ hidden ─ sweep, before each batch: values ─▶ earlier ids ─▶ timers ─▶ ids ─▶ the record is removed
+ *   begin ─▶ hidden ─ sweep, before each batch: logged ids ─▶ values ─▶ earlier ids ─▶ timers ─▶ ids ─▶ the record is removed
  */
 import { routeHashOf } from '../../api/routing.ts';
 import {
@@ -14,8 +14,8 @@ import {
   RESERVED_LEASE,
   RESERVED_PARKED,
   RESERVED_TIMER,
-  ROUTED_ID,
 } from '../../api/wire/kv/layout.ts';
+import { LOGGED_TAG_AT, RESERVED_LOGGED_ID } from '../../api/wire/kv/logged-ids.ts';
 import { writeNumbers } from '../../api/wire/kv/message-format.ts';
 import {
   hasPrefix,
@@ -63,6 +63,8 @@ interface Records {
 export class DroppedPartitions {
   /** The number of sweeps that are under way. */
   count = 0;
+  /** True from ID_LOG_FROM on, when a sweep leaves out the earlier ids if none can be its own. It is set before each batch. */
+  skipsIds = false;
   readonly #records: Records;
   readonly #store: KvHashTable;
 
@@ -177,11 +179,12 @@ export class DroppedPartitions {
     const [tag, dropped, valueAt] = [this.#tagOf(record), this.#firstDouble(record), 4 * store.valueAt(record)];
     const route = routeHashOf(readUtf8(tag));
     const doomed: number[] = [];
-    let left = budget;
+    const hasEarlierIds = !this.skipsIds || store.routedRequests > 0;
+    let left = budget - store.ids.removePartition(tag, dropped, budget);
     const first = store.region(record).bytes.subarray(valueAt + DOUBLE_BYTES, valueAt + store.valueLength(record));
     let next: Uint8Array | undefined = new Uint8Array(first);
     for (; next !== undefined && left > 0; left--) {
-      const prefix = prefixFrom(next, tag);
+      const prefix = prefixFrom(next, tag, hasEarlierIds);
       if (prefix === undefined) {
         next = undefined;
         break;
@@ -207,11 +210,9 @@ export class DroppedPartitions {
     return left;
   }
 
-  /** Tells the record of a machine's command (machine/hosting/request-records) from that of a write to the store. */
   #isRequestOf(block: number, route: number): boolean {
-    const [page, at] = [this.#store.page(block), this.#store.valueAt(block)];
-    const isRequest = this.#store.valueLength(block) >= 12 && (page[at + 2] & 0xffff00fe) === 1 << 16;
-    return isRequest && page[at] === ROUTED_ID && page[at + 1] === route;
+    const store = this.#store;
+    return store.isRoutedRequest(block) && store.page(block)[store.valueAt(block) + 1] === route;
   }
 }
 
@@ -220,6 +221,7 @@ export function tagOffsetOf(bytes: Uint8Array, words: Int32Array, at: number, le
   if (!isRecordKey(words, at >> 2, length)) return 0;
   const kind = bytes[at + RESERVED_BYTES - 1];
   if (kind === RESERVED_PARTITION_ID) return RESERVED_BYTES;
+  if (kind === RESERVED_LOGGED_ID) return LOGGED_TAG_AT;
   if (kind === RESERVED_TIMER) return TIMER_ROUTE_AT;
   if (kind === RESERVED_DUE) return DUE_ROUTE_AT;
   return hasPrefix(bytes, PARKED_TIMERS, at) ? PARKED_TIMERS.length + DUE_ROUTE_AT : 0;
@@ -236,9 +238,9 @@ function mayHoldMachineData(key: Uint8Array): boolean {
  * Returns the first prefix at or after `key` under which the partition may have keys. Timers sort by the length of their
  * routing key first, so each length that occurs has a prefix of its own.
  */
-function prefixFrom(key: Uint8Array, tag: Uint8Array): Uint8Array | undefined {
+function prefixFrom(key: Uint8Array, tag: Uint8Array, hasEarlierIds: boolean): Uint8Array | undefined {
   const length = hasPrefix(key, TIMERS) ? 256 * key[RESERVED_BYTES] + key[RESERVED_BYTES + 1] : 0;
   const timers = [length, length + 1].map((bytes) => Uint8Array.of(...TIMERS, bytes >> 8, bytes, ...tag));
-  const prefixes = [tag, EARLIER_IDS, ...timers, partitionKey(RESERVED_PARTITION_ID, tag)];
+  const prefixes = [tag, ...(hasEarlierIds ? [EARLIER_IDS] : []), ...timers, partitionKey(RESERVED_PARTITION_ID, tag)];
   return prefixes.find((prefix) => hasPrefix(key, prefix) || Buffer.compare(key, prefix) < 0);
 }

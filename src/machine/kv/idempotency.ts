@@ -1,7 +1,8 @@
 /**
- * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in api/wire/kv/layout). Each
- * reply is stored under a reserved key with an expiry. Storing it takes a new revision, because snapshots use revisions
- * to recognize later changes, but it is not added to the change history. The stored values are:
+ * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in api/wire/kv/layout). From
+ * ID_LOG_FROM on, the reply for an id is appended to the log of ids. Any other is stored under a reserved key with an
+ * expiry. Storing it takes a new revision, because snapshots use revisions to recognize later changes, but it is not added
+ * to the change history. The stored values are:
  *
  *   ONCE        reply, or its first 16 bytes if it is too long
  *   IDEMPOTENT  FINGERPRINTED | fingerprint ×2 | reply, or KV_REPLY_EVICTED | status | revision ×2
@@ -25,12 +26,14 @@ import {
   ROUTED_ID,
   RUN_CHAINED,
 } from '../../api/wire/kv/layout.ts';
+import { LOGGED_ID_AT, LOGGED_TAG_AT } from '../../api/wire/kv/logged-ids.ts';
 import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
 import { fromWords } from '../../base/bits.ts';
-import { ROUTED_IDS_FROM } from '../../base/rules.ts';
+import { ID_LOG_FROM, ROUTED_IDS_FROM } from '../../base/rules.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { copyWords } from './block.ts';
+import { newIdKey } from './id-log.ts';
 import type { KvRecords } from './records.ts';
 
 const ID_WORD = RESERVED_BYTES / 4;
@@ -42,6 +45,11 @@ const FINGERPRINTED = 0x80;
 const FINGERPRINTED_WORDS = 3;
 const ROUTED_WORDS = 4;
 const NUMBER_WORDS = 2;
+/** The key of the current command's id in the log. Commands with an id do not nest. */
+const loggedKey = newIdKey();
+
+const isEvicted = (reply: Reply): boolean => reply.length > ONCE_REPLY_BYTES_MAX || reply.length > reply.capacity;
+const keptLength = (reply: Reply): number => (isEvicted(reply) ? KV_REPLY_BYTES : reply.length);
 
 /** Returns the length of a record's header from its first word. The header ends with the fingerprint. */
 function headWordsOf(first: number): number {
@@ -79,13 +87,15 @@ export class IdempotencyTable {
     const word = offset >> 2;
     const head = this.#head;
     copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#key, ID_WORD);
+    copyWords(words, word + 2, ONCE_ID_BYTES / 4, loggedKey, LOGGED_ID_AT / 4);
     const isRouted = rules >= ROUTED_IDS_FROM && words[word + 1] !== 0;
     head[0] = (words[word] & 0xff) !== KV_IDEMPOTENT ? 0 : isRouted ? ROUTED_ID : FINGERPRINTED;
     head[1] = words[word + 1];
     if (head[0] !== 0) copyWords(words, word + 6, 2, head, headWordsOf(head[0]) - 2);
-    const block = this.#live(this.#key, logTimeMs);
-    if (block === 0) return false;
     const { store, version } = this.#records;
+    let block = this.#records.findId(loggedKey, LOGGED_TAG_AT, logTimeMs);
+    if (block === 0 && store.recordCount > 0) block = this.#live(this.#key, logTimeMs);
+    if (block === 0) return false;
     const page = store.page(block);
     const at = store.valueAt(block);
     const marked = version >= 3 ? headWordsOf(page[at]) : 0;
@@ -98,13 +108,17 @@ export class IdempotencyTable {
   }
 
   /**
-   * Stores a command's reply until `expiryMs`, so that a duplicate gets the same reply. Call it after `find` has
+   * Stores a command's reply for `keptMs`, so that a duplicate gets the same reply. Call it after `find` has
    * returned false and the command has been applied.
    */
-  keep(reply: Reply, expiryMs: number): void {
-    if (this.#head[0] === 0) this.#store(this.#key, this.#head, 0, reply, expiryMs);
-    else if (reply.words[reply.offset >> 2] !== KV_MALFORMED)
-      this.#store(this.#key, this.#head, headWordsOf(this.#head[0]), reply, expiryMs);
+  keep({ logTimeMs, rules }: HostedCommand, reply: Reply, keptMs: number): void {
+    const head = this.#head;
+    const headWords = headWordsOf(head[0]);
+    if (headWords > 0 && reply.words[reply.offset >> 2] === KV_MALFORMED) return;
+    if (rules >= ID_LOG_FROM) {
+      const length = 4 * headWords + keptLength(reply);
+      this.#write(this.#records.addId(loggedKey, LOGGED_TAG_AT, length, logTimeMs, keptMs), head, headWords, reply);
+    } else this.#records.store.countRequest(this.#store(this.#key, head, headWords, reply, logTimeMs + keptMs), 1);
   }
 
   /**
@@ -181,21 +195,25 @@ export class IdempotencyTable {
     );
   }
 
-  #store(key: Int32Array, head: Int32Array, headWords: number, reply: Reply, expiryMs: number): void {
+  /** Keeps a reply as an ordinary entry, and returns its address. */
+  #store(key: Int32Array, head: Int32Array, headWords: number, reply: Reply, expiryMs: number): number {
     const { store, revision } = this.#records;
-    const isEvicted = reply.length > ONCE_REPLY_BYTES_MAX || reply.length > reply.capacity;
-    const length = isEvicted ? KV_REPLY_BYTES : reply.length;
     const hash = store.hash(key, 0, key.byteLength);
     revision[0] = revision[0] + 1;
-    const block = this.#records.prepare(key, 0, key.byteLength, hash, 4 * headWords + length, true);
+    const block = this.#records.prepare(key, 0, key.byteLength, hash, 4 * headWords + keptLength(reply), true);
+    this.#write(block, head, headWords, reply);
+    return store.setExpiry(block, hash, expiryMs);
+  }
+
+  #write(block: number, head: Int32Array, headWords: number, reply: Reply): void {
+    const { store } = this.#records;
     const page = store.page(block);
     const at = store.valueAt(block) + headWords;
     copyWords(head, 0, headWords, page, at - headWords);
-    copyWords(reply.words, reply.offset >> 2, (length + 3) >> 2, page, at);
-    if (isEvicted && headWords > 0) {
+    copyWords(reply.words, reply.offset >> 2, (keptLength(reply) + 3) >> 2, page, at);
+    if (isEvicted(reply) && headWords > 0) {
       page[at + 1] = page[at];
       page[at] = KV_REPLY_EVICTED;
     }
-    store.setExpiry(block, hash, expiryMs);
   }
 }

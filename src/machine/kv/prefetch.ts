@@ -21,7 +21,12 @@ export function prefetchKeys(store: KvHashTable, hashes: Int32Array, from: numbe
 }
 
 /** A rebuild of the table is over so soon that the hashes which are still in the old table go without. */
-export function prefetchSlots({ slots }: KvHashTable, hashes: Int32Array, from: number, to: number): void {
+export function prefetchSlots(
+  { slots }: Pick<KvHashTable, 'slots'>,
+  hashes: Int32Array,
+  from: number,
+  to: number,
+): void {
   const { table } = slots;
   const mask = table.length - 2;
   let sum = 0;

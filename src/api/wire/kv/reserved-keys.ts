@@ -110,6 +110,10 @@ export function keepsLogTime(words: Int32Array, at: number, length: number): boo
   return length < RESERVED_BYTES + 4 || words[at + 1] !== REDIS_HIGH || words[at + 2] !== REDIS_REST;
 }
 
+/** True if the key at `words[at]` has the prefix of the ids outside partitions that are ordinary entries. */
+export const isIdKey = (words: Int32Array, at: number, length: number): boolean =>
+  words[at] === RECORD_LOW && length > RESERVED_BYTES && words[at + 1] === RECORD_HIGH;
+
 /** True if the key at `words[at]` is one of the engine's records. The kinds from 0x20 on hold users' data. */
 export const isRecordKey = (words: Int32Array, at: number, length: number): boolean =>
   words[at] === RECORD_LOW && length >= RESERVED_BYTES && (words[at + 1] & 0xe0ffffff) === RECORD_HIGH;

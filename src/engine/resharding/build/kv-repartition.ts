@@ -17,6 +17,7 @@
  */
 
 import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_VERSION, LEASE_ID_MAX } from '../../../api/wire/kv/layout.ts';
+import { isLoggedId } from '../../../api/wire/kv/logged-ids.ts';
 import { assert } from '../../../base/assert.ts';
 import { highWord } from '../../../base/bits.ts';
 import { crc32c } from '../../../base/crc32c.ts';
@@ -24,6 +25,7 @@ import { formatBytes } from '../../../base/format-bytes.ts';
 import { MEMORY_PERCENT_MAX } from '../../../base/limits.ts';
 import { DATED_CALENDAR_FROM } from '../../../base/rules.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../../machine/kv/block.ts';
+import { linkWordsOf } from '../../../machine/kv/id-log.ts';
 import { encodeEdits } from '../../../storage/snapshot/edits.ts';
 import { type MessageEntry, messageEntryAt } from '../../capture/message-channels.ts';
 import { cannotReshard, keyInTwoShards } from '../refusals.ts';
@@ -614,6 +616,6 @@ function copyRecord(from: SourceRecord, to: SourceRecord): void {
 
 /** The memory of a record in a kv machine. */
 function blockBytes(words: Int32Array, at: number): number {
-  const size = recordWords(words, at);
+  const size = recordWords(words, at) + (isLoggedId(words, at + RECORD_KEY, words[at]) ? linkWordsOf(words[at]) : 0);
   return 4 * classWords(classOf(expiryOf(words, at) === 0 ? size - EXPIRY_WORDS : size, true));
 }

@@ -5,6 +5,7 @@
  */
 import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../../api/routing.ts';
 import { RESERVED_PARKED } from '../../../api/wire/kv/layout.ts';
+import { tagOfLoggedId } from '../../../api/wire/kv/logged-ids.ts';
 import { tagOfPartitionKey } from '../../../api/wire/kv/partition-format.ts';
 import { CATCH_UP_KEY, readRoutedKey } from '../../../api/wire/kv/reserved-keys.ts';
 import { KEY_BYTES_MAX } from '../../../base/limits.ts';
@@ -79,7 +80,9 @@ export class Placement {
     const kind = reservedKind(key);
     if (kind === RESERVED_PARKED && key.length > PARKED_PREFIX_BYTES)
       return this.ofStoredKey(source, bytes, from + PARKED_PREFIX_BYTES, to);
-    const partition = tagOfPartitionKey(key);
+    const tagOfId = tagOfLoggedId(key);
+    if (tagOfId?.length === 0) return UNROUTED;
+    const partition = tagOfId ?? tagOfPartitionKey(key);
     if (partition !== undefined) return this.ofRoute(source, textOfKey(partition));
     const timer = readRoutedKey(key);
     // A command that was sent as bytes has no routing key, and neither have its timers.

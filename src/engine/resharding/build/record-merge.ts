@@ -6,8 +6,9 @@
  */
 
 import { IMAGE_RECORD_BYTES, ONCE_KEY, ROUTED_ID } from '../../../api/wire/kv/layout.ts';
+import { isLoggedId, LOGGED_TAG_AT } from '../../../api/wire/kv/logged-ids.ts';
 import { RESERVED_PARTITION_ID } from '../../../api/wire/kv/partition-format.ts';
-import { reservedKey } from '../../../api/wire/kv/reserved-keys.ts';
+import { isIdKey, reservedKey } from '../../../api/wire/kv/reserved-keys.ts';
 import { doubled, fromWords } from '../../../base/bits.ts';
 import { compareKeys } from '../../../machine/kv/block.ts';
 
@@ -37,17 +38,17 @@ export function retire(words: Int32Array, at: number): void {
   words[at + RECORD_REVISION + 1] = 0;
 }
 
-const ID_PREFIX = new Int32Array(Uint8Array.from(ONCE_KEY).buffer);
-
-/** True for the record that keeps the reply to a command with an id. */
+/** True for the record that keeps the reply to a command with an id, outside partitions. */
 export const isIdRecord = (words: Int32Array, at: number): boolean =>
-  words[at] > ONCE_KEY.length && words[at + RECORD_KEY] === ID_PREFIX[0] && words[at + RECORD_KEY + 1] === ID_PREFIX[1];
+  isIdKey(words, at + RECORD_KEY, words[at]) ||
+  (words[at] === LOGGED_TAG_AT && isLoggedId(words, at + RECORD_KEY, words[at]));
 
 const PARTITION_ID_PREFIX = new Int32Array(reservedKey(RESERVED_PARTITION_ID, 0).buffer);
 
 /** Like `isIdRecord`, but also true for the ids of a partition, whose keys name their route. */
 export const keepsReply = (words: Int32Array, at: number): boolean =>
   isIdRecord(words, at) ||
+  isLoggedId(words, at + RECORD_KEY, words[at]) ||
   (words[at] > ONCE_KEY.length &&
     words[at + RECORD_KEY] === PARTITION_ID_PREFIX[0] &&
     words[at + RECORD_KEY + 1] === PARTITION_ID_PREFIX[1]);

@@ -10,7 +10,7 @@ import { LEASE_ID_MAX, ONCE_KEY, RESERVED_BYTES, RESERVED_LEASE } from '../../..
 import { fromWords } from '../../../base/bits.ts';
 import { parseRecipeKey } from '../../../store/keyspace.ts';
 import { reservedKind } from '../../../store/reserved-kind.ts';
-import { expiryOf, isIdRecord, keyOfRecord, RECORD_KEY } from './record-merge.ts';
+import { expiryOf, keepsReply, keyOfRecord, RECORD_KEY } from './record-merge.ts';
 
 /** Up to this many records with an expiry are all shifted exactly. */
 export const EXACT_RECORDS_MAX = 10_000;
@@ -29,7 +29,7 @@ export const plannedShift = (clocks: Clocks, shard: number): number => Math.max(
 
 /** Leases and rate limiters are always shifted exactly. Returns which of them a record is, if any. */
 export function exactKind(words: Int32Array, at: number): 'lease' | 'rate' | undefined {
-  if ((words[at + RECORD_KEY] & 0xff) !== ONCE_KEY[0] || isIdRecord(words, at)) return undefined;
+  if ((words[at + RECORD_KEY] & 0xff) !== ONCE_KEY[0] || keepsReply(words, at)) return undefined;
   const key = keyOfRecord(words, at);
   if (reservedKind(key) === RESERVED_LEASE) return 'lease';
   return parseRecipeKey(key)?.recipe === 'rate' ? 'rate' : undefined;
