@@ -17,7 +17,7 @@ import {
 } from '../../src/api/wire/kv/message-format.ts';
 import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/api/wire/kv/reserved-keys.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
-import { RULES_07, RULES_08 } from '../../src/base/rules.ts';
+import { ID_LOG_FROM, RULES_07, RULES_08 } from '../../src/base/rules.ts';
 import { Repartition } from '../../src/engine/resharding/build/repartition.ts';
 import { type Clocks, EXACT_RECORDS_MAX, LATE_MS_MAX } from '../../src/engine/resharding/build/time-shift.ts';
 import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
@@ -28,12 +28,14 @@ import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { applyEdits, decodeEdits } from '../../src/storage/snapshot/edits.ts';
 import { recipeKeys } from '../../src/store/keyspace.ts';
 import { effort } from '../support/effort.ts';
+import { addId } from '../support/logged-ids.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';
 
 const MEMORY = makeReplyMemory();
 const EPOCH_MS = 1_800_000_000_000;
 const RULES = JSON.stringify(rulesRecord(RULES_08));
 const HOUR_MS = 3_600_000;
+const TAGS = ['{t}', '{other}'];
 const NOTHING = new Uint8Array();
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const whole = (chunks: Iterable<Uint8Array>): Buffer => Buffer.concat(copyChunks(chunks));
@@ -44,14 +46,14 @@ class Shard {
   logTimeMs = 0;
   #isUsed = false;
 
-  apply(payload: Uint8Array): void {
+  apply(payload: Uint8Array, rules = RULES_07): void {
     if (!this.#isUsed) {
       this.#isUsed = true;
       this.apply(encodeUpgrade(4));
     }
     const padded = new Uint8Array((payload.length + 7) & ~7);
     padded.set(payload);
-    const command = { bytes: padded, words: new Int32Array(padded.buffer), length: payload.length, rules: RULES_07 };
+    const command = { bytes: padded, words: new Int32Array(padded.buffer), length: payload.length, rules };
     this.machine.apply({ ...emptyCommand(), ...command, logTimeMs: this.logTimeMs }, emptyReply(MEMORY.reply));
   }
 
@@ -81,6 +83,10 @@ const step = fc.record({
       'rate',
       'id',
       'copiedId',
+      'loggedId',
+      'copiedLoggedId',
+      'partitionId',
+      'dropIds',
       'send',
       'deliver',
       'trim',
@@ -128,8 +134,12 @@ class World {
     const [source, target] = [this.indexOf(name), this.indexOf(other)];
     const [shard, key, value] = [this.shards[source], bytes(name), bytes(`${ms}`)];
     const put = encodeAtomic([], [item.put(key, value)]);
-    const once = (hash: number): void =>
-      shard.apply(new CommandWriter().idempotent(new Uint8Array(16).fill(n), bytes('checksum'), ms, put, 0, hash));
+    const once = (hash: number, rules?: number, keptMs = ms): void =>
+      shard.apply(new CommandWriter().idempotent(new Uint8Array(16).fill(n), bytes('checksum'), keptMs, put, 0, hash), rules);
+    // Most of these times share a lane of the log of ids.
+    const keptMs = ms % 5 === 0 ? ms : 8192 + (ms % 2048);
+    const tag = TAGS[n % TAGS.length];
+    const owner = this.shards[this.indexOf(tag)];
     const message = {
       kind: MESSAGE_COMMAND,
       version: 1,
@@ -161,6 +171,13 @@ class World {
       },
       id: () => once(routeHashOf(name)),
       copiedId: () => once(0),
+      loggedId: () => once(routeHashOf(name), ID_LOG_FROM, keptMs),
+      copiedLoggedId: () => once(0, ID_LOG_FROM, keptMs),
+      partitionId: () => {
+        owner.atomic();
+        addId(owner.machine, ms, tag, owner.logTimeMs, keptMs);
+      },
+      dropIds: () => owner.machine.records.store.ids.removePartition(bytes(tag), Infinity, 1),
       send: () => shard.atomic(item.put(messageKey(target, n), encodeMessage(message))),
       deliver: () => this.shards[target].atomic(item.put(channelKey(RESERVED_DELIVERED, source), cursor)),
       trim: () => shard.atomic(item.delete(messageKey(target, n))),
@@ -226,6 +243,11 @@ class World {
       adopting.adoptAtRestore(structuredClone(store.parts));
       finish(adopting.restore(storeChunks(withoutKeys(edited))));
       assert.ok(whole(adopting.snapshot()).equals(expected), 'the store that was loaded early');
+      assert.is(adopting.dueMs(), restored.dueMs());
+      for (const tag of TAGS) {
+        for (const { records } of [adopting, restored]) records.store.ids.removePartition(bytes(tag), Infinity, 1);
+        assert.ok(whole(adopting.snapshot()).equals(whole(restored.snapshot())), 'the ids of its partitions');
+      }
     }
     assert.is(early.repartition.checksum, final.repartition.checksum);
     return { images: final.images, patchBytes };
