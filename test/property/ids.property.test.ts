@@ -37,6 +37,8 @@ const marked = (command: Uint8Array): Uint8Array => Uint8Array.of(...sidecarPref
 class Replica extends AppliedMachine {
   constructor(level: number) {
     super(machine as never, {}, { kind: 'partitioned' });
+    // An outage at log time 0 would advance it.
+    this.logTimeMs = 1;
     this.raiseRules(rulesOf(level, true));
     this.apply(marked(encodeUpgrade(4)));
   }
@@ -78,8 +80,8 @@ const step = fc.record({
   ms: fc.constantFrom(1, 64, 70, 79, 1000, 2 ** 40),
 });
 
-test('a repeat gets the first reply for exactly its time, and a restarted replica keeps the same state', () => {
-  fc.assert(
+test('a repeat gets the first reply for exactly its time, and a restarted replica keeps the same state', async () => {
+  await fc.assert(
     fc.property(fc.nat(2), fc.array(step, { maxLength: 60, size: 'max' }), (first, steps) => {
       let level = first;
       const replicas = [new Replica(LEVELS[level]), new Replica(LEVELS[level])];
@@ -88,7 +90,8 @@ test('a repeat gets the first reply for exactly its time, and a restarted replic
         if (kind === 'restart') replicas[1].restart(machine as never);
         else if (kind === 'wait') for (const replica of replicas) replica.logTimeMs += Math.min(ms, 999);
         else if (kind === 'outage') {
-          for (const replica of replicas) Object.assign(replica, { downMsMax: 5000, downtimeMs: replica.downtimeMs + 5000 }).apply();
+          for (const replica of replicas)
+            Object.assign(replica, { downMsMax: 5000, downtimeMs: replica.downtimeMs + 5000 }).apply();
         } else if (kind === 'upgrade' && level < 2) {
           level += 1;
           for (const replica of replicas) replica.raiseRules(rulesOf(LEVELS[level], true));

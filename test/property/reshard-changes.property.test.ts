@@ -135,7 +135,10 @@ class World {
     const [shard, key, value] = [this.shards[source], bytes(name), bytes(`${ms}`)];
     const put = encodeAtomic([], [item.put(key, value)]);
     const once = (hash: number, rules?: number, keptMs = ms): void =>
-      shard.apply(new CommandWriter().idempotent(new Uint8Array(16).fill(n), bytes('checksum'), keptMs, put, 0, hash), rules);
+      shard.apply(
+        new CommandWriter().idempotent(new Uint8Array(16).fill(n), bytes('checksum'), keptMs, put, 0, hash),
+        rules,
+      );
     // Most of these times share a lane of the log of ids.
     const keptMs = ms % 5 === 0 ? ms : 8192 + (ms % 2048);
     const tag = TAGS[n % TAGS.length];

@@ -143,7 +143,10 @@ test('the key of a logged id converts to that of an ordinary one', () => {
   const id = range(16);
   const logged = (tag: string) => Uint8Array.of(...reservedKey(RESERVED_LOGGED_ID, 8), ...id, ...bytes(tag));
   assert.equal(asOrdinaryKey(logged('')), Uint8Array.of(...reservedKey(0, 0), ...id));
-  assert.equal(asOrdinaryKey(logged('{a}')), Uint8Array.of(...reservedKey(RESERVED_PARTITION_ID, 0), ...bytes('{a}'), ...id));
+  assert.equal(
+    asOrdinaryKey(logged('{a}')),
+    Uint8Array.of(...reservedKey(RESERVED_PARTITION_ID, 0), ...bytes('{a}'), ...id),
+  );
   assert.equal(asOrdinaryKey(logged('').fill(0x61, 0, 1)), logged('').fill(0x61, 0, 1));
 });
 
