@@ -22,6 +22,8 @@ import { copyChunks } from '../support/shard-set.ts';
 const test = suite('property: ids');
 
 const FINGERPRINT = new Uint8Array(8);
+/** Its ids are too long for the log. Under RULES_08 they have no routing hash either, so no drop finds them. */
+const LONG_TAG = `{${'x'.repeat(LOGGED_TAG_BYTES_MAX - 1)}}`;
 const LEVELS = [RULES_08, RULES_13, ID_LOG_FROM];
 const counter = defineMachine({
   state: 'store',
@@ -55,7 +57,7 @@ class Replica extends AppliedMachine {
   increment(tag: string, id: string, keptMs: number): unknown {
     if (tag === '') {
       const command = encodeAtomic([], [item.increment(Buffer.from('n'), 1)]);
-      const write = new CommandWriter().idempotent(hashWriteId(id, 'n'), FINGERPRINT, keptMs, command);
+      const write = new CommandWriter().idempotent(hashWriteId(id, 'n'), FINGERPRINT, keptMs, command, 0);
       return Number.parseInt(Buffer.from(this.apply(marked(write))[0].subarray(32)).toString(), 10);
     }
     const key = `${tag}k`;
@@ -75,7 +77,7 @@ class Replica extends AppliedMachine {
 
 const step = fc.record({
   kind: fc.constantFrom('call', 'call', 'call', 'call', 'call', 'wait', 'outage', 'drop', 'restart', 'upgrade'),
-  tag: fc.constantFrom('', '{a}', '{abc}', `{${'x'.repeat(LOGGED_TAG_BYTES_MAX - 1)}}`),
+  tag: fc.constantFrom('', '{a}', '{abc}', LONG_TAG),
   id: fc.constantFrom('p', 'q', 'r'),
   ms: fc.constantFrom(1, 64, 70, 79, 1000, 2 ** 40),
 });
@@ -98,7 +100,7 @@ test('a repeat gets the first reply for exactly its time, and a restarted replic
         } else if (kind === 'drop' && level > 0 && tag !== '') {
           partitions.delete(tag);
           for (const replica of replicas) replica.drop(tag);
-        } else if (kind === 'call') {
+        } else if (kind === 'call' && (level > 0 || tag !== LONG_TAG)) {
           const partition = partitions.getOrInsert(tag, { count: 0, ids: new Map() });
           const { logTimeMs } = replicas[0];
           if ((partition.ids.get(id)?.endMs ?? 0) <= logTimeMs)

@@ -20,18 +20,8 @@ export function prefetchKeys(store: KvHashTable, hashes: Int32Array, from: numbe
   else prefetchAhead(store, hashes, from, to, to);
 }
 
-/** A rebuild of the table is over so soon that the hashes which are still in the old table go without. */
-export function prefetchSlots(
-  { slots }: Pick<KvHashTable, 'slots'>,
-  hashes: Int32Array,
-  from: number,
-  to: number,
-): void {
-  const { table } = slots;
-  const mask = table.length - 2;
-  let sum = 0;
-  for (let i = from; i < to; i++) sum ^= table[(hashes[i] << 1) & mask];
-  loaded[0] = sum;
+export function prefetchSlots({ slots }: KvHashTable, hashes: Int32Array, from: number, to: number): void {
+  slots.prefetch(hashes, from, to);
 }
 
 /** Starts to load the entries of `hashes[from, to)`, and the slots of `hashes[to, end)`. It needs the addon. */
