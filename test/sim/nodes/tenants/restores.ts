@@ -18,10 +18,10 @@ import { KvCalls } from '../../../../src/store/kv-calls.ts';
 import { DIRECTORY, type Host } from '../harness/host.ts';
 import { idsOf, type Operator } from '../harness/operator.ts';
 import { callAt, startVoters } from '../harness/scene.ts';
-import { type Ledger, SAMPLED_EVERY } from '../machines/ledger-machine.ts';
+import { type Ledger, SAMPLED_EVERY } from '../machines/payments-machine.ts';
 
 export const LEDGER_SETTINGS = {
-  ...{ shards: 2, machine: new URL('../machines/ledger-machine.js', import.meta.url).href },
+  ...{ shards: 2, machine: new URL('../machines/payments-machine.js', import.meta.url).href },
   ...{ payloadBytesMax: 1 << 16, laneBytes: 1 << 18 },
 };
 
