@@ -127,7 +127,8 @@ export class SnapshotManager {
   readonly figures = new Float64Array(SNAPSHOT_FIGURES);
   /** The earliest time that the group's snapshots and log can reach, or 0 if the log is complete. */
   reachMs = 0;
-  /** The watermark of the oldest stored snapshot. */
+  /** The time and the watermark of the oldest stored snapshot. */
+  oldestMs = 0;
   #oldest: Slot = Number.POSITIVE_INFINITY;
   readonly #options: GroupSnapshotsOptions;
   readonly #schedule: SnapshotSchedule;
@@ -553,6 +554,7 @@ export class SnapshotManager {
       const stored = store.list();
       const base = stored.find((watermark) => watermark >= truncationPoint);
       this.#oldest = stored[0] ?? Number.POSITIVE_INFINITY;
+      this.oldestMs = stored.length === 0 ? 0 : store.publishedAt(stored[0]);
       if (base !== undefined) this.reachMs = truncationPoint === 0 && index.get(0) > 0 ? 0 : store.publishedAt(base);
     } catch {
       // reason: the next real read or write reports the error.

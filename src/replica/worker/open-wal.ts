@@ -87,6 +87,7 @@ export function* openHostedLog(
   let groups: GroupRunner[] = [];
   const rewind = builder.makeRewind(hosted.log, {
     reachMs: () => groups.reduce((latest, { snapshots }) => Math.max(latest, snapshots?.reachMs ?? 0), 0),
+    oldestSnapshots: () => new Map(groups.map(({ groupId, snapshots }) => [groupId, snapshots?.oldestMs ?? 0])),
     isRetired: (base): boolean => base < log.log.firstPosition,
     recycle: (base) => opened.device.retireSegment(base),
   });

@@ -2,7 +2,7 @@
  * Names and lists the rewind files of a node: the WAL segments and snapshots that it no longer needs, and keeps only so
  * that `synod backup --until` can go back in time. A start never reads them, and any of them may be deleted at any time.
  *
- *   log-<k>/rewind/    <cluster>-<log>-<period>-0-<segment number>-0.seg
+ *   log-<k>/rewind/    <cluster>-<log>-<period>-0-<segment number>-<0 for its period's first, else 1>.seg
  *   snapshots/rewind/  <cluster>-<log>-<period>-<shard>-<watermark>-<machine version>.snapshot
  *                      <cluster>-<log>-<time>-<shard>-<slot>-0.gap      a peer's snapshot replaced the log from this slot on
  *                      <cluster>-<logs>-<time>-<shards>-0-0.end         a resharding ended this generation of the data
@@ -13,6 +13,7 @@
 import { readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
+import { syncDirectory } from '../../platform/sync-path.ts';
 
 export interface RewindName {
   kind: 'seg' | 'snapshot' | 'gap' | 'end';
@@ -50,13 +51,34 @@ function pathOf(dataDir: string, { kind, clusterId, log, timeMs, shard, at, vers
   return join(dataDir, kind === 'seg' ? `log-${log}` : 'snapshots', FOLDER, name);
 }
 
-/** Moves the file `from` to the rewind files, or creates an empty one. Returns its path. */
+/**
+ * Moves the file `from` to the rewind files, or creates an empty one. Returns its path. Only an empty file is durable at
+ * once. A power cut may undo a move until its folder has been synced.
+ */
 export function addRewindFile(dataDir: string, name: RewindName, from?: string): string {
   const path = pathOf(dataDir, name);
   makeDataDirectory(dirname(path));
-  if (from === undefined) writeFileSync(path, '', { mode: dataFileMode(path) });
-  else renameSync(from, path);
+  if (from !== undefined) renameSync(from, path);
+  else {
+    writeFileSync(path, '', { mode: dataFileMode(path) });
+    syncRewindFolder(dirname(path));
+  }
   return path;
+}
+
+/** Makes the moves into a folder durable. That must precede any other use of the files' former names. */
+export function syncRewindFolder(folder: string): void {
+  syncDirectory(dirname(folder));
+  syncDirectory(folder);
+}
+
+/** Lists the folders that may hold rewind files, of one WAL or of all. They need not exist. */
+export function rewindFolders(dataDir: string, log?: number): string[] {
+  const parents =
+    log === undefined
+      ? namesIn(dataDir).filter((name) => /^(log-\d+|snapshots)$/.test(name))
+      : [`log-${log}`, 'snapshots'];
+  return parents.map((parent) => join(dataDir, parent, FOLDER));
 }
 
 export function namesIn(folder: string): string[] {
@@ -71,11 +93,9 @@ export function namesIn(folder: string): string[] {
 /** Lists the rewind files. Those in `known` are not examined again, because a rewind file never changes. */
 export function listRewindFiles(dataDir: string, known: readonly RewindFile[] = []): RewindFile[] {
   const byPath = new Map(known.map((file) => [file.path, file]));
-  const parents = namesIn(dataDir).filter((name) => /^(log-\d+|snapshots)$/.test(name));
-  return parents.flatMap((parent) => {
-    const folder = join(dataDir, parent, FOLDER);
-    return namesIn(folder).flatMap((name) => byPath.get(join(folder, name)) ?? describe(folder, name) ?? []);
-  });
+  return rewindFolders(dataDir).flatMap((folder) =>
+    namesIn(folder).flatMap((name) => byPath.get(join(folder, name)) ?? describe(folder, name) ?? []),
+  );
 }
 
 function describe(folder: string, name: string): RewindFile | undefined {

@@ -1,10 +1,10 @@
 /** Turns the WALs and snapshots that a resharding replaces into rewind files (files.ts). */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { LOG_BYTES_MIN } from '../../base/log-space.ts';
 import { measureVolume } from '../../platform/free-space.ts';
 import { listSnapshots, snapshotPath } from '../snapshot/file-store.ts';
-import { addRewindFile, endsOf, listRewindFiles, namesIn } from './files.ts';
+import { addRewindFile, endsOf, listRewindFiles, namesIn, rewindFolders, syncRewindFolder } from './files.ts';
 
 interface Generation {
   clusterId: number;
@@ -21,8 +21,17 @@ export function markEnd(dataDir: string, { clusterId, shards, logs }: Generation
   }
 }
 
-/** Moves the files of the generation `clusterId`, if `markEnd` has asked for that and `newLogs` WALs fit beside them. */
+/**
+ * Moves the files of the generation `clusterId`, if `markEnd` has asked for that and `newLogs` WALs fit beside them.
+ * Throws unless all moves, also those of the running node, are durable. A power cut could otherwise put an old segment
+ * or snapshot among those of the next generation.
+ */
 export function keepGeneration(dataDir: string, clusterId: number | undefined, newLogs: number): void {
+  moveGeneration(dataDir, clusterId, newLogs);
+  for (const folder of rewindFolders(dataDir)) if (existsSync(folder)) syncRewindFolder(folder);
+}
+
+function moveGeneration(dataDir: string, clusterId: number | undefined, newLogs: number): void {
   const end = endsOf(listRewindFiles(dataDir)).find((file) => file.clusterId === clusterId);
   if (end === undefined || (measureVolume(dataDir)?.freeBytes ?? Infinity) < 2 * newLogs * LOG_BYTES_MIN) return;
   try {
@@ -43,6 +52,9 @@ function keepLog(dataDir: string, { clusterId, shards, logs }: Generation, log: 
   const common = { clusterId, log, timeMs, version: 0 };
   for (const { shard, at, path } of snapshots) addRewindFile(dataDir, { ...common, kind: 'snapshot', shard, at }, path);
   const folder = join(dataDir, `log-${log}`);
-  for (const name of namesIn(folder).filter((name) => /^[0-9a-f]{16}\.seg$/.test(name)))
-    addRewindFile(dataDir, { ...common, kind: 'seg', shard: 0, at: Number.parseInt(name, 16) }, join(folder, name));
+  const names = namesIn(folder).filter((name) => /^[0-9a-f]{16}\.seg$/.test(name));
+  for (const [i, name] of names.sort().entries()) {
+    const own = { kind: 'seg', shard: 0, at: Number.parseInt(name, 16), version: Math.min(i, 1) } as const;
+    addRewindFile(dataDir, { ...common, ...own }, join(folder, name));
+  }
 }

@@ -6,7 +6,7 @@
  * No error of a rewind file reaches the caller, which then deletes the retired file as it otherwise would.
  */
 import { existsSync, renameSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import { LOG_BYTES_MIN } from '../../base/log-space.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
@@ -19,7 +19,9 @@ import {
   listRewindFiles,
   type RewindFile,
   type RewindName,
+  rewindFolders,
   sumBytes,
+  syncRewindFolder,
 } from './files.ts';
 import { costOf, earliestTime, selectSurplus, type Viewer } from './retention.ts';
 
@@ -41,6 +43,8 @@ export interface RewindOptions {
   wallMs(): number;
   /** See `Viewer.reachMs`. */
   reachMs(): number;
+  /** See `FilesInUse.oldest`. */
+  oldestSnapshots(): ReadonlyMap<GroupId, number>;
   /** Returns the size of the worker's newest snapshots. */
   stateBytes(): number;
   /** True if the WAL in use begins after this segment. */
@@ -82,6 +86,13 @@ export class RewindKeeper {
   #allowedBytes = 0;
   #reviewedMs = 0;
   #isChanged = true;
+  /** The times of this WAL's folders when `earliestMs` was last known to be right. Others may delete files too. */
+  #folderTimes = '';
+  /** The period of the last kept segment, and that segment's number. */
+  #segmentPeriodMs = -1;
+  #lastSegment = -1;
+  /** The moves of the segments up to this number are durable. */
+  #syncedSegment = -1;
 
   constructor(options: RewindOptions) {
     this.#options = options;
@@ -90,7 +101,7 @@ export class RewindKeeper {
   /** Takes a retired segment out of the WAL's folder, if it is worth keeping. */
   keepSegment(base: LogPosition): void {
     const { dataDir, log } = this.#options;
-    this.#keep(join(dataDir, `log-${log}`, segmentFileName(base)), 'seg', 0, base / LOG_SEGMENT_BYTES, 0);
+    this.#keep(join(dataDir, `log-${log}`, segmentFileName(base)), 'seg', 0, base / LOG_SEGMENT_BYTES);
   }
 
   /** Takes a retired snapshot out of its shard's folder, if it is worth keeping. */
@@ -128,6 +139,7 @@ export class RewindKeeper {
       if (this.#isChanged || (keptBytes > 0 && (isOld || this.#hasLostOldest() || keptBytes > this.#limit())))
         this.#review(0);
       else if (!this.#isOn) this.earliestMs = Math.ceil(this.#options.reachMs());
+      else if (keptBytes > 0 && this.#readFolderTimes() !== this.#folderTimes) this.#claim(this.#list());
       if (this.#isUsed && Math.abs(wallMs() - this.#begunMs) >= windowMs / PERIODS_BY_TIME) this.#endPeriod();
     });
   }
@@ -142,10 +154,10 @@ export class RewindKeeper {
     return this.#options.windowMs > 0 && this.#options.bytesMax > 0;
   }
 
-  #keep(path: string, kind: RewindName['kind'], shard: GroupId, at: number, version: number): void {
+  #keep(path: string, kind: RewindName['kind'], shard: GroupId, at: number, version?: number): void {
     const { dataDir, clusterId, log, logs, bytesMax, reachMs, stateBytes } = this.#options;
     if (!this.#isOn) return;
-    this.#try(() => {
+    const isDone = this.#try(() => {
       const { size } = statSync(path);
       const cost = costOf([{ bytes: size }]);
       if (this.#periodMs < 0 || this.#addedBytes + cost > this.#allowedBytes || this.#hasLostOldest())
@@ -155,13 +167,47 @@ export class RewindKeeper {
       const isLarge = this.#periodBytes >= Math.max(bytesMax / PERIODS_BY_SIZE / logs, stateBytes());
       const nextMs = Math.ceil(reachMs());
       if (this.#oldest !== undefined && nextMs > this.#periodMs && isLarge) this.#beginPeriod(nextMs);
-      const kept = addRewindFile(dataDir, { kind, clusterId, log, timeMs: this.#periodMs, shard, at, version }, path);
+      const timeMs = this.#periodMs;
+      const name = {
+        kind,
+        clusterId,
+        log,
+        timeMs,
+        shard,
+        at,
+        version: version ?? Number(timeMs === this.#segmentPeriodMs),
+      };
+      // A period counts only once it has its first segment, so this file may improve the claim.
+      const isKnown = this.#readFolderTimes() === this.#folderTimes && this.earliestMs <= timeMs;
+      const kept = addRewindFile(dataDir, name, path);
+      this.#folderTimes = isKnown ? this.#readFolderTimes() : '';
       this.#oldest ??= kept;
       this.#isUsed = true;
       this.#addedBytes += cost;
       this.bytes += size;
-      if (kind === 'seg') this.#periodBytes += size;
+      if (kind !== 'seg') return;
+      this.#periodBytes += size;
+      [this.#segmentPeriodMs, this.#lastSegment] = [timeMs, at];
     });
+    this.#isChanged ||= !isDone;
+  }
+
+  #list(): RewindFile[] {
+    this.#folderTimes = this.#readFolderTimes();
+    return listRewindFiles(this.#options.dataDir, this.#files);
+  }
+
+  #claim(files: readonly RewindFile[]): void {
+    const { clusterId, log, reachMs, oldestSnapshots, isRetired } = this.#options;
+    const inUse = { oldest: oldestSnapshots(), isRetired: (segment: number) => isRetired(segment * LOG_SEGMENT_BYTES) };
+    // Until a period has a file, those in use reach back to its beginning.
+    const isUnused = this.#oldest === undefined && this.#periodMs >= 0;
+    this.earliestMs = earliestTime(files, { clusterId, log, reachMs: isUnused ? this.#periodMs : reachMs() }, inUse);
+  }
+
+  #readFolderTimes(): string {
+    const folders = rewindFolders(this.#options.dataDir, this.#options.log);
+    return folders.map((folder) => statSync(folder, { throwIfNoEntry: false })?.mtimeMs).join();
   }
 
   /** Gives up this WAL's periods, which are incomplete without a file that does not fit. */
@@ -206,12 +252,15 @@ export class RewindKeeper {
 
   /** Deletes what exceeds the limits, and makes room for a further file of `nextBytes`. */
   #review(nextBytes: number): void {
-    const { dataDir, clusterId, log, logs, windowMs, wallMs, reachMs } = this.#options;
+    const { clusterId, log, logs, windowMs, wallMs, reachMs } = this.#options;
     const hadFiles = this.#oldest !== undefined;
-    this.#files = listRewindFiles(dataDir, this.#files);
+    this.#files = this.#list();
     this.#listedBytes = sumBytes(this.#files);
     this.#addedBytes = 0;
     this.#reviewedMs = wallMs();
+    const lastSegment = this.#own().findLast(({ kind }) => kind === 'seg');
+    if (this.#lastSegment < 0 && lastSegment !== undefined)
+      [this.#segmentPeriodMs, this.#lastSegment] = [lastSegment.timeMs, lastSegment.at];
     const limit = this.#limit();
     const share = limit / PERIODS_BY_SIZE / logs;
     const othersBytes = (logs - 1) * share;
@@ -229,7 +278,7 @@ export class RewindKeeper {
       this.#beginPeriod(own.at(-1)?.timeMs ?? viewer.reachMs, own.length > 0);
     this.#listedBytes = sumBytes(this.#files);
     this.#isChanged = false;
-    this.earliestMs = earliestTime(this.#files, { ...viewer, reachMs: this.#periodMs });
+    this.#claim(this.#files);
     this.bytes = sumBytes(own) + (log === 0 ? sumBytes(this.#files.filter((file) => file.clusterId !== clusterId)) : 0);
   }
 
@@ -239,7 +288,15 @@ export class RewindKeeper {
     const base = file.at * LOG_SEGMENT_BYTES;
     const former = join(dataDir, `log-${log}`, segmentFileName(base));
     const isReusable = mayRecycle && file.kind === 'seg' && this.#isOwn(file) && this.#options.isRetired(base);
-    if (isReusable && this.#try(() => renameSync(file.path, former))) recycle(base);
+    const moveBack = (): void => {
+      // Otherwise a power cut could leave the file under two names, while the WAL writes to it again.
+      if (file.at > this.#syncedSegment) {
+        syncRewindFolder(dirname(file.path));
+        this.#syncedSegment = this.#lastSegment;
+      }
+      renameSync(file.path, former);
+    };
+    if (isReusable && this.#try(moveBack)) recycle(base);
     else rmSync(file.path, { force: true });
   }
 

@@ -113,17 +113,55 @@ function nextVictim(chains: readonly Chain[], viewer: Viewer): Chain | undefined
   return own >= 0 && 2 * sizes[own] >= Math.max(...sizes) ? left[own] : left[sizes.indexOf(Math.max(...sizes))];
 }
 
+/** What one WAL has beside its rewind files. */
+export interface FilesInUse {
+  /** The time of each shard's oldest snapshot, or 0 if it has none. */
+  oldest: ReadonlyMap<number, number>;
+  /** True if the WAL begins after the segment with this number. */
+  isRetired(segment: number): boolean;
+}
+
+/**
+ * Returns the earliest time from which on the periods and the files in use reach every state, or Infinity if the periods
+ * add nothing. A period's name is only a promise, because anyone may have deleted some of its files.
+ */
+function reachOf(periods: readonly RewindFile[][], inUse: FilesInUse): number {
+  const segments = periods.flat().filter(({ kind }) => kind === 'seg');
+  const numbers = new Set(segments.map(({ at }) => at));
+  const last = segments.reduce((highest, { at }) => Math.max(highest, at), -1);
+  if (inUse.isRetired(last + 1)) return Number.POSITIVE_INFINITY;
+  let first = last + 1;
+  while (numbers.has(first - 1)) first -= 1;
+  const begins = (period: RewindFile[]): boolean =>
+    period.some(({ kind, at, version }) => kind === 'seg' && version === 0 && at >= first) &&
+    !period.some(({ kind, at }) => kind === 'seg' && at < first);
+  const from = first === 0 ? 0 : periods.findIndex(begins);
+  if (periods[from] === undefined) return Number.POSITIVE_INFINITY;
+  const { timeMs } = periods[from][0];
+  // A log that begins with its first slot needs no snapshot.
+  if (timeMs === 0) return first === 0 ? 0 : reachOf(periods.slice(from + 1), inUse);
+  const oldest = new Map(inUse.oldest);
+  for (const { kind, shard, modifiedMs } of periods.slice(from).flat())
+    if (kind === 'snapshot' && oldest.has(shard)) oldest.set(shard, Math.min(oldest.get(shard) as number, modifiedMs));
+  return Math.ceil(oldest.values().reduce((latest, ms) => Math.max(latest, ms), timeMs));
+}
+
 /** Returns the earliest time from which on every state of the viewer's shards can be reached, or 0 for all time. */
-export function earliestTime(files: readonly RewindFile[], viewer: Viewer): number {
+export function earliestTime(files: readonly RewindFile[], viewer: Viewer, inUse: FilesInUse): number {
   const chains = chainsOf(files);
+  const periodsOf = (of: Pick<Viewer, 'clusterId' | 'log'>): RewindFile[][] =>
+    chains.find((chain) => isOf(chain, of))?.periods ?? [];
   const gaps = files.filter(({ kind }) => kind === 'gap').map(({ timeMs }) => timeMs);
-  let earliestMs = chains.find((chain) => isOf(chain, viewer))?.periods[0][0].timeMs ?? viewer.reachMs;
-  // The present generation has lost nothing for as long as an earlier one is left.
-  for (const { clusterId, log: logs } of endsOf(files)) {
-    if (clusterId === viewer.clusterId) continue;
-    const own = chains.filter((chain) => chain.clusterId === clusterId);
-    if (own.length < logs) break;
-    earliestMs = Math.max(...own.map(({ periods }) => periods[0][0].timeMs));
+  let earliestMs = Math.min(reachOf(periodsOf(viewer), inUse), Math.ceil(viewer.reachMs));
+  for (const { clusterId, log: logs, shard: shards, timeMs: endMs } of endsOf(files)) {
+    // An earlier generation counts only if the next one reaches back to its end.
+    if (clusterId === viewer.clusterId || earliestMs > endMs) continue;
+    const times = Array.from({ length: logs }, (_, log) => {
+      const hosted = Array.from({ length: Math.ceil((shards - log) / logs) }, (_shard, i) => log + i * logs);
+      const oldest = new Map(hosted.map((shard) => [shard, Number.POSITIVE_INFINITY]));
+      return reachOf(periodsOf({ clusterId, log }), { oldest, isRetired: () => false });
+    });
+    earliestMs = Math.min(earliestMs, Math.max(...times));
   }
   return gaps.reduce((latest, timeMs) => Math.max(latest, timeMs), earliestMs);
 }

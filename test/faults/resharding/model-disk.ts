@@ -33,6 +33,8 @@ export class ModelDisk {
   /** Called before every call that changes the disk. It may throw, to inject a fault. */
   onStep: () => void = () => {};
   hasLinks = true;
+  /** If true, only a sync of the directory of its new name makes a rename durable, as POSIX allows. */
+  isStrict = false;
   freeBytes = 2 ** 40;
 
   /** Creates a model disk from a real directory, with all of its contents durable. */
@@ -56,6 +58,7 @@ export class ModelDisk {
     const disk = new ModelDisk();
     [disk.#live, disk.#durable, disk.#pending] = [copyTree(this.#live), copyTree(this.#durable), [...this.#pending]];
     disk.#files = new Map(this.#files);
+    disk.isStrict = this.isStrict;
     return disk;
   }
 
@@ -138,7 +141,8 @@ export class ModelDisk {
     this.onStep();
     const file = this.#files.get(inode);
     if (file !== undefined) this.#files.set(inode, { ...file, synced: file.bytes.length });
-    const touches = (change: Change): boolean => change.some(([directory]) => directory === inode);
+    const touches = (change: Change): boolean =>
+      change.slice(this.isStrict ? -1 : 0).some(([directory]) => directory === inode);
     for (const change of this.#pending.filter(touches)) applyChange(this.#durable, change);
     this.#pending = this.#pending.filter((change) => !touches(change));
   }
@@ -148,7 +152,10 @@ export class ModelDisk {
     const calls = {
       existsSync: (path: string) => this.#find(path) !== undefined,
       statfsSync: () => ({ bavail: this.freeBytes, bsize: 1, blocks: 2 ** 40 }),
-      statSync: (path: string) => (calls.existsSync(path) ? { uid: 0, mode: 0o700 } : undefined),
+      statSync: (path: string) =>
+        calls.existsSync(path)
+          ? { uid: 0, mode: 0o700, size: this.#files.get(this.#get(path))?.bytes.length, mtimeMs: 0 }
+          : undefined,
       readFileSync: (path: string) => this.#bytes(this.#get(path)).toString(),
       readdirSync: (path: string, options?: { withFileTypes?: boolean }) =>
         [...(this.#live.get(this.#get(path)) ?? [])].map(([name, inode]) =>
@@ -169,6 +176,7 @@ export class ModelDisk {
         if (!this.hasLinks) throw failure('EPERM', to);
         this.#change([to, this.#get(from)]);
       },
+      writeFileSync: (path: string, text: string) => this.#create(path, Buffer.from(text), 0),
       copyFileSync: (from: string, to: string) => this.#create(to, this.#bytes(this.#get(from)), 0),
       rmdirSync: (path: string) => {
         if (isFull(path)) throw failure('ENOTEMPTY', path);

@@ -1,7 +1,7 @@
 /** The keeper of rewind files obeys its limits of time and size, and claims no time that it cannot reach. */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
@@ -29,6 +29,7 @@ class Log {
   readonly #log: number;
   readonly #hourOf: (n: number) => number;
   #oldest = 0;
+  #first = 0;
 
   constructor(options: Partial<RewindOptions> = {}, hourOf = (n: number) => n) {
     this.#hourOf = hourOf;
@@ -40,7 +41,8 @@ class Log {
         wallMs: () => nowMs,
         reachMs: () => START + hourOf(this.#oldest) * HOUR,
         stateBytes: () => 0,
-        isRetired: () => true,
+        oldestSnapshots: () => new Map([[this.#log, START + hourOf(this.#oldest) * HOUR]]),
+        isRetired: (base) => base < this.#first * LOG_SEGMENT_BYTES,
       },
       recycle: (base) => void this.recycled.push(base / LOG_SEGMENT_BYTES),
       ...options,
@@ -67,6 +69,7 @@ class Log {
     this.keeper.keepSnapshot(snapshot, this.#log, n, () => version);
     this.#oldest += 1;
     this.keeper.keepSegment(n * LOG_SEGMENT_BYTES);
+    this.#first += 1;
     this.keeper.work();
   }
 
@@ -179,6 +182,27 @@ test("a peer's snapshot ends the claim on earlier times, and a window of 0 delet
   assert.is(log.keeper.earliestMs, nowMs);
   new Log({ windowMs: 0 }).retire(1000, 1000);
   assert.equal(listRewindFiles(root), []);
+});
+
+test('no time is claimed that needs a deleted file, and the periods after it still count', () => {
+  const all = Array.from({ length: 20 }, (_, n) => n);
+  const losses = [...all.flatMap((n) => [[n], all.slice(0, n + 1)]), all.slice(10)];
+  for (const kind of ['seg', 'snapshot'])
+    for (const lost of losses) {
+      rmSync(root, { recursive: true });
+      nowMs = START;
+      const log = new Log();
+      for (const _n of all) log.retire(1000, 1000);
+      assert.is(log.earliestHour(), 0);
+      for (const file of listRewindFiles(root).filter((one) => one.kind === kind && lost.includes(one.at))) {
+        rmSync(file.path);
+        utimesSync(dirname(file.path), 0, 1);
+      }
+      log.keeper.work();
+      // A period lasts six hours here, and a later snapshot is never needed.
+      const latest = kind === 'snapshot' && lost[0] > 0 ? 0 : Math.max(...lost) + 7;
+      assert.ok(log.earliestHour() <= latest, `${kind} ${lost}`);
+    }
 });
 
 test.run();
