@@ -4,6 +4,7 @@
  * any message that it does not know for a status report, so a new kind may go only to members that have announced it.
  */
 import type { ClockMessage } from './clock-comparison.ts';
+import type { LogEndsMessage } from './log-ends.ts';
 import type { LimitsMessage } from './memory-limit.ts';
 import type { StateHashMessage } from './rollout/machine-state-comparison.ts';
 import type { RoundTripsMessage } from './workers/distant-voters.ts';
@@ -15,6 +16,7 @@ export interface PeerMessages {
   spreadLeaders: SpreadMessage;
   roundTrips: RoundTripsMessage;
   clock: ClockMessage;
+  logEnds: LogEndsMessage;
   /** A request for a node's health, or the response (server/monitor/peer-status.ts). */
   status: Record<string, unknown>;
 }

@@ -72,6 +72,8 @@ import {
   STATUS_SNAPSHOT_WORD,
   STATUS_STATE_FULL_WORD,
   STATUS_STORE_BYTES_WORD,
+  STATUS_STORED_WORD,
+  STATUS_VOTES_END_WORD,
   STATUS_WATCHED_WORD,
   STATUS_WORDS,
 } from './layout.ts';
@@ -151,6 +153,15 @@ export class StatusWriter {
     if (Atomics.load(words, STATUS_WATCHED_WORD) === 0) return;
     Atomics.store(words, STATUS_WATCHED_WORD, 0);
     Atomics.notify(words, STATUS_WATCHED_WORD);
+  }
+
+  /** See `StatusReader.votesEnd`. */
+  setVotesEnd(slot: number): void {
+    storeNumber(this.words, STATUS_VOTES_END_WORD, slot + 1);
+  }
+
+  setStored(watermark: number): void {
+    storeNumber(this.words, STATUS_STORED_WORD, watermark);
   }
 
   setLeaderCommit(watermark: number): void {
@@ -295,6 +306,8 @@ export class StatusWriter {
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, LOG_HEALTHY);
     Atomics.store(this.words, STATUS_ERROR_WORD, 0);
     Atomics.store(this.words, STATUS_FORKED_WORD, 0);
+    this.setVotesEnd(-1);
+    this.setStored(0);
     Atomics.store(this.words, STATUS_LEADER_HINT_WORD, 0);
     KeyMarks.of(this.words.buffer)?.setFigures(false, 0, 0);
     Atomics.store(this.words, STATUS_ROLE_WORD, ROLE_STARTING);
@@ -354,6 +367,16 @@ export class StatusReader {
       failures: loadNumber(words, STATUS_INDEX_FAILURES_WORD),
       unsortable: loadNumber(words, STATUS_INDEX_UNSORTABLE_WORD),
     };
+  }
+
+  /** The replica has sent no vote from this slot on. It is -1 if the replica may have lost votes, or has not started. */
+  get votesEnd(): number {
+    return loadNumber(this.words, STATUS_VOTES_END_WORD) - 1;
+  }
+
+  /** The slots below this one are applied, and durable in this replica's own files. */
+  get stored(): number {
+    return loadNumber(this.words, STATUS_STORED_WORD);
   }
 
   get pacedBy(): number {

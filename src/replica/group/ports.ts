@@ -54,6 +54,8 @@ export interface GroupObserver {
   onCommit(commitWatermark: Slot, ballot: number): void;
   /** Called with the commit watermark in a leader's message, before this replica starts to follow that leader. */
   onLeaderCommit?(commitWatermark: Slot): void;
+  /** Called with `GroupDriver.votesEnd` for each vote, before it is sent. */
+  onVote?(votesEnd: Slot): void;
   onApplied(appliedWatermark: Slot, digest: number, commands: number): void;
   /**
    * Called when the members of the group's current epoch (membership configuration) become known. It is not called for

@@ -218,6 +218,8 @@ export class GroupReporter {
     for (let n = 0; n < turn.unreported; n++) if (store.tick()) snapshots?.request();
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
+    if (isRunning) status.setVotesEnd(driver.votesEnd);
+    if (isRunning) status.setStored(driver.sampleStored());
     const { leaderHint, promisedBallot } = driver.replica.state;
     status.setBallot(promisedBallot);
     if (status.leaderHint !== leaderHint) {

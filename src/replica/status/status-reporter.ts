@@ -53,6 +53,10 @@ export class StatusObserver implements GroupObserver {
     this.#status.setLeaderCommit(commitWatermark);
   }
 
+  onVote(votesEnd: Slot): void {
+    this.#status.setVotesEnd(votesEnd);
+  }
+
   onApplied(appliedWatermark: Slot, digest: number, commands: number): void {
     this.measure?.(appliedWatermark);
     this.#status.setApplied(appliedWatermark, digest);
