@@ -45,7 +45,7 @@ export const COMMANDS: CommandTable = {
     load: async () => (await import('./commands/failed.ts')).FAILED,
   },
   partition: {
-    summary: 'drop a partition',
+    summary: 'drop or restore a partition',
     load: async () => (await import('./commands/entities.ts')).PARTITION,
   },
   transfer: {
@@ -71,6 +71,10 @@ export const COMMANDS: CommandTable = {
   restore: {
     summary: 'create the data directory of a new cluster from a backup',
     load: async () => (await import('./commands/restore.ts')).RESTORE,
+  },
+  export: {
+    summary: 'print the values of a backup as lines of JSON',
+    load: async () => (await import('./commands/export.ts')).EXPORT,
   },
   recover: {
     summary: 'turn one surviving node into a new cluster after the majority is lost',

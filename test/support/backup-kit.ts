@@ -62,6 +62,7 @@ export function openImageOf(bytes: Uint8Array, slot = SLOT): OpenImage {
 export function sourceOf(shards: readonly KvShard[], changes: Partial<BackupSource> = {}): BackupSource {
   return {
     ...{ clusterId: CLUSTER, shards: shards.length, routesByTag: true, machine: 'kv' },
+    stateMs: () => undefined,
     settle: async () => SLOT,
     requestSnapshot: () => {},
     image: async (shard) => {

@@ -85,7 +85,7 @@ async function backUp(values: FlagValues, file: string, output: Writable): Promi
   if (isJson)
     new Console(file === '-' ? process.stderr : output).log(JSON.stringify({ file, bytes, until, messageLosses }));
   else if (file !== '-')
-    console.log(`${file}: ${formatBytes(bytes)}${until ? `, with this node's writes up to ${until}` : ''}`);
+    console.log(`${file}: ${formatBytes(bytes)}${until ? `, with the writes up to ${until}` : ''}`);
   return EXIT_OK;
 }
 
@@ -125,15 +125,19 @@ async function* explained(client: HttpClient, parts: AsyncIterable<Uint8Array>):
 
 /** Returns undefined unless `text` begins with a date. A time without a zone would differ from host to host. */
 function timeOf(text: string): number | undefined {
-  if (!/^\d{4}-/.test(text)) return undefined;
-  const [, day] = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/.exec(text) ?? [];
-  const timeMs = Date.parse(text);
-  // `Date.parse` takes February 30 for a day in March.
-  if (day !== undefined && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day)) return timeMs;
-  throw new FlagError(
-    '--until',
-    `expected a time with its zone, such as 2027-01-04T21:40:00Z, got '${text.slice(0, 100)}'`,
-  );
+  if (!/^\d{4}(-|\d{4}T)/i.test(text)) return undefined;
+  try {
+    const time = text.includes('[')
+      ? Temporal.ZonedDateTime.from(text, { disambiguation: 'reject' })
+      : Temporal.Instant.from(text);
+    return time.epochMilliseconds;
+  } catch (cause) {
+    const reason = (cause as Error).message.replace(/^Temporal error: |\.$/g, '');
+    throw new FlagError(
+      '--until',
+      `expected a time with its zone, such as 2027-01-04T21:40:00Z, got '${text.slice(0, 100)}' (${reason})`,
+    );
+  }
 }
 
 function slotsOf(text: string): Map<number, Slot> {

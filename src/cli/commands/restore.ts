@@ -5,6 +5,7 @@ import { formatBytes } from '../../base/format-bytes.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { plural } from '../../base/plural.ts';
 import { loadConfig } from '../../config/load.ts';
+import { describeMoment } from '../../engine/backup/format.ts';
 import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
 import type { BackupProgress } from '../../engine/backup/take.ts';
 import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
@@ -70,14 +71,14 @@ async function runRestore({ values, words }: Call, args: readonly string[]): Pro
   const isJson = values['json'] === true;
   return await withOutput(isJson && asked.machine !== undefined, args, async (output) => {
     const restored = await withShardProgress((onProgress) => restore(file, directory, { ...options, onProgress }));
-    const { shards, madeAt, bytes, warning, messageLosses } = restored;
+    const { shards, bytes, warning, messageLosses } = restored;
     if (warning !== undefined) console.error(`warning: ${warning}`);
     if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
     const start = startOf(directory, restored.machine || (asked.machine ?? ''));
     if (isJson) new Console(output).log(JSON.stringify(restored));
     else
       console.log(
-        `${directory}: ${plural(shards, 'shard')} from a backup taken at ${madeAt}, ${formatBytes(bytes)}. ${start}\n${SEVERAL_NODES}`,
+        `${directory}: ${plural(shards, 'shard')} from ${describeMoment(restored)}, ${formatBytes(bytes)}. ${start}\n${SEVERAL_NODES}`,
       );
     return EXIT_OK;
   });

@@ -1,7 +1,10 @@
 /**
  * Chooses the slots at which the shards of a stopped node end, for a backup of an earlier state.
  *
- * For a time, each shard ends before its first later batch. The leaders' clocks differ, so the shards may then disagree
+ * For a time, each shard ends before its first later batch. The time is refused unless the node can show that it lacks
+ * no earlier one (shard-history.ts), and if a step of a clock has made it ambiguous (clock-steps.ts).
+ *
+ * The leaders' clocks differ, so the shards may still disagree
  * about a message (capture/message-channels.ts). The shard that is ahead moves back until they agree:
  *
  *   orphaned: the target ends before the delivery          lost: the source ends before it removed the message
@@ -19,6 +22,7 @@ import { readNumbers } from '../../api/wire/kv/message-format.ts';
 import { align, wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
+import { listOf } from '../../coordinator/availability.ts';
 import type { Applier } from '../../replica/apply/applier.ts';
 import {
   BATCH_HEADER_BYTES,
@@ -28,15 +32,10 @@ import {
   RECORD_TYPE_WORD,
   TYPE_COMMAND,
 } from '../../rings/layout.ts';
+import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { MessageChannels, type MessageEntry, visitMessageEntries } from '../capture/message-channels.ts';
-import {
-  earliestSlotsOf,
-  type GenerationHistory,
-  listSlots,
-  listSpans,
-  NodeHistory,
-  showTime,
-} from './node-history.ts';
+import type { Ambiguity } from './clock-steps.ts';
+import { earliestSlotsOf, GenerationHistory, listSlots, listSpans, NodeHistory, showTime } from './node-history.ts';
 import type { OfflineReplica } from './offline-replica.ts';
 import { type Generation, runReplay, type ShardReplayer } from './shard-replay.ts';
 
@@ -47,8 +46,8 @@ export interface StoredState {
   generation: Generation;
   /** The first slot of each shard that the state lacks. */
   ends: readonly Slot[];
-  /** For a state that was chosen by time: the latest time up to which it has all the node's writes. */
-  untilMs?: number;
+  /** The time up to which the state has every write, if that is known. */
+  untilMs: number | undefined;
   replay(shard: GroupId): Generator<void, Applier>;
 }
 
@@ -82,6 +81,30 @@ function* replayTo(
   );
 }
 
+/** Returns the time up to which the shards have every write if they end before `ends`, or Infinity if they lack none. */
+const completeUpTo = ({ shards }: GenerationHistory, ends: readonly Slot[]): number =>
+  shards.reduce((least, own, shard) => Math.min(least, own.timeOf(ends[shard]) - 1, own.completeMs), Infinity);
+
+/** Dates a state that was not chosen by time. One that lacks nothing is that of the node's last work. */
+function momentOf(
+  history: GenerationHistory,
+  ends: readonly Slot[],
+  { workedMs }: OfflineDirectory,
+): number | undefined {
+  const completeMs = completeUpTo(history, ends);
+  const lastMs = history.shards.reduce((latest, { latestMs }) => Math.max(latest, latestMs), workedMs);
+  const timeMs = Math.min(completeMs === Infinity ? lastMs : completeMs, Date.now());
+  return timeMs > 0 ? timeMs : undefined;
+}
+
+/** Returns the state at the end of each shard's log. */
+export function stateAtEnd(member: OfflineReplica): StoredState {
+  const { home } = member;
+  const ends = member.reach().map(({ held }) => Math.max(1, held));
+  const untilMs = momentOf(new GenerationHistory(home, home, []), ends, home);
+  return { generation: home, ends, untilMs, replay: (shard) => member.replay(shard, ends[shard]) };
+}
+
 /** Returns the state before the given slots. Throws ERR_SYNOD_CONFIG if the node cannot reach one of them. */
 export function stateAtSlots(member: OfflineReplica, until: ReadonlyMap<number, Slot>): StoredState {
   const { home, replayer } = member;
@@ -104,7 +127,7 @@ export function stateAtSlots(member: OfflineReplica, until: ReadonlyMap<number, 
     ends[shard] >= member.chosenIn(shard)
       ? member.replay(shard, ends[shard])
       : replayTo(replayer, history, shard, ends[shard]);
-  return { generation: home, ends, replay };
+  return { generation: home, ends, untilMs: momentOf(history, ends, home), replay };
 }
 
 /** Returns the state at a time. Throws ERR_SYNOD_CONFIG if the node cannot reach it. */
@@ -118,22 +141,57 @@ export async function stateAtTime({ home, replayer, machine }: OfflineReplica, t
     return refusal(`${home.directory} cannot go back to ${showTime(timeMs)}. ${limit}. ${LONGER}`);
   };
   const ends = history.shards.map((shard) => shard.slotAt(timeMs) ?? -1);
+  refuseAmbiguous(history, ends, timeMs, history.generation.clusterId === home.clusterId);
   if (ends.includes(-1) || timeMs < history.firstBatchMs) throw tooEarly();
-  const latestMs = history.shards.reduce((latest, shard) => Math.max(latest, shard.latestMs), 0);
-  // The other members may have continued while this one was stopped or cut off.
-  if (timeMs > latestMs && history === node.at() && home.voterIds.some((id) => id !== home.nodeId))
-    throw refusal(
-      `${home.directory} has no write after ${showTime(latestMs)}, so it may lack some before ${showTime(timeMs)}. ` +
-        'Use the directory of a node that was up to date later. If the cluster was idle since then, choose that time.',
-    );
+  refuseIncomplete(history, timeMs, home);
   if (machine === '' && ends.length > 1 && !(await alignMessages(replayer, history, ends))) throw tooEarly();
-  const untilMs = ends.reduce((least, end, shard) => Math.min(least, history.shards[shard].timeOf(end) - 1), timeMs);
   return {
     generation: history.generation,
     ends,
-    untilMs,
+    untilMs: Math.min(timeMs, completeUpTo(history, ends)),
     replay: (shard) => replayTo(replayer, history, shard, ends[shard]),
   };
+}
+
+/** Lists slots for `--until`, which does not take slot 0. */
+const offerSlots = (slots: readonly Slot[]): string =>
+  slots.map((slot, shard) => `${shard}:${Math.max(1, slot)}`).join(',');
+
+/** `takesSlots` is false for a generation before a resharding, whose slots `--until` cannot name. */
+function refuseAmbiguous(
+  { shards }: GenerationHistory,
+  ends: readonly Slot[],
+  timeMs: number,
+  takesSlots: boolean,
+): void {
+  const found = shards.map((shard) => shard.ambiguityAt(timeMs));
+  const shard = found.findIndex(Boolean);
+  if (shard < 0) return;
+  const { stepMs, fromMs, toMs } = found[shard] as Ambiguity;
+  const [earliest, latest] = (['earliest', 'latest'] as const).map((bound) =>
+    offerSlots(ends.map((end, at) => found[at]?.[bound] ?? end)),
+  );
+  const step = `${stepMs < 0 ? 'back' : 'forward'} by ${Math.round(Math.abs(stepMs) / 1000)} s`;
+  const slots = `, or the slots by one of the two clocks, and check the backup with synod export: --until ${earliest} or --until ${latest}`;
+  throw refusal(
+    `${showTime(timeMs)} is ambiguous, because the clock that dated the writes of shard ${shard} went ${step}. ` +
+      `Choose a time before ${showTime(fromMs)} or after ${showTime(toMs)}${takesSlots && !ends.includes(-1) ? slots : ''}`,
+  );
+}
+
+/** The other members may have continued while this node was stopped or cut off, or its shard had failed. */
+function refuseIncomplete({ shards }: GenerationHistory, timeMs: number, home: OfflineDirectory): void {
+  const lacking = [...shards.keys()].filter((shard) => shards[shard].completeMs < timeMs);
+  if (lacking.length === 0) return;
+  const completeMs = shards.reduce((least, shard) => Math.min(least, shard.completeMs), timeMs);
+  const known = completeMs > 0 ? ` It is known to be complete up to ${showTime(completeMs)}.` : '';
+  // As in a backup without a time, the slots include the votes that may have been acknowledged.
+  const ends = new NodeHistory({ ...home, voterIds: [] }).at().shards.map((shard) => shard.slotAt(timeMs) ?? 0);
+  throw refusal(
+    `${home.directory} may lack writes to ${listOf('shard', lacking)} from before ${showTime(timeMs)}.${known} ` +
+      'Use the directory of another node, or start this one in its cluster and stop it again once it is ready. ' +
+      `To take the writes that it has, pass --until ${offerSlots(ends)}`,
+  );
 }
 
 /** Says what a node keeps, to someone who has asked for `timeMs` in vain. */

@@ -12,6 +12,7 @@
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
+import { printable } from '../../base/printable.ts';
 import type { Slot } from '../../base/types.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 
@@ -34,7 +35,7 @@ export interface BackupHead {
   /** The name of the built-in state machine, or '' for a user machine. */
   machine: string;
   madeAt: string;
-  /** The moment whose state the backup holds. A backup of 0.13 lacks it. */
+  /** The moment up to which the backup has every write. It is absent if that is unknown, as in a backup of 0.13. */
   stateAt?: string | undefined;
   /** The time zone of a `defineMachine` machine. */
   timeZone?: string | undefined;
@@ -58,6 +59,11 @@ export interface BackupEnd {
  */
 export function machineInHead(machine: string): string {
   return Object.hasOwn(BUILTIN_MACHINES, machine) ? machine : '';
+}
+
+/** Says which moment a backup holds, as the object of a sentence. */
+export function describeMoment({ madeAt, stateAt }: Pick<BackupHead, 'madeAt' | 'stateAt'>): string {
+  return printable(stateAt === undefined ? `a backup taken at ${madeAt}` : `a backup with the writes up to ${stateAt}`);
 }
 
 export function lineOf(content: BackupHead | BackupPart | BackupEnd): Uint8Array {

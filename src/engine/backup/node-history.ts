@@ -5,20 +5,20 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { IMAGE_VERSION } from '../../api/wire/kv/layout.ts';
-import { isMark } from '../../api/wire/kv/sidecar-mark.ts';
 import { fromWords } from '../../base/bits.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
-import { isKvHead } from '../../coordinator/rollout/detect-machine.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { IMAGE_HEAD_BYTES, termOfImage } from '../../replica/apply/machine-version.ts';
-import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import { logEndsFile, reportAgeMsMax } from '../../storage/datadir/log-ends-file.ts';
+import { voterIdsOf } from '../../storage/datadir/node-metadata.ts';
 import { readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import { endsOf, listRewindFiles, type RewindFile, sumBytes } from '../../storage/rewind/files.ts';
 import { listSnapshots, openSnapshotFile, snapshotPath } from '../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, type SnapshotName, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { FileSegmentReader, ListedSegmentReader } from '../../storage/wal/segment-reader.ts';
 import { forEachStretch } from '../../storage/wal/stretches.ts';
+import { readImageFront } from './records.ts';
 import { type DatedBase, ShardHistory, type Span } from './shard-history.ts';
 import { type Generation, isDamagedSnapshot, type Locate, logChecksum } from './shard-replay.ts';
 
@@ -27,6 +27,7 @@ const SLOTS_LISTED = 64;
 export interface NodeIdentity extends Generation {
   directory: string;
   nodeId: number;
+  voterIds: readonly number[];
 }
 
 /** A generation, and the time at which a resharding ended it. */
@@ -64,6 +65,8 @@ export class GenerationHistory {
       }
       this.#readers.push(new ListedSegmentReader(new Map([...kept, ...inUse])));
     }
+    // A resharding waits until all members have the same slots, and an only voter has all of them anyway.
+    const ends = isInUse && node.voterIds.some((id) => id !== node.nodeId) ? logEndsFile(node).read() : undefined;
     const byShard = this.shards.map((): RewindFile[] => []);
     for (const file of files) byShard[file.shard]?.push(file);
     for (const [group, history] of this.shards.entries()) {
@@ -77,6 +80,7 @@ export class GenerationHistory {
           read: () => readClocks(path, { clusterId, group, watermark: at }, crc),
         })),
         byShard[group].filter(({ kind }) => kind === 'gap').map(({ at }) => at),
+        ends && { ...ends[group], lateMs: reportAgeMsMax(shards) },
       );
     }
   }
@@ -173,14 +177,9 @@ export const listSpans = (spans: readonly Span[]): string =>
 function readClocks(path: string, name: SnapshotName, crc: Crc): ReturnType<DatedBase['read']> {
   const source = openSnapshotFile(path);
   const chunks = readSnapshot(source, name, crc);
-  const next = (): Uint8Array => chunks.next().value ?? new Uint8Array(0);
   try {
-    const head = next();
-    const table = new Float64Array(next().slice().buffer);
-    for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) next();
-    const first = next();
-    const store = isMark(first) ? next() : first;
-    const words = new Int32Array(isKvHead(store) ? store.slice().buffer : new ArrayBuffer(0));
+    const { head, storeHead } = readImageFront(chunks);
+    const words = new Int32Array(storeHead?.slice().buffer ?? new ArrayBuffer(0));
     const offsetMs = (words[0] > IMAGE_VERSION && fromWords(words[1], words[7])) || Number.NaN;
     const [logTimeMs] = new Float64Array(head.slice(0, IMAGE_HEAD_BYTES).buffer);
     return { logTimeMs, offsetMs, term: termOfImage(head), modifiedMs: statSync(path).mtimeMs };
@@ -209,7 +208,7 @@ export function inspectRewind(
   try {
     const stored = existsSync(join(directory, 'node.json')) ? readNodeFile(directory) : undefined;
     if (stored === undefined) return undefined;
-    const history = new NodeHistory({ ...stored, directory });
+    const history = new NodeHistory({ ...stored, directory, voterIds: voterIdsOf(stored) });
     const { earliestMs, bytes } = history;
     return Number.isFinite(earliestMs)
       ? {

@@ -13,7 +13,7 @@ import { COPY_AGAIN } from '../../storage/wal/recovery.ts';
 import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { type BackupImage, encodeParts } from './backup-image.ts';
 import { DroppedRecords } from './dropped-records.ts';
-import { type StoredState, stateAtSlots, stateAtTime } from './earlier-state.ts';
+import { type StoredState, stateAtEnd, stateAtSlots, stateAtTime } from './earlier-state.ts';
 import { withoutPast } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
 import { runReplay } from './shard-replay.ts';
@@ -57,8 +57,8 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
         ? await stateAtTime(member, until)
         : until.size > 0
           ? stateAtSlots(member, until)
-          : presentOf(member);
-    if (state.untilMs !== undefined) options.onMoment?.(state.untilMs);
+          : stateAtEnd(member);
+    if (typeof until === 'number' && state.untilMs !== undefined) options.onMoment?.(state.untilMs);
     yield* takeBackup(stoppedSource(member, state, channels), options);
     const { losses } = channels;
     if (losses.length > 0) options.onMessageLosses?.(losses);
@@ -68,18 +68,13 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
   }
 }
 
-/** Returns the state at the end of each shard's log. */
-function presentOf(member: OfflineReplica): StoredState {
-  const ends = member.reach().map(({ held }) => Math.max(1, held));
-  return { generation: member.home, ends, replay: (shard) => member.replay(shard, ends[shard]) };
-}
-
 function stoppedSource({ machine, home }: OfflineReplica, state: StoredState, channels: MessageChannels): BackupSource {
   const { clusterId, shards } = state.generation;
   const { lineage, routesByTag, directory } = home;
   const crc = snapshotChecksum(undefined);
   return {
     ...{ clusterId, lineage, shards, routesByTag, machine, timeZone: timeZoneOf(directory) },
+    stateMs: () => state.untilMs,
     settle: async (shard) => Math.max(1, state.ends[shard]),
     requestSnapshot: () => {},
     image: async (group, watermark) =>

@@ -58,6 +58,8 @@ export interface Restored {
   shards: number;
   /** When the backup was made, in ISO 8601 format. */
   madeAt: string;
+  /** The moment up to which the backup has every write, in ISO 8601 format. It is absent if that is unknown, as for 0.13. */
+  stateAt?: string;
   /** The built-in state machine that the data needs, or '' for a user machine. */
   machine: string;
   /** The size of the snapshots that were written. */
@@ -138,7 +140,7 @@ async function restoreAll(
   owner: ImageOwner | undefined,
   { onProgress = () => {}, minRevision = 0 }: RestoreOptions,
 ): Promise<Restored> {
-  const { id, clusterId: oldId, shards: from, routesByTag, madeAt, timeZone } = reader.head;
+  const { id, clusterId: oldId, shards: from, routesByTag, madeAt, stateAt, timeZone } = reader.head;
   const shards = owner === undefined ? from : config.shards;
   const clusterId = restoredClusterId(id, owner && shards);
   const dataDir = new NewDirectory(directory);
@@ -154,7 +156,8 @@ async function restoreAll(
     dataDir.finish({ clusterId, shards, routesByTag, timeZone, origin, origins: reader.head.lineage ?? [oldId] });
     const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
     const losses = messageLosses.length > 0 ? { messageLosses } : {};
-    return { directory: dataDir.directory, shards, madeAt, machine, bytes, ...warning, ...losses };
+    const moment = stateAt === undefined ? {} : { stateAt };
+    return { directory: dataDir.directory, shards, madeAt, ...moment, machine, bytes, ...warning, ...losses };
   } catch (error) {
     dataDir.abandon();
     throw explainAllocation(error);

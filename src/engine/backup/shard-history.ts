@@ -8,6 +8,9 @@
  *
  * A batch's time is its stamp. One without a stamp, such as a version switch, is dated by its log time and the last
  * calendar (replica/worker/time-keeper.ts).
+ *
+ * Other members may have continued the log. It is known to be complete only up to its last chosen batch, or up to the
+ * time at which a majority has confirmed its end (coordinator/log-ends.ts).
  */
 import { fromWords } from '../../base/bits.ts';
 import type { LogPosition, Slot } from '../../base/types.ts';
@@ -16,9 +19,11 @@ import { OPENING_TAG, TERMS, termOf } from '../../replica/apply/batch-header.ts'
 import { readStamp } from '../../replica/apply/calendar-stamp.ts';
 import { type Checkpoint, checkpointOf } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
-import { BATCH_LOG_TIME_WORD } from '../../rings/layout.ts';
+import { BATCH_LOG_TIME_WORD, BATCH_MAGIC } from '../../rings/layout.ts';
+import type { LogEnd } from '../../storage/datadir/log-ends-file.ts';
 import { ENTRY_HEADER_BYTES, KIND_FLOOR, KIND_LEARNED, KIND_VOTE } from '../../storage/wal/format.ts';
 import type { RecoveredRecord } from '../../storage/wal/wal.ts';
+import { type Ambiguity, findAmbiguity, type Reading, stepBetween } from './clock-steps.ts';
 import type { Base } from './shard-replay.ts';
 
 /** The clocks of a shard's state. `offsetMs` is the calendar minus log time, or NaN if that is unknown. */
@@ -33,13 +38,18 @@ export interface DatedBase extends Base {
   read(): (Clocks & { modifiedMs: number }) | undefined;
 }
 
+/** The slots before the end were chosen at most `lateMs` after its time. */
+export interface ConfirmedEnd extends LogEnd {
+  lateMs: number;
+}
+
 /** The states at the watermarks from `first` to `end`, all of which can be reached. */
 interface Run {
   first: Slot;
   end: Slot;
   /** The time of the state at `first`. */
   fromMs: number;
-  /** The time of each slot, but at least that of the slot before it. */
+  /** The time of each slot, or else that of the next one with a time, or Infinity. */
   times: Float64Array;
 }
 
@@ -66,6 +76,9 @@ export class ShardHistory {
   #epoch = 0;
   #bases: DatedBase[] = [];
   #runs: Run[] = [];
+  readonly #readings: Reading[] = [];
+  /** Undefined if no other member can have further slots. */
+  #confirmed: ConfirmedEnd | undefined;
 
   /** Takes the shard's records, in the order of the WAL. */
   note(record: RecoveredRecord, words: Int32Array, offset: number): void {
@@ -98,11 +111,18 @@ export class ShardHistory {
     this.#chosen = Math.max(this.#chosen, watermark);
   }
 
-  /** Call it after the last record. At each slot of `gaps`, a peer's snapshot has replaced the log. */
-  finish(snapshots: readonly DatedBase[], gaps: readonly Slot[]): void {
+  /**
+   * Call it after the last record. At each slot of `gaps`, a peer's snapshot has replaced the log. Leave out
+   * `confirmed` only if the node holds the whole log, so that its last votes count too.
+   */
+  finish(snapshots: readonly DatedBase[], gaps: readonly Slot[], confirmed?: ConfirmedEnd): void {
+    this.#confirmed = confirmed;
     for (const slot of gaps) this.#doubted.add(slot);
     const sorted = snapshots.toSorted((one, other) => one.watermark - other.watermark);
     this.#commit(sorted.at(-1)?.watermark ?? 0);
+    // No later record may have stated that the last votes were chosen.
+    if (confirmed !== undefined && confirmed.slot > this.#chosen && this.#positions.holds(this.#chosen, confirmed.slot))
+      this.#chosen = confirmed.slot;
     this.#bases = this.#holds(0) || this.#chosen === 0 ? [ORIGIN, ...sorted] : sorted;
     for (const base of this.#bases) {
       const run = base.watermark > (this.#runs.at(-1)?.end ?? -1) ? this.#dateRun(base) : undefined;
@@ -111,7 +131,8 @@ export class ShardHistory {
   }
 
   #holds(slot: Slot): boolean {
-    return this.#positions.get(slot) > 0 && !this.#doubted.has(slot);
+    const isChosen = slot < this.#chosen || this.#confirmed === undefined;
+    return isChosen && this.#positions.get(slot) > 0 && !this.#doubted.has(slot);
   }
 
   #header(slot: Slot): number[] {
@@ -125,12 +146,32 @@ export class ShardHistory {
     let end = first;
     while (this.#holds(end)) end += 1;
     const stampMs = first > 0 && this.#holds(first - 1) ? this.#header(first - 1)[2] : 0;
-    const fromMs = stampMs || clocks.logTimeMs + clocks.offsetMs || Math.ceil(clocks.modifiedMs);
-    const times = Float64Array.from({ length: end - first }, (_, i) => this.#date(first + i, clocks));
+    const baseMs = stampMs || clocks.logTimeMs + clocks.offsetMs;
+    if (baseMs > 0)
+      this.#readings.push({ slot: first - 1, atMs: baseMs, logTimeMs: clocks.logTimeMs, isMeasured: false });
+    const times = this.#dateSlots(first, end, clocks);
     // A batch whose time is unknown counts as part of the next one.
     for (let i = times.length - 1, nextMs = Infinity; i >= 0; i--) times[i] = nextMs = times[i] || nextMs;
-    for (let i = 0; i < times.length; i++) times[i] = Math.max(times[i], times[i - 1] ?? fromMs);
-    return { first, end, fromMs, times };
+    return { first, end, fromMs: baseMs || Math.ceil(clocks.modifiedMs), times };
+  }
+
+  /** Returns the time of each slot, or NaN, and adds their readings. */
+  #dateSlots(first: Slot, end: Slot, clocks: Clocks): Float64Array {
+    // The term in which the last reading was taken by a running log time, or -1.
+    let measuredTerm = -1;
+    return Float64Array.from({ length: end - first }, (_, i) => {
+      const atMs = this.#date(first + i, clocks);
+      if (Number.isNaN(atMs)) return atMs;
+      const tag = this.#header(first + i)[0] | 0;
+      const { logTimeMs, term } = clocks;
+      const reading = { slot: first + i, atMs, logTimeMs, isMeasured: term === measuredTerm };
+      const before = this.#readings.at(-1);
+      // A leader whose clock has gone back first logs a calendar for the log time of its last batch, however old that is.
+      if (tag !== OPENING_TAG && before?.logTimeMs === logTimeMs && stepBetween(before, reading) < 0) return Number.NaN;
+      this.#readings.push(reading);
+      measuredTerm = tag === OPENING_TAG || tag === BATCH_MAGIC ? -1 : term;
+      return atMs;
+    });
   }
 
   /** Advances `clocks` as the applier would, and returns the slot's time, or NaN. */
@@ -158,9 +199,26 @@ export class ShardHistory {
     return this.#present?.fromMs ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The time of the last state, as far as that is known. */
+  /** The time of the last state, or 0 if that is unknown. */
   get latestMs(): number {
-    return this.#present?.times.findLast(Number.isFinite) ?? this.#present?.fromMs ?? 0;
+    return this.#readings.at(-1)?.atMs ?? 0;
+  }
+
+  /** The time up to which the last run is known to have every chosen slot. It is at most 0 if there is none. */
+  get completeMs(): number {
+    const end = this.#present?.end ?? 0;
+    if (this.#confirmed === undefined && end >= this.#chosen) return Number.POSITIVE_INFINITY;
+    const { slot = 0, atMs = 0 } = this.#confirmed ?? {};
+    return Math.max(this.latestMs - 1, slot <= end ? atMs : 0);
+  }
+
+  /** Returns undefined unless a step of a clock has made this time ambiguous. */
+  ambiguityAt(timeMs: number): Ambiguity | undefined {
+    const { slot = 0, atMs = 0, lateMs = 0 } = this.#confirmed ?? {};
+    const last = this.#readings.at(-1);
+    // A last batch that is dated after its confirmation shows a leader whose clock was still ahead.
+    const after = last !== undefined && last.slot < slot ? [{ ...last, atMs: atMs + lateMs, isMeasured: false }] : [];
+    return findAmbiguity([...this.#readings, ...after], this.#present?.end ?? 0, timeMs);
   }
 
   /** The spans of time that can be reached, oldest first. The last one has no end. */

@@ -26,6 +26,8 @@ const HOLD_MS_PER_SHARD = 5;
 export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'lineage' | 'shards' | 'machine' | 'timeZone'> {
   /** True if a key's hash tag selects its shard. */
   routesByTag: boolean;
+  /** The time up to which the source has every write, if that is known. A live source has those before its `settle`. */
+  stateMs(): number | undefined;
   /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;
   /** Asks every local replica of the shard to take a snapshot. */
@@ -59,11 +61,13 @@ export interface BackupOptions {
 export async function* takeBackup(source: BackupSource, options: BackupOptions = {}): AsyncGenerator<Uint8Array> {
   const { signal, onProgress } = options;
   const { clusterId, shards, machine, timeZone, messages } = source;
+  const stateMs = source.stateMs();
   const slots = await settleAll(source, options);
   const images =
     messages === undefined ? requestImages(source, slots, signal) : pinnedImages(source, messages, options);
   const id = mintId();
   const madeAt = new Date().toISOString();
+  const stateAt = stateMs === undefined ? undefined : new Date(stateMs).toISOString();
   const { routesByTag } = source;
   let bytes = 0;
   const pass = (part: Uint8Array, done: number): Uint8Array => {
@@ -72,7 +76,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     return part;
   };
   const head = { synod: 'backup', format: BACKUP_FORMAT, id, clusterId, shards, routesByTag, machine, madeAt } as const;
-  yield pass(lineOf({ ...head, lineage: source.lineage, timeZone }), 0);
+  yield pass(lineOf({ ...head, stateAt, lineage: source.lineage, timeZone }), 0);
   let shard = 0;
   for await (const image of images) {
     try {

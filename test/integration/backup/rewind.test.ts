@@ -1,19 +1,8 @@
 /** Follows the procedures of backups.md for going back in time, and checks what it says about deleted data. */
-import { execFile } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, type Node, type NodeOptions, openNode, restore } from '../../../src/index.ts';
@@ -70,19 +59,12 @@ const blockOf = (heading: string): string => /```\w+\n(.*?)```/s.exec(PAGE.split
 async function follow(heading: string, time = ''): Promise<string> {
   let output = '';
   for (const line of blockOf(heading).trim().split('\n')) {
-    const args = line.trim().replace('2027-01-04T21:40:00Z', time).split(' ').slice(1);
+    const args = line.trim().replace('2027-01-04T21:40:00Z', time).replace(':7201', `:${ports[1]}`).split(' ').slice(1);
     const { code, stdout, stderr } = await runCli(args, { directory: root });
     assert.is(code, 0, stderr);
     output += stdout;
   }
   return output;
-}
-
-/** Runs the program of a section, with the test's machine if it has written one. */
-async function runProgram(heading: string, ...args: string[]): Promise<string> {
-  const machine = existsSync(join(root, 'machine.mjs')) ? ", machine: './machine.mjs'" : '';
-  writeFileSync(join(root, 'program.mjs'), blockOf(heading).replace('replicas: 1', `$&${machine}`));
-  return (await promisify(execFile)(process.execPath, ['program.mjs', ...args], { cwd: root })).stdout;
 }
 
 const entriesOf = async (node: Node): Promise<object> =>
@@ -113,7 +95,7 @@ async function age(node: Node): Promise<void> {
   });
 }
 
-test('the three procedures undo a mistake whose log has been retired, and a time that is too early names the limit', async () => {
+test('an export and a restore undo a mistake whose log has been retired, and a time that is too early names the limit', async () => {
   let node = await start();
   await kv(node).put('{acme}balance', '100');
   await kv(node).put('{zeta}balance', '200');
@@ -129,9 +111,9 @@ test('the three procedures undo a mistake whose log has been retired, and a time
   await node.close();
   const output = await follow('Going back to an earlier state', time);
   assert.match(output, 'can go back to the first write');
-  assert.match(output, `with this node's writes up to ${time}`);
+  assert.match(output, `with the writes up to ${time}`);
 
-  const exported = (await runProgram('Export one moment')).trim().split('\n');
+  const exported = (await follow('Export one moment')).trim().split('\n').sort();
   assert.equal(
     exported.map((line) => JSON.parse(line)),
     [
@@ -140,13 +122,7 @@ test('the three procedures undo a mistake whose log has been retired, and a time
     ],
   );
 
-  node = await start();
-  await runProgram('Take one tenant back', `http://127.0.0.1:${ports[1]}`, 'acme');
-  const keys = (await kv(node).list('{acme}').toArray()).map(({ key, value }) => [key, value]);
-  assert.equal([keys, (await kv(node).get('{zeta}balance'))?.value], [[['{acme}balance', '100']], '300']);
-  await node.close();
-
-  await follow('Take the whole cluster back');
+  assert.match(await follow('Take the whole cluster back'), `with the writes up to ${time}`);
   node = await start({}, 'new-1');
   assert.equal(await entriesOf(node), { '{acme}balance': '100', '{zeta}balance': '200' });
   await node.close();
@@ -191,9 +167,9 @@ test('a dropped partition comes back with its index entries and its times to liv
   await node.propose('{acme}3', ['junk']);
   await node.close();
   await follow('Going back to an earlier state', time);
-  assert.match(await runProgram('Export one moment'), /ann.*\n.*guest.*\n$/);
+  assert.match(await follow('Export one moment'), /ann.*\n.*guest.*\n$/);
   node = await open();
-  await runProgram('Take one tenant back', `http://127.0.0.1:${ports[1]}`, 'acme');
+  await follow('Take one tenant back');
   assert.equal(await node.read('{acme}1', null), ['ann', 'guest']);
   const store = kv(node as unknown as Node, { machineValues: true });
   assert.is(await store.ttl('{acme}{1}name'), Number.POSITIVE_INFINITY);
@@ -242,7 +218,11 @@ test('--until refuses a time that is ambiguous, impossible or in the future', as
   for (const [time, text] of Object.entries({
     '2027-01-04T21:40': 'with its zone',
     '2026-02-30T00:00Z': 'with its zone',
-    '2999-01-01T00:00Z': 'in the future',
+    '2026-10-25T02:30[Europe/Berlin]': 'with its zone',
+    '2026-07-01T12:00+01:00[Europe/Berlin]': 'with its zone',
+    '2999-01-01 01:00:00.5+01': '2999-01-01T00:00:00.500Z is in the future',
+    '2999-01-01T01:00:00+01:00[Europe/Berlin]': '2999-01-01T00:00:00.000Z is in the future',
+    '2999-01-01T01:00[Europe/Berlin]': '2999-01-01T00:00:00.000Z is in the future',
     ',': 'expected a time or shard:slot',
   })) {
     const { code, stderr } = await runCli([

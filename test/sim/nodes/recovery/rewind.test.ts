@@ -135,7 +135,7 @@ test('a node that was stopped at a time refuses it, and the time that it names g
     await put(first, 2);
     const refusal = await goBack(operator, stopped, Date.now(), 3).catch((error) => error);
     assert.is(refusal.code, 'ERR_SYNOD_CONFIG');
-    const [, last] = /has no write after (\S+),/.exec(refusal.message) ?? [];
+    const [, last] = /complete up to (\S+)\./.exec(refusal.message) ?? [];
     assert.equal(await values(await goBack(operator, stopped, Date.parse(last), 3)), [1, 1, 1]);
   };
   await expectToPass([1], play, { shards: 3, machine });

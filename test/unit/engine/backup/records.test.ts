@@ -4,8 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { CALENDAR_BASE, IMAGE_RECORD_BYTES } from '../../../../src/api/wire/kv/layout.ts';
+import { leaseKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
+import { valuesOf } from '../../../../src/engine/backup/export.ts';
 import { BackupReader } from '../../../../src/engine/backup/reader.ts';
-import { type BackupShard, readShards } from '../../../../src/engine/backup/records.ts';
+import { type BackupRecord, type BackupShard, readShards } from '../../../../src/engine/backup/records.ts';
 import { backupOf, KvShard } from '../../../support/backup-kit.ts';
 
 const test = suite('engine/backup/records');
@@ -52,6 +55,27 @@ test('damage is reported, whether or not the records are read', () => {
         ({ code }: { code: string }) => code === 'ERR_SYNOD_BACKUP',
       );
     }
+});
+
+test('an export leaves out the values that have ended but are still stored', () => {
+  const record = (key: Uint8Array, expiry: number): BackupRecord => {
+    const words = new Int32Array(16);
+    new Uint8Array(words.buffer).set(key, IMAGE_RECORD_BYTES);
+    return { key, value: key, expiry, revision: 1, words };
+  };
+  const [logTimeMs, calendarOffset] = [100, 5000];
+  const date = CALENDAR_BASE + logTimeMs + calendarOffset;
+  const live = { always: 0, ttl: 101, date: date + 1, leased: -2 };
+  const ended = { ttlEnded: 100, dateEnded: date, leaseEnded: -3, leaseGone: -4 };
+  function* records(): Generator<BackupRecord> {
+    for (const [key, expiry] of Object.entries({ ...live, ...ended })) yield record(Buffer.from(key), expiry);
+    yield* [record(leaseKey(2), 101), record(leaseKey(3), 100)];
+  }
+  const store = { version: 5, revision: 1, calendarOffset, keys: 10 };
+  const shard = { shard: 0, machine: undefined, rules: 0, logTimeMs, store, records: records() };
+  const rest = { recipeKeys: 0, hasMachineState: false };
+  const keys = Array.from(valuesOf(shard, new Uint8Array(0), rest), ({ key }) => Buffer.from(key).toString());
+  assert.equal([keys, rest.recipeKeys], [Object.keys(live), 0]);
 });
 
 test.run();

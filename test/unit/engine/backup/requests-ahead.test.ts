@@ -11,6 +11,7 @@ test('each snapshot is requested once before it is read, and few are pending at 
   let [requests, most] = [0, 0];
   const source: BackupSource = {
     ...{ clusterId: 1, shards: 500, machine: 'kv', routesByTag: true },
+    stateMs: () => undefined,
     settle: async () => 1 as Slot,
     requestSnapshot(shard) {
       requests += 1;

@@ -1,0 +1,73 @@
+/** `synod export <file>` prints the values of a backup as lines of JSON. */
+import { isPartitionName } from '../../api/partitions.ts';
+import { plural } from '../../base/plural.ts';
+import { printable } from '../../base/printable.ts';
+import { type ExportedValue, exportValues, type Unexported } from '../../engine/backup/export.ts';
+import { describeMoment } from '../../engine/backup/format.ts';
+import { BackupReader } from '../../engine/backup/reader.ts';
+import { textOf } from '../args/bytes-input.ts';
+import type { Command } from '../args/dispatch.ts';
+import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { anyText, type Call, FlagError, type FlagValues } from '../args/flags.ts';
+import { printAll } from '../output/lines.ts';
+
+export const EXPORT: Command = {
+  words: '<file>',
+  summary: 'Prints the values of a backup as lines of JSON. If the file is -, reads the standard input.',
+  details: [
+    '- A line is {"key":…,"value":…}, with both as text. Bytes that are not UTF-8 go into keyBase64 or valueBase64 instead.',
+    "- It runs no machine, so the values are those of the backup's moment, which it prints to the standard error.",
+    '- The values of a store-backed machine are included. Recipes, Redis databases, timers and a plain state are not.',
+  ],
+  examples: ['synod export nightly.synod > all.jsonl', 'synod export nightly.synod --partition acme'],
+  flags: [
+    { name: 'partition', default: undefined, ...anyText('a name'), doc: 'print only the values of this partition' },
+    { name: 'prefix', default: undefined, ...anyText('a text'), doc: 'print only the keys that begin with this' },
+  ],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+  run: runExport,
+};
+
+async function runExport({ values, words }: Call): Promise<number> {
+  const prefix = prefixOf(values);
+  const reader = new BackupReader(words[0] ?? '');
+  const rest: Unexported = { recipeKeys: 0, hasMachineState: false };
+  let count = 0;
+  async function* lines(): AsyncGenerator<string> {
+    for (const exported of exportValues(reader, Buffer.from(prefix), rest)) {
+      count += 1;
+      yield lineOf(exported);
+    }
+    console.error(`${plural(count, 'value')} from ${describeMoment(reader.head)}.`);
+    if (rest.hasMachineState) console.error("warning: The machine's own state is not in the store, and is left out.");
+    if (rest.recipeKeys > 0 && prefix === '')
+      console.error(`warning: The export leaves out ${plural(rest.recipeKeys, 'key')} of recipes and Redis databases.`);
+  }
+  try {
+    await printAll(lines(), (line) => line);
+  } finally {
+    reader.close();
+  }
+  return EXIT_OK;
+}
+
+function prefixOf(values: FlagValues): string {
+  const { partition, prefix } = values as { partition?: string; prefix?: string };
+  if (partition === undefined) return prefix ?? '';
+  if (prefix !== undefined)
+    throw new FlagError(
+      '--prefix',
+      "cannot be combined with --partition. Begin it with the partition's name in braces",
+    );
+  if (isPartitionName(partition)) return `{${partition}}`;
+  throw new FlagError('--partition', "expected a partition's name without braces, as in acme");
+}
+
+function fieldOf(name: string, bytes: Uint8Array): object {
+  const text = textOf(bytes);
+  return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
+}
+
+/** The escapes of `printable` are those of JSON. */
+const lineOf = ({ key, value }: ExportedValue): string =>
+  `${printable(JSON.stringify({ ...fieldOf('key', key), ...fieldOf('value', value) }))}\n`;
