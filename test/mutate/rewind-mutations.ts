@@ -1,4 +1,4 @@
-/** Mistakes in going back to a time, and in keeping the files for that. */
+/** Mistakes in going back to a time, in keeping the files for that, and in the copies of a snapshot. */
 import { type Mutation, m } from './mutation.ts';
 
 const [HISTORY, STEPS, ENDS] = ['engine/backup/shard-history', 'engine/backup/clock-steps', 'coordinator/log-ends'];
@@ -7,6 +7,7 @@ const NOTES = ['unit/coordinator/log-ends'];
 const MOMENTS = ['sim/nodes/recovery/exact-moments'];
 const CUTS = ['faults/resharding/rewind-files'];
 const CLAIMS = ['unit/storage/rewind/keeper'];
+const COPIES = ['unit/replica/snapshot/outgrown'];
 
 export const REWIND_MUTATIONS: readonly Mutation[] = [
   m(
@@ -27,4 +28,6 @@ export const REWIND_MUTATIONS: readonly Mutation[] = [
   m('storage/rewind/generation', 'if (existsSync(folder))', 'if (false)', 'rewind: a cut undoes a move', CUTS),
   m('storage/rewind/keeper', 'file.at > this.#syncedSegment', 'false', 'rewind: a segment is reused too soon', CUTS),
   m('storage/rewind/retention', 'version === 0 && ', '', 'rewind: a period counts without its first segment', CLAIMS),
+  m('replica/snapshot/manager', 'this.#options.meter?.limitCopies();', '', 'snapshot: deletes copy everything', COPIES),
+  m('replica/snapshot/writer', 'this.onOutgrown();', ';', 'snapshot: an outgrown one is not taken again', COPIES),
 ];

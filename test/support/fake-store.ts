@@ -5,7 +5,7 @@ export function fakeStore(members: Partial<HostedStore>): HostedStore {
   const zero = (): number => 0;
   return {
     ...{ storeBytes: zero, storeHeldBytes: zero, storeHistoryBytes: zero, storeKeys: zero, extraPuts: zero },
-    ...{ takeEarliestDate: zero, trackChanges: () => {}, changes: () => undefined },
+    ...{ takeEarliestDate: zero, trackChanges: () => {}, imageBytesMax: Infinity, changes: () => undefined },
     ...{ storeRecords: zero, ageHistory: () => {}, historyDueMs: () => Infinity, writtenBytes: new Float64Array(1) },
     ...members,
   };

@@ -97,6 +97,8 @@ export interface GroupSnapshotsOptions {
   onRestoring?(bytes: number, total: number): void;
   /** If the keys of this snapshot are already in memory, returns the function that gives them to the machine. */
   claimKeys?(watermark: Slot): (() => void) | undefined;
+  /** Limits the memory of a snapshot's copies, and has one that exceeds it taken again (status/store-meter.ts). */
+  meter?: { limitCopies(): void; requestSnapshot(): void };
   everyMs: number;
   /** The number of completed snapshots to keep. */
   kept: number;
@@ -170,6 +172,7 @@ export class SnapshotManager {
       prng,
     });
     this.writer = new SnapshotWriter(driver, store, clusterId, crc, options.kept);
+    this.writer.onOutgrown = () => options.meter?.requestSnapshot();
     const onDamaged = (): void => {
       this.writer.withdraw();
       this.request();
@@ -431,6 +434,7 @@ export class SnapshotManager {
     this.#begunAtMs = turn.nowMs;
     this.#begunAtPosition = position;
     if (!isIdle) this.#schedule.begun(position, turn.nowMs);
+    this.#options.meter?.limitCopies();
     if (!this.writer.begin(isIdle)) turn.release(groupId);
     if (this.writer.failed > this.#reportedFailures) this.#look();
   }

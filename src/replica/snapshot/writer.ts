@@ -8,6 +8,7 @@ import { assert } from '../../base/assert.ts';
 import { quoteMachine } from '../../base/machine-quotes.ts';
 import { printable } from '../../base/printable.ts';
 import type { Slot } from '../../base/types.ts';
+import { ImageAbandoned } from '../../machine/kv/image.ts';
 import { type ChainTail, type Crc, SnapshotEncoder } from '../../storage/snapshot/format.ts';
 import {
   SNAPSHOT_FAILED,
@@ -76,6 +77,8 @@ export class SnapshotWriter {
   releasable: Slot = 0;
   /** The newest snapshot at the last call of `keepOnlyNewest`. */
   #soleWatermark: Slot = 0;
+  /** Called if deletes have made the store give up a snapshot. That is no failure: one of the smaller state should follow. */
+  onOutgrown = (): void => {};
 
   constructor(driver: GroupDriver, store: SnapshotStore, clusterId: number, crc: Crc, snapshotsKept: number) {
     assert(snapshotsKept >= 1, 'at least one snapshot must be kept');
@@ -154,7 +157,8 @@ export class SnapshotWriter {
     } catch (error) {
       this.#end(taking);
       giveUp(taking.target);
-      this.#fail(error);
+      if ((error as Error).cause instanceof ImageAbandoned) this.onOutgrown();
+      else this.#fail(error);
     }
     return 1;
   }

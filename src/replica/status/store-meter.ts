@@ -29,6 +29,11 @@ const SHRUNK_BYTES_MIN = 1 << 22;
  */
 const SETTLED_SHARE = 1 / 16;
 const SETTLED_TICKS = 25;
+/**
+ * The share of the state's limit that one snapshot may copy while keys are deleted. The budget has twice as much for
+ * copies, which also covers the table around them, and a second snapshot that is overdue.
+ */
+const COPIED_SHARE = 1 / 10;
 /** A shard's lanes and stored replies use about twice as much memory as its history, up to this size. */
 const LANE_BYTES_MAX = 1 << 22;
 /** A store merges its free blocks once this share of its memory has been freed. */
@@ -100,9 +105,20 @@ export class StoreMeter {
     this.#isInTheWay = freed >= SHRUNK_BYTES_MIN && this.#gauge.isSpent;
     if (!(isHalved || (this.#isInTheWay && !wasInTheWay)) || !this.#takesSnapshots) return;
     sizes[PEAK] = bytes;
-    sizes[SETTLING] = bytes;
-    this.#waitTicks = SETTLED_TICKS;
+    this.requestSnapshot();
     storeNumber(this.#words, STATUS_SHRUNK_WORD, appliedWatermark);
+  }
+
+  /** Makes `tick` ask for a snapshot once the store has stopped shrinking. */
+  requestSnapshot(): void {
+    this.#sizes[SETTLING] = this.#sizes[BYTES];
+    this.#waitTicks = SETTLED_TICKS;
+  }
+
+  /** Call it before a snapshot begins. */
+  limitCopies(): void {
+    const { store } = this.#machine;
+    if (store !== undefined) store.imageBytesMax = COPIED_SHARE * this.#gauge.limitBytes || Number.POSITIVE_INFINITY;
   }
 
   /** Call it once per tick. Returns true if the group should take a snapshot now. */
@@ -110,8 +126,7 @@ export class StoreMeter {
     const sizes = this.#sizes;
     if (this.#waitTicks === 0) return false;
     if (sizes[BYTES] >= (1 - SETTLED_SHARE) * sizes[SETTLING]) return --this.#waitTicks === 0;
-    sizes[SETTLING] = sizes[BYTES];
-    this.#waitTicks = SETTLED_TICKS;
+    this.requestSnapshot();
     return false;
   }
 
