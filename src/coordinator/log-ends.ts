@@ -88,7 +88,12 @@ export class LogEnds {
     const isPlaced = first >= 0 && first < shards && first % SHARDS_PER_MESSAGE === 0;
     if (this.#timer === undefined || !isPlaced || !Array.isArray(logEnds) || !Number.isFinite(atMs)) return;
     const reports = this.#reports.get(id) ?? [];
-    reports[first / SHARDS_PER_MESSAGE] = { ...message, receivedMs: performance.now() };
+    // A report says nothing about the time after its arrival, however far its sender's clock is ahead.
+    reports[first / SHARDS_PER_MESSAGE] = {
+      ...message,
+      atMs: Math.min(atMs, Date.now()),
+      receivedMs: performance.now(),
+    };
     this.#reports.set(id, reports);
     if (first + SHARDS_PER_MESSAGE < shards) return;
     if (isLast === true) this.#report([id]);

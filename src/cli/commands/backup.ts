@@ -129,13 +129,13 @@ function timeOf(text: string): number | undefined {
   try {
     const time = text.includes('[')
       ? Temporal.ZonedDateTime.from(text, { disambiguation: 'reject' })
-      : Temporal.Instant.from(text);
+      : Temporal.Instant.from(text.replace(/ (UTC|GMT)$/, 'Z'));
     return time.epochMilliseconds;
   } catch (cause) {
     const reason = (cause as Error).message.replace(/^Temporal error: |\.$/g, '');
     throw new FlagError(
       '--until',
-      `expected a time with its zone, such as 2027-01-04T21:40:00Z, got '${text.slice(0, 100)}' (${reason})`,
+      `expected a time with its zone as Z, an offset or a name in brackets, such as 2027-01-04T21:40:00Z, got '${text.slice(0, 100)}' (${reason})`,
     );
   }
 }

@@ -220,6 +220,7 @@ test('--until refuses a time that is ambiguous, impossible or in the future', as
     '2026-02-30T00:00Z': 'with its zone',
     '2026-10-25T02:30[Europe/Berlin]': 'with its zone',
     '2026-07-01T12:00+01:00[Europe/Berlin]': 'with its zone',
+    '2999-01-01 00:00:00.123 UTC': '2999-01-01T00:00:00.123Z is in the future',
     '2999-01-01 01:00:00.5+01': '2999-01-01T00:00:00.500Z is in the future',
     '2999-01-01T01:00:00+01:00[Europe/Berlin]': '2999-01-01T00:00:00.000Z is in the future',
     '2999-01-01T01:00[Europe/Berlin]': '2999-01-01T00:00:00.000Z is in the future',

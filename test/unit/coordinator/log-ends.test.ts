@@ -39,6 +39,15 @@ test('a majority without further votes proves the earliest of its times', async 
   assert.ok((await noted([1, 2, 3], { 2: [Date.now() + HOUR_MS, STORED] })) <= Date.now());
 });
 
+test('a report from a clock that is ahead proves nothing about the time after its arrival', async () => {
+  const realNow = Date.now;
+  // The second report names a slot that this node lacks.
+  const reports: Reports = { 2: [HOUR_MS, STORED], 3: [200, STORED + 1] };
+  const arrivals = [100, 100];
+  Date.now = () => arrivals.shift() ?? 200;
+  assert.is(await noted([1, 2, 3], reports).finally(() => (Date.now = realNow)), 100);
+});
+
 test('a further vote, lost votes, a standby, half of the voters and a change of members prove nothing', async () => {
   assert.is(await noted([1, 2, 3], { 2: [100, STORED + 1], 3: [100, -1] }), 0);
   for (const own of [STORED + 1, -1]) assert.is(await noted([1, 2, 3], { 2: [100, STORED] }, own), 0);
