@@ -27,6 +27,12 @@ const SEPARATED_PREFIX = ':/';
 
 const isInvalidKey = (error: unknown): boolean => (error as SynodError).code === 'ERR_SYNOD_KEY';
 
+const sharedAdapter = (namespace: string): SynodError =>
+  new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `This adapter cannot serve both the namespace ${JSON.stringify(namespace)} and another, or none. Create a separate KeyvSynod for each namespace.`,
+  );
+
 /** Keyv 6 assigns its namespace only to an adapter that has these methods. Some releases of Keyv 5 call them wrongly. */
 function furtherMethods(adapter: KeyvSynod): object {
   return {
@@ -38,8 +44,13 @@ function furtherMethods(adapter: KeyvSynod): object {
       return results;
     },
     async deleteMany(keys: string[]): Promise<boolean[]> {
+      // One key that fails must not keep the others in the cache.
+      const failed = (error: unknown): boolean => {
+        if (adapter.listenerCount('error') > 0) adapter.emit('error', error);
+        return false;
+      };
       const results: boolean[] = [];
-      for (const key of keys) results.push(await adapter.delete(key));
+      for (const key of keys) results.push(await adapter.delete(key).catch(failed));
       return results;
     },
   };
@@ -56,6 +67,9 @@ export class KeyvSynod extends EventEmitter {
   #namespace: string | undefined;
   /** Keyv 5 assigns the namespace even if it has none, and never asks for the capabilities. */
   #version: 5 | 6 | undefined;
+  /** True if the latest Keyv 6 that has taken this adapter has assigned no namespace, or if an earlier one has not. */
+  #awaitsNamespace = false;
+  #hasPlainUser = false;
   /**
    * Keyv 5 offers `iterator()` only if `opts.dialect` names a database on Keyv's fixed list. Synod is not on that list,
    * so this adapter reports etcd, the most similar one.
@@ -82,6 +96,8 @@ export class KeyvSynod extends EventEmitter {
   /** @internal Keyv 6 reads this before it looks for methods. Without capabilities, it passes times to live as Keyv 5 does. */
   get capabilities(): undefined {
     if (this.#version === undefined) Object.assign(this, furtherMethods(this));
+    this.#hasPlainUser ||= this.#awaitsNamespace;
+    this.#awaitsNamespace = true;
     this.#version ??= 6;
     return undefined;
   }
@@ -97,11 +113,9 @@ export class KeyvSynod extends EventEmitter {
   /** Called by Keyv. */
   set namespace(name: string | undefined) {
     const chosen = this.#namespace;
-    if (chosen && (chosen !== DEFAULT_NAMESPACE || this.#version === 6) && chosen !== name)
-      throw new SynodError(
-        'ERR_SYNOD_CONFIG',
-        `This adapter already serves the namespace ${JSON.stringify(chosen)}. Create a separate KeyvSynod for each namespace.`,
-      );
+    this.#awaitsNamespace = false;
+    if (chosen && (chosen !== DEFAULT_NAMESPACE || this.#version === 6) && chosen !== name) throw sharedAdapter(chosen);
+    if (name && this.#hasPlainUser) throw sharedAdapter(name);
     this.#namespace = name;
     this.#version ??= 5;
   }
@@ -186,6 +200,7 @@ export class KeyvSynod extends EventEmitter {
   /** The namespace of Keyv 5 is URL-escaped, because otherwise namespace `a` would also match the keys of `a/b`. */
   #prefix(): string {
     const name = this.#namespace ?? '';
+    if (name && this.#awaitsNamespace) throw sharedAdapter(name);
     return this.#version === 6 && name ? `/${name}${SEPARATOR}` : `${encodeURIComponent(name)}/`;
   }
 }

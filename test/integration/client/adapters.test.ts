@@ -63,6 +63,25 @@ test('Keyv 6 without a namespace lists and clears all of its own entries, and re
   assert.equal([await kv(host).count(''), await Array.fromAsync(users.iterator()), errors], [1, [['ann', 2]], []]);
 });
 
+test('Keyv 6 without a namespace shares an adapter only with its like, and deletes the valid keys of a batch', async () => {
+  const host = new KvCluster().process();
+  const store = new KeyvSynod(host);
+  const [one, other] = [new Keyv({ store }), new Keyv({ store })];
+  const errors: SynodError[] = [];
+  one.on('error', () => {});
+  other.on('error', (error) => errors.push(error));
+  await one.setMany(['a', 'b'].map((key) => ({ key, value: 1 })));
+  assert.equal(await other.deleteMany(['a', 'x'.repeat(2000), 'b']), [true, false, true]);
+  assert.throws(() => new Keyv({ store, namespace: 'users' }), /separate KeyvSynod/);
+
+  const taken = new KeyvSynod(host);
+  await new Keyv({ store: taken, namespace: 'users' }).set('ann', 1);
+  const plain = new Keyv({ store: taken });
+  plain.on('error', (error) => errors.push(error));
+  await plain.clear();
+  assert.equal([await kv(host).count(''), errors.map(({ code }) => code)], [1, ['ERR_SYNOD_KEY', 'ERR_SYNOD_CONFIG']]);
+});
+
 test('clear() deletes the keys that a stale read would miss', async () => {
   const [host, lagging] = [new KvCluster().process(), new KvCluster().process()];
   const read = host.read.bind(host);
