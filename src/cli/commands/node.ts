@@ -5,6 +5,7 @@
  */
 
 import { SynodError } from '../../base/errors.ts';
+import { printableJson } from '../../base/printable.ts';
 import { loadNodeConfig } from '../../config/load.ts';
 import type { Logger, NodeConfig } from '../../config/types.ts';
 import { NODE_SETTINGS } from '../../config/validate.ts';
@@ -122,8 +123,8 @@ function stderrLogger(isJson: boolean): Logger {
     (level: string) =>
     (fields: object, text: string): void => {
       const message = withFlagNames(text);
-      const known = Object.keys(fields).length === 0 ? '' : ` ${JSON.stringify(fields)}`;
-      console.error(isJson ? JSON.stringify({ level, ...fields, message }) : `${level}: ${message}${known}`);
+      const known = Object.keys(fields).length === 0 ? '' : ` ${printableJson(fields)}`;
+      console.error(isJson ? printableJson({ level, ...fields, message }) : `${level}: ${message}${known}`);
     };
   return { debug: () => {}, info: write('info'), warn: write('warning'), error: write('error') };
 }

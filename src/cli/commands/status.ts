@@ -61,7 +61,7 @@ async function runStatus({ values }: Call): Promise<number> {
     return EXIT_OK;
   }
   const text = Buffer.from(await client.get('/status')).toString();
-  if (isJson) process.stdout.write(text);
+  if (isJson) process.stdout.write(printableLines(text));
   else {
     const status = JSON.parse(text) as ClusterStatus | NodeStatus;
     const notes =

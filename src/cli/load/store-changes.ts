@@ -24,6 +24,6 @@ export async function watchChanges(host: ByteHost): Promise<UnchangedShare> {
 /** Returns a warning if most commands have changed nothing. */
 export function describeUnchanged(share: number | null): string[] {
   if (share === null || share <= 0.5) return [];
-  const remedy = 'If each is to create a record, put $n into its id.';
+  const remedy = 'If each is to create a record, give it an id with $n that no earlier run has used.';
   return [`${Math.round(100 * share)} % of the commands changed nothing, so --command may not be typical. ${remedy}`];
 }
