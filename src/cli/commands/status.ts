@@ -1,8 +1,8 @@
 /** `synod status` prints a running node's view of its cluster, its metrics, or whether it is ready. */
 
-import { printableLines } from '../../base/printable.ts';
 import type { ClusterStatus, NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { printableLines } from '../../base/printable.ts';
 import { HttpClient } from '../../client/remote/http-client.ts';
 import { CLIENT_FLAGS, clientOf, clientOptionsOf } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';

@@ -1,11 +1,12 @@
 /**
  * `synod top` is a terminal version of the web dashboard. It polls a node once a second and shows its overview.
  */
-import { printableJson } from '../../base/printable.ts';
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Overview, PastOverview } from '../../api/status/overview.ts';
 import { TOP_KEYS_DEFAULT } from '../../api/top-keys.ts';
 import { OWNERS_MAX } from '../../api/wire/kv/usage-protocol.ts';
+import { printableJson } from '../../base/printable.ts';
 import { remoteTopKeys } from '../../client/remote/top-keys.ts';
 import { addToHistory, emptyHistory } from '../../server/monitor/history.ts';
 import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';

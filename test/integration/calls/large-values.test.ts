@@ -8,7 +8,7 @@ import { openLocalNodes } from '../../support/local-nodes.ts';
 const [CALLERS, ROUNDS] = [12, 4];
 
 /** The sizes are close, so that a later value gets the buffer of an earlier one. */
-const valueOf = (name: string, n: number): Buffer =>
+const filledValue = (name: string, n: number): Buffer =>
   Buffer.alloc([5000, 70_000, 140_000][n % 3] + 37 * n, `${name} ${n},`);
 
 const test = suite('integration/calls/large-values');
@@ -33,10 +33,10 @@ test('concurrent large writes of a handle, a client and HTTP requests are all st
     },
   };
   const check = async (name: string, n: number): Promise<void> =>
-    assert.ok(valueOf(name, n).equals((await remote.get(`${name}-${n}`))?.value as Uint8Array), `${name}-${n}`);
+    assert.ok(filledValue(name, n).equals((await remote.get(`${name}-${n}`))?.value as Uint8Array), `${name}-${n}`);
   const caller = async (name: string, first: number): Promise<void> => {
     for (let n = first; n < CALLERS * ROUNDS; n += CALLERS) {
-      await writers[name](`${name}-${n}`, valueOf(name, n));
+      await writers[name](`${name}-${n}`, filledValue(name, n));
       await check(name, n);
     }
   };

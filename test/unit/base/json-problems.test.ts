@@ -6,8 +6,8 @@ import { findJsonProblem, isNoDouble } from '../../../src/base/json-problems.ts'
 const test = suite('base/json-problems');
 const problemOf = (text: string): string | undefined => findJsonProblem(Buffer.from(text), 1000, isNoDouble);
 
-test('a double is accepted as any language prints it', () => {
-  fc.assert(
+test('a double is accepted as any language prints it', async () => {
+  await fc.assert(
     fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (value) =>
       [value.toExponential(), value.toExponential(16).toUpperCase()].every((text) => !problemOf(`{"a":[${text}]}`)),
     ),

@@ -3,8 +3,8 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../../src/base/prng.ts';
-import { classWords, FINE_CLASSES } from '../../../../src/machine/kv/block.ts';
 import { ARENA_PAGE_BITS, ARENA_PAGE_MASK, ARENA_PAGE_WORDS, KvArena } from '../../../../src/machine/kv/arena.ts';
+import { classWords, FINE_CLASSES } from '../../../../src/machine/kv/block.ts';
 
 const test = suite('machine/kv/arena');
 

@@ -1,9 +1,8 @@
 /** The OpenAPI description and the server have the same paths, methods, statuses and content types. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DONE } from '../../../../src/api/wire/kv/message-commands.ts';
 import { RESTORE_PATH } from '../../../../src/api/net/paths.ts';
-import { encodeOperation } from '../../../../src/api/wire/kv/message-commands.ts';
+import { DONE, encodeOperation } from '../../../../src/api/wire/kv/message-commands.ts';
 import { OP_RESTORE } from '../../../../src/api/wire/kv/partition-format.ts';
 import { OPENAPI } from '../../../../src/server/http/openapi.ts';
 import { ROUTES } from '../../../../src/server/http/routes.ts';
