@@ -37,7 +37,6 @@ export const ID_MUTATIONS: readonly Mutation[] = [
     'tagOfId ?? tagOfPartitionKey(key)',
     "tagOfId ? Buffer.from('{other}') : tagOfPartitionKey(key)",
     "resharding misplaces a partition's ids",
-    UPGRADE,
   ),
   mutation(IMAGE, 'store.ids.after(0, this.#revision)', '0', 'a backup lacks the ids', ['sim/nodes/promises/model']),
 ];
