@@ -146,15 +146,20 @@ function checkPaths(settings: Settings, steps: readonly Step[]): void {
   }
 }
 
+/** These suites leave the number of shards to Synod, unless the run names one. */
+const DEFAULT_SHARDS: readonly string[] = [HEADLINE, 'service', 'replicated', 'counts'];
+
 function conditionLines(settings: Settings, machine: Machine, unused: readonly string[]): string[] {
   const { nodeVersion, cpuModel, cpus, memoryMb, gitCommit, gitDirty } = machine;
   const { shards, workers, durability, keys, payload, seconds, seed, config } = settings;
   const commit = `${gitCommit?.slice(0, 12) ?? 'none'}${gitDirty === true ? ' + changes' : ''}`;
   const contracts = process.env['SYNOD_CONTRACTS'] === '1' ? ', CONTRACTS ON' : '';
+  const hasOwnShards =
+    !settings.given.includes('shards') && settings.suites.some((one) => DEFAULT_SHARDS.includes(one));
   const applied = Object.keys({ ...settings.options, ...settings.nodeOptions });
   return [
     `Node.js ${nodeVersion}, ${cpus} × ${cpuModel}, ${memoryMb} MB, commit ${commit}${contracts}`,
-    `shards ${shards}, workers ${workers}, durability ${durability}, ${keys.toLocaleString('en-US')} keys, ` +
+    `shards ${hasOwnShards ? 'as in each case' : shards}, workers ${workers}, durability ${durability}, ${keys.toLocaleString('en-US')} keys, ` +
       `${payload}-byte values, ${seconds} s per case, seed ${seed}`,
     ...(applied.length === 0 ? [] : [`Also from ${config}: ${applied.join(', ')}`]),
     ...(unused.length === 0

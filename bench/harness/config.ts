@@ -33,6 +33,11 @@ export async function withConfig(flags: Settings): Promise<{ settings: Settings;
   return { settings: await withMachineShards(settings), unused };
 }
 
+/** Without `--shards`, the store gets Synod's default. The flag's own default is that of a machine. */
+export function storeShards({ given, shards, workers }: Settings): number {
+  return given.includes('shards') ? shards : validateOptions({ workers, durability: 'memory' }).shards;
+}
+
 /** A machine with `transactions: true` gets one shard. The case that runs a machine reports if it cannot be loaded. */
 async function withMachineShards(settings: Settings): Promise<Settings> {
   const definition = await definitionOf(settings.machine).catch(() => undefined);

@@ -1,11 +1,12 @@
 /** Formats the results of the suite `replicated` as one table, with a line for each system of each case. */
 import type { Row } from '../harness/row.ts';
+import { SHARDED } from '../suites/headline/cases.ts';
 import { SYSTEMS } from '../suites/replicated/cases.ts';
 import { warnings } from './headline-table.ts';
 import { cell, rounded, table, timesText, timeText } from './text.ts';
 
 const { synod: _, ...PEERS } = SYSTEMS;
-const OTHERS = { base: 'base build', ...PEERS };
+const OTHERS = { base: 'base build', sharded: `Synod with ${SHARDED} shards`, ...PEERS };
 const INSTALL = [
   'To install the peers from conda-forge:',
   '  micromamba create -y -p ~/synod-peers -c conda-forge postgresql valkey-server etcd',

@@ -1,9 +1,10 @@
 /** Formats the results of the suite `service` as one table, with a line for each side of each case. */
 import type { Row } from '../harness/row.ts';
+import { SHARDED } from '../suites/headline/cases.ts';
 import { warnings } from './headline-table.ts';
 import { cell, rounded, table, timesText, timeText } from './text.ts';
 
-const OTHERS = { base: 'base build', redis: 'Redis', floor: 'floor' };
+const OTHERS = { base: 'base build', sharded: `${SHARDED} shards`, redis: 'Redis', floor: 'floor' };
 /** The title of each column, its field for Synod, and the suffix of its field for another side. */
 const COLUMNS = [
   ['per second', 'opsPerSecond', 'PerSecond', rounded],

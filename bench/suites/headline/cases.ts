@@ -10,10 +10,15 @@ export interface HeadlineCase {
   name: string;
   setup: Setup;
   load: Load;
-  /** A floor, or the name of the case that has the same load in one process. */
-  beside: { floor: Floor } | { inProcess: string };
+  /**
+   * A floor, or the name of the case that has the same load in one process or with the default shards. In the last form,
+   * this case has SHARDED shards, and is left out if the run names a count.
+   */
+  beside: { floor: Floor } | { inProcess: string } | { unsharded: string };
 }
 
+/** The shard count that shows the price of sharding, here and in the suites `service` and `replicated`. */
+export const SHARDED = 4;
 export const CALLERS = 4096;
 /** With more callers, most of the skewed mix would wait for a few keys. */
 export const SKEWED_CALLERS = 256;
@@ -27,6 +32,8 @@ export const HEADLINE_CASES: readonly HeadlineCase[] = [
   { name: 'put-many', setup: 'store', load: 'put-many', beside: { floor: 'promises' } },
   { name: 'lanes', setup: 'store', load: 'lanes', beside: { floor: 'ring' } },
   { name: 'get', setup: 'store', load: 'get', beside: { floor: 'map' } },
+  { name: 'sharded-put', setup: 'store', load: 'put', beside: { unsharded: 'put-4096' } },
+  { name: 'sharded-lanes', setup: 'store', load: 'lanes', beside: { unsharded: 'lanes' } },
   { name: 'nodes-put-alone', setup: 'nodes', load: 'put-alone', beside: { inProcess: 'put-alone' } },
   { name: 'nodes-put-4096', setup: 'nodes', load: 'put', beside: { inProcess: 'put-4096' } },
   { name: 'nodes-put-many', setup: 'nodes', load: 'put-many', beside: { inProcess: 'put-many' } },

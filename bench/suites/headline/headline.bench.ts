@@ -7,6 +7,7 @@
 import { basename } from 'node:path';
 import { FlagError } from '../../../src/cli/args/flags.ts';
 import { failureOf } from '../../harness/compare.ts';
+import { storeShards } from '../../harness/config.ts';
 import { HEADLINE, type Settings } from '../../harness/flags.ts';
 import { type Context, withScratch } from '../../harness/harness.ts';
 import { watchMachine } from '../../harness/machine.ts';
@@ -15,7 +16,7 @@ import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
 import type { Progress, Step } from '../../harness/step.ts';
 import { type Closers, closing, type Version, versionsOf, warmUp } from '../calls/setup.ts';
 import { serviceSteps } from '../service/service.bench.ts';
-import { HEADLINE_CASES, type HeadlineCase, LOAD_TITLES, PEERS, type Setup } from './cases.ts';
+import { HEADLINE_CASES, type HeadlineCase, LOAD_TITLES, PEERS, SHARDED } from './cases.ts';
 import { openSetup } from './synod-loads.ts';
 import { commandsOf } from './user-machine.ts';
 import { openFloor, openPeer } from './yardsticks.ts';
@@ -28,8 +29,9 @@ type Field = Map<string, Contender>;
 
 export async function headlineSteps(settings: Settings, isSelected: (name: string) => boolean): Promise<Step[]> {
   // A user's machine gets a row on nodes in place of the row with ids, which only a store-backed machine can keep.
-  const isOffered = ({ name }: HeadlineCase): boolean =>
-    name !== (settings.machine === 'kv' ? 'machine-nodes' : 'machine-ids');
+  const isOffered = (one: HeadlineCase): boolean =>
+    one.name !== (settings.machine === 'kv' ? 'machine-nodes' : 'machine-ids') &&
+    !(isSharded(one) && settings.given.includes('shards'));
   const service = serviceSteps(HEADLINE, settings, isSelected);
   const cases = HEADLINE_CASES.filter((one) => isOffered(one) && isSelected(one.name));
   if (cases.length === 0) return service;
@@ -61,13 +63,30 @@ function stepOf(cases: readonly HeadlineCase[], settings: Settings): Step {
   };
 }
 
-/** Adds the in-process cases that the selected cases of three nodes are compared with. */
+/** Adds the cases that the selected ones are compared with. */
 function withCounterparts(cases: readonly HeadlineCase[]): HeadlineCase[] {
-  const names = cases.flatMap(({ name, beside }) => ('inProcess' in beside ? [name, beside.inProcess] : [name]));
+  const names = cases.flatMap((one) => [one.name, besideOf(one)]);
   return HEADLINE_CASES.filter(({ name }) => names.includes(name));
 }
 
-const besideOf = ({ beside }: HeadlineCase): string => ('floor' in beside ? `floor/${beside.floor}` : beside.inProcess);
+function besideOf({ beside }: HeadlineCase): string {
+  if ('floor' in beside) return `floor/${beside.floor}`;
+  return 'inProcess' in beside ? beside.inProcess : beside.unsharded;
+}
+
+const isSharded = ({ beside }: HeadlineCase): boolean => 'unsharded' in beside;
+const isStore = ({ setup }: HeadlineCase): boolean => setup === 'store' || setup === 'nodes';
+
+function shardsOf(one: HeadlineCase, settings: Settings): number {
+  if (isSharded(one)) return SHARDED;
+  return isStore(one) ? storeShards(settings) : settings.shards;
+}
+
+/** Groups the cases by the cluster that they share. The machine is first, so that a command that it refuses ends the run at once. */
+function byCluster(cases: readonly HeadlineCase[]): HeadlineCase[][] {
+  const sorted = cases.toSorted((a, b) => Number(b.setup === 'machine') - Number(a.setup === 'machine'));
+  return [...Map.groupBy(sorted, (one) => `${one.setup}/${isSharded(one)}`).values()];
+}
 
 /** Returns the writes that a peer has in flight beside this case, or undefined if no peer runs beside it. */
 function peerLoadOf({ load }: HeadlineCase, { smoke, inFlight }: Settings): number | undefined {
@@ -78,7 +97,7 @@ function peerLoadOf({ load }: HeadlineCase, { smoke, inFlight }: Settings): numb
 function estimate(cases: readonly HeadlineCase[], settings: Settings): number {
   const count = (values: unknown[]): number => new Set(values.filter((value) => value !== undefined)).size;
   const builds = settings.base === '' ? 1 : 2;
-  const clusters = builds * count(cases.map(({ setup }) => setup));
+  const clusters = builds * byCluster(cases).length;
   if (settings.smoke) return clusters * OPEN_SECONDS;
   const loads =
     builds * cases.length + count(cases.map(({ beside }) => ('floor' in beside ? beside.floor : undefined)));
@@ -90,13 +109,11 @@ function estimate(cases: readonly HeadlineCase[], settings: Settings): number {
 async function measure(cases: HeadlineCase[], context: Context, stack: Closers, progress: Progress): Promise<Field> {
   const { settings } = context;
   const field: Field = new Map();
-  // The machine is first, so that a command that it does not accept ends the run at once.
-  for (const setup of ['machine', 'store', 'nodes', 'machine-nodes'] as const) {
-    const own = cases.filter((one) => one.setup === setup);
-    if (own.length === 0) continue;
+  for (const own of byCluster(cases)) {
+    const ownContext = { ...context, settings: { ...settings, shards: shardsOf(own[0], settings) } };
     for (const [index, version] of (await versionsOf(settings)).entries()) {
-      progress(`warming up: ${setupTitle(setup, settings)}${index === 0 ? '' : ', in the base build'}`);
-      const contenders = await openCases(own, version, context, stack);
+      progress(`warming up: ${setupTitle(own[0], settings)}${index === 0 ? '' : ', in the base build'}`);
+      const contenders = await openCases(own, version, ownContext, stack);
       for (const [at, { name }] of own.entries()) field.set(index === 0 ? name : `base/${name}`, contenders[at]);
     }
   }
@@ -155,32 +172,29 @@ function turnsOf(cases: readonly HeadlineCase[], field: Field, settings: Setting
   return [...new Set(names)].flatMap((name) => field.get(name) ?? []);
 }
 
-function setupTitle(setup: Setup, { replicas, machine, nodeOptions }: Settings): string {
-  const what =
-    setup === 'store' || setup === 'nodes'
-      ? 'The store'
-      : machine === 'kv'
-        ? "A user's machine (store-backed wallets)"
-        : basename(machine);
+function setupTitle(one: HeadlineCase, settings: Settings): string {
+  const [{ setup }, { replicas, machine, nodeOptions }, shards] = [one, settings, shardsOf(one, settings)];
+  const userMachine = machine === 'kv' ? "A user's machine (store-backed wallets)" : basename(machine);
+  const what = `${isStore(one) ? 'The store' : userMachine}, ${shards} ${shards === 1 ? 'shard' : 'shards'}`;
   if (setup === 'store' || setup === 'machine')
     return `${what}, ${replicas} ${replicas === 1 ? 'replica' : 'replicas'} in one process`;
   return `${what}, 3 node processes over ${(nodeOptions.transport ?? 'tcp').replace(/tcp|rdma/, (name) => name.toUpperCase())}, called only at the leader`;
 }
 
-function titlesOf({ setup, load }: HeadlineCase, settings: Settings): Figures {
-  return { setup: setupTitle(setup, settings), title: LOAD_TITLES[load] };
+function titlesOf(one: HeadlineCase, settings: Settings): Figures {
+  return { setup: setupTitle(one, settings), title: LOAD_TITLES[one.load] };
 }
 
 function figuresOf(one: HeadlineCase, field: Field, settings: Settings): Figures {
   const isInProcess = one.setup === 'store' || one.setup === 'machine';
   const others = {
-    ['floor' in one.beside ? 'floor' : 'inProcess']: field.get(besideOf(one)),
+    [Object.keys(one.beside)[0]]: field.get(besideOf(one)),
     base: field.get(`base/${one.name}`),
     ...Object.fromEntries(PEERS.map(({ key }) => [key, field.get(`${key}/${peerLoadOf(one, settings)}`)])),
   };
   return {
     ...titlesOf(one, settings),
-    ...{ replicas: isInProcess ? settings.replicas : 3, shards: settings.shards, workers: settings.workers },
+    ...{ replicas: isInProcess ? settings.replicas : 3, shards: shardsOf(one, settings), workers: settings.workers },
     ...{ payloadBytes: settings.payload, keys: settings.keys, durability: settings.durability },
     ...{ peerInFlight: peerLoadOf(one, settings), command: settings.command },
     options: JSON.stringify({ ...settings.options, ...settings.nodeOptions }),

@@ -13,6 +13,7 @@ import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
 import type { Progress, Step } from '../../harness/step.ts';
 import { COPIES, versionOf } from '../../peers/servers.ts';
 import { type Closers, closing } from '../calls/setup.ts';
+import { SHARDED } from '../headline/cases.ts';
 import type { Side } from './backend.ts';
 import { casesOf, LOADS, type Load, PEERS_OF, type ReplicatedCase, SYSTEMS } from './cases.ts';
 import { buildsFor, type Deployment, DRIVERS, deploy, keysOf } from './deployment.ts';
@@ -45,6 +46,9 @@ function stepOf(load: Load, cases: readonly ReplicatedCase[], settings: Settings
     ...{ replicas: COPIES, keys: keysOf(load, settings), payloadBytes: load === 'put' ? settings.payload : null },
     ...('options' in sides['own'] && sides['own'].options),
   };
+  const { own } = sides;
+  if (load === 'put' && own.system === 'synod' && !smoke && !settings.given.includes('shards'))
+    sides['sharded'] = { ...own, options: { ...own.options, shards: SHARDED } };
   for (const system of PEERS_OF[load]) {
     const missing = DRIVERS[system].missing();
     if (missing === undefined) sides[system] = { system };

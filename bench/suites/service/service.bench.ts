@@ -6,6 +6,7 @@
  */
 import type { NodeOptions } from '../../../src/index.ts';
 import { failureOf } from '../../harness/compare.ts';
+import { storeShards } from '../../harness/config.ts';
 import { HEADLINE, type Settings } from '../../harness/flags.ts';
 import { type Context, withScratch } from '../../harness/harness.ts';
 import { watchMachine } from '../../harness/machine.ts';
@@ -14,6 +15,7 @@ import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
 import type { Progress, Step } from '../../harness/step.ts';
 import { missingRedis } from '../../peers/redis.ts';
 import { type Closers, closing, distsOf } from '../calls/setup.ts';
+import { SHARDED } from '../headline/cases.ts';
 import type { Side } from './backends.ts';
 import {
   DEPLOYMENTS,
@@ -93,9 +95,11 @@ function sidesOf(suite: ServiceSuite, deployment: Deployment, settings: Settings
   const options = optionsOf(deployment, settings);
   // The floor has no grants, and neither may the base build.
   const isUsual = deployment !== 'grants';
+  const showsShards = deployment === 'store' && suite !== HEADLINE && !settings.smoke && options.shards === undefined;
   return {
     own: { kind: 'synod', dist: own.href, options },
     ...(isUsual && settings.base !== '' && { base: { kind: 'synod', dist: base.href, options } }),
+    ...(showsShards && { sharded: { kind: 'synod', dist: own.href, options: { ...options, shards: SHARDED } } }),
     ...(missingRedis() === undefined && { redis: { kind: 'redis' } }),
     ...(isUsual && suite !== HEADLINE && { floor: { kind: 'floor' } }),
   };
@@ -109,8 +113,9 @@ async function measure(
   stack: Closers,
   progress: Progress,
 ): Promise<(Figures | string)[]> {
-  const { given, payload, seed, seconds, smoke, shards, durability } = settings;
+  const { given, payload, seed, seconds, smoke, durability } = settings;
   const [{ deployment }] = cases;
+  const shards = deployment === 'wallet' ? settings.shards : storeShards(settings);
   const keys = given.includes('keys') || smoke ? settings.keys : KEYS;
   const fields = cases.map((): Record<string, Contender> => ({}));
   if (!smoke) progress(`warming up: three processes with callers at each (${deployment})`);
