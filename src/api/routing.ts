@@ -33,6 +33,8 @@ export const HASH_RANGE = 2 ** 32;
  * counts as U+FFFD), finalized as in murmur3, as an unsigned number modulo `shards`.
  */
 export function groupOfKey(key: string, shards: number): GroupId {
+  // One shard needs no hash, unless the key may be invalid. A UTF-16 unit takes at most three bytes.
+  if (shards === 1 && typeof key === 'string' && key.length > 0 && 3 * key.length <= KEY_BYTES_MAX) return 0;
   const hash = hashOfKey(key) >>> 0;
   // Unless V8 knows that all three numbers have 32 bits, it takes a floating-point remainder, which is far slower.
   return shards === HASH_RANGE ? hash : (hash % (shards >>> 0)) >>> 0;
