@@ -7,6 +7,7 @@
  */
 import { copyRange } from '../base/copy-range.ts';
 import type { CallOptions, ReadOptions } from './options.ts';
+import { replyOrder } from './reply-order.ts';
 
 /**
  * Receives the outcome of commands and queries; `context` identifies the call. For each call, either `reply` or `fail`
@@ -19,6 +20,8 @@ export interface Receiver<Context> {
    */
   reply(context: Context, bytes: Uint8Array, offset: number, length: number): void;
   fail(context: Context, error: unknown): void;
+  /** @internal True if `reply` resolves promises only through `replyOrder` (api/reply-order). */
+  readonly keepsOrder?: boolean;
   /** The number of calls that a command stands for, if it is not one. */
   callsOf?(context: Context): number;
   /**
@@ -52,6 +55,7 @@ export type Resolve<Value> = (value: Value | PromiseLike<Value>) => void;
  * only its `resolve` function alive.
  */
 export class PromiseReceiver<Value> implements Receiver<Resolve<Value>> {
+  readonly keepsOrder = true;
   readonly decode: Decode<Value>;
 
   constructor(decode: Decode<Value>) {
@@ -60,7 +64,7 @@ export class PromiseReceiver<Value> implements Receiver<Resolve<Value>> {
 
   reply(resolve: Resolve<Value>, bytes: Uint8Array, offset: number, length: number): void {
     try {
-      resolve(this.decode(bytes, offset, length));
+      replyOrder.resolve(resolve, this.decode(bytes, offset, length));
     } catch (error) {
       this.fail(resolve, error);
     }

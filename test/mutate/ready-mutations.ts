@@ -9,6 +9,7 @@ const POLLED = 'coordinator/calls/polled-lanes';
 const READY = ['unit/replica/worker/ready-groups'];
 const SILENT = ['property/silent-ticks'];
 const REPLAY = ['unit/replica/worker/replay-order'];
+const [ORDER, SEVERAL] = ['api/reply-order', ['unit/coordinator/calls/several-lanes']];
 const POLLS = ['unit/coordinator/calls/polled-lanes'];
 
 export const READY_MUTATIONS: readonly Mutation[] = [
@@ -32,5 +33,9 @@ export const READY_MUTATIONS: readonly Mutation[] = [
   m('paxos/election', 'heartbeatTicks - tick - 1', 'heartbeatTicks - tick', 'visits: a heartbeat is late', SILENT),
   m('paxos/replica', 'state.holders !== 0 || this.grant.hasAsked || ', '', 'visits: a grant ends late', SILENT),
   m(POLLED, 'isFull || lane.hasNews', 'lane.hasNews', 'visits: the calls of a silent lane never time out', POLLS),
+  m(POLLED, 'replyOrder.end()', 'void 0', 'replies: a kept promise never resolves', SEVERAL),
+  m(ORDER, ' || distance <= this.#lastOfLane', '', "replies: tickets reorder a lane's promises", SEVERAL),
+  m(ORDER, ' || this.#kept[at] !== undefined', '', 'replies: an equal ticket loses a promise', SEVERAL),
+  m(ORDER, 'receiver.keepsOrder !== true', 'false', 'replies: a batch overtakes the calls before it', SEVERAL),
   m('replica/worker/replay-order', ' && nextPosition() < end', '', 'visits: each shard reads the whole log', REPLAY),
 ];

@@ -3,6 +3,7 @@
  * the reply, the receiver's context and a deadline, in arrays that grow as needed.
  */
 import type { Receiver } from '../../api/calls.ts';
+import { replyOrder } from '../../api/reply-order.ts';
 
 export interface PendingCall {
   receiver: Receiver<unknown>;
@@ -36,6 +37,7 @@ export class PendingCalls {
   #slots = new Array<unknown>(2 * INITIAL_CAPACITY).fill(undefined);
   #deadlines = new Float64Array(INITIAL_CAPACITY).fill(NEVER);
   #callCounts = new Int32Array(INITIAL_CAPACITY);
+  #tickets = new Int32Array(INITIAL_CAPACITY);
 
   /**
    * Registers a call under its request number. `oldest` is the lowest request number whose reply has not arrived. The
@@ -48,6 +50,7 @@ export class PendingCalls {
     this.#slots[2 * index + 1] = context;
     this.#deadlines[index] = deadline;
     this.#callCounts[index] = calls;
+    this.#tickets[index] = replyOrder.takeTicket();
     this.calls += calls;
   }
 
@@ -57,6 +60,7 @@ export class PendingCalls {
     const slots = new Array<unknown>(4 * capacity).fill(undefined);
     const deadlines = new Float64Array(2 * capacity).fill(NEVER);
     const callCounts = new Int32Array(2 * capacity);
+    const tickets = new Int32Array(2 * capacity);
     for (let number = oldest; number < oldest + capacity; number++) {
       const from = number & this.#mask;
       const to = number & mask;
@@ -64,11 +68,13 @@ export class PendingCalls {
       slots[2 * to + 1] = this.#slots[2 * from + 1];
       deadlines[to] = this.#deadlines[from];
       callCounts[to] = this.#callCounts[from];
+      tickets[to] = this.#tickets[from];
     }
     this.#mask = mask;
     this.#slots = slots;
     this.#deadlines = deadlines;
     this.#callCounts = callCounts;
+    this.#tickets = tickets;
   }
 
   /**
@@ -92,7 +98,9 @@ export class PendingCalls {
     const receiver = this.#slots[2 * index] as Receiver<unknown> | undefined;
     const context = this.#slots[2 * index + 1];
     this.#clear(index);
-    receiver?.reply(context, bytes, offset, length);
+    if (receiver === undefined) return calls;
+    replyOrder.select(this.#tickets[index], receiver);
+    receiver.reply(context, bytes, offset, length);
     return calls;
   }
 

@@ -2,6 +2,7 @@
  * The lanes of one thread that have calls in flight. An iteration polls those that a worker has updated, and the others
  * only once per millisecond, for their deadlines and refusals.
  */
+import { replyOrder } from '../../api/reply-order.ts';
 
 export const FULL_POLL_MS = 1;
 
@@ -53,19 +54,22 @@ export class PolledLanes {
   /** Returns the number of calls handled. */
   poll(): number {
     const lanes = this.#lanes;
-    const isFull = this.#count <= 1 || this.#isFullPollDue();
+    const hasSeveral = this.#count > 1;
+    const isFull = !hasSeveral || this.#isFullPollDue();
     let work = 0;
     let kept = 0;
     for (let i = 0; i < this.#count; i++) {
       const lane = lanes[i];
       if (lane === undefined) continue;
       const isPolled = isFull || lane.hasNews;
+      if (isPolled && hasSeveral) replyOrder.beginLane();
       if (isPolled) work += lane.poll();
       if (lanes[i] !== lane) continue;
       lanes[i] = undefined;
       if (!isPolled || !lane.becomeIdle()) lanes[kept++] = lane;
     }
     this.#count = kept;
+    if (hasSeveral) replyOrder.end();
     return work;
   }
 
