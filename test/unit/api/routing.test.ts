@@ -18,8 +18,13 @@ function reference(key: string): number {
 }
 
 function refusal(key: unknown): string {
+  assert.is(refusalWith(1, key), refusalWith(4, key));
+  return refusalWith(4, key);
+}
+
+function refusalWith(shards: number, key: unknown): string {
   try {
-    groupOfKey(key as string, 4);
+    groupOfKey(key as string, shards);
   } catch (error) {
     return (error as SynodError).code;
   }

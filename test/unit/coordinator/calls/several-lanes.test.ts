@@ -54,11 +54,11 @@ test('a receiver that resolves its promise itself keeps its place in its shard',
   assert.equal(await answer(shards), [0, -1, 1]);
 });
 
-test('whatever the tickets, each promise resolves once, and those of a lane in order', () => {
+test('whatever the tickets, each promise resolves once, and those of a lane in order', async () => {
   const near = fc.constantFrom(0, KEPT_TICKETS, 2 ** 29, 2 ** 30);
   const ticket = fc.tuple(near, fc.integer({ min: -4, max: 4 })).map(([base, more]) => (base + more) & (2 ** 30 - 1));
   const replies = new ReplyOrder();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(ticket), { maxLength: 4 }), (lanes) => {
       const resolved = lanes.map((): number[] => []);
       for (const [lane, tickets] of lanes.entries()) {
