@@ -81,13 +81,16 @@ export async function openPartition(file: string, tag: string, signal?: AbortSig
       if (machine.kind !== 'partitioned')
         throw noBackup(`${file} holds ${machineLabel(machine)}, which has no partitions. Nothing was changed.`);
       if (shard.shard === wanted) {
-        const stateAt = new Date(head.stateAt ?? head.madeAt);
         // A store of 0.13 may have no calendar.
-        const offsetMs = Math.round(shard.store?.calendarOffset || stateAt.getTime() - shard.logTimeMs);
+        const offsetMs = Math.round(
+          shard.store?.calendarOffset || Date.parse(head.stateAt ?? head.madeAt) - shard.logTimeMs,
+        );
+        const momentMs = shard.logTimeMs + offsetMs;
         return {
           machine: { ...machine, version: machine.convertedTo ?? machine.version },
-          momentMs: shard.logTimeMs + offsetMs,
-          stateAt,
+          momentMs,
+          // A backup of 0.13 may have been made long after its moment, and then only the shard's last batch tells that.
+          stateAt: new Date(head.stateAt ?? momentMs),
           entries: new PartitionReader(shard, tag, offsetMs).entries(),
           [Symbol.dispose]: close,
         };

@@ -284,7 +284,10 @@ test('a stored backup gives its values, its overdue timer and the ids that have 
     directory: join(scratch.root, 'other'),
     shards: 1,
   });
-  await db.restorePartition('ü', join(scratch.root, 'tenants.synod'));
+  const file = join(scratch.root, 'tenants.synod');
+  const { stateAt } = await db.restorePartition('ü', file);
+  const [, madeAt] = /"madeAt":"(.*?)"/.exec(readFileSync(file, 'latin1')) ?? [];
+  assert.ok(stateAt < new Date(madeAt) && stateAt > new Date(Date.parse(madeAt) - 60_000));
   assert.equal([await db.read('{ü}account:1', 'rang'), await db.read('{a}account:1', 'n')], [true, null]);
   assert.equal(await playRound(db, '{ü}', 1), [
     [-1, 1],
