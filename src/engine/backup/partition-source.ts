@@ -50,6 +50,7 @@ import {
   type Entry,
   type PartitionSource,
 } from '../../api/wire/kv/restore-format.ts';
+import { wordAt } from '../../base/bits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { isWithin, ownGeneration } from '../../machine/messages/generations.ts';
 import { isIdRecord, routeOfId } from '../resharding/build/record-merge.ts';
@@ -187,8 +188,10 @@ class PartitionReader {
   }
 
   /** Before DROPS_FROM, the record of an id has only the hash of its partition. Its form answers under either key. */
-  #isEarlierId({ words }: BackupRecord): boolean {
-    return isIdRecord(words, 0) && routeOfId(words, 0) === this.#route >>> 0;
+  #isEarlierId({ words, value }: BackupRecord): boolean {
+    if (!isIdRecord(words, 0) || routeOfId(words, 0) !== this.#route >>> 0) return false;
+    // The id of a write to the store has that hash too (machine/hosting/request-records).
+    return (wordAt(value, 8) & 0xffff00fe) === 1 << 16;
   }
 
   /** The record of a timer's name is derived from the one with its value. */

@@ -96,7 +96,9 @@ class RestoreStory {
     return result;
   }
 
-  #pay(key: string, number: number): Promise<unknown> {
+  async #pay(key: string, number: number): Promise<unknown> {
+    // The timers of one millisecond would fire in the order of their names.
+    await this.operator.around.world.sleep(2);
     return this.#call('propose', key, { type: 'pay', ms: this.#timerMs }, { id: `payment ${number}` });
   }
 
