@@ -286,8 +286,8 @@ test('a stored backup gives its values, its overdue timer and the ids that have 
   });
   const file = join(scratch.root, 'tenants.synod');
   const { stateAt } = await db.restorePartition('ü', file);
-  const [, madeAt] = /"madeAt":"(.*?)"/.exec(readFileSync(file, 'latin1')) ?? [];
-  assert.ok(stateAt < new Date(madeAt) && stateAt > new Date(Date.parse(madeAt) - 60_000));
+  // The file has no moment, so this is the date of its shard's last batch.
+  assert.is(stateAt.toISOString(), '2027-01-05T04:34:18.226Z');
   assert.equal([await db.read('{ü}account:1', 'rang'), await db.read('{a}account:1', 'n')], [true, null]);
   assert.equal(await playRound(db, '{ü}', 1), [
     [-1, 1],
