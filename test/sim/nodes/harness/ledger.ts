@@ -36,7 +36,7 @@ export interface Account {
   /** The shard's version at the time of the reply. */
   active: number;
   /** The timers that have not fired yet: the command that set each, and the log time before which it must not fire. */
-  timers: Record<string, { value: string; dueMs: number }>;
+  timers: Record<string, { value: string; dueMs: number; dueAt: number }>;
   /** The timers that fired early, twice, or after they were canceled or replaced. */
   strays: string[];
 }

@@ -43,14 +43,19 @@ function applied(before: Account | undefined, { value, timer }: LedgerCommand, c
   if (timer.ms === 0) context.cancelTimer(timer.name);
   else {
     context.setTimer(timer.name, timer.isDate ? new Date(Date.now() + timer.ms) : timer.ms, value);
-    timers[timer.name] = { value, dueMs: timer.isDate ? 0 : context.logTimeMs + timer.ms };
+    timers[timer.name] = {
+      value,
+      dueMs: timer.isDate ? 0 : context.logTimeMs + timer.ms,
+      dueAt: Date.now() + timer.ms,
+    };
   }
   return { ...account, timers };
 }
 
 function fired(before: Account, timer: Timer<string>, { logTimeMs }: ApplyContext): Account {
   const { [timer.name]: expected, ...timers } = before.timers;
-  const isRight = expected?.value === timer.value && expected.dueMs <= logTimeMs;
+  // A delay counts downtime, which only the date shows.
+  const isRight = expected?.value === timer.value && (expected.dueMs <= logTimeMs || expected.dueAt <= Date.now());
   return isRight ? { ...before, timers } : { ...before, strays: [...before.strays, timer.value] };
 }
 
