@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import expressSession from 'express-session';
-import Keyv from 'keyv';
+import Keyv, { KeyvBridgeAdapter } from 'keyv';
 import { kv } from 'synod';
 import { openTestCluster } from 'synod/testing';
 import { suite } from 'uvu';
@@ -49,18 +49,46 @@ test('each instance of Keyv 6 needs its own adapter, and keeps its entries where
   assert.equal(await new Keyv({ store, namespace: 'users' }).deleteMany(['ann', 'bob']), [true, false]);
 });
 
-test('Keyv 6 without a namespace lists and clears all of its own entries, and reaches no others', async () => {
+test('Keyv 6 without a namespace lists and clears all of its own entries, and says if it has left others', async () => {
   const host = new KvCluster().process();
   const [plain, users] = [{}, { namespace: 'users' }].map((more) => new Keyv({ store: new KeyvSynod(host), ...more }));
   const errors: SynodError[] = [];
   plain.on('error', (error) => errors.push(error));
-  await Promise.all([plain.clear(), users.set('ann', 2)]);
-  assert.is(await plain.get('users::ann'), undefined);
-  const own = Object.entries({ zoe: 1, '2001:db8::1': 3, 'users::ann': 4 });
-  for (const [key, value] of own) await plain.set(key, value);
+  const own = Object.entries({ '2001:db8::1': 3, zoe: 1 });
+  for (const [key, value] of own) await plain.set(key, value, 60_000);
+  await plain.set('gone::1', 1);
+  await plain.delete('gone::1');
   assert.equal(await Array.fromAsync(plain.iterator()), own);
   await plain.clear();
-  assert.equal([await kv(host).count(''), await Array.fromAsync(users.iterator()), errors], [1, [['ann', 2]], []]);
+  assert.equal([await kv(host).count(''), errors], [0, []]);
+  await Promise.all([plain.clear(), users.set('ann', 2), plain.set('a::b', 1)]);
+  errors.length = 0;
+  await plain.clear();
+  assert.equal([await plain.get('a::b'), await Array.fromAsync(users.iterator())], [undefined, [['ann', 2]]]);
+  assert.equal(
+    errors.map(({ code }) => code),
+    ['ERR_SYNOD_CONFIG'],
+  );
+});
+
+test('Keyv 6 finds every entry that 0.13 has stored, also with a separator of its own', async () => {
+  const host = new KvCluster().process();
+  const keys = ['/2001:db8::1', '/users::ann', '/prices|ann', '/carts#ann'];
+  await kv(host).putMany(keys.map((key, value) => [`keyv/${key}`, JSON.stringify({ value })]));
+  const [plain, users, prices] = [{}, { namespace: 'users' }, { namespace: 'prices' }].map(
+    (more) => new Keyv({ store: new KeyvSynod(host), ...more }),
+  );
+  Object.assign(prices.store, { namespaceSeparator: '|' });
+  const carts = new Keyv({
+    store: new KeyvBridgeAdapter(new KeyvSynod(host) as never, { namespaceSeparator: '#' }),
+    namespace: 'carts',
+  });
+  // A look at the capabilities is no second instance.
+  assert.ok(Reflect.get(users.store, 'capabilities'));
+  const found = [plain.get('2001:db8::1'), ...[users, prices, carts].map((one) => one.get('ann'))];
+  assert.equal(await Promise.all(found), [0, 1, 2, 3]);
+  await carts.clear();
+  assert.is(await kv(host).count(''), 3);
 });
 
 test('Keyv 6 without a namespace shares an adapter only with its like, and deletes the valid keys of a batch', async () => {
