@@ -5,7 +5,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
 import { typedProtocol, UNCHANGED } from '../../../src/api/wire/typed-protocol.ts';
-import { type Client, openClient } from '../../../src/client/index.ts';
+import { type Client, openClient } from '../../../src/client/remote/client.ts';
 import { bytes, combineMachines, defineMachine, json, kv, structured } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
