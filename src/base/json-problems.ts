@@ -49,11 +49,17 @@ export function findJsonProblem(json: Uint8Array, nestingMax: number, isRefused 
       if (at - from < EXACT_DIGITS && (json[at + 1] | LOWER_CASE) !== LOWER_E) continue;
       while (isOfNumber(json[at + 1])) at++;
       const text = readUtf8(json, from, at + 1);
-      if (isRefused(text, Number(text))) return `the number ${text.slice(0, NUMBER_SHOWN_MAX)} ${ROUNDED}`;
+      if (isRefused(text, Number(text))) return describe(text);
     } else if ((byte | LOWER_CASE) === CLOSING) depth -= 1;
     else if ((byte | LOWER_CASE) === OPENING && ++depth > nestingMax) return tooDeep(nestingMax);
   }
   return undefined;
+}
+
+function describe(number: string): string {
+  const shown = `the number ${number.slice(0, NUMBER_SHOWN_MAX)}`;
+  const isExact = INTEGER.test(number) && Number.isFinite(Number(number)) && BigInt(number) === BigInt(Number(number));
+  return isExact ? `${shown} is 2^53 or more in size, where most integers ${ROUNDED}` : `${shown} ${ROUNDED}`;
 }
 
 function closingQuote(json: Uint8Array, opening: number): number {

@@ -8,9 +8,16 @@ const TEMPORAL = ['unit/machine/temporal-values'];
 const ADVICE = ['unit/api/codecs/advice'];
 
 export const EDGE_MUTATIONS: readonly Mutation[] = [
-  m('server/http/routes', 'isEncoded(exchange) ?', 'true ?', 'edges: a body chooses its key', BODIES),
-  m('server/http/session-routes', 'isEncoded(exchange) ?', 'true ?', "edges: a session's body chooses its key", BODIES),
-  m('server/http/bodies', '=== LEVEL_OF_013', '=== 0', 'edges: the command line of 0.13 stops working', BODIES),
+  m('server/http/routes', 'isEncoded(exchange, target, body)', 'true', 'edges: a body chooses its key', BODIES),
+  m(
+    'server/http/session-routes',
+    'isEncoded(exchange, target, given)',
+    'true',
+    "edges: a session's body chooses its key",
+    BODIES,
+  ),
+  m('server/http/bodies', '!== LEVEL_OF_013', '!== 0', 'edges: the command line of 0.13 stops working', BODIES),
+  m('server/http/bodies', 'isUpgrading ||', 'true ||', "edges: a user's header reaches any key", BODIES),
   m('client/remote/client', 'bytes = isValue ?', 'bytes = false ?', 'edges: a Buffer chooses its key', BODIES),
   m(VALUE, '!startsWithMark(value)', 'true', "edges: a raw machine's body calls the store", BODIES),
   m(VALUE, "codec === 'json'", 'false', 'edges: a long id is rounded', BODIES),

@@ -5,6 +5,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
 import { typedProtocol, UNCHANGED } from '../../../src/api/wire/typed-protocol.ts';
+import { RULES_13 } from '../../../src/base/rules.ts';
 import { type Client, openClient } from '../../../src/client/remote/client.ts';
 import { bytes, combineMachines, defineMachine, json, kv, structured } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
@@ -87,8 +88,15 @@ for (const [name, [key, other, fields]] of Object.entries(STATES))
     }
     assert.is(await kv(db).get('a'), undefined);
     const target = `/propose?key=${encodeURIComponent(key)}`;
-    for (const [mark, headers] of [['&encoded=true'], ['&shards=1'], ['', { 'synod-level': '5' }]] as const)
-      assert.is(latin1(await node.post(target + mark, keyed(other, one, true), headers)), '\0ann\x01');
+    for (const mark of ['&encoded=true', '&shards=1'])
+      assert.is(latin1(await node.post(target + mark, keyed(other, one, true))), '\0ann\x01');
+
+    const asOf013 = async (body: Uint8Array) => latin1(await node.post(target, body, { 'synod-level': '5' }));
+    assert.is(await asOf013(keyed(key, one, true)), '\0bob\x01');
+    assert.not.match(await asOf013(marked(kv.delete(key))), 'Upgrade');
+    for (const value of values) assert.match(await asOf013(value), 'Upgrade the command line');
+    db.inBytes.rollout.knownRules.fill(RULES_13);
+    assert.is(await asOf013(keyed(other, one, true)), '\0ann\x01', 'during the upgrade');
   });
 
 for (const [name, codec] of Object.entries({ json, 'json.of': ANY_JSON }))

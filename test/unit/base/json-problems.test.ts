@@ -17,9 +17,10 @@ test('a double is accepted as any language prints it', async () => {
 });
 
 test('a number that no double stands for is found', () => {
-  const long = ['9007199254740992', '-1234567890123456789', '9007199254740993.0', '0.1234567890123456789'];
+  const long = ['9007199254740993', '-1234567890123456789', '9007199254740993.0', '0.1234567890123456789'];
   for (const text of [...long, '1.0000000000000001', '1E400', '-1e-400', '3e-324'])
     assert.match(String(problemOf(`{"\\"":[1,${text}]}`)), `the number ${text} would be rounded`);
+  assert.match(String(problemOf('9007199254740992')), 'is 2^53 or more in size');
 });
 
 test('the limit of nesting counts only what is open', () => {
