@@ -7,7 +7,6 @@ const SIDECAR = 'machine/hosting/sidecar';
 const SOURCE = 'engine/backup/partition-source';
 const STEPS = ['unit/machine/partition-restores'];
 const CALLS = ['integration/machines/restore-partition'];
-const STORIES = ['sim/nodes/tenants/restores'];
 
 const mutation = (file: string, find: string, replace: string, why: string, killers = STEPS): Mutation =>
   m(file, find, replace, `restores: ${why}`, killers);
@@ -24,6 +23,6 @@ export const TENANT_RESTORE_MUTATIONS: readonly Mutation[] = [
   mutation(OPERATIONS, 'restores?.discard(restore);', ';', 'a restore outlives a drop'),
   mutation(OPERATIONS, 'this.#messages.generations.isOfRestore(tag, id)', 'false', 'a late step starts again'),
   mutation(SOURCE, 'yield* this.#messages();', '', "a backup's own messages are lost", CALLS),
-  mutation(SOURCE, 'return this.#packed.read(record);', 'return [];', 'a backup lacks what was packed', STORIES),
+  mutation(SOURCE, 'return this.#packed.read(record);', 'return [];', 'a backup lacks what was packed'),
   mutation('client/remote/partition-calls', 'await afterWrites(caller, name, limits);', '', 'a drop overtakes', CALLS),
 ];

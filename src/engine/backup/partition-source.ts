@@ -119,7 +119,8 @@ function* paced(records: Iterable<BackupRecord>): Generator<BackupRecord | undef
   }
 }
 
-class PartitionReader {
+/** Turns the records of one shard into the entries of a partition. */
+export class PartitionReader {
   readonly #shard: BackupShard;
   readonly #tag: Uint8Array;
   readonly #route: number;

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert';
 import { BYTES_RECEIVER, callCommand, senderOf } from '../../../src/api/calls.ts';
 import { encodeHold, encodeOperation, encodeRelease } from '../../../src/api/wire/kv/message-commands.ts';
 import { OP_RESTORE } from '../../../src/api/wire/kv/partition-format.ts';
-import { openClient } from '../../../src/client/index.ts';
+import { openClient } from '../../../src/client/remote/client.ts';
 import { restorePartition } from '../../../src/client/restore-partition.ts';
 import { combineMachines, defineMachine, failedMessages, failedTimers, kv, structured } from '../../../src/index.ts';
 import { SWEPT_PER_STEP } from '../../../src/machine/kv/dropped-partitions.ts';
@@ -139,7 +139,7 @@ test("a backup's messages within the partition arrive once, and those under way 
   await sendAll('backup');
   const file = await backUp(db, scratch);
   await sendAll('later');
-  await db.restorePartition('a', file);
+  await restorePartition(db.inBytes, 'a', file, undefined);
   await operate(encodeRelease(hold));
   await db.delivered();
   assert.equal(await Promise.all(['{a}own', '{a}payee', '{b}payee', '{b}payer'].map((key) => db.read(key, 'values'))), [

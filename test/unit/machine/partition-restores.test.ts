@@ -26,10 +26,11 @@ import {
 import { Prng } from '../../../src/base/prng.ts';
 import { PARTITION_RESTORES_FROM, RULES_13 } from '../../../src/base/rules.ts';
 import { PiecePacker } from '../../../src/client/restore-pieces.ts';
+import { PartitionReader } from '../../../src/engine/backup/partition-source.ts';
 import { combineMachines } from '../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { SWEPT_PER_STEP } from '../../../src/machine/kv/dropped-partitions.ts';
-import { blocksWith } from '../../../src/machine/kv/key-walk.ts';
+import { blocksWith, keyOfBlock } from '../../../src/machine/kv/key-walk.ts';
 import type { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { REPLY_OK, REPLY_UNPACKING } from '../../../src/rings/layout.ts';
 import { AppliedMachine, START_MS } from '../../support/applied-machine.ts';
@@ -273,6 +274,24 @@ test('a command of the store and a migration find the whole partition', () => {
   migrated.switchTo(2);
   migrated.apply();
   assert.equal([migrated.read('{a}z', 'migrated'), migrated.leftovers], [7, 0]);
+});
+
+test('a shard that is still unpacking gives the whole partition to the reader of its backup', () => {
+  const shard = new Shard();
+  const entries = [...TENANT, value('k', 'ttl', 1, START_MS + 9000), timer('t', START_MS + 8000)];
+  shard.switch(entries);
+  assert.ok(shard.leftovers > 1);
+  const { store, calendarOffset } = (shard.machine.store as KvMachine).records;
+  const records = blocksWith(store, NOTHING).map((block) => ({
+    ...{ key: keyOfBlock(store, block), expiry: store.expiry(block), revision: 0, words: new Int32Array(0) },
+    value: store
+      .region(block)
+      .bytes.slice(4 * store.valueAt(block), 4 * store.valueAt(block) + store.valueLength(block)),
+  }));
+  const reader = new PartitionReader({ shard: 0, logTimeMs: shard.logTimeMs, records } as Any, '{a}', calendarOffset);
+  const shown = (all: Iterable<Any>): string[] =>
+    Array.from(all, ({ kind, timeMs, key, value: bytes }) => `${kind} ${timeMs} ${[...key]} ${[...bytes]}`).sort();
+  assert.equal(shown(reader.entries()), shown(entries));
 });
 
 test('damaged steps neither stop the shard nor reach another partition', () => {
