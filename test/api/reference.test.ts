@@ -63,7 +63,7 @@ test('the page on limits has the values of the constants', () => {
     'Workers per replica': WORKERS_MAX,
     "A snapshot of one shard's plain state": limits.IMAGE_BYTES_MAX,
     'Open lanes per shard': limits.LANES_PER_GROUP_MAX,
-    'Sessions per shard': limits.SESSIONS_MAX,
+    'Sessions per shard, attached or not': limits.SESSIONS_MAX,
     'A routing key, or a key of the store': limits.KEY_BYTES_MAX,
     'A command or a query': limits.PAYLOAD_BYTES_MAX,
     'A command of the store': limits.KV_COMMAND_BYTES_MAX,

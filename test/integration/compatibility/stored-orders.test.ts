@@ -29,18 +29,20 @@ const [RELEASE_04, ...WITH_RESHARDING] = RELEASES;
 
 type Handle = Opened<Cluster | Node, UntypedMachine>;
 
-async function assertQueue(handle: Handle): Promise<void> {
+/** Since 0.13 a log dates its entries, so the fixture's age counts as downtime, and has outlasted the delay of one job. */
+async function assertQueue(handle: Handle, isDated: boolean): Promise<void> {
   const jobs = queue<string>(handle, 'mail');
   for (const id of ['done', 'first']) await jobs.add(id, { id });
-  assert.equal([await jobs.status(), await jobs.delayed()], [{ waiting: 3, taken: 0, failed: 1 }, 1]);
+  assert.equal([await jobs.status(), await jobs.delayed()], [{ waiting: 3, taken: 0, failed: 1 }, isDated ? 0 : 1]);
+  const due = ['first', 'second', ...(isDated ? ['delayed'] : [])];
   const stop = new AbortController();
   const seen: string[] = [];
   const work = async ({ value }: { value: string }): Promise<void> => {
-    if (seen.push(value) === 2) stop.abort();
+    if (seen.push(value) === due.length) stop.abort();
   };
   await jobs.process(work, { signal: stop.signal });
   for await (const { error } of jobs.failed()) seen.push(error);
-  assert.equal(seen, ['first', 'second', 'no such address']);
+  assert.equal(seen, [...due, 'no such address']);
 }
 
 async function assertWhole(handle: Handle, commit: string): Promise<void> {
@@ -56,7 +58,7 @@ async function assertWhole(handle: Handle, commit: string): Promise<void> {
   const lines = ['GET place', 'SELECT 1', 'GET place', 'SELECT 15', 'GET place', 'PERSIST place'];
   const replies = await askRedis({ RespServer, RedisListener }, handle, ...lines);
   assert.is(replies.replaceAll('\r\n', ' '), '$4 zero +OK $3 one +OK $4 last :1 +OK ');
-  if (commit !== RELEASE_04) await assertQueue(handle);
+  if (commit !== RELEASE_04) await assertQueue(handle, commit === RELEASES.at(-1));
 }
 
 /** Opens three stored nodes, checks their data, and passes the first to `check`. */

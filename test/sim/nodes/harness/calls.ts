@@ -228,7 +228,7 @@ export function perform(handle: Handle, calls: readonly Call[]): Promise<Outcome
   return Promise.all(
     calls.map(async ({ name, keys, values = [], options, ...rest }) => {
       try {
-        // The workloads' keys begin with their hash tags, as the values of a store-backed machine do.
+        // Some calls read a machine's values. The workloads' own keys do not begin with '{', so that a machine can be added.
         const store = kv(handle, { machineValues: true, ...(rest.reusesBuffer === true && { codec: REUSING_CODEC }) });
         const context = { handle, store, keys, values, key: keys[0], value: values[0], ...rest };
         const result = CALLS[name]({ ...context, options: { timeout, ...options } });

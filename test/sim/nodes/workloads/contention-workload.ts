@@ -32,7 +32,7 @@ export class ContentionWorkload implements Workload {
     if (timeline.isOpen || prng.chance(0.5)) return;
     if ((this.#keys.at(-1)?.history.size ?? APPENDS_MAX) >= APPENDS_MAX)
       this.#keys.push({
-        key: `{shared${this.#appends}}`,
+        key: `/{shared${this.#appends}}`,
         history: new AppendHistory(),
         began: timeline.now(),
       });

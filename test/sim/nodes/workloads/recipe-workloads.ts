@@ -11,11 +11,12 @@ import type { Process } from '../system/world.ts';
 import type { LedgerWorkload } from './ledger-workload.ts';
 import type { Dump, Workload } from './workloads.ts';
 
-const LOCK = '{l}lock';
-const QUEUE = '{q}';
-/** The store-backed ledger keeps its holds under this prefix too. */
-const EXPIRING = `{${KEYS[0]}}~`;
-const BULK = '{bulk}';
+const LOCK = '/{l}lock';
+const QUEUE = '/{q}';
+/** The store-backed ledger keeps its holds under this prefix. */
+const HOLDS = `{${KEYS[0]}}~`;
+const EXPIRING = `/${HOLDS}`;
+const BULK = '/{bulk}';
 
 /** Two callers compete for one lock. Tokens must rise, and the guarded writes must have the order of their tokens. */
 export class LockWorkload implements Workload {
@@ -146,8 +147,9 @@ export class LeaseWorkload implements Workload {
 }
 
 function untilExpired(clients: Clients, { host }: Dump): Promise<void> {
-  const count = () => clients.insist<number>(host, { name: 'count', keys: [EXPIRING] });
-  return clients.operator.until('all short-lived keys have expired', async () => (await count()) === 0);
+  const isEmpty = async (prefix: string) => (await clients.insist(host, { name: 'count', keys: [prefix] })) === 0;
+  const haveExpired = async () => (await isEmpty(EXPIRING)) && isEmpty(HOLDS);
+  return clients.operator.until('all short-lived keys have expired', haveExpired);
 }
 
 /**
@@ -184,7 +186,8 @@ export class MassExpiry implements Workload {
           (await clients.send(endpoint, [{ name: 'putMany', keys: keys(), values: ['1'], options: { ttlMs } }]))[0],
         );
     if (!this.#isDone) return;
-    const [{ result = holds }] = await clients.send(clients.pick(), [{ name: 'count', keys: [EXPIRING] }]);
+    const prefix = isStoreBacked ? HOLDS : EXPIRING;
+    const [{ result = holds }] = await clients.send(clients.pick(), [{ name: 'count', keys: [prefix] }]);
     // The clock of real processes advances only at events, and log time is rounded to milliseconds.
     if ((result as number) < holds) await world.sleep(0);
     if ((result as number) < holds && world.now + 2 < startMs + ttlMs && timeline.isIntactSince(began))
@@ -193,7 +196,7 @@ export class MassExpiry implements Workload {
     const calls: Promise<unknown>[] = [];
     for (let left = 16; left > 0; left--) {
       if (clients.operator.hasMachine) calls.push(this.#ledger.call(clients.pick(), KEYS[0], true));
-      else calls.push(clients.send(clients.pick(), [{ name: 'put', keys: [`{${KEYS[0]}}late`], values: ['1'] }]));
+      else calls.push(clients.send(clients.pick(), [{ name: 'put', keys: [`/{${KEYS[0]}}late`], values: ['1'] }]));
       await world.sleep(Math.max(0.3, network.latencyMs / 2));
     }
     await Promise.all(calls);

@@ -89,7 +89,7 @@ export class StoreWorkload implements Workload {
   async round(): Promise<void> {
     const { coverage, features, operator } = this.#clients;
     const prng = this.#prng;
-    if (this.#sequences.at(-1)?.isRetired !== false) this.#sequences.push(new Sequence(`{s${this.#sequences.length}}`));
+    if (this.#sequences.at(-1)?.isRetired !== false) this.#sequences.push(new Sequence(`/{s${this.#sequences.length}}`));
     const sequence = this.#sequences[this.#sequences.length - 1];
     const endpoint = this.#clients.pick();
     const isBurst = features.has('unawaited calls') && prng.chance(0.4);
@@ -198,7 +198,7 @@ export class StoreWorkload implements Workload {
   /** A watch may end early during a fault. In a healthy cluster it must deliver a write that follows its start. */
   #auditWatch({ host }: Dump): Promise<void> {
     return this.#clients.operator.until(`a watch at node ${host.id} delivers`, async () => {
-      const keys = [`{w}${++this.#values}`];
+      const keys = [`/{w}${++this.#values}`];
       const [{ result: changes }, { result: revision }] = await this.#clients.send(host, [
         { name: 'watch', keys, count: 1 },
         { name: 'put', keys, values: ['1'] },
@@ -211,7 +211,7 @@ export class StoreWorkload implements Workload {
   async finish({ host }: Dump): Promise<void> {
     if (!this.#clients.features.has('watches')) return;
     await this.#clients.operator.until(`a resumed watch at node ${host.id} delivers`, async () => {
-      const keys = [`{w}${++this.#values}`];
+      const keys = [`/{w}${++this.#values}`];
       const puts = ['1', '2'].map((value): Call => ({ name: 'put', keys, values: [value] }));
       const [after, revision] = (await this.#clients.send(host, puts)).map(
         ({ result }) => result as number | undefined,

@@ -145,7 +145,7 @@ export class Workloads {
 
   /** Writes a new key through `host`, which every audit compares. A large write takes a while to travel. */
   async write(host: Host, isLarge: boolean): Promise<void> {
-    const keys = [`{s}${++this.#writes}`, ...new Array<string>(isLarge ? LARGE_WRITE_VALUES : 0).fill('{bulk}')];
+    const keys = [`/{s}${++this.#writes}`, ...new Array<string>(isLarge ? LARGE_WRITE_VALUES : 0).fill('/{bulk}')];
     await this.#clients.send(host, [{ name: 'putMany', keys, values: [isLarge ? 'x'.repeat(3000) : '1'] }]);
   }
 
@@ -158,7 +158,7 @@ export class Workloads {
   }
 
   async #dump(host: Host): Promise<Dump> {
-    const listed = await this.#clients.insist<KeyedEntry<string, string>[]>(host, { name: 'list', keys: ['{s'] });
+    const listed = await this.#clients.insist<KeyedEntry<string, string>[]>(host, { name: 'list', keys: ['/{s'] });
     return { host, entries: new Map(listed.map(({ key, value, revision }) => [key, { value, revision }])) };
   }
 
