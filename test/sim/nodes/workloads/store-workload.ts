@@ -89,7 +89,8 @@ export class StoreWorkload implements Workload {
   async round(): Promise<void> {
     const { coverage, features, operator } = this.#clients;
     const prng = this.#prng;
-    if (this.#sequences.at(-1)?.isRetired !== false) this.#sequences.push(new Sequence(`/{s${this.#sequences.length}}`));
+    if (this.#sequences.at(-1)?.isRetired !== false)
+      this.#sequences.push(new Sequence(`/{s${this.#sequences.length}}`));
     const sequence = this.#sequences[this.#sequences.length - 1];
     const endpoint = this.#clients.pick();
     const isBurst = features.has('unawaited calls') && prng.chance(0.4);
