@@ -59,6 +59,13 @@ async function disrupt(scene: Scene, lateMs: number, fault: () => Promise<unknow
   await (await insisting)?.();
 }
 
+/** Nodes that are closing may still elect leaders, which they do not report. Each leaves out the time since the last. */
+async function stopAll({ operator, callers, now }: Scene): Promise<void> {
+  const from = now();
+  await operator.stop(operator.members);
+  callers.model.postpone(now() - from);
+}
+
 /** Lets real time pass while no node runs. The stop often ends just before a deadline. */
 function skipTime({ operator, callers, now }: Scene): void {
   const { prng, around } = operator;
@@ -104,7 +111,7 @@ async function reshard(scene: Scene, how: true | 'rolling'): Promise<void> {
   const { operator } = scene;
   const shards = otherShards(operator);
   operator.around.settings.shards = shards;
-  if (how === true) await operator.stop(operator.members);
+  if (how === true) await stopAll(scene);
   for (const host of operator.members) {
     host.commandLine = { members: host.commandLine.members, shards, reshard: how };
     if (how === true) continue;
@@ -211,8 +218,7 @@ async function wrongClocks(scene: Scene): Promise<void> {
 export const EPISODES: Readonly<Record<string, Episode>> = {
   'full stop': {
     weight: 6,
-    run: (scene) =>
-      disrupt(scene, CHANGE_MS, () => scene.operator.stop(scene.operator.members).then(() => startAll(scene))),
+    run: (scene) => disrupt(scene, CHANGE_MS, () => stopAll(scene).then(() => startAll(scene))),
   },
   restore: { weight: 2, run: restore },
   resharding: { weight: 1, run: (scene) => disrupt(scene, CHANGE_MS, () => reshard(scene, true)) },
