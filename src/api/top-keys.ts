@@ -1,9 +1,9 @@
 /** The options and the result of `topKeys`, which handles and remote clients share. */
 import { SynodError } from '../base/errors.ts';
+import { OWNERS_MAX } from '../base/limits.ts';
 import { show } from './invalid.ts';
 import { checkOptionNames } from './option-names.ts';
 import type { CallOptions } from './options.ts';
-import { OWNERS_MAX } from './wire/kv/usage-protocol.ts';
 
 /** The time for which `topKeys` counts calls. It is not part of the call's timeout. */
 export const MEASURED_MS = 1000;

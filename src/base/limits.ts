@@ -37,6 +37,8 @@ export const PAYLOAD_BYTES_MAX = 1 << 20;
 /** The limit of a cluster whose directories record none. The load generators need no more either. */
 export const PAYLOAD_BYTES_SMALL = 1 << 16;
 export const KEY_BYTES_MAX = 1024;
+/** The most keys or partitions that `topKeys` lists. */
+export const OWNERS_MAX = 100;
 /** The routing key that precedes a payload, and its header, may exceed `payloadBytesMax` by this many bytes. */
 export const KEY_HEADROOM_BYTES = 8 + KEY_BYTES_MAX;
 export const REPLY_BYTES_MAX = 1 << 20;

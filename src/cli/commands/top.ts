@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Overview, PastOverview } from '../../api/status/overview.ts';
 import { TOP_KEYS_DEFAULT } from '../../api/top-keys.ts';
-import { OWNERS_MAX } from '../../api/wire/kv/usage-protocol.ts';
+import { OWNERS_MAX } from '../../base/limits.ts';
 import { printableJson } from '../../base/printable.ts';
 import { remoteTopKeys } from '../../client/remote/top-keys.ts';
 import { addToHistory, emptyHistory } from '../../server/monitor/history.ts';

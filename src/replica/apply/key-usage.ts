@@ -7,12 +7,11 @@ import { CallTally } from '../../api/wire/kv/call-tally.ts';
 import {
   type KeyForm,
   type Measured,
-  OWNERS_MAX,
   type Scanned,
   USAGE_HEADER_BYTES,
   type UsageQuery,
 } from '../../api/wire/kv/usage-protocol.ts';
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { KEY_BYTES_MAX, OWNERS_MAX } from '../../base/limits.ts';
 import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
 import type { HostedMachine } from '../../machine/hosted-machine.ts';
 import { KvMachine } from '../../machine/kv/machine.ts';

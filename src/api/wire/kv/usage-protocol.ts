@@ -12,8 +12,6 @@ import { isMarked } from './sidecar-mark.ts';
 
 export const KV_USAGE = 29;
 export const USAGE_HEADER_BYTES = SIDECAR_PREFIX_BYTES + 1;
-/** The most owners in a list. */
-export const OWNERS_MAX = 100;
 
 /** What tells a machine's calls and values from those of the store. */
 export type KeyForm = Pick<Routing, 'isKvBeside' | 'isStoreBacked' | 'isPartitioned'>;
