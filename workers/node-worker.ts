@@ -6,7 +6,7 @@
 import { SynodError } from '../src/base/errors.ts';
 import { IDLE_MS } from '../src/base/limits.ts';
 import { hostThread } from '../src/coordinator/workers/thread-sharing.ts';
-import { describeOpened, type NodeTaskData, type NodeTaskMessage } from '../src/engine/node-task.ts';
+import { describeOpened, type NodeTaskData, type NodeTaskMessage } from '../src/handles/node-task.ts';
 import { openNode } from '../src/open/open-node.ts';
 import { loadNative } from '../src/platform/addon/binding.ts';
 import { WORKER_HEARTBEAT_WORD } from '../src/rings/layout.ts';

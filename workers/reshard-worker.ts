@@ -1,7 +1,7 @@
-/** The entry point of the thread that builds the shards of another count (engine/resharding/build/builder-thread.ts). */
-import { type HandedOverRestore, stageHandedOver } from '../src/engine/backup/restore-stage.ts';
-import { type BuilderTask, serveTask } from '../src/engine/resharding/build/builder-thread.ts';
-import { type GenerationTask, writeGeneration } from '../src/engine/resharding/build/generation-writer.ts';
+/** The entry point of the thread that builds the shards of another count (resharding/build/builder-thread.ts). */
+import { type HandedOverRestore, stageHandedOver } from '../src/backup/restore-stage.ts';
+import { type BuilderTask, serveTask } from '../src/resharding/build/builder-thread.ts';
+import { type GenerationTask, writeGeneration } from '../src/resharding/build/generation-writer.ts';
 
 export const build = (task: BuilderTask<GenerationTask>): Promise<void> => serveTask(task, writeGeneration);
 

@@ -5,13 +5,13 @@
  */
 
 import type { StateMachine } from '../../src/api/state-machine.ts';
-import { KV_OK } from '../../src/api/wire/kv/single-key.ts';
 import { align } from '../../src/base/bits.ts';
 import { BATCH_COMMANDS_MAX } from '../../src/base/limits.ts';
 import type { EncodedCommands } from '../../src/cli/load/command-table.ts';
 import { emptyCommand, emptyReply, GatheredCommands, ReplyRun } from '../../src/machine/command-batch.ts';
 import { COMMAND_HEADER_BYTES, RECORD_ALIGNMENT, REPLY_HEADER_BYTES, TYPE_COMMAND } from '../../src/rings/layout.ts';
 import { createRing, RingConsumer, RingProducer } from '../../src/rings/ring.ts';
+import { KV_OK } from '../../src/wire/kv/single-key.ts';
 
 const RING_BYTES_MIN = 1 << 16;
 /** The number of commands, one full batch, that are written to the ring buffers before they are read and applied. */

@@ -3,11 +3,11 @@
  * one only copies its bytes.
  */
 
-import { KV_OK } from '../../src/api/wire/kv/single-key.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { type PromiseCommands, shuffled } from '../../src/cli/load/command-table.ts';
 import type { LoadMix } from '../../src/cli/load/load-client.ts';
 import type { Cluster } from '../../src/index.ts';
+import { KV_OK } from '../../src/wire/kv/single-key.ts';
 
 const WRITTEN_TOGETHER = 1000;
 

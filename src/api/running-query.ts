@@ -1,6 +1,6 @@
 /**
  * How a caller learns that a worker is running its query. Such a query must not be repeated elsewhere, because it could
- * block or crash every replica. The pipelined protocol has a push for this (api/wire/resp-runs).
+ * block or crash every replica. The pipelined protocol has a push for this (wire/resp-runs).
  *
  * Over HTTP, a client lists RUNNING_TYPE in the `accept` header of `POST /read`. At the first notice, the node begins a
  * response of that type with status 200. Proxies pass that on, unlike an informational status.

@@ -7,6 +7,10 @@
  *   parcel ─ DELIVER ─▶ target ─ cursor ─▶ TRIM ─▶ source ─▶ 'relayed', after a pause if something has to wait
  */
 
+import { PLEASE_REPORT } from '../base/errors.ts';
+import { GROUPS_MAX } from '../base/limits.ts';
+import { PARCELS_MS } from '../base/queueing.ts';
+import type { ControlMessage, Parcel, Receipt } from '../replica/worker/protocol.ts';
 import {
   DELIVER_HEADER_BYTES,
   DONE,
@@ -15,11 +19,7 @@ import {
   MALFORMED,
   readOutcome,
   WAITING,
-} from '../api/wire/kv/message-commands.ts';
-import { PLEASE_REPORT } from '../base/errors.ts';
-import { GROUPS_MAX } from '../base/limits.ts';
-import { PARCELS_MS } from '../base/queueing.ts';
-import type { ControlMessage, Parcel, Receipt } from '../replica/worker/protocol.ts';
+} from '../wire/kv/message-commands.ts';
 
 /** The pause after an attempt that did not get through. It doubles with each further one. */
 const PAUSE_MS_FIRST = 2;

@@ -9,14 +9,14 @@
  * From ONE_CLOCK_FROM on, the kv machine holds back what expires after a due timer (machine/kv/timer-order).
  */
 
-import { readRange } from '../api/wire/kv/decode.ts';
-import { calendar, encodeRange } from '../api/wire/kv/encode.ts';
-import { ITEM_CLOCK, ITEM_DELETE, ITEM_PUT, PARKED_TIMER, RESERVED_BYTES } from '../api/wire/kv/layout.ts';
-import { DUE_RANGE, dueKey, parkedKey, readRoutedKey, timerKey } from '../api/wire/kv/reserved-keys.ts';
-import { KV_OK, KV_REPLY_BYTES } from '../api/wire/kv/single-key.ts';
 import { highWord } from '../base/bits.ts';
 import { crc32c } from '../base/crc32c.ts';
 import { KEY_BYTES_MAX } from '../base/limits.ts';
+import { readRange } from '../wire/kv/decode.ts';
+import { calendar, encodeRange } from '../wire/kv/encode.ts';
+import { ITEM_CLOCK, ITEM_DELETE, ITEM_PUT, PARKED_TIMER, RESERVED_BYTES } from '../wire/kv/layout.ts';
+import { DUE_RANGE, dueKey, parkedKey, readRoutedKey, timerKey } from '../wire/kv/reserved-keys.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../wire/kv/single-key.ts';
 import { KeyBuffer, type KvPort, writeBytes } from './kv-port.ts';
 
 /** The most bytes that a timer's routing key and name may have together. The rest of a kv key is their prefix. */

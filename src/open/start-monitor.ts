@@ -6,8 +6,8 @@ import type { NodeShardStatus, ShardStatus } from '../api/status/status.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
 import { HERE } from '../coordinator/peers.ts';
-import type { Cluster } from '../engine/cluster.ts';
-import type { Node } from '../engine/node.ts';
+import type { Cluster } from '../handles/cluster.ts';
+import type { Node } from '../handles/node.ts';
 import { CallMeter } from '../server/monitor/call-meter.ts';
 import { Monitor, type MonitorSource } from '../server/monitor/monitor.ts';
 import {

@@ -1,7 +1,8 @@
-/** Encodes an error for `synod/client`, which reads it with `readError` (api/wire/resp-runs). */
-import { wireDetailsOf } from '../api/wire/refusals.ts';
-import type { WireError } from '../api/wire/resp-runs.ts';
+/** Encodes an error for `synod/client`, which reads it with `readError` (wire/resp-runs). */
+
 import { hasOwnRetryable, SynodError } from '../base/errors.ts';
+import { wireDetailsOf } from '../wire/refusals.ts';
+import type { WireError } from '../wire/resp-runs.ts';
 import { AccessDenied } from './rejections.ts';
 
 const MESSAGE_LENGTH_MAX = 1000;

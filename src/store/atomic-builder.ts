@@ -1,11 +1,11 @@
 /** Several operations of a typed store as one command: `store.atomic().check(…).put(…).commit()`. */
 
-import { type AtomicAnswer, type ItemResult, readAtomic } from '../api/wire/kv/decode.ts';
-import { encodeAtomic, type Item, isReadOnly, item } from '../api/wire/kv/encode.ts';
-import { ITEM_DELETE, ITEM_INCREMENT, ITEM_PUT } from '../api/wire/kv/layout.ts';
-import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../api/wire/kv/single-key.ts';
 import { binaryText } from '../base/binary-text.ts';
 import { SynodError } from '../base/errors.ts';
+import { type AtomicAnswer, type ItemResult, readAtomic } from '../wire/kv/decode.ts';
+import { encodeAtomic, type Item, isReadOnly, item } from '../wire/kv/encode.ts';
+import { ITEM_DELETE, ITEM_INCREMENT, ITEM_PUT } from '../wire/kv/layout.ts';
+import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../wire/kv/single-key.ts';
 import { checkOptions, invalid } from './check-options.ts';
 import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';

@@ -6,9 +6,9 @@
 
 import { type Limits, onAbort, optionsWithin, timedOutUnsent, waitWithin } from '../api/deadline.ts';
 import type { CallOptions } from '../api/options.ts';
-import type { AtomicAnswer } from '../api/wire/kv/decode.ts';
 import { SynodError } from '../base/errors.ts';
 import { plural } from '../base/plural.ts';
+import type { AtomicAnswer } from '../wire/kv/decode.ts';
 import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
 import { type KvCalls, limitOptions } from './kv-calls.ts';

@@ -12,8 +12,8 @@
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { persistent } from '../api/calls.ts';
 import type { Routing } from '../api/routing.ts';
-import type { ChangesAnswer, FilteredChange } from '../api/wire/kv/decode.ts';
-import { KV_NOT_FOUND, KV_OK } from '../api/wire/kv/single-key.ts';
+import type { ChangesAnswer, FilteredChange } from '../wire/kv/decode.ts';
+import { KV_NOT_FOUND, KV_OK } from '../wire/kv/single-key.ts';
 import { comparePlaces, type FeedCursor, follows, laterPlace } from './cursor.ts';
 import { type FeedPage, readEntryChanges } from './entry-changes.ts';
 import { EntryFilter } from './entry-filter.ts';

@@ -6,9 +6,9 @@
 import { checkInteger, invalid, show } from '../api/invalid.ts';
 import { checkOptionNames, isOptionsObject, unknownOptionText } from '../api/option-names.ts';
 import type { CallOptions } from '../api/options.ts';
-import { INDEX_OPTIONS } from '../api/wire/kv/index-request.ts';
 import { SynodError } from '../base/errors.ts';
 import { undefinedOption } from '../base/undefined-option.ts';
+import { INDEX_OPTIONS } from '../wire/kv/index-request.ts';
 
 export { checkInteger, invalid, show };
 

@@ -1,8 +1,8 @@
 /** Deletes a range of keys, with up to 1,000 keys per command. */
 
-import { item } from '../api/wire/kv/encode.ts';
 import { SynodError } from '../base/errors.ts';
 import { plural } from '../base/plural.ts';
+import { item } from '../wire/kv/encode.ts';
 import type { StoreContext } from './context.ts';
 import { routesOf } from './key-source.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';

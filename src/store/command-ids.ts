@@ -6,9 +6,9 @@
 import { inspect } from 'node:util';
 import { writeSmallPair } from '../api/codecs/small-json.ts';
 import { StagingBuffer } from '../api/staging-buffer.ts';
-import { ONCE_ID_BYTES } from '../api/wire/kv/layout.ts';
-import { sha256Prefix } from '../api/wire/kv/sha256.ts';
 import { SynodError } from '../base/errors.ts';
+import { ONCE_ID_BYTES } from '../wire/kv/layout.ts';
+import { sha256Prefix } from '../wire/kv/sha256.ts';
 
 export const IDS_KEPT_MS_DEFAULT = 86_400_000;
 /** Without partitions, this key routes transactions and owns all their ids. No command of a store-backed machine has it. */

@@ -3,12 +3,12 @@
  * require. The kv machine binds a key to its lease, and the holder renews one lease record per shard.
  */
 import { type Routing, tagOf } from '../api/routing.ts';
-import { CommandWriter, type InlineItem } from '../api/wire/kv/command-writer.ts';
-import type { AtomicAnswer } from '../api/wire/kv/decode.ts';
-import { item, leased } from '../api/wire/kv/encode.ts';
-import { CHECK_REVISION } from '../api/wire/kv/layout.ts';
-import { leaseKey } from '../api/wire/kv/reserved-keys.ts';
-import { KV_CONFLICT, KV_OK } from '../api/wire/kv/single-key.ts';
+import { CommandWriter, type InlineItem } from '../wire/kv/command-writer.ts';
+import type { AtomicAnswer } from '../wire/kv/decode.ts';
+import { item, leased } from '../wire/kv/encode.ts';
+import { CHECK_REVISION } from '../wire/kv/layout.ts';
+import { leaseKey } from '../wire/kv/reserved-keys.ts';
+import { KV_CONFLICT, KV_OK } from '../wire/kv/single-key.ts';
 import { replyEvicted } from './command-ids.ts';
 import { type KeepAlive, lost } from './keep-alive.ts';
 import { type KvCalls, limitOptions, type SendOptions } from './kv-calls.ts';

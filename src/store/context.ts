@@ -1,6 +1,6 @@
 /** What listings, watchers and transactions need from the store that created them. */
 import type { CallOptions, ReadOptions } from '../api/options.ts';
-import type { AtomicAnswer } from '../api/wire/kv/decode.ts';
+import type { AtomicAnswer } from '../wire/kv/decode.ts';
 import type { CallName } from './check-options.ts';
 import type { Command } from './commit.ts';
 import type { KvCalls } from './kv-calls.ts';

@@ -1,7 +1,7 @@
 /** Positions in a shard's change history, and the cursor strings that hold one position per shard. */
 
-import type { FilteredChange } from '../api/wire/kv/decode.ts';
 import { SynodError } from '../base/errors.ts';
+import type { FilteredChange } from '../wire/kv/decode.ts';
 
 /** The position after the revision `after`, and after the first `skip` changes of the next revision. */
 export interface FeedCursor {

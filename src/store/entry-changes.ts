@@ -4,11 +4,11 @@
  * next write to its index's kind. To run it at once would loop for ever if reads and polls reach different nodes.
  */
 import { callQuery, PromiseReceiver, senderOf } from '../api/calls.ts';
-import type { ChangesAnswer } from '../api/wire/kv/decode.ts';
-import { encodeKeyChanges } from '../api/wire/kv/encode.ts';
-import { OP_ENTRY_CHANGES } from '../api/wire/kv/index-format.ts';
-import { encodeOperation } from '../api/wire/kv/message-commands.ts';
-import { KV_OK } from '../api/wire/kv/single-key.ts';
+import type { ChangesAnswer } from '../wire/kv/decode.ts';
+import { encodeKeyChanges } from '../wire/kv/encode.ts';
+import { OP_ENTRY_CHANGES } from '../wire/kv/index-format.ts';
+import { encodeOperation } from '../wire/kv/message-commands.ts';
+import { KV_OK } from '../wire/kv/single-key.ts';
 import type { FeedCursor } from './cursor.ts';
 import type { EntryFilter } from './entry-filter.ts';
 import type { KvCalls } from './kv-calls.ts';

@@ -5,9 +5,9 @@
  * An entry in a range begins with the bytes that both bounds begin with. The filter counts these prefixes by their hashes.
  */
 import type { Decode } from '../api/calls.ts';
-import type { ChangesAnswer } from '../api/wire/kv/decode.ts';
-import { PAGE_HEADER_BYTES } from '../api/wire/kv/layout.ts';
 import { wordAt } from '../base/bits.ts';
+import type { ChangesAnswer } from '../wire/kv/decode.ts';
+import { PAGE_HEADER_BYTES } from '../wire/kv/layout.ts';
 import type { IndexedRange } from './range-index.ts';
 import { CHANGE_KEY_AT, changeEnd, decodeSome } from './tag-changes.ts';
 

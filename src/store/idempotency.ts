@@ -6,8 +6,10 @@
 import type { Receiver } from '../api/calls.ts';
 import type { CallOptions } from '../api/options.ts';
 import { routeHashOf } from '../api/routing.ts';
-import { CommandWriter } from '../api/wire/kv/command-writer.ts';
-import { fingerprintOf } from '../api/wire/kv/encode.ts';
+import { wordAt } from '../base/bits.ts';
+import { SynodError } from '../base/errors.ts';
+import { CommandWriter } from '../wire/kv/command-writer.ts';
+import { fingerprintOf } from '../wire/kv/encode.ts';
 import {
   FINGERPRINT_BYTES,
   IDEMPOTENT_GUARDED,
@@ -15,10 +17,8 @@ import {
   KV_ID_REUSED,
   KV_REPLY_EVICTED,
   ONCE_ID_BYTES,
-} from '../api/wire/kv/layout.ts';
-import { KV_CONFLICT, KV_REPLY_BYTES } from '../api/wire/kv/single-key.ts';
-import { wordAt } from '../base/bits.ts';
-import { SynodError } from '../base/errors.ts';
+} from '../wire/kv/layout.ts';
+import { KV_CONFLICT, KV_REPLY_BYTES } from '../wire/kv/single-key.ts';
 import { show } from './check-options.ts';
 import { hashWriteId, IDS_KEPT_MS_DEFAULT, idReused, replyEvicted } from './command-ids.ts';
 

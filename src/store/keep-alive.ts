@@ -13,11 +13,11 @@
 import { urgent } from '../api/calls.ts';
 import type { CallOptions } from '../api/options.ts';
 import { keysOfShards, type Routing, shardOf } from '../api/routing.ts';
-import { item } from '../api/wire/kv/encode.ts';
-import { leaseKey, newLeaseId } from '../api/wire/kv/reserved-keys.ts';
-import { KV_OK } from '../api/wire/kv/single-key.ts';
 import { SynodError } from '../base/errors.ts';
 import { TIMER_MS_MAX } from '../base/limits.ts';
+import { item } from '../wire/kv/encode.ts';
+import { leaseKey, newLeaseId } from '../wire/kv/reserved-keys.ts';
+import { KV_OK } from '../wire/kv/single-key.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { onEveryShard } from './rerouting.ts';
 import { isPassing, retry } from './retrying.ts';

@@ -3,8 +3,8 @@
 import { text } from '../api/codecs/codecs.ts';
 import type { ReadOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
-import type { RangePage } from '../api/wire/kv/decode.ts';
-import { RANGE_COUNT, RANGE_KEYS } from '../api/wire/kv/layout.ts';
+import type { RangePage } from '../wire/kv/decode.ts';
+import { RANGE_COUNT, RANGE_KEYS } from '../wire/kv/layout.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
 import { type AskedRange, type KvCalls, keysOfShards } from './kv-calls.ts';

@@ -10,9 +10,9 @@
 import { waitWithin } from '../api/deadline.ts';
 import { groupOfKey, HASH_RANGE, keysOfShards, type Routing } from '../api/routing.ts';
 import { StagingBuffer } from '../api/staging-buffer.ts';
-import { type Item, item } from '../api/wire/kv/encode.ts';
-import { CHECK_REVISION } from '../api/wire/kv/layout.ts';
-import { KV_CONFLICT, KV_OK } from '../api/wire/kv/single-key.ts';
+import { type Item, item } from '../wire/kv/encode.ts';
+import { CHECK_REVISION } from '../wire/kv/layout.ts';
+import { KV_CONFLICT, KV_OK } from '../wire/kv/single-key.ts';
 import type { Attempts } from './attempts.ts';
 import { joinKey, RECIPES, TURN_RECIPE } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';

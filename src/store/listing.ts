@@ -8,9 +8,9 @@
 
 import type { ReadOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
-import type { RangePage } from '../api/wire/kv/decode.ts';
-import { RANGE_PEEK, RANGE_REVERSE } from '../api/wire/kv/layout.ts';
 import { isPromise } from '../base/promises.ts';
+import type { RangePage } from '../wire/kv/decode.ts';
+import { RANGE_PEEK, RANGE_REVERSE } from '../wire/kv/layout.ts';
 import { type KeyRange, keyAfter } from './keyspace.ts';
 import { type AskedRange, type KvCalls, limitOptions } from './kv-calls.ts';
 import { isRerouted, onEveryShard } from './rerouting.ts';

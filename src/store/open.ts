@@ -6,7 +6,7 @@
 import { bytes, type Codec, type CodecsByPrefix, codecByKey, text } from '../api/codecs/codecs.ts';
 import { structured } from '../api/codecs/structured-codec.ts';
 import type { CallOptions, Consistency } from '../api/options.ts';
-import { kv as commands } from '../api/wire/kv/single-key.ts';
+import { kv as commands } from '../wire/kv/single-key.ts';
 import { checkOptions, invalid } from './check-options.ts';
 import { STRUCTURED_OR_COUNTER } from './counters.ts';
 import { type AnyKey, byteKeys, textKeys } from './keyspace.ts';

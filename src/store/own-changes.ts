@@ -9,10 +9,10 @@
 
 import { persistent } from '../api/calls.ts';
 import type { ReadOptions } from '../api/options.ts';
-import type { ChangesAnswer, FilteredChange } from '../api/wire/kv/decode.ts';
-import { CHANGE_PUT } from '../api/wire/kv/layout.ts';
-import { KV_OK } from '../api/wire/kv/single-key.ts';
 import { binaryText } from '../base/binary-text.ts';
+import type { ChangesAnswer, FilteredChange } from '../wire/kv/decode.ts';
+import { CHANGE_PUT } from '../wire/kv/layout.ts';
+import { KV_OK } from '../wire/kv/single-key.ts';
 import { comparePlaces, type FeedCursor, follows } from './cursor.ts';
 import { type KeyRange, keyAfter } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';

@@ -5,14 +5,14 @@
 
 import type { CallOptions } from '../api/options.ts';
 import { type Routing, shardOf } from '../api/routing.ts';
-import { type CommandCursor, commandCursor } from '../api/wire/kv/cursor.ts';
-import { CHECK_REVISION, KV_ATOMIC, KV_PUTS, RESERVED_PARKED, SIDECAR_PREFIX_BYTES } from '../api/wire/kv/layout.ts';
-import { isRequest } from '../api/wire/kv/request.ts';
-import { startsWithMark } from '../api/wire/kv/sidecar-mark.ts';
-import { keyOfKvCommand } from '../api/wire/kv/single-key.ts';
 import { SynodError } from '../base/errors.ts';
 import { plural } from '../base/plural.ts';
 import { isPromise } from '../base/promises.ts';
+import { type CommandCursor, commandCursor } from '../wire/kv/cursor.ts';
+import { CHECK_REVISION, KV_ATOMIC, KV_PUTS, RESERVED_PARKED, SIDECAR_PREFIX_BYTES } from '../wire/kv/layout.ts';
+import { isRequest } from '../wire/kv/request.ts';
+import { startsWithMark } from '../wire/kv/sidecar-mark.ts';
+import { keyOfKvCommand } from '../wire/kv/single-key.ts';
 import { parseRecipeKey, routeOfStoredKey, TURN_RECIPE } from './keyspace.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from './reserved-kind.ts';
 

@@ -6,12 +6,12 @@
 import type { Codec } from '../api/codecs/codecs.ts';
 import type { CallOptions, ReadOptions } from '../api/options.ts';
 import { shardOf } from '../api/routing.ts';
-import { type AtomicAnswer, readAtomic, readInspection } from '../api/wire/kv/decode.ts';
-import { encodeAtomic, item } from '../api/wire/kv/encode.ts';
-import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../api/wire/kv/single-key.ts';
 import { SynodError } from '../base/errors.ts';
 import { isPromise } from '../base/promises.ts';
 import { readUtf8 } from '../base/utf8.ts';
+import { type AtomicAnswer, readAtomic, readInspection } from '../wire/kv/decode.ts';
+import { encodeAtomic, item } from '../wire/kv/encode.ts';
+import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../wire/kv/single-key.ts';
 import { AtomicBuilder } from './atomic-builder.ts';
 import { type CallName, checkFunction, checkInteger, checkOptions, invalid, withDefaults } from './check-options.ts';
 import { clearKeys } from './clearing.ts';

@@ -4,13 +4,13 @@
  * they are decoded, so that they cost a small part of their commands.
  */
 import type { Decode } from '../api/calls.ts';
-import { type ChangesAnswer, readChanges } from '../api/wire/kv/decode.ts';
-import { encodeKeyChanges } from '../api/wire/kv/encode.ts';
-import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES } from '../api/wire/kv/layout.ts';
 import { align, wordAt } from '../base/bits.ts';
 import type { SynodError } from '../base/errors.ts';
 import { KEY_BYTES_MAX } from '../base/limits.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
+import { type ChangesAnswer, readChanges } from '../wire/kv/decode.ts';
+import { encodeKeyChanges } from '../wire/kv/encode.ts';
+import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES } from '../wire/kv/layout.ts';
 import type { FeedCursor } from './cursor.ts';
 import type { KeyRange } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';

@@ -8,11 +8,11 @@
  * needs them.
  */
 import type { Field } from '../api/staging-buffer.ts';
-import type { InlineItem } from '../api/wire/kv/command-writer.ts';
-import type { AtomicAnswer } from '../api/wire/kv/decode.ts';
-import { KV_OK } from '../api/wire/kv/single-key.ts';
 import { SynodError } from '../base/errors.ts';
 import { ProcessWarnings } from '../base/process-warnings.ts';
+import type { InlineItem } from '../wire/kv/command-writer.ts';
+import type { AtomicAnswer } from '../wire/kv/decode.ts';
+import { KV_OK } from '../wire/kv/single-key.ts';
 import { Attempts } from './attempts.ts';
 import type { StoreContext } from './context.ts';
 import { copyOfTurnCheck, KeyTurn, LOSSES_BEFORE_CLAIM, TURN_MS } from './key-turn.ts';

@@ -6,11 +6,11 @@
 import { waitWithin } from '../api/deadline.ts';
 import type { CallOptions } from '../api/options.ts';
 import type { Field } from '../api/staging-buffer.ts';
-import type { InlineItem } from '../api/wire/kv/command-writer.ts';
-import type { AtomicAnswer } from '../api/wire/kv/decode.ts';
-import { ITEM_DELETE } from '../api/wire/kv/layout.ts';
 import { SynodError } from '../base/errors.ts';
 import { isPromise } from '../base/promises.ts';
+import type { InlineItem } from '../wire/kv/command-writer.ts';
+import type { AtomicAnswer } from '../wire/kv/decode.ts';
+import { ITEM_DELETE } from '../wire/kv/layout.ts';
 import type { Attempts } from './attempts.ts';
 import { checkOptions, show } from './check-options.ts';
 import type { StoreContext } from './context.ts';

@@ -4,10 +4,10 @@ import { newPromise, type Receiver, type Resolve, takeResolve } from '../api/cal
 import type { Codec } from '../api/codecs/codecs.ts';
 import type { ReadOptions } from '../api/options.ts';
 import type { Field } from '../api/staging-buffer.ts';
-import { commandWriter } from '../api/wire/kv/command-writer.ts';
-import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../api/wire/kv/single-key.ts';
 import { fromWords, wordAt } from '../base/bits.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
+import { commandWriter } from '../wire/kv/command-writer.ts';
+import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../wire/kv/single-key.ts';
 import { type KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';

@@ -3,10 +3,10 @@
  * by number, so this gives each number another pending message. Messages between the same two keys keep their order.
  */
 
-import { DELIVER_HEADER_BYTES, OPERATION_BYTES } from '../api/wire/kv/message-commands.ts';
-import { RecordReader, readNumbers, viewOf } from '../api/wire/kv/message-format.ts';
 import { align } from '../base/bits.ts';
 import type { Prng } from '../base/prng.ts';
+import { DELIVER_HEADER_BYTES, OPERATION_BYTES } from '../wire/kv/message-commands.ts';
+import { RecordReader, readNumbers, viewOf } from '../wire/kv/message-format.ts';
 
 const RECORD_AT = DELIVER_HEADER_BYTES + 4;
 const DATE_BYTES = 8;

@@ -1,12 +1,12 @@
 /** Runs queries between the commands of a simulation, and throws if one of them changes a plain state. */
 
-import { type CallerDefinition, typedProtocol } from '../api/wire/typed-protocol.ts';
 import { REPLY_BYTES_MAX } from '../base/limits.ts';
 import { emptyReply } from '../machine/command-batch.ts';
 import { isTable } from '../machine/definition/machine-definition.ts';
 import type { HostedCommand } from '../machine/hosted-machine.ts';
 import type { PlainMachine } from '../machine/plain-state/plain-machine.ts';
 import { describeChangingQuery, QueryCheck } from '../machine/plain-state/query-check.ts';
+import { type CallerDefinition, typedProtocol } from '../wire/typed-protocol.ts';
 
 interface Trial {
   query: unknown;

@@ -3,9 +3,9 @@
  * of ticks, so that callers' commands overtake messages, reorders them, and repeats some deliveries.
  */
 
-import { encodeTrim, readOutcome } from '../api/wire/kv/message-commands.ts';
 import type { Prng } from '../base/prng.ts';
 import type { Parcel } from '../replica/worker/protocol.ts';
+import { encodeTrim, readOutcome } from '../wire/kv/message-commands.ts';
 import { MessageOrder } from './message-order.ts';
 
 const DELAY_TICKS_MAX = 4;

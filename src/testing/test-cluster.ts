@@ -1,18 +1,18 @@
 /** A real in-memory cluster for application tests. It is quick to open and close, and its log time can be advanced. */
 
-import { encodeAtomic, item } from '../api/wire/kv/encode.ts';
-import { encodeSummary, readSummary } from '../api/wire/kv/message-commands.ts';
-import { DUE_RANGE } from '../api/wire/kv/reserved-keys.ts';
-import { KV_OK } from '../api/wire/kv/single-key.ts';
 import { SynodError } from '../base/errors.ts';
 import type { ClusterOptions } from '../config/index.ts';
-import type { Cluster } from '../engine/cluster.ts';
-import type { Opened } from '../engine/typed-handle.ts';
+import type { Cluster } from '../handles/cluster.ts';
+import type { Opened } from '../handles/typed-handle.ts';
 import { ON_TEST_THREAD } from '../machine/environment/mistakes.ts';
 import { machineValueOf, type WithMachine } from '../open/machine-option.ts';
 import { openClusterWith } from '../open/open-cluster.ts';
 import { realWallClock } from '../platform/realm.ts';
 import { type ByteHost, KvCalls, keysOfShards } from '../store/kv-calls.ts';
+import { encodeAtomic, item } from '../wire/kv/encode.ts';
+import { encodeSummary, readSummary } from '../wire/kv/message-commands.ts';
+import { DUE_RANGE } from '../wire/kv/reserved-keys.ts';
+import { KV_OK } from '../wire/kv/single-key.ts';
 
 /** The methods that `openTestCluster` adds to a cluster, to control its time and to wait for its messages. */
 export interface TimeMachine {

@@ -46,14 +46,14 @@ test('an import from a forbidden area or package is reported', () => {
   );
   separates(
     dependencyViolations,
-    'src/engine/client.ts',
+    'src/coordinator/client.ts',
     ["import type { GroupDriver } from '../replica/group/driver.ts';", "import { Piscina } from 'other';"],
     [
       "import type { LaneData } from '../replica/worker/protocol.ts';\nimport { Piscina } from 'piscina';",
       "import { on } from 'node:events';",
     ],
   );
-  separates(dependencyViolations, 'src/engine/node.ts', ["import { a } from '../server/open.ts';"], []);
+  separates(dependencyViolations, 'src/handles/node.ts', ["import { a } from '../server/open.ts';"], []);
   separates(
     dependencyViolations,
     'src/server/http/server.ts',
@@ -72,7 +72,7 @@ test('an import from a higher or equal part of an area is reported', () => {
   );
   separates(
     dependencyViolations,
-    'src/engine/resharding/build/file.ts',
+    'src/resharding/build/file.ts',
     ["import { a } from '../nodes/wishes.ts';"],
     ["import { a } from '../refusals.ts';"],
   );
@@ -85,7 +85,7 @@ test('a test for a promise that depends on the global Promise is reported', () =
 
 test("a method that file handles lack under Plug'n'Play is reported", () => {
   const lacking = ['await file.sync();', 'await this.#file?.datasync();', 'await file.readv(parts);'];
-  separates(rules.sourceViolations, 'src/engine/a.ts', lacking, ['await syncHandle(file);']);
+  separates(rules.sourceViolations, 'src/handles/a.ts', lacking, ['await syncHandle(file);']);
 });
 
 test('a listener that binds its address by itself is reported', () => {
@@ -181,7 +181,7 @@ test('index casts and the word "commit" in rings are reported', () => {
 test('a retired noun is reported in the name of a type or function', () => {
   separates(
     rules.sourceViolations,
-    'src/engine/a.ts',
+    'src/handles/a.ts',
     ['class Accord {}', 'interface WorkerBirths {}', 'function showPulse() {}'],
     ['function sortAccordingTo() {}', 'stored.isInDoubt = true;'],
   );

@@ -1,7 +1,7 @@
 /** Mutations of refusals, subscriptions and the context of shared reads. */
 import { type Mutation, m } from './mutation.ts';
 
-const REFUSALS = ['unit/api/wire/refusals.test'];
+const REFUSALS = ['unit/wire/refusals.test'];
 const ANSWERS = ['integration/machines/answers.test'];
 
 export const ANSWER_MUTATIONS: readonly Mutation[] = [
@@ -13,7 +13,7 @@ export const ANSWER_MUTATIONS: readonly Mutation[] = [
     REFUSALS,
   ),
   m(
-    'api/wire/refusals',
+    'wire/refusals',
     '0x20, 0x09, 0x0a, 0x0d',
     '0x20, 0x09, 0x0a, 0x0c',
     "a refusal's data breaks the callers of 0.7",
@@ -27,7 +27,7 @@ export const ANSWER_MUTATIONS: readonly Mutation[] = [
     REFUSALS,
   ),
   m(
-    'client/query-follower',
+    'machine-calls/query-follower',
     'Buffer.compare(reply, last) !== 0',
     'true',
     'a subscription repeats equal answers',

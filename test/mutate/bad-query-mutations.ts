@@ -2,11 +2,11 @@
 import { type Mutation, m } from './mutation.ts';
 
 const LANE = ['unit/coordinator/calls/running-queries'];
-const REMOTE = ['unit/client/remote/repeatable-batch'];
+const REMOTE = ['unit/client/repeatable-batch'];
 const ROUTER = ['unit/coordinator/calls/router'];
 const THREADS = ['integration/client/remote/bad-queries'];
 const [READS, CLIENT] = ['replica/requests/read-queue', 'coordinator/calls/lane-client'];
-const [RUNNING, BATCH] = ['coordinator/calls/running-queries', 'client/remote/repeatable-batch'];
+const [RUNNING, BATCH] = ['coordinator/calls/running-queries', 'client/repeatable-batch'];
 
 export const BAD_QUERY_MUTATIONS: readonly Mutation[] = [
   m(CLIENT, 'number === running || ', 'false && ', 'bad query: an abandoned query runs at the next replica', LANE),
@@ -38,8 +38,8 @@ export const BAD_QUERY_MUTATIONS: readonly Mutation[] = [
     'bad query: a remote subscription repeats it',
     REMOTE,
   ),
-  m('client/remote/http-client', "path === '/read'", 'false', 'bad query: plain HTTP has no notices', THREADS),
+  m('client/http-client', "path === '/read'", 'false', 'bad query: plain HTTP has no notices', THREADS),
   m(BATCH, 'throw new NotReady(node.url);', 'throw stillRunning(node.url, 0);', 'a build demotes its node', REMOTE),
-  m('client/remote/transport', ', lacksIndex: this.#lacksIndex', '', 'a read stays at a building node', REMOTE),
-  m('client/remote/transport', " && this.machine?.kind !== 'raw'", '', 'a raw reply is taken for a build', REMOTE),
+  m('client/transport', ', lacksIndex: this.#lacksIndex', '', 'a read stays at a building node', REMOTE),
+  m('client/transport', " && this.machine?.kind !== 'raw'", '', 'a raw reply is taken for a build', REMOTE),
 ];

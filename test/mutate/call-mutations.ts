@@ -49,7 +49,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   ),
   m(MACHINE, '!isDisabled(failure.error)', 'true', 'nested call: an early timer is lost', RULES),
   m(
-    'client/query-follower',
+    'machine-calls/query-follower',
     'answer[0] === TYPED_INDEX_PENDING',
     'false',
     'nested call: a build ends a subscription',
@@ -59,7 +59,13 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   m(INDEXES, 'this.#listed = 0;\n        if', 'if', 'nested call: queries share their limit of entries', QUERIES),
   m(INDEXES, '++this.#listed > LISTED_ENTRIES_MAX', 'false', 'nested call: a query lists without limit', QUERIES),
   m(INDEXES, 'count === EXPIRING', 'false', 'nested call: a count ignores expired values', QUERIES),
-  m('client/index-wait', 'reply[0] !== pending', 'true', 'nested call: a query waits for an index only once', QUERIES),
+  m(
+    'machine-calls/index-wait',
+    'reply[0] !== pending',
+    'true',
+    'nested call: a query waits for an index only once',
+    QUERIES,
+  ),
   m(
     NESTED,
     'this.readSet?.addKey(key);',
@@ -70,7 +76,7 @@ export const NESTED_CALL_MUTATIONS: readonly Mutation[] = [
   ),
   m(INDEXES, 'readSet?.addRange(', 'void (', 'nested call: a subscription misses an index', QUERIES, BANK),
   m(
-    'client/query-follower',
+    'machine-calls/query-follower',
     'keys.map(rangeOfTag)',
     "[rangeOfTagPrefix('')]",
     'nested call: unread keys wake a subscription',

@@ -1,8 +1,8 @@
 /** Mutations that let one caller's limits or queries hurt the others below the capacity. */
 import { type Mutation, m } from './mutation.ts';
 
-const [WINDOW, SLICE] = ['client/remote/request-window', 'replica/apply/time-slice'];
-const REMOTE = ['unit/client/remote/overload.test'];
+const [WINDOW, SLICE] = ['client/request-window', 'replica/apply/time-slice'];
+const REMOTE = ['unit/client/overload.test'];
 const EMBEDDED = ['unit/coordinator/calls/lane-load'];
 const READERS = ['sim/nodes/load/unequal-hosts'];
 
@@ -20,7 +20,7 @@ export const CAPACITY_MUTATIONS: readonly Mutation[] = [
   ),
   m(WINDOW, 'ageMs > otherMs', 'true', 'capacity: one late command gets puts refused', REMOTE),
   m(
-    'client/remote/write-queue',
+    'client/write-queue',
     'batch.madeAt >= this.#groupSentAtMs',
     'true',
     'capacity: each change of the timeout costs a round trip',

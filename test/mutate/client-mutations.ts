@@ -10,9 +10,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   ]),
   m('store/listing', 'merged.hasUsedUp(share)', 'false', 'a short list reads a shard twice', ['store/listing']),
   m('store/update-chain', 'this.#window >> 1', 'this.#window', 'a broken chain resends everything', ['store/update']),
-  m('client/remote/cluster-guard', 'found.name !== own.name', 'false', 'a client follows a renamed copy', [
-    'cluster-guard',
-  ]),
+  m('client/cluster-guard', 'found.name !== own.name', 'false', 'a client follows a renamed copy', ['cluster-guard']),
   m(
     'store/update',
     'base.sentAt > this.#startedAt',
@@ -58,11 +56,11 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   m('server/http/routes', '.catch(asTimeout)', '', 'a failed read is reported as having an unknown outcome', [
     'server/http/server',
   ]),
-  m('client/remote/http-client', "kind: 'write'", "kind: 'read'", 'an unanswered command is retried at the next node', [
-    'client/remote/http-client',
+  m('client/http-client', "kind: 'write'", "kind: 'read'", 'an unanswered command is retried at the next node', [
+    'client/http-client',
   ]),
-  m('client/remote/http-client', 'isConnected = true;', '', 'a command that was sent counts as not sent', [
-    'client/remote/http-client',
+  m('client/http-client', 'isConnected = true;', '', 'a command that was sent counts as not sent', [
+    'client/http-client',
   ]),
   m(
     'config/validate',
@@ -125,13 +123,13 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'one.lane.isReads ? failure : publishedBefore(failure)',
     'failure',
     'a command that may still be applied elsewhere is reported as retryable (S18)',
-    ['unit/engine/node'],
+    ['unit/handles/node'],
   ),
   m(
     'coordinator/calls/router',
     'if (this.#isFatal(view, member, status))\n                view.failure = error;\n            this.#host.onGroupError(group, member, error);',
     'this.#host.onGroupError(group, member, error);\n            if (this.#isFatal(view, member, status))\n                view.failure = error;',
     'an error is reported before the shard is marked as failed',
-    ['unit/engine/handle'],
+    ['unit/handles/handle'],
   ),
 ];

@@ -1,7 +1,7 @@
 /** Mistakes that let a body be more than a value, change a value silently, or give 0.13 a Temporal value. */
 import { type Mutation, m } from './mutation.ts';
 
-const VALUE = 'api/wire/caller-value';
+const VALUE = 'wire/caller-value';
 const CODEC = 'api/codecs/structured-codec';
 const BODIES = ['integration/server/bodies'];
 const TEMPORAL = ['unit/machine/temporal-values'];
@@ -18,7 +18,7 @@ export const EDGE_MUTATIONS: readonly Mutation[] = [
   ),
   m('server/http/bodies', '!== LEVEL_OF_013', '!== 0', 'edges: the command line of 0.13 stops working', BODIES),
   m('server/http/bodies', 'isUpgrading ||', 'true ||', "edges: a user's header reaches any key", BODIES),
-  m('client/remote/client', 'bytes = isValue ?', 'bytes = false ?', 'edges: a Buffer chooses its key', BODIES),
+  m('client/client', 'bytes = isValue ?', 'bytes = false ?', 'edges: a Buffer chooses its key', BODIES),
   m(VALUE, '!startsWithMark(value)', 'true', "edges: a raw machine's body calls the store", BODIES),
   m(VALUE, "codec === 'json'", 'false', 'edges: a long id is rounded', BODIES),
   m('server/http/parameter-names', 'OF_ANY_ROUTE.has(name)', 'false', 'edges: /watch?key= streams every key', [

@@ -7,7 +7,7 @@ const DEFERRED = 'machine/definition/deferred-code';
 const REFUSALS = ['unit/machine/definition/refusal'];
 const PROMISES = ['unit/machine/environment/promise-watch'];
 const AWAITS = ['unit/machine/definition/deferred-code'];
-const APPLIED = ['unit/api/wire/command-replies'];
+const APPLIED = ['unit/wire/command-replies'];
 
 export const ERROR_MUTATIONS: readonly Mutation[] = [
   m(
@@ -51,7 +51,7 @@ export const ERROR_MUTATIONS: readonly Mutation[] = [
     APPLIED,
   ),
   m(
-    'api/wire/command-replies',
+    'wire/command-replies',
     '&& bytes[offset] !== ATOMIC_DONE',
     '',
     'errors: an applied transaction looks invalid',

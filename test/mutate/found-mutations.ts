@@ -65,11 +65,11 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/rejoin'],
   ),
   m(
-    'client/remote/typed-client',
+    'client/typed-client',
     '? keepValue(value) : value',
     '? value : value',
     'found: a client without a machine sends its first command as the caller changed it after the call',
-    ['unit/client/remote/typed-arguments.test'],
+    ['unit/client/typed-arguments.test'],
   ),
   m(
     'replica/group/driver',
@@ -135,17 +135,13 @@ export const FOUND_MUTATIONS: readonly Mutation[] = [
     ['integration/cli/synod-node'],
   ),
   m(
-    'client/remote/write-queue',
+    'client/write-queue',
     ' && index < entry.copiedEnd',
     '',
     'found: a copy makes the outcomes of its whole batch unknown',
     ['integration/machines/late-copies'],
   ),
-  m(
-    'client/remote/write-queue',
-    'leavesIdUnused(result)',
-    'false',
-    'found: a refused command applies by its other copy',
-    ['integration/machines/late-copies'],
-  ),
+  m('client/write-queue', 'leavesIdUnused(result)', 'false', 'found: a refused command applies by its other copy', [
+    'integration/machines/late-copies',
+  ]),
 ];

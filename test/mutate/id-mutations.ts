@@ -33,7 +33,7 @@ export const ID_MUTATIONS: readonly Mutation[] = [
   mutation(DROPS, '!this.skipsIds ||', '', 'an old log replays with other steps of a drop', MODEL),
   mutation(DROPS, 'store.routedRequests > 0', 'true', "a drop reads the store's ids", MODEL),
   mutation(
-    'engine/resharding/build/placement',
+    'resharding/build/placement',
     'tagOfId ?? tagOfPartitionKey(key)',
     "tagOfId ? Buffer.from('{other}') : tagOfPartitionKey(key)",
     "resharding misplaces a partition's ids",

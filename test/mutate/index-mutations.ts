@@ -5,8 +5,8 @@ const INDEXES = 'machine/indexes/indexes';
 const READER = 'machine/indexes/range-reader';
 const TREE = 'machine/indexes/entry-tree';
 const STORE = 'machine/store-backed/store-machine';
-const REQUEST = 'api/wire/kv/index-request';
-const CLIENT = ['unit/client/index-reader'];
+const REQUEST = 'wire/kv/index-request';
+const CLIENT = ['unit/machine-calls/index-reader'];
 const BUILDER = 'replica/worker/index-builder';
 const UNIT = ['unit/machine/indexes/'];
 const PROPERTY = ['property/indexes'];
@@ -35,9 +35,9 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(REQUEST, 'hasHead && bytes', 'false && bytes', 'index: a cursor of another index is accepted', CLIENT),
   m(REQUEST, 'present.length === 0', 'true', 'index: a bound of the wrong type is accepted', CLIENT),
   m(READER, 'if (total <= 0)', 'if (false)', 'index: a part of the wrong type is accepted', CLIENT),
-  m('client/index-reader', 'absentTypes &= ', 'absentTypes |= ', 'index: one shard decides the types', CLIENT),
+  m('machine-calls/index-reader', 'absentTypes &= ', 'absentTypes |= ', 'index: one shard decides the types', CLIENT),
   m(
-    'client/index-reader',
+    'machine-calls/index-reader',
     '+= wordAt(reply, 4 * SKIPPED_WORD)',
     '+= this.#request.offset',
     'index: 0.10 ignores an offset',

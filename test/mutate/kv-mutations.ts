@@ -39,8 +39,8 @@ export const KV_MUTATIONS: readonly Mutation[] = [
     "kv: a command reads another key's value",
     AHEAD,
   ),
-  m('client/machine-call', 'protocol.valueAt(bytes)', '0', 'ids: the fingerprint covers the routing key', [
-    'unit/client/machine-call',
+  m('machine-calls/machine-call', 'protocol.valueAt(bytes)', '0', 'ids: the fingerprint covers the routing key', [
+    'unit/machine-calls/machine-call',
   ]),
   m(
     'api/codecs/small-json',

@@ -6,7 +6,7 @@ const COPIES = ['sim/nodes/recovery/copied-files'];
 const RESTORED = ['unit/storage/datadir/restored-directory'];
 const EXPECTED = ['unit/storage/datadir/expected-log'];
 const LEFTOVERS = 'storage/wal/leftovers';
-const OFFLINE = 'engine/backup/offline-replica';
+const OFFLINE = 'backup/offline-replica';
 
 export const LEFTOVER_MUTATIONS: readonly Mutation[] = [
   m(LEFTOVERS, '? 0 : stated', '? 0 : 0', 'leftovers: a complete copy is refused', UNIT),

@@ -6,12 +6,12 @@ const INDEXES = 'machine/indexes/indexes';
 const HISTORY = 'machine/indexes/entry-history';
 const TREE = 'machine/indexes/entry-tree';
 const CHANGES = 'store/entry-changes';
-const FOLLOWER = 'client/query-follower';
-const RUNS = 'client/query-runs';
+const FOLLOWER = 'machine-calls/query-follower';
+const RUNS = 'machine-calls/query-runs';
 const NODES = ['sim/nodes/queries/live-queries'];
 const UNIT = ['unit/machine/indexes/entry-history'];
 const FALLBACK = ['unit/store/entry-changes'];
-const QUEUE = ['unit/client/query-runs'];
+const QUEUE = ['unit/machine-calls/query-runs'];
 
 export const LIVE_MUTATIONS: readonly Mutation[] = [
   m(QUERY, 'entries.length === request.limit', 'entries.length === 1', 'live: a range ends at its first entry', NODES),
@@ -78,14 +78,14 @@ export const LIVE_MUTATIONS: readonly Mutation[] = [
     'live: no run is shared',
     NODES,
   ),
-  m(FOLLOWER, 'number > this.#served || ', '', 'live: a query joins a run that was sent', ['unit/client/subscription']),
+  m(FOLLOWER, 'number > this.#served || ', '', 'live: a query joins a run that was sent', [
+    'unit/machine-calls/subscription',
+  ]),
   m(RUNS, 'isRemote ? Number', 'true ? Number', 'live: subscriptions starve at a node', NODES),
   m(RUNS, 'isRemote ? Number', 'false ? Number', 'live: a distant client waits for its window', NODES),
   m(RUNS, 'run.askedAt < this.#answered', 'false', 'live: each window costs a round trip between nodes', NODES),
   m(RUNS, 'run.askedAt < this.#answered', 'this.#answered > 0', 'live: an earlier answer confirms a run', QUEUE),
-  m('client/remote/read-queue', 'refusal ?? ', '', 'live: refused reads leave the window open', [
-    'unit/client/remote/read-queue',
-  ]),
+  m('client/read-queue', 'refusal ?? ', '', 'live: refused reads leave the window open', ['unit/client/read-queue']),
   m(RUNS, ' || this.#repeating.size > 0', '', 'live: a refused run is overtaken', QUEUE),
   m(RUNS, ' && this.#answers > answersBefore', '', 'live: a hopeless run holds up the queue', QUEUE),
   m(RUNS, 'if (!isConfirmed)', '', 'live: a local read confirms a run', QUEUE),

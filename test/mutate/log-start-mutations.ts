@@ -46,20 +46,8 @@ export const LOG_START_MUTATIONS: readonly Mutation[] = [
   m('replica/worker/wal-truncator', 'this.#log.announceStart(oldest);', '', 'a truncation announces no start', [
     'unit/replica/worker/wal-truncator',
   ]),
-  m(
-    'engine/backup/offline-replica',
-    'unrepaired = new Set(groups);',
-    '',
-    'offline tools overlook a recorded loss',
-    LOSS,
-  ),
-  m(
-    'engine/backup/offline-replica',
-    'if (provesRejoin(record))',
-    'if (false)',
-    'offline tools report a repaired loss',
-    LOSS,
-  ),
+  m('backup/offline-replica', 'unrepaired = new Set(groups);', '', 'offline tools overlook a recorded loss', LOSS),
+  m('backup/offline-replica', 'if (provesRejoin(record))', 'if (false)', 'offline tools report a repaired loss', LOSS),
   m(
     'storage/datadir/missing-files',
     ': findMissingSegment(reader, identity, closedAt)',

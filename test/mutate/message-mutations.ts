@@ -89,7 +89,7 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m(DRAFTS, 'toSelf.length === 1', 'false', 'messages: a loop outruns its work (U10)', WAITING),
   m(DRAFTS, 'this.refusal = error;', ';', 'messages: an id keeps a caught backlog error (U10)', WAITING),
   m(
-    'engine/resharding/build/message-repartition',
+    'resharding/build/message-repartition',
     '...this.#deferred, ',
     '',
     'messages: resharding drops the deferred ones (U10)',

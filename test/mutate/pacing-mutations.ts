@@ -5,7 +5,7 @@ const PACER = 'replica/pacing/leader-pacer';
 const VOTER = 'replica/pacing/voter-pace';
 const START = 'replica/pacing/first-catch-up';
 const UNIT = ['unit/replica/pacing'];
-const NODE = ['unit/engine/node.test'];
+const NODE = ['unit/handles/node.test'];
 const HOSTS = ['sim/nodes/load/unequal-hosts'];
 
 export const PACING_MUTATIONS: readonly Mutation[] = [

@@ -13,11 +13,11 @@ export const PACK_MUTATIONS: readonly Mutation[] = [
   m(PUTS, '* (first + i)', '* i', "packs: a put gets another's TTL", APPLYING),
   m('machine/kv/put-group', ' && !hasTtls', '', 'packs: an overwrite loses its TTL', APPLYING),
   m(
-    'client/remote/write-queue',
+    'client/write-queue',
     '!isRepeatable(entry) && end < entry.end',
     'false',
     'client: unsent commands stay with a slow node',
-    ['unit/client/remote/write-queue.test'],
+    ['unit/client/write-queue.test'],
   ),
   m(
     'machine/kv/transaction-reader',

@@ -2,10 +2,10 @@
 import { type Mutation, m } from './mutation.ts';
 
 const KEYS = 'api/partitions';
-const ATOMIC = 'client/atomic-calls';
+const ATOMIC = 'machine-calls/atomic-calls';
 const QUERY = 'machine/indexes/query-indexes';
 const MACHINE = 'machine/store-backed/store-machine';
-const REQUESTS = ['unit/client/machine-call'];
+const REQUESTS = ['unit/machine-calls/machine-call'];
 const COPIES = ['unit/machine/hosting/late-copies'];
 const STORIES = ['sim/nodes/tenants/tenants'];
 
@@ -14,7 +14,7 @@ const mutation = (file: string, find: string, replace: string, why: string, kill
 
 export const PARTITION_MUTATIONS: readonly Mutation[] = [
   mutation(
-    'api/wire/typed-protocol',
+    'wire/typed-protocol',
     'hasPartitions ? checkedWholeKey(key) :',
     "hasPartitions ? '{a}' + localKeyOf(checkedWholeKey(key)) :",
     'a payload loses its partition',
@@ -29,13 +29,13 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     COPIES,
   ),
   mutation(
-    'api/wire/kv/request-numbers',
+    'wire/kv/request-numbers',
     'this.#last === NUMBER_MAX',
     'this.#sender.length === 0',
     'the numbers wrap around',
     COPIES,
   ),
-  mutation('client/remote/write-queue', 'this.#numbers.stamp(command)', '', 'a late copy outlives a drop', [
+  mutation('client/write-queue', 'this.#numbers.stamp(command)', '', 'a late copy outlives a drop', [
     'sim/nodes/tenants/drops',
   ]),
   mutation(KEYS, 'if (isWholeKey(key))', 'if (isWholeKey(key) || /^[^{]/.test(key))', 'a key needs no partition'),
@@ -61,25 +61,25 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     'two partitions share their index entries',
   ),
   mutation(
-    'client/index-reader',
+    'machine-calls/index-reader',
     "isPartitioned ? 'whole'",
     "isPartitioned ? 'local'",
     "a handle's index yields local keys",
   ),
   mutation(
-    'client/index-reader',
+    'machine-calls/index-reader',
     '[routeOfPartition(first.value)]',
     'keysOfShards(routing).slice(0, 1)',
     "a handle's index asks the wrong shard",
   ),
   mutation(
-    'client/machine-call',
+    'machine-calls/machine-call',
     'protocol.isPartitioned ? key : tagOrNone(key)',
     'tagOrNone(key)',
     "a command's id belongs to its partition",
   ),
   mutation(
-    'client/machine-call',
+    'machine-calls/machine-call',
     'protocol.isPartitioned ? key : tagOrNone(key)',
     'protocol.isPartitioned ? key.slice(partitionOf(key).length) || key : tagOrNone(key)',
     "a command's id belongs to its local key",
@@ -92,7 +92,7 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     "a transaction's id belongs to its first key",
   ),
   mutation(
-    'client/machine-call',
+    'machine-calls/machine-call',
     'routeHashOf(key)',
     'routeHashOf(key.slice(partitionOf(key).length) || "k")',
     'resharding separates an id from its partition',
@@ -121,6 +121,11 @@ export const PARTITION_BYTE_MUTATIONS: readonly Mutation[] = [
   inBytes(MACHINE, 'this.context.partition !== partition', 'false', 'a shard takes entries of two partitions'),
   inBytes(MACHINE, '!this.isPartitioned || shards === 1', 'true', 'a shard takes the key of another'),
   inBytes('machine/hosting/command-gate', '!key.startsWith(partition)', 'false', 'a node passes on two partitions'),
-  inBytes('client/machine-call', 'isPartitioned ? ownerOfId(command)', 'false ? 0', 'an id belongs to the tag'),
-  inBytes('client/machine-call', 'isPartitioned ? ownerOfId', 'true ? ownerOfId', 'the ids of other machines change'),
+  inBytes('machine-calls/machine-call', 'isPartitioned ? ownerOfId(command)', 'false ? 0', 'an id belongs to the tag'),
+  inBytes(
+    'machine-calls/machine-call',
+    'isPartitioned ? ownerOfId',
+    'true ? ownerOfId',
+    'the ids of other machines change',
+  ),
 ];

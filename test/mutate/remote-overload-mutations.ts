@@ -1,14 +1,14 @@
 /** Mutations of how the remote client and the servers behave under overload and on narrow links. */
 import { type Mutation, m } from './mutation.ts';
 
-const PROGRESS = ['unit/client/remote/progress.test'];
-const OVERLOAD = ['unit/client/remote/overload.test'];
-const [WINDOW, WRITES] = ['client/remote/request-window', 'client/remote/write-queue'];
-const OWN = ['unit/client/remote/request-window'];
-const HTTP = ['unit/client/remote/http-client.test'];
-const MIXED = ['unit/client/remote/mixed-writes.test'];
+const PROGRESS = ['unit/client/progress.test'];
+const OVERLOAD = ['unit/client/overload.test'];
+const [WINDOW, WRITES] = ['client/request-window', 'client/write-queue'];
+const OWN = ['unit/client/request-window'];
+const HTTP = ['unit/client/http-client.test'];
+const MIXED = ['unit/client/mixed-writes.test'];
 const BUDGET = ['unit/server/http/loop-budget.test'];
-const [LINK, POOL] = ['client/remote/link', 'client/remote/node-pool'];
+const [LINK, POOL] = ['client/link', 'client/node-pool'];
 
 export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m('server/http/loop-budget', 'SHARE_OF_REST * restMs', '0', 'load: a busy thread starves its streams', BUDGET),
@@ -24,31 +24,27 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(POOL, 'this.#isExtended = true;', '', 'load: a read is sent again after its deadline', PROGRESS),
   m('store/own-changes', 'persistent(options)', 'options', 'load: a watch abandons a slow page', PROGRESS),
   m('store/watcher', ', persistent()', '', 'load: a watch abandons a slow listing', PROGRESS),
-  m('client/query-follower', 'persistent()', '{}', 'load: a subscription abandons a slow answer', [
+  m('machine-calls/query-follower', 'persistent()', '{}', 'load: a subscription abandons a slow answer', [
     'sim/nodes/queries/subscriptions',
   ]),
-  m('client/remote/client', "batch.delivery === 'persistent'", 'false', 'load: downloads get small reads refused', [
+  m('client/client', "batch.delivery === 'persistent'", 'false', 'load: downloads get small reads refused', [
     'sim/nodes/queries/subscriptions',
   ]),
+  m('client/read-queue', 'else if (isPersistent(batch))', 'else if (false)', 'load: a subscription loses its turn', [
+    'unit/client/read-queue',
+  ]),
   m(
-    'client/remote/read-queue',
-    'else if (isPersistent(batch))',
-    'else if (false)',
-    'load: a subscription loses its turn',
-    ['unit/client/remote/read-queue'],
-  ),
-  m(
-    'client/remote/read-queue',
+    'client/read-queue',
     'hasMissed && isPersistent',
     'false && isPersistent',
     'load: reads of ended subscriptions pile up',
-    ['unit/client/remote/read-queue'],
+    ['unit/client/read-queue'],
   ),
   m('store/change-feed', '? persistent()', '? undefined', 'load: a new subscription never gets its turn', [
     'unit/store/change-feed',
   ]),
   m(POOL, ' && !this.#isExtended', '', 'load: a long download delays the next failover', PROGRESS),
-  m('client/remote/client', 'isFormOpen && isValue', 'isFormOpen', 'load: subscriptions wait for the status', PROGRESS),
+  m('client/client', 'isFormOpen && isValue', 'isFormOpen', 'load: subscriptions wait for the status', PROGRESS),
   m(LINK, 'reader.partialTag > 0', 'false', 'load: a slow download counts as silence', PROGRESS),
   m(
     'store/own-changes',
@@ -69,8 +65,8 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     'load: a node that serves nothing reports progress',
     PROGRESS,
   ),
-  m('client/remote/http-client', 'uploadMs > this.pool.stallMs', 'false', 'load: an upload over HTTP is copied', HTTP),
-  m('client/remote/http-client', 'signal?.onProgress?.();', '', 'load: a download over HTTP is copied', HTTP),
+  m('client/http-client', 'uploadMs > this.pool.stallMs', 'false', 'load: an upload over HTTP is copied', HTTP),
+  m('client/http-client', 'signal?.onProgress?.();', '', 'load: a download over HTTP is copied', HTTP),
   m(WINDOW, 'this.#answeredAtMs <= madeAt', 'true', 'load: a call is sent just before its deadline', OVERLOAD),
   m(WINDOW, '? timeoutMs / 2', '? -Infinity', 'load: a client never recovers from an outage', OVERLOAD),
   m(WINDOW, 'Math.min(ms, slow.ms)', 'this.#baseMs', 'load: a slower disk closes the window', OVERLOAD),
@@ -98,14 +94,14 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
   m(WRITES, 'this.#groupWindow.size -', 'Infinity -', 'load: groups of commands have no window', OVERLOAD),
   m(WRITES, 'this.#openRunBytes >= this.#runWindow.size', 'false', 'load: runs have no window', OVERLOAD),
   m(WRITES, 'this.#groupWindow.isLoaded', 'false', 'load: a command is executed long after its deadline', OVERLOAD),
-  m('client/remote/read-queue', 'this.#inFlight < this.#window.size', 'true', 'load: reads have no window', OVERLOAD),
-  m('client/remote/read-queue', 'QUERIES_MIN = 1;', 'QUERIES_MIN = 16;', 'load: large answers fill a link', OVERLOAD),
-  m('client/remote/read-queue', 'this.#window.shrink(amount)', '', 'load: late reads are replaced at once', OVERLOAD),
+  m('client/read-queue', 'this.#inFlight < this.#window.size', 'true', 'load: reads have no window', OVERLOAD),
+  m('client/read-queue', 'QUERIES_MIN = 1;', 'QUERIES_MIN = 16;', 'load: large answers fill a link', OVERLOAD),
+  m('client/read-queue', 'this.#window.shrink(amount)', '', 'load: late reads are replaced at once', OVERLOAD),
   m(POOL, 'error.overloaded', 'false', 'load: a refused call is sent to the other nodes', OVERLOAD),
-  m('client/remote/client', 'isUrgent(options)', 'false', "load: a renewal waits behind its holder's calls", OVERLOAD),
+  m('client/client', 'isUrgent(options)', 'false', "load: a renewal waits behind its holder's calls", OVERLOAD),
   m('store/keep-alive', 'held.isAwaited', 'false', 'load: a release misses a key whose write waits', OVERLOAD),
-  m('client/remote/client', 'this.#renewals < HTTP_RENEWALS_MAX', 'true', 'load: each renewal is an HTTP request', [
-    'unit/client/remote/write-queue.test',
+  m('client/client', 'this.#renewals < HTTP_RENEWALS_MAX', 'true', 'load: each renewal is an HTTP request', [
+    'unit/client/write-queue.test',
   ]),
   m(POOL, 'this.#request.isUrgent', 'false', 'load: a renewal waits long for a silent node', OVERLOAD),
   m(
@@ -116,6 +112,6 @@ export const REMOTE_OVERLOAD_MUTATIONS: readonly Mutation[] = [
     OVERLOAD,
   ),
   m('server/http/routes', 'isUrgent && ', 'false && ', 'load: a renewal over HTTP waits at its node', [
-    'unit/client/remote/write-queue.test',
+    'unit/client/write-queue.test',
   ]),
 ];

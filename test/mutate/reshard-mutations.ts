@@ -1,12 +1,12 @@
-/** Mutations of the rules by which nodes change their shard count (engine/resharding/nodes/agreement.ts). */
+/** Mutations of the rules by which nodes change their shard count (resharding/nodes/agreement.ts). */
 import { type Mutation, m } from './mutation.ts';
 
-const RULES = 'engine/resharding/nodes/agreement';
-const NODE = 'engine/resharding/nodes/reshard-node';
-const SOURCE = 'engine/resharding/nodes/source-node';
+const RULES = 'resharding/nodes/agreement';
+const NODE = 'resharding/nodes/reshard-node';
+const SOURCE = 'resharding/nodes/source-node';
 const DIRECTORY = 'storage/datadir/node-generation';
-const UNIT = ['unit/engine/resharding/nodes/agreement'];
-const STATUS = ['unit/engine/resharding/nodes/source-node'];
+const UNIT = ['unit/resharding/nodes/agreement'];
+const STATUS = ['unit/resharding/nodes/source-node'];
 const SIM = ['sim/nodes/shards/resharding.test'];
 
 const ROLLING = ['sim/nodes/shards/rolling.test'];
@@ -14,57 +14,57 @@ const HANDLES = ['integration/resharding/rolling'];
 
 export const RESHARD_MUTATIONS: readonly Mutation[] = [
   m(
-    'engine/resharding/nodes/wishes',
+    'resharding/nodes/wishes',
     'workers === wish.workers',
     'workers !== undefined',
     'rolling: a pause before the deployment has reached every member (R8)',
-    ['unit/engine/resharding/nodes/wishes'],
+    ['unit/resharding/nodes/wishes'],
   ),
   m(NODE, '+ SILENCE_MS', '+ Infinity', 'rolling: the callers wait for a lost member until the deadline', ROLLING),
   m(
-    'engine/resharding/nodes/rolling',
+    'resharding/nodes/rolling',
     'pause.limit(this.#config.maxPauseMs);',
     '',
     'rolling: a stuck member holds the pause',
     ROLLING,
   ),
   m(
-    'engine/resharding/nodes/rolling',
+    'resharding/nodes/rolling',
     'pause.floors = floorsOf(old);',
     '',
     'rolling: reads go backward after a failed attempt',
     ROLLING,
   ),
   m(
-    'engine/resharding/nodes/retries',
+    'resharding/nodes/retries',
     'this.#stalledBy = failure.stalledBy;',
     '',
     'rolling: a stuck member causes pause after pause',
     ROLLING,
   ),
-  m(
-    'engine/resharding/nodes/retries',
-    'isOwn ? undefined :',
-    'isOwn ? 0 :',
-    'rolling: a refused change is repeated',
-    ROLLING,
-  ),
+  m('resharding/nodes/retries', 'isOwn ? undefined :', 'isOwn ? 0 :', 'rolling: a refused change is repeated', ROLLING),
   m(NODE, 'this.#answers = answers;', '', 'rolling: the member that held up the pause is not named', ROLLING),
   m(
-    'engine/resharding/nodes/retries',
+    'resharding/nodes/retries',
     'isOwn: !isWaiting',
     'isOwn: true',
     'rolling: a node that waits for a link at the deadline asks for its own restart',
-    ['unit/engine/resharding/nodes/retries'],
+    ['unit/resharding/nodes/retries'],
   ),
   m(
-    'engine/paused-calls',
+    'resharding/paused-calls',
     'this.#check(key, copy);',
     '',
     'rolling: a waiting command writes a key to the wrong shard',
     HANDLES,
   ),
-  m('engine/handle', 'KvCalls.reroute(this, routing);', '', 'rolling: puts are packed by the old shard count', HANDLES),
+  m(
+    'handles/handle',
+    'KvCalls.reroute(this, routing);',
+    '',
+    'rolling: puts are packed by the old shard count',
+    HANDLES,
+  ),
   m(
     RULES,
     'report?.shards === own.shards',
@@ -159,10 +159,10 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     "reshard.step !== 'committed'",
     "reshard.step === 'asking'",
     'resharding: a restarted node keeps serving while the others wait for it in an attempt',
-    ['unit/engine/resharding/nodes/wishes'],
+    ['unit/resharding/nodes/wishes'],
   ),
   m(
-    'engine/resharding/nodes/at-start',
+    'resharding/nodes/at-start',
     'finishGeneration(directory);',
     '',
     'resharding: an interrupted switch is not completed',

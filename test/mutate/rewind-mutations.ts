@@ -1,8 +1,8 @@
 /** Mistakes in going back to a time, in keeping the files for that, and in the copies of a snapshot. */
 import { type Mutation, m } from './mutation.ts';
 
-const [HISTORY, STEPS, ENDS] = ['engine/backup/shard-history', 'engine/backup/clock-steps', 'coordinator/log-ends'];
-const DATES = ['unit/engine/backup/shard-history'];
+const [HISTORY, STEPS, ENDS] = ['backup/shard-history', 'backup/clock-steps', 'coordinator/log-ends'];
+const DATES = ['unit/backup/shard-history'];
 const NOTES = ['unit/coordinator/log-ends'];
 const MOMENTS = ['sim/nodes/recovery/exact-moments'];
 const CUTS = ['faults/resharding/rewind-files'];
@@ -10,14 +10,8 @@ const CLAIMS = ['unit/storage/rewind/keeper'];
 const COPIES = ['unit/replica/snapshot/outgrown'];
 
 export const REWIND_MUTATIONS: readonly Mutation[] = [
-  m(
-    'engine/backup/earlier-state',
-    '.completeMs < timeMs',
-    '.completeMs < -1',
-    'until: a lagging shard passes',
-    MOMENTS,
-  ),
-  m('engine/backup/earlier-state', 'found.findIndex(Boolean)', '-1', 'until: an ambiguous time passes', MOMENTS),
+  m('backup/earlier-state', '.completeMs < timeMs', '.completeMs < -1', 'until: a lagging shard passes', MOMENTS),
+  m('backup/earlier-state', 'found.findIndex(Boolean)', '-1', 'until: an ambiguous time passes', MOMENTS),
   m('coordinator/peers', 'await this.#logEnds.renew(HAND_OVER_MS);', '', 'until: a closed node is refused', MOMENTS),
   m(HISTORY, 'return isChosen && ', 'return ', 'until: a vote counts as a write', DATES),
   m(HISTORY, 'slot <= end ? atMs : 0', 'atMs', 'until: a note counts without its slots', DATES),

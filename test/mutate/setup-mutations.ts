@@ -7,7 +7,7 @@ const TRUST = 'transport/tls/trust';
 
 export const SETUP_MUTATIONS: readonly Mutation[] = [
   m(
-    'client/remote/tls-options',
+    'client/tls-options',
     "bytes?.includes('-----END') ? bytes : undefined",
     'bytes',
     'setups: an empty ca replaces the previous one',

@@ -3,18 +3,18 @@ import { type Mutation, m } from './mutation.ts';
 
 export const STORE_CLIENT_MUTATIONS: readonly Mutation[] = [
   m(
-    'client/failed-messages',
+    'machine-calls/failed-messages',
     'if (listed.has(message.id))',
     'if (false)',
     'store: failed messages are listed twice around a resharding',
-    ['unit/client/failed-messages.test'],
+    ['unit/machine-calls/failed-messages.test'],
   ),
   m(
-    'client/failed-messages',
+    'machine-calls/failed-messages',
     'if (!isRerouted(host, routing))',
     'if (true)',
     'store: failed messages are omitted around a resharding',
-    ['unit/client/failed-messages.test'],
+    ['unit/machine-calls/failed-messages.test'],
   ),
   m(
     'store/transaction',

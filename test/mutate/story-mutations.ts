@@ -38,15 +38,11 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     'beganAsKv: isAddedToKv(stored, machine), machineOptions: recorded',
     'beganAsKv: recorded?.beganAsKv, machineOptions: recorded',
     'story: an offline replay gives kv commands to a machine that is still being added',
-    ['unit/engine/backup/offline-replica'],
+    ['unit/backup/offline-replica'],
   ),
-  m(
-    'engine/backup/shard-replay',
-    'check.next === slot + 1',
-    'false',
-    'story: an offline backup with changed code succeeds',
-    ['sim/nodes/handlers/divergence.test'],
-  ),
+  m('backup/shard-replay', 'check.next === slot + 1', 'false', 'story: an offline backup with changed code succeeds', [
+    'sim/nodes/handlers/divergence.test',
+  ]),
   m(
     'replica/apply/machine-version',
     'stored?.convertedTo ?? this.active',
@@ -73,6 +69,6 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     'slotsBehind > VOTING_LAG_SLOTS_MAX',
     'false',
     'story: a node that is too far behind to vote reports that it is ready',
-    ['unit/engine/node.test'],
+    ['unit/handles/node.test'],
   ),
 ];

@@ -4,7 +4,7 @@ import { type Mutation, m } from './mutation.ts';
 const RESTORES = 'machine/kv/restored-partitions';
 const OPERATIONS = 'machine/store-backed/partition-operations';
 const SIDECAR = 'machine/hosting/sidecar';
-const SOURCE = 'engine/backup/partition-source';
+const SOURCE = 'backup/partition-source';
 const STEPS = ['unit/machine/partition-restores'];
 const CALLS = ['integration/machines/restore-partition'];
 
@@ -16,7 +16,7 @@ export const TENANT_RESTORE_MUTATIONS: readonly Mutation[] = [
   mutation(SIDECAR, 'yield* this.#unpackAll(migration.logTimeMs);', '', 'a migration misses values'),
   mutation(SIDECAR, 'throw new PartitionUnpacking();', ';', 'the store shows a part of the tenant'),
   mutation('machine/timers', 'restores?.covers(parts.route) === true', 'false', 'a timer sees a part of the tenant'),
-  mutation('api/wire/kv/restore-format', ': 1 + timeMs', ': 1', 'a value ends before its earlier timer is back'),
+  mutation('wire/kv/restore-format', ': 1 + timeMs', ': 1', 'a value ends before its earlier timer is back'),
   mutation(RESTORES, 'isServed && this', 'false && this', 'a call overtakes overdue timers'),
   mutation(RESTORES, 'records.isExpired(loading, logTimeMs)', 'true', 'a slow load is ended'),
   mutation(RESTORES, 'timeMs - restore.aheadMs', 'timeMs', "a backup's clock extends a time to live"),
@@ -24,5 +24,5 @@ export const TENANT_RESTORE_MUTATIONS: readonly Mutation[] = [
   mutation(OPERATIONS, 'this.#messages.generations.isOfRestore(tag, id)', 'false', 'a late step starts again'),
   mutation(SOURCE, 'yield* this.#messages();', '', "a backup's own messages are lost", CALLS),
   mutation(SOURCE, 'return this.#packed.read(record);', 'return [];', 'a backup lacks what was packed'),
-  mutation('client/remote/partition-calls', 'await afterWrites(caller, name, limits);', '', 'a drop overtakes', CALLS),
+  mutation('client/partition-calls', 'await afterWrites(caller, name, limits);', '', 'a drop overtakes', CALLS),
 ];

@@ -16,7 +16,7 @@ import type { Session } from '../../src/index.ts';
 import { LOG_FULL, LOG_HEALTHY } from '../../src/rings/layout.ts';
 import { effort } from '../support/effort.ts';
 import { codeOf } from '../support/error-codes.ts';
-import { FakeCluster } from '../unit/engine/fake-cluster.ts';
+import { FakeCluster } from '../unit/handles/fake-cluster.ts';
 
 const RUNS = effort(6, 12);
 const STEPS = 120;

@@ -4,7 +4,6 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import type { IndexDefinition, IndexPart } from '../../src/api/typed-kinds.ts';
-import { item } from '../../src/api/wire/kv/encode.ts';
 import { encodeUtf8 } from '../../src/base/utf8.ts';
 import { EntryTree } from '../../src/machine/indexes/entry-tree.ts';
 import type { Leaf } from '../../src/machine/indexes/leaf.ts';
@@ -19,6 +18,7 @@ import {
   setDueTime,
 } from '../../src/machine/indexes/record.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
+import { item } from '../../src/wire/kv/encode.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedReplica, kvCommand, type Row, times } from '../support/indexed-replica.ts';
 

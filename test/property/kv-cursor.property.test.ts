@@ -3,6 +3,12 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { hasShortReply } from '../../src/client/batcher.ts';
+import { isShort } from '../../src/coordinator/calls/local-reads.ts';
+import { writesProtectedKey } from '../../src/machine/kv/protected-keys.ts';
+import { WrittenKeys } from '../../src/machine/kv/written-keys.ts';
+import { recipeKeys, TURN_RECIPE } from '../../src/store/keyspace.ts';
+import { canReroute } from '../../src/store/rerouting.ts';
 import {
   encodeAtomic,
   encodeOnce,
@@ -11,18 +17,12 @@ import {
   type Item,
   item,
   mayGrow,
-} from '../../src/api/wire/kv/encode.ts';
-import { PARKED_TAKEN, RESERVED_TIMER } from '../../src/api/wire/kv/layout.ts';
-import { leaseKey, parkedKey, reservedKey } from '../../src/api/wire/kv/reserved-keys.ts';
-import { encodeRun } from '../../src/api/wire/kv/run.ts';
-import { kv } from '../../src/api/wire/kv/single-key.ts';
-import { nameOfKvCall } from '../../src/api/wire/kv/trace-names.ts';
-import { hasShortReply } from '../../src/client/remote/batcher.ts';
-import { isShort } from '../../src/coordinator/calls/local-reads.ts';
-import { writesProtectedKey } from '../../src/machine/kv/protected-keys.ts';
-import { WrittenKeys } from '../../src/machine/kv/written-keys.ts';
-import { recipeKeys, TURN_RECIPE } from '../../src/store/keyspace.ts';
-import { canReroute } from '../../src/store/rerouting.ts';
+} from '../../src/wire/kv/encode.ts';
+import { PARKED_TAKEN, RESERVED_TIMER } from '../../src/wire/kv/layout.ts';
+import { leaseKey, parkedKey, reservedKey } from '../../src/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../src/wire/kv/run.ts';
+import { kv } from '../../src/wire/kv/single-key.ts';
+import { nameOfKvCall } from '../../src/wire/kv/trace-names.ts';
 import { effort } from '../support/effort.ts';
 import { encodeIdempotent } from '../support/encode-idempotent.ts';
 import { encodePuts } from '../support/encode-puts.ts';

@@ -6,18 +6,11 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../src/api/state-machine.ts';
-import { readAtomic, readHistory, readRange } from '../../src/api/wire/kv/decode.ts';
-import {
-  encodeAtomic,
-  encodeHistory,
-  encodeRange,
-  encodeUpgrade,
-  type Item,
-  item,
-} from '../../src/api/wire/kv/encode.ts';
-import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/api/wire/kv/layout.ts';
-import { KV_OK, kv } from '../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { readAtomic, readHistory, readRange } from '../../src/wire/kv/decode.ts';
+import { encodeAtomic, encodeHistory, encodeRange, encodeUpgrade, type Item, item } from '../../src/wire/kv/encode.ts';
+import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/wire/kv/layout.ts';
+import { KV_OK, kv } from '../../src/wire/kv/single-key.ts';
 import { KvModel } from '../support/kv-model.ts';
 import { bytes, check, key, operation } from '../support/kv-steps.ts';
 import { MachineCalls } from '../support/machine-calls.ts';

@@ -2,8 +2,8 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type KvReply, kv } from '../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { type KvReply, kv } from '../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../support/machine-calls.ts';
 import { runSteps } from '../support/run-steps.ts';
 

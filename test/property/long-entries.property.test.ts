@@ -2,9 +2,9 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PARTS_BYTES_MAX, storedKeyAt } from '../../src/api/wire/kv/index-format.ts';
-import { readRequest } from '../../src/api/wire/kv/index-request.ts';
 import { EXPIRING, type RangeReader } from '../../src/machine/indexes/range-reader.ts';
+import { PARTS_BYTES_MAX, storedKeyAt } from '../../src/wire/kv/index-format.ts';
+import { readRequest } from '../../src/wire/kv/index-request.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedReplica, type Row } from '../support/indexed-replica.ts';
 

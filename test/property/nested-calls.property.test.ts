@@ -7,7 +7,7 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import { json } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';
-import { atomicProtocol } from '../../src/client/atomic-calls.ts';
+import { atomicProtocol } from '../../src/machine-calls/atomic-calls.ts';
 import { outcomeOf, ScriptModel, SINK, type Step, scriptMachine, TIMER_MS } from '../support/call-trees.ts';
 import { effort } from '../support/effort.ts';
 import { MessageShard } from '../support/message-shards.ts';

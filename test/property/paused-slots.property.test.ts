@@ -3,11 +3,11 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeTrim } from '../../src/api/wire/kv/message-commands.ts';
 import { defineMachine } from '../../src/machine/define-machine.ts';
 import type { StoreContext } from '../../src/machine/definition/machine-definition.ts';
 import { refusal } from '../../src/machine/definition/refusal.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
+import { encodeTrim } from '../../src/wire/kv/message-commands.ts';
 import { ABE, ANN, BOB, MessageShard, withSmallBacklog } from '../support/message-shards.ts';
 
 const test = suite('property: paused slots');

@@ -3,10 +3,21 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { routeHashOf, shardOf } from '../../src/api/routing.ts';
-import { CommandWriter } from '../../src/api/wire/kv/command-writer.ts';
-import { readInspection } from '../../src/api/wire/kv/decode.ts';
-import { calendar, encodeAtomic, encodeUpgrade, type Item, item, leased } from '../../src/api/wire/kv/encode.ts';
-import { PARKED_TIMER, sidecarPrefix } from '../../src/api/wire/kv/layout.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { ID_LOG_FROM, RULES_07, RULES_08 } from '../../src/base/rules.ts';
+import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
+import { applyChanges } from '../../src/machine/kv/image.ts';
+import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { storeChunks, withoutKeys } from '../../src/replica/apply/preloaded-store.ts';
+import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
+import { Repartition } from '../../src/resharding/build/repartition.ts';
+import { type Clocks, EXACT_RECORDS_MAX, LATE_MS_MAX } from '../../src/resharding/build/time-shift.ts';
+import { applyEdits, decodeEdits } from '../../src/storage/snapshot/edits.ts';
+import { recipeKeys } from '../../src/store/keyspace.ts';
+import { CommandWriter } from '../../src/wire/kv/command-writer.ts';
+import { readInspection } from '../../src/wire/kv/decode.ts';
+import { calendar, encodeAtomic, encodeUpgrade, type Item, item, leased } from '../../src/wire/kv/encode.ts';
+import { PARKED_TIMER, sidecarPrefix } from '../../src/wire/kv/layout.ts';
 import {
   channelKey,
   encodeCursor,
@@ -14,19 +25,8 @@ import {
   MESSAGE_COMMAND,
   messageKey,
   RESERVED_DELIVERED,
-} from '../../src/api/wire/kv/message-format.ts';
-import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/api/wire/kv/reserved-keys.ts';
-import { crc32c } from '../../src/base/crc32c.ts';
-import { ID_LOG_FROM, RULES_07, RULES_08 } from '../../src/base/rules.ts';
-import { Repartition } from '../../src/engine/resharding/build/repartition.ts';
-import { type Clocks, EXACT_RECORDS_MAX, LATE_MS_MAX } from '../../src/engine/resharding/build/time-shift.ts';
-import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
-import { applyChanges } from '../../src/machine/kv/image.ts';
-import { KvMachine } from '../../src/machine/kv/machine.ts';
-import { storeChunks, withoutKeys } from '../../src/replica/apply/preloaded-store.ts';
-import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
-import { applyEdits, decodeEdits } from '../../src/storage/snapshot/edits.ts';
-import { recipeKeys } from '../../src/store/keyspace.ts';
+} from '../../src/wire/kv/message-format.ts';
+import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/wire/kv/reserved-keys.ts';
 import { effort } from '../support/effort.ts';
 import { addId } from '../support/logged-ids.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';

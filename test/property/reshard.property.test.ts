@@ -7,7 +7,8 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HASH_RANGE, hashOfAsciiKey, shardOf } from '../../src/api/routing.ts';
-import { readAtomic, readHistory, readInspection, readRange } from '../../src/api/wire/kv/decode.ts';
+import { byteKeys, recipeKeys, textKeys } from '../../src/store/keyspace.ts';
+import { readAtomic, readHistory, readInspection, readRange } from '../../src/wire/kv/decode.ts';
 import {
   calendar,
   encodeAtomic,
@@ -16,12 +17,11 @@ import {
   encodeRange,
   item,
   leased,
-} from '../../src/api/wire/kv/encode.ts';
-import { RANGE_KEYS } from '../../src/api/wire/kv/layout.ts';
-import { leaseKey, parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
-import { encodeRun } from '../../src/api/wire/kv/run.ts';
-import { KV_NOT_FOUND, KV_OK } from '../../src/api/wire/kv/single-key.ts';
-import { byteKeys, recipeKeys, textKeys } from '../../src/store/keyspace.ts';
+} from '../../src/wire/kv/encode.ts';
+import { RANGE_KEYS } from '../../src/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../src/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../src/wire/kv/run.ts';
+import { KV_NOT_FOUND, KV_OK } from '../../src/wire/kv/single-key.ts';
 import { effort } from '../support/effort.ts';
 import { ShardSet } from '../support/shard-set.ts';
 

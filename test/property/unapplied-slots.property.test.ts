@@ -2,12 +2,12 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { calendar, encodeAtomic, encodeOnce, type Item, item, leased } from '../../src/api/wire/kv/encode.ts';
-import { TTL_KEPT } from '../../src/api/wire/kv/layout.ts';
-import { leaseKey, parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
-import { encodeRun } from '../../src/api/wire/kv/run.ts';
-import { KV_DELETE, KV_PUT } from '../../src/api/wire/kv/single-key.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { calendar, encodeAtomic, encodeOnce, type Item, item, leased } from '../../src/wire/kv/encode.ts';
+import { TTL_KEPT } from '../../src/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../src/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../src/wire/kv/run.ts';
+import { KV_DELETE, KV_PUT } from '../../src/wire/kv/single-key.ts';
 import { effort } from '../support/effort.ts';
 import { encodeIdempotent } from '../support/encode-idempotent.ts';
 import { encodePuts } from '../support/encode-puts.ts';

@@ -6,9 +6,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { groupOfKey } from '../../src/api/routing.ts';
-import { encodeOperation, encodeTrim, OP_REMOVE, readOutcome } from '../../src/api/wire/kv/message-commands.ts';
-import { TYPED_BACKLOG } from '../../src/api/wire/typed-protocol.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { encodeOperation, encodeTrim, OP_REMOVE, readOutcome } from '../../src/wire/kv/message-commands.ts';
+import { TYPED_BACKLOG } from '../../src/wire/typed-protocol.ts';
 import { effort } from '../support/effort.ts';
 import { BACKLOG_BYTES, MessageShard } from '../support/message-shards.ts';
 import {

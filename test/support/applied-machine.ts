@@ -2,7 +2,6 @@
 
 import type { MachineIdentity } from '../../src/api/machine-identity.ts';
 import type { MachineModule } from '../../src/api/state-machine.ts';
-import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/wire/typed-protocol.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import type { HostedOptions } from '../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
@@ -12,6 +11,7 @@ import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import type { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_SWITCH } from '../../src/rings/layout.ts';
+import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/wire/typed-protocol.ts';
 import { BatchWriter } from './batch-writer.ts';
 import { runSteps } from './run-steps.ts';
 

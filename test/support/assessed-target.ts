@@ -2,7 +2,7 @@
 import type { NodeStatus } from '../../src/api/status/status.ts';
 import { Monitor } from '../../src/server/monitor/monitor.ts';
 import { observeNode } from '../../src/server/monitor/observe.ts';
-import { FakeTarget } from '../unit/engine/fake-target.ts';
+import { FakeTarget } from '../unit/handles/fake-target.ts';
 
 const MEMORY = { usedBytes: 0, limitBytes: 0, isFull: false };
 const FIGURES = { p50: null, p99: null, lost: null, free: null };

@@ -1,10 +1,10 @@
 /** A machine for the tests of transactions, and the calls that send them to one replica's applier. */
 
 import type { Sender } from '../../src/api/calls.ts';
-import { type TypedProtocol, typedProtocol } from '../../src/api/wire/typed-protocol.ts';
-import { AtomicSender, atomicProtocol, type Entry } from '../../src/client/atomic-calls.ts';
 import { defineMachine, type Machine } from '../../src/machine/define-machine.ts';
 import { refusal } from '../../src/machine/definition/refusal.ts';
+import { AtomicSender, atomicProtocol, type Entry } from '../../src/machine-calls/atomic-calls.ts';
+import { type TypedProtocol, typedProtocol } from '../../src/wire/typed-protocol.ts';
 import type { AppliedMachine } from './applied-machine.ts';
 
 export const SINGLE: TypedProtocol = typedProtocol({ state: 'store' });

@@ -1,14 +1,14 @@
 /** Backups without a cluster: each shard is a kv machine in this thread, with some keys and a session. */
 
-import { kv } from '../../src/api/wire/kv/single-key.ts';
+import { type BackupSource, takeBackup } from '../../src/backup/take.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
 import type { Slot } from '../../src/base/types.ts';
-import { type BackupSource, takeBackup } from '../../src/engine/backup/take.ts';
-import { encodeImage } from '../../src/engine/capture/snapshot-file.ts';
+import { encodeImage } from '../../src/capture/snapshot-file.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import type { OpenImage } from '../../src/storage/snapshot/reader.ts';
+import { kv } from '../../src/wire/kv/single-key.ts';
 import { hosted } from './hosted.ts';
 import { MachineCalls } from './machine-calls.ts';
 

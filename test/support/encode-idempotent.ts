@@ -1,5 +1,5 @@
 /** Encodes the IDEMPOTENT command into an array of its own. */
-import { CommandWriter } from '../../src/api/wire/kv/command-writer.ts';
+import { CommandWriter } from '../../src/wire/kv/command-writer.ts';
 
 const writer = new CommandWriter();
 

@@ -1,5 +1,5 @@
 /** A plain encoder of the PUTS command, independent of the store's. */
-import { KV_PUTS } from '../../src/api/wire/kv/layout.ts';
+import { KV_PUTS } from '../../src/wire/kv/layout.ts';
 
 export function encodePuts(puts: readonly (readonly [string, Uint8Array | string, ttlMs?: number])[]): Uint8Array {
   const keys = puts.map(([key]) => Buffer.from(key));

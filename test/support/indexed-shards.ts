@@ -2,7 +2,7 @@
 import { type Codec, json } from '../../src/api/codecs/codecs.ts';
 import { shardOf } from '../../src/api/routing.ts';
 import type { Index, IndexDefinition } from '../../src/api/typed-kinds.ts';
-import { openIndex } from '../../src/client/index-reader.ts';
+import { openIndex } from '../../src/machine-calls/index-reader.ts';
 import { IndexedReplica, times } from './indexed-replica.ts';
 
 export class IndexedShards {

@@ -1,10 +1,10 @@
 /** Generates every command of the kv machine, well-formed and damaged. */
 import * as fc from 'fast-check';
-import { calendar, encodeAtomic, encodeOnce, encodeUpgrade, item, leased } from '../../src/api/wire/kv/encode.ts';
-import { IDEMPOTENT_GUARDED } from '../../src/api/wire/kv/layout.ts';
-import { leaseKey, parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
-import { encodeRun } from '../../src/api/wire/kv/run.ts';
-import { kv } from '../../src/api/wire/kv/single-key.ts';
+import { calendar, encodeAtomic, encodeOnce, encodeUpgrade, item, leased } from '../../src/wire/kv/encode.ts';
+import { IDEMPOTENT_GUARDED } from '../../src/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../src/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../src/wire/kv/run.ts';
+import { kv } from '../../src/wire/kv/single-key.ts';
 import { encodeIdempotent } from './encode-idempotent.ts';
 import { encodePuts } from './encode-puts.ts';
 import { check, operation } from './kv-steps.ts';

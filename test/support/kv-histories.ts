@@ -4,7 +4,14 @@
  */
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
-import { readInfo } from '../../src/api/wire/kv/decode.ts';
+import { Prng } from '../../src/base/prng.ts';
+import { RULES_07 } from '../../src/base/rules.ts';
+import { GatheredCommands, ReplyRun } from '../../src/machine/command-batch.ts';
+import type { HostedMachine, HostedStore } from '../../src/machine/hosted-machine.ts';
+import type { Applier } from '../../src/replica/apply/applier.ts';
+import type { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { COMMAND_HEADER_BYTES, REPLY_HEADER_BYTES } from '../../src/rings/layout.ts';
+import { readInfo } from '../../src/wire/kv/decode.ts';
 import {
   encodeAtomic,
   encodeChanges,
@@ -13,15 +20,8 @@ import {
   encodeRange,
   encodeUpgrade,
   item,
-} from '../../src/api/wire/kv/encode.ts';
-import { KV_GET, kv } from '../../src/api/wire/kv/single-key.ts';
-import { Prng } from '../../src/base/prng.ts';
-import { RULES_07 } from '../../src/base/rules.ts';
-import { GatheredCommands, ReplyRun } from '../../src/machine/command-batch.ts';
-import type { HostedMachine, HostedStore } from '../../src/machine/hosted-machine.ts';
-import type { Applier } from '../../src/replica/apply/applier.ts';
-import type { SessionTable } from '../../src/replica/apply/session-table.ts';
-import { COMMAND_HEADER_BYTES, REPLY_HEADER_BYTES } from '../../src/rings/layout.ts';
+} from '../../src/wire/kv/encode.ts';
+import { KV_GET, kv } from '../../src/wire/kv/single-key.ts';
 import { BatchWriter } from './batch-writer.ts';
 import { encodePuts } from './encode-puts.ts';
 import { batch, latestCommands } from './kv-commands.ts';

@@ -5,11 +5,11 @@
  */
 import * as fc from 'fast-check';
 import * as assert from 'uvu/assert';
-import { readHistory, readRange } from '../../src/api/wire/kv/decode.ts';
-import { encodeAtomic, encodeHistory, encodeRange, encodeUpgrade, item } from '../../src/api/wire/kv/encode.ts';
-import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/api/wire/kv/layout.ts';
-import { kv } from '../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { readHistory, readRange } from '../../src/wire/kv/decode.ts';
+import { encodeAtomic, encodeHistory, encodeRange, encodeUpgrade, item } from '../../src/wire/kv/encode.ts';
+import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/wire/kv/layout.ts';
+import { kv } from '../../src/wire/kv/single-key.ts';
 import { encodeIdempotent } from './encode-idempotent.ts';
 import { MachineCalls } from './machine-calls.ts';
 import { runSteps } from './run-steps.ts';

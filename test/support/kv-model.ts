@@ -1,7 +1,7 @@
 /** The reference model of an upgraded kv machine. It uses plain maps, which it sorts for each query. */
 
-import type { AtomicAnswer, HistoryChange, ItemResult, RangeEntry } from '../../src/api/wire/kv/decode.ts';
-import type { Item } from '../../src/api/wire/kv/encode.ts';
+import type { AtomicAnswer, HistoryChange, ItemResult, RangeEntry } from '../../src/wire/kv/decode.ts';
+import type { Item } from '../../src/wire/kv/encode.ts';
 import {
   CHANGE_DELETE,
   CHANGE_EXPIRY,
@@ -17,8 +17,8 @@ import {
   ITEM_PUT,
   ITEM_TAKE,
   ITEM_TOUCH,
-} from '../../src/api/wire/kv/layout.ts';
-import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../src/api/wire/kv/single-key.ts';
+} from '../../src/wire/kv/layout.ts';
+import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../src/wire/kv/single-key.ts';
 
 interface Entry {
   value: string;

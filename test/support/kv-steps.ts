@@ -1,6 +1,6 @@
 /** Generates checks and operations for an upgraded kv machine. They use few keys, so that they often collide. */
 import * as fc from 'fast-check';
-import { type Item, item } from '../../src/api/wire/kv/encode.ts';
+import { type Item, item } from '../../src/wire/kv/encode.ts';
 
 export const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'));
 

@@ -1,7 +1,8 @@
 /** Adds and finds the records of a kv machine's log of ids, without a command. */
-import { LOGGED_ID_AT, LOGGED_TAG_AT } from '../../src/api/wire/kv/logged-ids.ts';
+
 import { newIdKey } from '../../src/machine/kv/id-log.ts';
 import type { KvMachine } from '../../src/machine/kv/machine.ts';
+import { LOGGED_ID_AT, LOGGED_TAG_AT } from '../../src/wire/kv/logged-ids.ts';
 
 const key = newIdKey();
 

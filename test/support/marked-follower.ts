@@ -1,8 +1,5 @@
 /** A follower's kv machine, which marks each slot when it arrives and applies it later, beside a leader's that is current. */
 
-import { encodeUpgrade } from '../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST } from '../../src/api/wire/kv/layout.ts';
-import { KV_GET } from '../../src/api/wire/kv/single-key.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { UnappliedSlots } from '../../src/machine/kv/unapplied-slots.ts';
@@ -13,6 +10,9 @@ import { SlotMarker } from '../../src/replica/requests/slot-marker.ts';
 import { KeyMarks } from '../../src/rings/key-marks.ts';
 import { RECORD_HEADER_BYTES } from '../../src/rings/layout.ts';
 import { createStatusBlock } from '../../src/rings/status-block.ts';
+import { encodeUpgrade } from '../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST } from '../../src/wire/kv/layout.ts';
+import { KV_GET } from '../../src/wire/kv/single-key.ts';
 import { BatchWriter } from './batch-writer.ts';
 
 /** The calendar time at log time 0. */

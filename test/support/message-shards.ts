@@ -1,19 +1,19 @@
 /** The shards of a store-backed machine, between which a test carries the messages by hand. */
 import { groupOfKey } from '../../src/api/routing.ts';
 import type { MachineOptions } from '../../src/api/state-machine.ts';
-import { readRange } from '../../src/api/wire/kv/decode.ts';
-import { encodeRange } from '../../src/api/wire/kv/encode.ts';
-import { RANGE_COUNT, RESERVED_BYTES, sidecarPrefix } from '../../src/api/wire/kv/layout.ts';
-import { encodeTrim, readOutcome } from '../../src/api/wire/kv/message-commands.ts';
+import { LATEST_RULES } from '../../src/base/rules.ts';
+import type { Messaging } from '../../src/machine/messages/messaging.ts';
+import { readRange } from '../../src/wire/kv/decode.ts';
+import { encodeRange } from '../../src/wire/kv/encode.ts';
+import { RANGE_COUNT, RESERVED_BYTES, sidecarPrefix } from '../../src/wire/kv/layout.ts';
+import { encodeTrim, readOutcome } from '../../src/wire/kv/message-commands.ts';
 import {
   type KeyRange,
   type Message,
   RESERVED_FAILED,
   rangeOfKind,
   readMessage,
-} from '../../src/api/wire/kv/message-format.ts';
-import { LATEST_RULES } from '../../src/base/rules.ts';
-import type { Messaging } from '../../src/machine/messages/messaging.ts';
+} from '../../src/wire/kv/message-format.ts';
 import { AppliedMachine } from './applied-machine.ts';
 
 export const SHARDS = 2;

@@ -6,13 +6,13 @@
 import * as fc from 'fast-check';
 import { bytes, type Codec, json, text } from '../../src/api/codecs/codecs.ts';
 import { structured } from '../../src/api/codecs/structured-codec.ts';
-import { calendar, encodeAtomic, encodeHistory, item } from '../../src/api/wire/kv/encode.ts';
-import { sidecarPrefix } from '../../src/api/wire/kv/layout.ts';
-import { encodeRequest } from '../../src/api/wire/kv/request.ts';
-import { parkedKey } from '../../src/api/wire/kv/reserved-keys.ts';
-import { kv } from '../../src/api/wire/kv/single-key.ts';
-import { typedProtocol } from '../../src/api/wire/typed-protocol.ts';
 import { refusal } from '../../src/machine/definition/refusal.ts';
+import { calendar, encodeAtomic, encodeHistory, item } from '../../src/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../src/wire/kv/layout.ts';
+import { encodeRequest } from '../../src/wire/kv/request.ts';
+import { parkedKey } from '../../src/wire/kv/reserved-keys.ts';
+import { kv } from '../../src/wire/kv/single-key.ts';
+import { typedProtocol } from '../../src/wire/typed-protocol.ts';
 import { START_MS } from './applied-machine.ts';
 
 const toBytes = (value: unknown): Uint8Array => new Uint8Array(Buffer.from(JSON.stringify(value)));

@@ -1,12 +1,12 @@
 /** The kv machines of all shards in this thread, each with its own log time, for tests of resharding. */
 import { type Routing, shardOf } from '../../src/api/routing.ts';
-import { type AtomicAnswer, readAtomic } from '../../src/api/wire/kv/decode.ts';
-import { encodeAtomic, encodeUpgrade, type Item } from '../../src/api/wire/kv/encode.ts';
-import { type MemoryLimits, Repartition } from '../../src/engine/resharding/build/repartition.ts';
 import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { type MemoryLimits, Repartition } from '../../src/resharding/build/repartition.ts';
+import { type AtomicAnswer, readAtomic } from '../../src/wire/kv/decode.ts';
+import { encodeAtomic, encodeUpgrade, type Item } from '../../src/wire/kv/encode.ts';
 
 const MEMORY = makeReplyMemory();
 

@@ -1,10 +1,10 @@
 /** A kv machine with a read window, and a reader of it. */
 
-import { encodeUpgrade } from '../../src/api/wire/kv/encode.ts';
 import { emptyCommand, emptyReply } from '../../src/machine/command-batch.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { ShardReader } from '../../src/machine/kv/shard-reader.ts';
 import { createStatusBlock } from '../../src/rings/status-block.ts';
+import { encodeUpgrade } from '../../src/wire/kv/encode.ts';
 import { MachineCalls } from './machine-calls.ts';
 
 export class SharedKv {

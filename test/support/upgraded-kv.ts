@@ -1,8 +1,8 @@
 /** Wraps an upgraded kv machine so that tests can call it with strings. */
 
-import { type AtomicAnswer, readAtomic } from '../../src/api/wire/kv/decode.ts';
-import { encodeAtomic, encodeUpgrade, type Item } from '../../src/api/wire/kv/encode.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { type AtomicAnswer, readAtomic } from '../../src/wire/kv/decode.ts';
+import { encodeAtomic, encodeUpgrade, type Item } from '../../src/wire/kv/encode.ts';
 import { MachineCalls } from './machine-calls.ts';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

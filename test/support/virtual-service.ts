@@ -6,12 +6,12 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../../src/api/calls.ts';
 import type { ReadOptions } from '../../src/api/options.ts';
-import { encodeRequest } from '../../src/api/wire/kv/request.ts';
-import { type Client, openClient } from '../../src/client/remote/client.ts';
-import { HttpClient } from '../../src/client/remote/http-client.ts';
-import type { PoolNode } from '../../src/client/remote/node-pool.ts';
+import { type Client, openClient } from '../../src/client/client.ts';
+import { HttpClient } from '../../src/client/http-client.ts';
+import type { PoolNode } from '../../src/client/node-pool.ts';
 import { RunConnection } from '../../src/server/resp/run-connection.ts';
 import { RespServer } from '../../src/server/resp/server.ts';
+import { encodeRequest } from '../../src/wire/kv/request.ts';
 import { KvCluster } from './kv-cluster.ts';
 import { VirtualTimers } from './virtual-timers.ts';
 

@@ -4,7 +4,6 @@
  * how much of a command's total cost is spent in applying it.
  */
 
-import { KV_PUT, kv, kvCommandBytes } from '../../../src/api/wire/kv/single-key.ts';
 import { align, highWord } from '../../../src/base/bits.ts';
 import type { HostedMachine } from '../../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
@@ -23,6 +22,7 @@ import {
   RECORD_TYPE_WORD,
   TYPE_COMMAND,
 } from '../../../src/rings/layout.ts';
+import { KV_PUT, kv, kvCommandBytes } from '../../../src/wire/kv/single-key.ts';
 import { CounterMachine } from '../../../test/support/counter.ts';
 import type { Settings } from '../../harness/flags.ts';
 import { type BenchCase, type Subject, windowed } from '../../harness/harness.ts';

@@ -1,6 +1,6 @@
 /** A remote client's mixes of two kinds of write, in alternating rounds with each kind alone. */
 import { randomUUID } from 'node:crypto';
-import { openClient } from '../../../src/client/remote/client.ts';
+import { openClient } from '../../../src/client/client.ts';
 import { kv } from '../../../src/store/open.ts';
 import { middle } from '../../harness/compare.ts';
 import type { Context } from '../../harness/harness.ts';

@@ -13,8 +13,6 @@
  *   index-restart  a build after a start and the commands meanwhile, also with ten times the orders, beside `--base`
  */
 import { json } from '../../../src/api/codecs/codecs.ts';
-import { encodeAtomic, item } from '../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_REQUIRED } from '../../../src/api/wire/kv/layout.ts';
 import { encodeUtf8 } from '../../../src/base/utf8.ts';
 import type { AnyDefinition } from '../../../src/machine/definition/machine-definition.ts';
 import { Indexes } from '../../../src/machine/indexes/indexes.ts';
@@ -22,6 +20,8 @@ import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { KvPort } from '../../../src/machine/kv-port.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { freeDeadBuffers } from '../../../src/platform/memory/gc-pressure.ts';
+import { encodeAtomic, item } from '../../../src/wire/kv/encode.ts';
+import { KV_VERSION_REQUIRED } from '../../../src/wire/kv/layout.ts';
 import { compareCpuTimes, type Loads } from '../../harness/cpu-rounds.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';

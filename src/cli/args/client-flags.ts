@@ -1,7 +1,7 @@
 /** The flags of the commands that talk to a running node. */
 import { readFileSync } from 'node:fs';
-import { HttpClient, type HttpClientOptions } from '../../client/remote/http-client.ts';
-import { readPipes } from '../../client/remote/tls-options.ts';
+import { HttpClient, type HttpClientOptions } from '../../client/http-client.ts';
+import { readPipes } from '../../client/tls-options.ts';
 import { decodeText, NOT_TEXT } from '../../config/decode-text.ts';
 import { withProgress } from '../output/progress.ts';
 import { anyText, FlagError, type FlagSetting, type FlagValues, integerIn } from './flags.ts';

@@ -4,10 +4,10 @@ import { type Codec, json } from '../../api/codecs/codecs.ts';
 import { structured } from '../../api/codecs/structured-codec.ts';
 import type { MachineStatus } from '../../api/status/status.ts';
 import { isTemporal } from '../../api/temporal.ts';
-import { type TypedProtocol, typedProtocol, UNCHANGED } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { findJsonProblem } from '../../base/json-problems.ts';
 import { printableJson, printableLines } from '../../base/printable.ts';
+import { type TypedProtocol, typedProtocol, UNCHANGED } from '../../wire/typed-protocol.ts';
 import { jsonBytes, textOf } from './bytes-input.ts';
 
 const CODECS: Readonly<Record<'json' | 'structured', Codec<unknown>>> = { json, structured };

@@ -1,10 +1,10 @@
 /** `synod export <file>` prints the values of a backup as lines of JSON. */
 import { isPartitionName } from '../../api/partitions.ts';
+import { type ExportedValue, exportValues, type Unexported } from '../../backup/export.ts';
+import { describeMoment } from '../../backup/format.ts';
+import { BackupReader } from '../../backup/reader.ts';
 import { plural } from '../../base/plural.ts';
 import { printable } from '../../base/printable.ts';
-import { type ExportedValue, exportValues, type Unexported } from '../../engine/backup/export.ts';
-import { describeMoment } from '../../engine/backup/format.ts';
-import { BackupReader } from '../../engine/backup/reader.ts';
 import { textOf } from '../args/bytes-input.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';

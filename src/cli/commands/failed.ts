@@ -1,12 +1,17 @@
 /** `synod failed` lists, retries and removes the timers and messages that a store-backed machine keeps as failed. */
 import type { Codec } from '../../api/codecs/codecs.ts';
 import type { MachineStatus } from '../../api/status/status.ts';
-import { FAILED_ID_BYTES, FAILED_TIMER_ID_BYTE } from '../../api/wire/kv/message-format.ts';
 import { SynodError } from '../../base/errors.ts';
 import { plural } from '../../base/plural.ts';
 import { printable } from '../../base/printable.ts';
-import { type FailedMessage, type FailedTimer, failedMessages, failedTimers } from '../../client/failed-messages.ts';
-import type { Client } from '../../client/remote/client.ts';
+import type { Client } from '../../client/client.ts';
+import {
+  type FailedMessage,
+  type FailedTimer,
+  failedMessages,
+  failedTimers,
+} from '../../machine-calls/failed-messages.ts';
+import { FAILED_ID_BYTES, FAILED_TIMER_ID_BYTE } from '../../wire/kv/message-format.ts';
 import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';
 import type { Command, CommandTable } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE, REQUEST_EXITS } from '../args/exit-codes.ts';

@@ -3,8 +3,8 @@
  * in use can be read, but its newest writes may look torn.
  */
 
+import { inspectRewind, listSlots, listSpans } from '../../backup/node-history.ts';
 import { plural } from '../../base/plural.ts';
-import { inspectRewind, listSlots, listSpans } from '../../engine/backup/node-history.ts';
 import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
 import { COPY_AGAIN, damageText } from '../../storage/wal/recovery.ts';

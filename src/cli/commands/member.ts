@@ -9,7 +9,7 @@ import { describeLearners, isPendingChange, pendingChangeError } from '../../api
 import type { MemberStatus, NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { plural } from '../../base/plural.ts';
-import type { HttpClient } from '../../client/remote/http-client.ts';
+import type { HttpClient } from '../../client/http-client.ts';
 import { checkMembers, formatMember, type Member } from '../../config/index.ts';
 import { evenWarning, FIRST_EPOCH } from '../../paxos/member-set.ts';
 import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';

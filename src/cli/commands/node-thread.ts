@@ -8,7 +8,7 @@ import { TIMER_MS_MAX } from '../../base/limits.ts';
 import type { Logger, NodeConfig } from '../../config/index.ts';
 import { SupervisedTask, WORKER_SILENT_BEATS } from '../../coordinator/workers/supervised-task.ts';
 import type { NodeResources, PipedFiles } from '../../coordinator/workers/thread-sharing.ts';
-import type { NodeTaskData, NodeTaskMessage, OpenedNode } from '../../engine/node-task.ts';
+import type { NodeTaskData, NodeTaskMessage, OpenedNode } from '../../handles/node-task.ts';
 import { linuxPart, loadNative } from '../../platform/addon/binding.ts';
 import { checkRoomForThreads } from '../../platform/address-space.ts';
 import { moduleUrl } from '../../platform/module-url.ts';

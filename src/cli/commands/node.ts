@@ -10,7 +10,7 @@ import { loadNodeConfig } from '../../config/load.ts';
 import type { Logger, NodeConfig } from '../../config/types.ts';
 import { NODE_SETTINGS } from '../../config/validate.ts';
 import { servesOnWorker } from '../../coordinator/workers/thread-sharing.ts';
-import { describeOpened, type OpenedNode } from '../../engine/node-task.ts';
+import { describeOpened, type OpenedNode } from '../../handles/node-task.ts';
 import { directoryState } from '../../storage/datadir/directory-state.ts';
 import { isResharding } from '../../storage/datadir/node-generation.ts';
 import { readNodeFile } from '../../storage/datadir/stored-formats.ts';

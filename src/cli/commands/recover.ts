@@ -4,12 +4,12 @@
  */
 
 import { Console } from 'node:console';
+import { forceNewCluster, type Recovery } from '../../backup/force-new-cluster.ts';
+import { tolerateCallbacks } from '../../backup/replay-process.ts';
+import { describeMessageLosses } from '../../capture/message-channels.ts';
 import type { Member } from '../../config/index.ts';
 import { formatAddress, SETTINGS } from '../../config/index.ts';
 import { listOf } from '../../coordinator/availability.ts';
-import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
-import { tolerateCallbacks } from '../../engine/backup/replay-process.ts';
-import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';

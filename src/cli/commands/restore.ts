@@ -1,14 +1,14 @@
 /** `synod restore <file> <directory>` creates the data directory of a new cluster from a backup. */
 
 import { Console } from 'node:console';
+import { describeMoment } from '../../backup/format.ts';
+import { MIN_REVISION_MAX, restore } from '../../backup/restore.ts';
+import type { BackupProgress } from '../../backup/take.ts';
 import { formatBytes } from '../../base/format-bytes.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { plural } from '../../base/plural.ts';
+import { describeMessageLosses } from '../../capture/message-channels.ts';
 import { loadConfig } from '../../config/load.ts';
-import { describeMoment } from '../../engine/backup/format.ts';
-import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
-import type { BackupProgress } from '../../engine/backup/take.ts';
-import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { JSON_FLAG } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';

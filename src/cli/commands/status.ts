@@ -3,7 +3,7 @@
 import type { ClusterStatus, NodeStatus } from '../../api/status/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { printableLines } from '../../base/printable.ts';
-import { HttpClient } from '../../client/remote/http-client.ts';
+import { HttpClient } from '../../client/http-client.ts';
 import { CLIENT_FLAGS, clientOf, clientOptionsOf } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';

@@ -7,7 +7,7 @@ import type { Overview, PastOverview } from '../../api/status/overview.ts';
 import { TOP_KEYS_DEFAULT } from '../../api/top-keys.ts';
 import { OWNERS_MAX } from '../../base/limits.ts';
 import { printableJson } from '../../base/printable.ts';
-import { remoteTopKeys } from '../../client/remote/top-keys.ts';
+import { remoteTopKeys } from '../../client/top-keys.ts';
 import { addToHistory, emptyHistory } from '../../server/monitor/history.ts';
 import { CLIENT_FLAGS, clientOf } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';

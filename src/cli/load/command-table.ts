@@ -15,6 +15,11 @@
  * @hot
  */
 
+import { assert } from '../../base/assert.ts';
+import { highWord, wordAt } from '../../base/bits.ts';
+import { Prng } from '../../base/prng.ts';
+import { AUDIT_HEADER_BYTES } from '../../machine/kv/audit.ts';
+import { mixDigest } from '../../machine/kv/audit-report.ts';
 import {
   KV_CONFLICT,
   KV_HEADER_BYTES,
@@ -27,12 +32,7 @@ import {
   KV_REPLY_REVISION_BYTE,
   KV_SWAP,
   kv,
-} from '../../api/wire/kv/single-key.ts';
-import { assert } from '../../base/assert.ts';
-import { highWord, wordAt } from '../../base/bits.ts';
-import { Prng } from '../../base/prng.ts';
-import { AUDIT_HEADER_BYTES } from '../../machine/kv/audit.ts';
-import { mixDigest } from '../../machine/kv/audit-report.ts';
+} from '../../wire/kv/single-key.ts';
 import { KEY_BYTES, type KeyTable, makeKeyTables } from './key-table.ts';
 import type { LoadMix } from './load-client.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Overview } from '../../api/status/overview.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { HttpClient } from '../../client/remote/http-client.ts';
+import type { HttpClient } from '../../client/http-client.ts';
 import { REFUSED } from '../../server/monitor/refusal-remedies.ts';
 
 /**

@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { kindOf, kindsOf } from '../../api/kinds.ts';
 import { fromStored, isPartitioned, localKeyOf } from '../../api/partitions.ts';
+import { BackupReader } from '../../backup/reader.ts';
 import { Prng } from '../../base/prng.ts';
-import { BackupReader } from '../../engine/backup/reader.ts';
 import { type Cluster, type ClusterOptions, kv, restore } from '../../index.ts';
 import { definitionOf } from '../../machine/hosting/load.ts';
 import { FlagError } from '../args/flags.ts';

@@ -1,7 +1,5 @@
 /** The errors with which a handle rejects calls. */
 import { refusedForOverload } from '../../api/overload.ts';
-import { machineError } from '../../api/wire/bug-replies.ts';
-import { readRefusal } from '../../api/wire/refusals.ts';
 import { asOverloaded, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
 import {
   BOTTLENECK_DISK,
@@ -16,6 +14,8 @@ import {
   REPLY_TOO_LARGE,
   REPLY_UNPACKING,
 } from '../../rings/layout.ts';
+import { machineError } from '../../wire/bug-replies.ts';
+import { readRefusal } from '../../wire/refusals.ts';
 
 export function forged(): SynodError {
   return new SynodError(

@@ -2,11 +2,12 @@
  * Recognizes the commands that no caller may send, because they could forge or drop a message, a timer or the record of an
  * id. Every route to the log passes this test: calls, sessions, lanes, and so also the servers.
  */
-import { IDEMPOTENT_HEADER_BYTES } from '../../api/wire/kv/layout.ts';
-import { OP_RETRY, operationOf } from '../../api/wire/kv/message-commands.ts';
-import { KV_REQUEST } from '../../api/wire/kv/request.ts';
-import type { MachineForm } from '../../api/wire/kv/with-key.ts';
+
 import { afterMarks, writesProtectedKey } from '../../machine/kv/protected-keys.ts';
+import { IDEMPOTENT_HEADER_BYTES } from '../../wire/kv/layout.ts';
+import { OP_RETRY, operationOf } from '../../wire/kv/message-commands.ts';
+import { KV_REQUEST } from '../../wire/kv/request.ts';
+import type { MachineForm } from '../../wire/kv/with-key.ts';
 
 /** Tests the payload `bytes[from, end)`. */
 export type ForgeryTest = (bytes: Uint8Array, from: number, end: number) => boolean;

@@ -21,7 +21,7 @@
  * A new route repeats the unanswered queries, except one that the old worker was running (left-query.ts).
  * @hot
  */
-import { tooLarge } from '../../api/command-size.ts';
+
 import { assert } from '../../base/assert.ts';
 import { fromWords } from '../../base/bits.ts';
 import { FORWARD_RUN_BYTES_MAX, KEY_HEADROOM_BYTES } from '../../base/limits.ts';
@@ -58,6 +58,7 @@ import {
 import { markedQuery } from '../../rings/query-mark.ts';
 import { RingConsumer } from '../../rings/ring.ts';
 import { processMs } from '../../rings/stage-times.ts';
+import { tooLarge } from '../../wire/command-size.ts';
 import { LeftQuery } from './left-query.ts';
 
 /**

@@ -5,8 +5,8 @@
  */
 import { isPersistent, type Receiver } from '../../api/calls.ts';
 import { type ObservedReadOptions, ON_RUNNING } from '../../api/running-query.ts';
-import { NOTICE_MS } from '../../api/wire/resp-runs.ts';
 import { REPLY_OK, REPLY_QUERY_SKIPPED } from '../../rings/layout.ts';
+import { NOTICE_MS } from '../../wire/resp-runs.ts';
 import { replyError } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
 import type { LeftQuery } from './left-query.ts';

@@ -1,14 +1,14 @@
 /** Decides which commands are rejected while the state is at its memory limit, and words the error. */
 
-import { mayGrow } from '../../api/wire/kv/encode.ts';
-import { SIDECAR_PREFIX_BYTES } from '../../api/wire/kv/layout.ts';
-import { isRequest } from '../../api/wire/kv/request.ts';
-import { startsWithMark } from '../../api/wire/kv/sidecar-mark.ts';
 import { SynodError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format-bytes.ts';
 import type { GroupId } from '../../base/types.ts';
 import { commandMayGrow, type GatedDefinition } from '../../machine/hosting/command-gate.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../rings/memory-gauge.ts';
+import { mayGrow } from '../../wire/kv/encode.ts';
+import { SIDECAR_PREFIX_BYTES } from '../../wire/kv/layout.ts';
+import { isRequest } from '../../wire/kv/request.ts';
+import { startsWithMark } from '../../wire/kv/sidecar-mark.ts';
 
 export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
 const SHARD_REMEDY =

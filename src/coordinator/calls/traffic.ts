@@ -5,6 +5,7 @@
  * @hot
  */
 import type { CallStatus } from '../../api/status/status.ts';
+import { wordAt } from '../../base/bits.ts';
 import {
   KV_CHANGES,
   KV_HISTORY,
@@ -15,10 +16,9 @@ import {
   PUTS_MAX,
   RUN_COMMANDS_MAX,
   SIDECAR_PREFIX_BYTES,
-} from '../../api/wire/kv/layout.ts';
-import { startsWithMark } from '../../api/wire/kv/sidecar-mark.ts';
-import { KV_USAGE } from '../../api/wire/kv/usage-protocol.ts';
-import { wordAt } from '../../base/bits.ts';
+} from '../../wire/kv/layout.ts';
+import { startsWithMark } from '../../wire/kv/sidecar-mark.ts';
+import { KV_USAGE } from '../../wire/kv/usage-protocol.ts';
 
 const WRITES = 0;
 const READS = 1;

@@ -5,14 +5,14 @@
  */
 
 import { inspect, types } from 'node:util';
-import { refuseTooLarge } from '../../api/command-size.ts';
 import type { CallOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../rings/layout.ts';
+import { refuseTooLarge } from '../../wire/command-size.ts';
 import { forged } from './errors.ts';
 import type { ForgeryTest } from './forgery.ts';
 
-/** Returns an error unless `bytes` is a Uint8Array that fits (api/command-size). */
+/** Returns an error unless `bytes` is a Uint8Array that fits (wire/command-size). */
 export function validatePayload(bytes: unknown, bytesMax: number, recordBytesMax?: number): SynodError | undefined {
   if (!types.isUint8Array(bytes))
     return refused(`Invalid command or query: expected a Uint8Array, got ${shown(bytes)}.`);

@@ -8,13 +8,13 @@
  */
 import type { CallOptions } from '../../api/options.ts';
 import { keysOfShards, type Routing } from '../../api/routing.ts';
-import { readRange } from '../../api/wire/kv/decode.ts';
-import { encodeRange } from '../../api/wire/kv/encode.ts';
-import { RANGE_KEYS, sidecarPrefix } from '../../api/wire/kv/layout.ts';
-import { DONE, encodeSummary, readOutcome } from '../../api/wire/kv/message-commands.ts';
 import { SynodError } from '../../base/errors.ts';
 import { printable } from '../../base/printable.ts';
 import { readUtf8 } from '../../base/utf8.ts';
+import { readRange } from '../../wire/kv/decode.ts';
+import { encodeRange } from '../../wire/kv/encode.ts';
+import { RANGE_KEYS, sidecarPrefix } from '../../wire/kv/layout.ts';
+import { DONE, encodeSummary, readOutcome } from '../../wire/kv/message-commands.ts';
 import { inEachShard } from '../each-shard.ts';
 
 /** A node repeats its search after this time, plus some for each shard. */

@@ -1,16 +1,16 @@
-/** Writes the replies and rejections of a `defineMachine` machine (api/wire/typed-protocol). */
+/** Writes the replies and rejections of a `defineMachine` machine (wire/typed-protocol). */
 
 import { inspect, types } from 'node:util';
 import { type Codec, json, noValue } from '../../api/codecs/codecs.ts';
 import { refuseJsonLoss } from '../../api/codecs/json-loss.ts';
 import { jsonRules } from '../../api/codecs/json-rules.ts';
 import type { Reply } from '../../api/state-machine.ts';
-import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../api/wire/refusals.ts';
-import { TYPED_BUG } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { CHECKED_REFUSAL_DATA_FROM, ONLY_REFUSALS_FROM } from '../../base/rules.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../../base/utf8.ts';
 import { isError } from '../../platform/realm.ts';
+import { encodeDetails, QUERY_DETAILS, REFUSAL_DATA_BYTES_MAX } from '../../wire/refusals.ts';
+import { TYPED_BUG } from '../../wire/typed-protocol.ts';
 import { asError, codeOf, overflowNote } from '../environment/mistakes.ts';
 import { isBuiltinCodec } from './builtin-codecs.ts';
 import { wasBug, wasBugOfCommand, withoutComparison } from './earlier-refusals.ts';

@@ -1,9 +1,9 @@
 /**
- * Takes the exception of a bug from a worker to the callers of its process (api/wire/bug-replies). A reply may overtake
+ * Takes the exception of a bug from a worker to the callers of its process (wire/bug-replies). A reply may overtake
  * a message to the event loop, so the receiver empties the channel before it looks a bug up.
  */
 import { BroadcastChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
-import { collectBugsWith, keepBug } from '../../api/wire/bug-replies.ts';
+import { collectBugsWith, keepBug } from '../../wire/bug-replies.ts';
 import { codeOf } from './mistakes.ts';
 
 const CHANNEL = 'synod.bugs';

@@ -5,16 +5,19 @@
  */
 
 import { partitionEnd } from '../../api/partitions.ts';
+import { SynodError } from '../../base/errors.ts';
+import { allowsTransactions } from '../../base/rules.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
 import {
   ATOMIC_REFUSED,
   FIRST_ENTRY_AT,
   isAtomic,
   LENGTH_BYTES,
   REFUSAL_HEADER_BYTES,
-} from '../../api/wire/atomic-protocol.ts';
-import { OP_INDEX } from '../../api/wire/kv/index-format.ts';
-import { operationOf, WAITING } from '../../api/wire/kv/message-commands.ts';
-import { FOLLOW_PREFIX_BYTES, isFollowQuery } from '../../api/wire/subscription-protocol.ts';
+} from '../../wire/atomic-protocol.ts';
+import { OP_INDEX } from '../../wire/kv/index-format.ts';
+import { operationOf, WAITING } from '../../wire/kv/message-commands.ts';
+import { FOLLOW_PREFIX_BYTES, isFollowQuery } from '../../wire/subscription-protocol.ts';
 import {
   EXTENDED_BYTES,
   isExtended,
@@ -22,10 +25,7 @@ import {
   keyEnd,
   TYPED_BACKLOG,
   TYPED_INDEX_PENDING,
-} from '../../api/wire/typed-protocol.ts';
-import { SynodError } from '../../base/errors.ts';
-import { allowsTransactions } from '../../base/rules.ts';
-import { encodeUtf8 } from '../../base/utf8.ts';
+} from '../../wire/typed-protocol.ts';
 import { encodeRejection, writeReply } from '../definition/typed-replies.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { awaitsCatchUp } from '../kv/overdue-timers.ts';
@@ -83,7 +83,7 @@ export function afterCatchUp(
     isPartitioned: calls.isPartitioned === true,
     query(query: HostedCommand, reply: HostedReply): void {
       const found = obstacleOf(query);
-      // The caller repeats the query, as for an index that is not up to date (client/index-wait).
+      // The caller repeats the query, as for an index that is not up to date (machine-calls/index-wait).
       if (found === undefined) calls.query(query, reply);
       else if (operationOf(query.bytes, query.offset, query.length) === OP_INDEX) writeReply(reply, WAITING, NOTHING);
       else writeReply(reply, TYPED_INDEX_PENDING, found.pending);

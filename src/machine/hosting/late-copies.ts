@@ -1,15 +1,15 @@
 /**
  * Recognizes a copy of a remote client's request that arrives after a drop has removed its id. The shard keeps the highest
- * number of each sender (api/wire/kv/request-numbers) outside all partitions, as long as the sender's ids, up to a day.
+ * number of each sender (wire/kv/request-numbers) outside all partitions, as long as the sender's ids, up to a day.
  *
  *   key     the prefix of ids │ the sender, which is shorter than an id
  *   value   the highest number │ the longest time for which an id was to be kept
  */
-import { ITEM_PUT, RESERVED_BYTES } from '../../api/wire/kv/layout.ts';
-import { partitionKey, RESERVED_GENERATION } from '../../api/wire/kv/partition-format.ts';
-import { SENDER_AT, SENDER_BYTES } from '../../api/wire/kv/request-numbers.ts';
-import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { ITEM_PUT, RESERVED_BYTES } from '../../wire/kv/layout.ts';
+import { partitionKey, RESERVED_GENERATION } from '../../wire/kv/partition-format.ts';
+import { SENDER_AT, SENDER_BYTES } from '../../wire/kv/request-numbers.ts';
+import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
 import { GENERATION_KEPT_MS } from '../messages/generations.ts';

@@ -1,8 +1,8 @@
 /** Keeps the bugs in the queries of a raw machine from its callers, as `defineMachine` does for its own. */
 import type { StateMachine } from '../../api/state-machine.ts';
-import { describeBug, nextQuery } from '../../api/wire/bug-replies.ts';
 import { printable } from '../../base/printable.ts';
 import { WarningLimit } from '../../base/warning-limit.ts';
+import { describeBug, nextQuery } from '../../wire/bug-replies.ts';
 import { isRefusal } from '../definition/refusal.ts';
 import { describeError, queryRefusal, standIn } from '../definition/typed-replies.ts';
 import { shareBug } from '../environment/bug-channel.ts';

@@ -1,5 +1,5 @@
 /**
- * Applies each request (api/wire/kv/request) once. The first reply is kept in the kv machine's log of ids, or before
+ * Applies each request (wire/kv/request) once. The first reply is kept in the kv machine's log of ids, or before
  * ID_LOG_FROM as an ordinary entry. It expires, and survives snapshots and resharding, like the reply to a write of the store.
  *
  *   record   fingerprint, 8 bytes │ 1 if the reply was kept │ the reply's digested length │ 0 0 │ the machine's reply
@@ -8,12 +8,20 @@
  *
  *   record   ROUTED_ID │ hash │ 1 if the reply was kept │ its digested length │ 1 0 │ fingerprint │ the machine's reply
  *
- * From DROPS_FROM on, a partition's records have the first form, under keys with its name (api/wire/kv/partition-format).
+ * From DROPS_FROM on, a partition's records have the first form, under keys with its name (wire/kv/partition-format).
  */
 
 import { partitionEnd } from '../../api/partitions.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
-import { ATOMIC_DONE, FIRST_ENTRY_AT, isAtomic, LENGTH_BYTES } from '../../api/wire/atomic-protocol.ts';
+import { fromWords } from '../../base/bits.ts';
+import {
+  DROPS_FROM,
+  ID_LOG_FROM,
+  NUMBERED_REQUESTS_FROM,
+  ROUTED_IDS_FROM,
+  UNUSED_ID_REPLIES_FROM,
+} from '../../base/rules.ts';
+import { ATOMIC_DONE, FIRST_ENTRY_AT, isAtomic, LENGTH_BYTES } from '../../wire/atomic-protocol.ts';
 import {
   FINGERPRINT_BYTES,
   IDEMPOTENT_HEADER_BYTES,
@@ -27,22 +35,14 @@ import {
   ONCE_REPLY_BYTES_MAX,
   RESERVED_BYTES,
   ROUTED_ID,
-} from '../../api/wire/kv/layout.ts';
-import { LOGGED_ID_AT, LOGGED_TAG_AT, LOGGED_TAG_BYTES_MAX } from '../../api/wire/kv/logged-ids.ts';
-import { RESERVED_PARTITION_ID, TAG_BYTES_MAX } from '../../api/wire/kv/partition-format.ts';
-import { ID_UNUSED_AT, KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../api/wire/kv/request.ts';
-import { keptBitsIn, NUMBER_WORD, numberIn } from '../../api/wire/kv/request-numbers.ts';
-import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
-import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../api/wire/typed-protocol.ts';
-import { fromWords } from '../../base/bits.ts';
-import {
-  DROPS_FROM,
-  ID_LOG_FROM,
-  NUMBERED_REQUESTS_FROM,
-  ROUTED_IDS_FROM,
-  UNUSED_ID_REPLIES_FROM,
-} from '../../base/rules.ts';
+} from '../../wire/kv/layout.ts';
+import { LOGGED_ID_AT, LOGGED_TAG_AT, LOGGED_TAG_BYTES_MAX } from '../../wire/kv/logged-ids.ts';
+import { RESERVED_PARTITION_ID, TAG_BYTES_MAX } from '../../wire/kv/partition-format.ts';
+import { ID_UNUSED_AT, KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../wire/kv/request.ts';
+import { keptBitsIn, NUMBER_WORD, numberIn } from '../../wire/kv/request-numbers.ts';
+import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
+import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../wire/typed-protocol.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
 import { copyWords } from '../kv/block.ts';

@@ -2,7 +2,9 @@
  * Recognizes the calls that reach a partition whose restore is being unpacked (machine/kv/restored-partitions). Those of the
  * machine wait as they do for overdue timers (catch-up.ts).
  */
-import { type CommandCursor, commandCursor, isSingleKey } from '../../api/wire/kv/cursor.ts';
+
+import { align, wordAt } from '../../base/bits.ts';
+import { type CommandCursor, commandCursor, isSingleKey } from '../../wire/kv/cursor.ts';
 import {
   CHECK_EMPTY,
   CHECK_UNIFORM,
@@ -12,10 +14,9 @@ import {
   ITEM_LAST,
   ITEM_MOVE,
   KV_RANGE,
-} from '../../api/wire/kv/layout.ts';
-import { OPERATION_BYTES, operationOf } from '../../api/wire/kv/message-commands.ts';
-import { hasPrefix, meetsRange, OP_MEASURE } from '../../api/wire/kv/partition-format.ts';
-import { align, wordAt } from '../../base/bits.ts';
+} from '../../wire/kv/layout.ts';
+import { OPERATION_BYTES, operationOf } from '../../wire/kv/message-commands.ts';
+import { hasPrefix, meetsRange, OP_MEASURE } from '../../wire/kv/partition-format.ts';
 import { afterMarks } from '../kv/protected-keys.ts';
 import { type Call, routeOf } from './catch-up.ts';
 

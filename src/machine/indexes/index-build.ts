@@ -2,7 +2,7 @@
  * The build of some indexes of a shard. It scans the store once for all of them, and then loads one after another.
  * @hot
  */
-import type { KeyRange } from '../../api/wire/kv/message-format.ts';
+import type { KeyRange } from '../../wire/kv/message-format.ts';
 import type { KeyBuffer, KvPort } from '../kv-port.ts';
 import { KeyScan } from './key-scan.ts';
 import type { ShardIndex } from './shard-index.ts';

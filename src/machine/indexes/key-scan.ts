@@ -5,7 +5,7 @@
  * @hot
  */
 
-import { encodeRange } from '../../api/wire/kv/encode.ts';
+import { encodeRange } from '../../wire/kv/encode.ts';
 import {
   ENTRY_HEADER_BYTES,
   PAGE_HEADER_BYTES,
@@ -13,9 +13,9 @@ import {
   RANGE_BYTES_MAX,
   RANGE_COUNT,
   RANGE_KEYS,
-} from '../../api/wire/kv/layout.ts';
-import type { KeyRange } from '../../api/wire/kv/message-format.ts';
-import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+} from '../../wire/kv/layout.ts';
+import type { KeyRange } from '../../wire/kv/message-format.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import { copyWords } from '../kv/block.ts';
 import type { KeyBuffer, KvPort } from '../kv-port.ts';
 import { COUNT_WORD, HAS_MORE_WORD, KEYS_PER_PAGE } from './key-sources.ts';

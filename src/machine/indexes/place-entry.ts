@@ -2,7 +2,7 @@
  * Completes the entry in `draft` with its stored key, and puts it into a tree, beside it, or into a bulk load.
  * @hot
  */
-import { SHORT_ENTRY_BYTES } from '../../api/wire/kv/index-format.ts';
+import { SHORT_ENTRY_BYTES } from '../../wire/kv/index-format.ts';
 import type { KeyBuffer } from '../kv-port.ts';
 import type { BulkLoad } from './bulk-load.ts';
 import type { EntryTree } from './entry-tree.ts';

@@ -5,6 +5,7 @@
  * A rank here counts the entries of the tree and the long ones together.
  */
 import type { Reply } from '../../api/state-machine.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import {
   AFTER_PARTS,
   ENTRY_BYTES_MAX,
@@ -13,10 +14,9 @@ import {
   TYPE_BOUNDS,
   TYPED_PARTS_MAX,
   typeBit,
-} from '../../api/wire/kv/index-format.ts';
-import type { KeyRange } from '../../api/wire/kv/message-format.ts';
-import { KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
+} from '../../wire/kv/index-format.ts';
+import type { KeyRange } from '../../wire/kv/message-format.ts';
+import { KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
 import type { EntryTree } from './entry-tree.ts';
 import type { Leaf } from './leaf.ts';

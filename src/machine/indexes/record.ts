@@ -8,8 +8,8 @@
  * @hot
  */
 
-import { ENTRY_BYTES_MAX } from '../../api/wire/kv/index-format.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { ENTRY_BYTES_MAX } from '../../wire/kv/index-format.ts';
 
 export const HASH_WORD = 1;
 export const HEAD_WORDS = 2;

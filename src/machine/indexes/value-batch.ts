@@ -2,7 +2,7 @@
  * Reads the values of consecutive entries of an index. They lie scattered in the store, so their cache misses are overlapped.
  * @hot
  */
-import { KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
 import { entryLength, keyOffset, unpackEntry } from './record.ts';
 

@@ -2,8 +2,8 @@
  * Recognizes the command after which a kv machine accepts the leader's calendar (replica/requests/kv-upgrade).
  * @hot
  */
-import { encodeUpgrade } from '../../api/wire/kv/encode.ts';
-import { KV_UPGRADE, KV_VERSION_LATEST, SIDECAR_PREFIX_BYTES } from '../../api/wire/kv/layout.ts';
+import { encodeUpgrade } from '../../wire/kv/encode.ts';
+import { KV_UPGRADE, KV_VERSION_LATEST, SIDECAR_PREFIX_BYTES } from '../../wire/kv/layout.ts';
 
 const UPGRADE = encodeUpgrade();
 const UPGRADE_BYTES = UPGRADE.length;

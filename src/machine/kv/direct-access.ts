@@ -4,9 +4,9 @@
  * @hot
  */
 
-import { ATOMIC_HEADER_BYTES, CHANGE_DELETE, ITEM_HEADER_BYTES, ITEM_PUT } from '../../api/wire/kv/layout.ts';
 import { fromWords } from '../../base/bits.ts';
 import { PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
+import { ATOMIC_HEADER_BYTES, CHANGE_DELETE, ITEM_HEADER_BYTES, ITEM_PUT } from '../../wire/kv/layout.ts';
 import { hashKey } from './block.ts';
 import { LookAhead, UNREAD } from './look-ahead.ts';
 import { prefetchKeys } from './prefetch.ts';

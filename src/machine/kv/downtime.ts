@@ -5,10 +5,11 @@
  * delays of jobs and rate limits, whose entries are rewritten. The timers and values that have ended in the outage get the
  * dates at which they did, and so expire in their order (timer-order.ts).
  */
-import { CALENDAR_BASE, CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_DELAYED, PARKED_TIMER } from '../../api/wire/kv/layout.ts';
-import { hasPrefix } from '../../api/wire/kv/partition-format.ts';
-import { CATCH_UP_KEY, parkedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+
 import { heartbeat } from '../../base/heartbeat.ts';
+import { CALENDAR_BASE, CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_DELAYED, PARKED_TIMER } from '../../wire/kv/layout.ts';
+import { hasPrefix } from '../../wire/kv/partition-format.ts';
+import { CATCH_UP_KEY, parkedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import { copyWords } from './block.ts';
 import { DECIMAL_WORDS, readDecimal, writeDecimal } from './decimal.ts';
 import { LATER } from './job-scan.ts';

@@ -1,11 +1,13 @@
 /**
  * Drops the keys of a partition at one point of the log, and frees them in steps. A drop stores the machine's revision in
- * a SWEEP record (api/wire/kv/partition-format). While that exists, the partition's values, timers and ids with no higher
+ * a SWEEP record (wire/kv/partition-format). While that exists, the partition's values, timers and ids with no higher
  * revision count as expired. Snapshots, restores and resharding keep the revisions of keys, and so continue the sweep.
  *
  *   begin ─▶ hidden ─ sweep, before each batch: logged ids ─▶ values ─▶ earlier ids ─▶ timers ─▶ ids ─▶ the record is removed
  */
 import { routeHashOf } from '../../api/routing.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 import {
   CHANGE_DELETE,
   PARKED_TIMER,
@@ -14,19 +16,17 @@ import {
   RESERVED_LEASE,
   RESERVED_PARKED,
   RESERVED_TIMER,
-} from '../../api/wire/kv/layout.ts';
-import { LOGGED_TAG_AT, RESERVED_LOGGED_ID } from '../../api/wire/kv/logged-ids.ts';
-import { writeNumbers } from '../../api/wire/kv/message-format.ts';
+} from '../../wire/kv/layout.ts';
+import { LOGGED_TAG_AT, RESERVED_LOGGED_ID } from '../../wire/kv/logged-ids.ts';
+import { writeNumbers } from '../../wire/kv/message-format.ts';
 import {
   hasPrefix,
   partitionKey,
   RESERVED_PARTITION_ID,
   RESERVED_SWEEP,
   TAG_BYTES_MAX,
-} from '../../api/wire/kv/partition-format.ts';
-import { dueKey, isRecordKey, parkedKey, readRoutedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import { readUtf8 } from '../../base/utf8.ts';
+} from '../../wire/kv/partition-format.ts';
+import { dueKey, isRecordKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
 import type { KvHistory } from './history.ts';
 import { blockHasPrefix, blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
@@ -42,7 +42,7 @@ const SWEEPS = reservedKey(RESERVED_SWEEP, 0);
 const EARLIER_IDS = reservedKey(0, 0);
 const TIMERS = reservedKey(RESERVED_TIMER, 0);
 const PARKED_TIMERS = parkedKey(PARKED_TIMER, NOTHING);
-/** The offsets of the routing key in the keys of a timer (api/wire/kv/reserved-keys). */
+/** The offsets of the routing key in the keys of a timer (wire/kv/reserved-keys). */
 const TIMER_ROUTE_AT = RESERVED_BYTES + 2;
 const DUE_ROUTE_AT = dueKey(0, NOTHING, NOTHING).length;
 

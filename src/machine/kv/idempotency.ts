@@ -1,5 +1,5 @@
 /**
- * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in api/wire/kv/layout). From
+ * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in wire/kv/layout). From
  * ID_LOG_FROM on, the reply for an id is appended to the log of ids. Any other is stored under a reserved key with an
  * expiry. Storing it takes a new revision, because snapshots use revisions to recognize later changes, but it is not added
  * to the change history. The stored values are:
@@ -13,6 +13,8 @@
  */
 
 import type { Command, Reply } from '../../api/state-machine.ts';
+import { fromWords } from '../../base/bits.ts';
+import { ID_LOG_FROM, ROUTED_IDS_FROM } from '../../base/rules.ts';
 import {
   KV_EXPIRED,
   KV_ID_REUSED,
@@ -25,12 +27,10 @@ import {
   RESERVED_RUN,
   ROUTED_ID,
   RUN_CHAINED,
-} from '../../api/wire/kv/layout.ts';
-import { LOGGED_ID_AT, LOGGED_TAG_AT } from '../../api/wire/kv/logged-ids.ts';
-import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
-import { fromWords } from '../../base/bits.ts';
-import { ID_LOG_FROM, ROUTED_IDS_FROM } from '../../base/rules.ts';
+} from '../../wire/kv/layout.ts';
+import { LOGGED_ID_AT, LOGGED_TAG_AT } from '../../wire/kv/logged-ids.ts';
+import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { copyWords } from './block.ts';
 import { newIdKey } from './id-log.ts';

@@ -2,9 +2,9 @@
  * Finds where the kv chunks end in a snapshot that also contains a user machine's chunks.
  */
 
-import { IMAGE_RECORD_BYTES } from '../../api/wire/kv/layout.ts';
 import { assert } from '../../base/assert.ts';
 import { align, fromWords, wordAt } from '../../base/bits.ts';
+import { IMAGE_RECORD_BYTES } from '../../wire/kv/layout.ts';
 import { DUMP_VERSION } from './machine.ts';
 
 /**

@@ -4,9 +4,10 @@
  * holds for workers of any release. store/recipes/queue describes the keys.
  * @hot
  */
-import { CHANGE_DELETE, SEQUENCE_BYTES } from '../../api/wire/kv/layout.ts';
-import { LOG_ORDER } from '../../api/wire/kv/queue-jobs.ts';
+
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { CHANGE_DELETE, SEQUENCE_BYTES } from '../../wire/kv/layout.ts';
+import { LOG_ORDER } from '../../wire/kv/queue-jobs.ts';
 import { areEqual, byteAt, copyWords, setByte } from './block.ts';
 import { keyAt } from './hash-table.ts';
 import type { KvRecords } from './records.ts';

@@ -6,8 +6,8 @@
  * @hot
  */
 
-import { PARKED_DELAYED, PARKED_TAKEN } from '../../api/wire/kv/layout.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { PARKED_DELAYED, PARKED_TAKEN } from '../../wire/kv/layout.ts';
 import { areEqual, byteAt, copyWords, setByte } from './block.ts';
 import { DECIMAL_WORDS, writeDecimal } from './decimal.ts';
 import { keyAt } from './hash-table.ts';

@@ -1,6 +1,7 @@
 /** Walks a store's keys as bytes, for the work on whole partitions. It allocates, and moves the cursor of the key index. */
-import { hasPrefix } from '../../api/wire/kv/partition-format.ts';
+
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { hasPrefix } from '../../wire/kv/partition-format.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
 
 /** The keys that one query measures, which takes about a millisecond. */

@@ -1,10 +1,10 @@
 /** Finds the routing keys whose timers are overdue, so that the other keys need not bear with them (timer-order.ts). */
 
 import { nameBraceOf } from '../../api/partitions.ts';
-import { CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_TIMER, RESERVED_TIMER } from '../../api/wire/kv/layout.ts';
-import { CATCH_UP_KEY, dueKey, parkedKey, readRoutedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_TIMER, RESERVED_TIMER } from '../../wire/kv/layout.ts';
+import { CATCH_UP_KEY, dueKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import type { KvHashTable } from './hash-table.ts';
 import { blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
 import type { KvRecords } from './records.ts';

@@ -1,7 +1,8 @@
-/** Adds up the sizes of the stored keys by their owners (api/wire/kv/key-owners), one bounded step at a time. */
-import { ownerEnd, ownerOfStoredKey } from '../../api/wire/kv/key-owners.ts';
-import type { KeyForm, OwnerSize, Scanned } from '../../api/wire/kv/usage-protocol.ts';
+/** Adds up the sizes of the stored keys by their owners (wire/kv/key-owners), one bounded step at a time. */
+
 import { binaryText } from '../../base/binary-text.ts';
+import { ownerEnd, ownerOfStoredKey } from '../../wire/kv/key-owners.ts';
+import type { KeyForm, OwnerSize, Scanned } from '../../wire/kv/usage-protocol.ts';
 import { areEqual } from './block.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
 

@@ -6,8 +6,8 @@
  * @hot
  */
 
-import { type CommandCursor, commandCursor, isSingleKey } from '../../api/wire/kv/cursor.ts';
-import { isReadingKind } from '../../api/wire/kv/encode.ts';
+import { type CommandCursor, commandCursor, isSingleKey } from '../../wire/kv/cursor.ts';
+import { isReadingKind } from '../../wire/kv/encode.ts';
 import {
   ITEM_CLEAR,
   ITEM_COPY,
@@ -17,11 +17,11 @@ import {
   RESERVED_PARKED,
   SIDECAR_PREFIX_BYTES,
   sidecarPrefix,
-} from '../../api/wire/kv/layout.ts';
-import { KV_REQUEST } from '../../api/wire/kv/request.ts';
-import { reservedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_OPCODES_END } from '../../api/wire/kv/sidecar-mark.ts';
-import { KV_GET, kvCommandBytes } from '../../api/wire/kv/single-key.ts';
+} from '../../wire/kv/layout.ts';
+import { KV_REQUEST } from '../../wire/kv/request.ts';
+import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { KV_OPCODES_END } from '../../wire/kv/sidecar-mark.ts';
+import { KV_GET, kvCommandBytes } from '../../wire/kv/single-key.ts';
 
 const MARK = sidecarPrefix();
 /** The names of the recipes are text, so all kinds of records lie between these keys. */

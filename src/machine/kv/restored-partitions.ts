@@ -1,5 +1,5 @@
 /**
- * Keeps the pieces of the partitions that are being restored (api/wire/kv/restore-format), and turns them into records in
+ * Keeps the pieces of the partitions that are being restored (wire/kv/restore-format), and turns them into records in
  * steps. All of that is in reserved keys, so snapshots, backups and resharding carry a restore along.
  *
  *   begin ─▶ LOADING ─ switch, with a drop ─▶ UNPACKING ─ a step before each batch ─▶ done, and overdue timers fire
@@ -9,6 +9,9 @@
  * unpacking-guard), and none of its timers fires. What ends is unpacked in the order of its end, so a value is held for the
  * timers before it just as after an outage (timer-order.ts).
  */
+
+import { heartbeat } from '../../base/heartbeat.ts';
+import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import {
   CHANGE_DELETE,
   IMAGE_RECORD_BYTES,
@@ -16,8 +19,8 @@ import {
   PARKED_TIMER,
   RESERVED_BYTES,
   RESERVED_TIMER,
-} from '../../api/wire/kv/layout.ts';
-import { encodeNumbers } from '../../api/wire/kv/message-format.ts';
+} from '../../wire/kv/layout.ts';
+import { encodeNumbers } from '../../wire/kv/message-format.ts';
 import {
   hasPrefix,
   partitionKey,
@@ -25,8 +28,8 @@ import {
   RESERVED_PARTITION_ID,
   RESERVED_PIECE,
   RESERVED_RESTORE,
-} from '../../api/wire/kv/partition-format.ts';
-import { dueKey, parkedKey, readRoutedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+} from '../../wire/kv/partition-format.ts';
+import { dueKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import {
   AT_DATE,
   ENTRY_ID,
@@ -45,9 +48,7 @@ import {
   readEntries,
   readPieces,
   readState,
-} from '../../api/wire/kv/restore-format.ts';
-import { heartbeat } from '../../base/heartbeat.ts';
-import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
+} from '../../wire/kv/restore-format.ts';
 import { beginCatchUp } from './downtime.ts';
 import { SWEPT_PER_STEP } from './dropped-partitions.ts';
 import { blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';

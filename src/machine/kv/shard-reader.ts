@@ -10,9 +10,9 @@
 
 import { type BroadcastChannel, receiveMessageOnPort } from 'node:worker_threads';
 import type { Reply } from '../../api/state-machine.ts';
-import { KV_VERSION } from '../../api/wire/kv/layout.ts';
-import { KV_GET } from '../../api/wire/kv/single-key.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
+import { KV_VERSION } from '../../wire/kv/layout.ts';
+import { KV_GET } from '../../wire/kv/single-key.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { KvHashTable } from './hash-table.ts';
 import { KvMachine } from './machine.ts';

@@ -13,8 +13,8 @@
  * entries, so snapshots and resharding keep it.
  * @hot
  */
-import { CALENDAR_BASE, LEASE_ID_MAX, PARKED_TIMER, RESERVED_TIMER } from '../../api/wire/kv/layout.ts';
-import { CATCH_UP_KEY, DUE_RANGE, parkedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
+import { CALENDAR_BASE, LEASE_ID_MAX, PARKED_TIMER, RESERVED_TIMER } from '../../wire/kv/layout.ts';
+import { CATCH_UP_KEY, DUE_RANGE, parkedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import { areEqual, compareKeys, hashKey } from './block.ts';
 import type { DroppedPartitions } from './dropped-partitions.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';

@@ -1,10 +1,13 @@
 /**
- * Iterates over the checks and operations of an ATOMIC command (api/wire/kv/layout). The reader's fields
+ * Iterates over the checks and operations of an ATOMIC command (wire/kv/layout). The reader's fields
  * describe the current item, so that nothing is allocated.
  * @hot
  */
 
-import { isReadingKind } from '../../api/wire/kv/encode.ts';
+import { fromWords } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { JOB_GROUPS_FROM } from '../../base/rules.ts';
+import { isReadingKind } from '../../wire/kv/encode.ts';
 import {
   ATOMIC_HEADER_BYTES,
   CHECK_EMPTY,
@@ -29,10 +32,7 @@ import {
   ITEM_TAKE,
   SEQUENCE_BYTES,
   TTL_KEPT,
-} from '../../api/wire/kv/layout.ts';
-import { fromWords } from '../../base/bits.ts';
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import { JOB_GROUPS_FROM } from '../../base/rules.ts';
+} from '../../wire/kv/layout.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { hashKey } from './block.ts';
 

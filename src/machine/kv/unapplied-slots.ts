@@ -11,17 +11,6 @@
  * @hot
  */
 
-import { encodeAtomic, item } from '../../api/wire/kv/encode.ts';
-import {
-  ATOMIC_HEADER_BYTES,
-  CALENDAR_BASE,
-  ITEM_HEADER_BYTES,
-  ITEM_INSPECT,
-  ITEM_RESULT_BYTES,
-  LEASE_ID_MAX,
-} from '../../api/wire/kv/layout.ts';
-import { leaseKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_GET, KV_HEADER_BYTES, KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
 import { align, fromWords, highWord, wordAt } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
@@ -36,6 +25,17 @@ import {
   RECEIVED_UNIX_MS,
   TIMELESS_AT,
 } from '../../rings/key-marks.ts';
+import { encodeAtomic, item } from '../../wire/kv/encode.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  CALENDAR_BASE,
+  ITEM_HEADER_BYTES,
+  ITEM_INSPECT,
+  ITEM_RESULT_BYTES,
+  LEASE_ID_MAX,
+} from '../../wire/kv/layout.ts';
+import { leaseKey } from '../../wire/kv/reserved-keys.ts';
+import { KV_GET, KV_HEADER_BYTES, KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import { RESERVED_KEY_BYTE } from './written-keys.ts';
 
 /** Runs queries on the local kv machine. */

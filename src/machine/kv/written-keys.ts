@@ -3,8 +3,8 @@
  * of a transaction, and the keys of a duplicate. What time changes is left to machine/kv/unapplied-slots.
  * @hot
  */
-import { type CommandCursor, commandCursor, isSingleKey } from '../../api/wire/kv/cursor.ts';
-import { isReadingKind } from '../../api/wire/kv/encode.ts';
+import { type CommandCursor, commandCursor, isSingleKey } from '../../wire/kv/cursor.ts';
+import { isReadingKind } from '../../wire/kv/encode.ts';
 import {
   ITEM_ADD,
   ITEM_COPY,
@@ -19,7 +19,7 @@ import {
   KV_ATOMIC,
   KV_PUTS,
   RESERVED_BYTES,
-} from '../../api/wire/kv/layout.ts';
+} from '../../wire/kv/layout.ts';
 
 /** The first byte of the machine's own keys and of those of the recipes. */
 export const RESERVED_KEY_BYTE = 0xff;

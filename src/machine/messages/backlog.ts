@@ -18,7 +18,7 @@
  * None of these numbers may change without a new level of rules, because a replayed log must decide alike.
  */
 
-import { DEPTH_COUNTED, DEPTH_MAX, rankOf } from '../../api/wire/kv/message-format.ts';
+import { DEPTH_COUNTED, DEPTH_MAX, rankOf } from '../../wire/kv/message-format.ts';
 import type { SendPermit } from '../hosted-machine.ts';
 import type { FailedMessages } from './failed.ts';
 import type { Outbox } from './outbox.ts';

@@ -4,8 +4,9 @@
  * They are keys of the kv machine. This class mirrors only a few figures for each source.
  */
 
-import { item } from '../../api/wire/kv/encode.ts';
-import { type DeferredReport, NONE_DEFERRED } from '../../api/wire/kv/message-commands.ts';
+import { crc32c } from '../../base/crc32c.ts';
+import { item } from '../../wire/kv/encode.ts';
+import { type DeferredReport, NONE_DEFERRED } from '../../wire/kv/message-commands.ts';
 import {
   DEPTH_AT,
   DEPTH_COUNTED,
@@ -22,8 +23,7 @@ import {
   readDeferredKey,
   readNumbers,
   shardOfKey,
-} from '../../api/wire/kv/message-format.ts';
-import { crc32c } from '../../base/crc32c.ts';
+} from '../../wire/kv/message-format.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

@@ -9,9 +9,9 @@ import {
   FAILED_TIMER,
   FAILED_TIMER_ID_BYTE,
   type Message,
-} from '../../api/wire/kv/message-format.ts';
-import { timerKey } from '../../api/wire/kv/reserved-keys.ts';
-import { sha256Prefix } from '../../api/wire/kv/sha256.ts';
+} from '../../wire/kv/message-format.ts';
+import { timerKey } from '../../wire/kv/reserved-keys.ts';
+import { sha256Prefix } from '../../wire/kv/sha256.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import type { StoredTimer, Timers, TimerWriter } from '../timers.ts';
 import type { FailedMessages } from './failed.ts';

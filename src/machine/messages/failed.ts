@@ -2,8 +2,8 @@
  * The refused messages that their senders did not take back, and the failed timers (machine/messages/failed-timers). They
  * stay until an operator retries or removes them.
  */
-import { item } from '../../api/wire/kv/encode.ts';
-import { RESERVED_BYTES } from '../../api/wire/kv/layout.ts';
+import { item } from '../../wire/kv/encode.ts';
+import { RESERVED_BYTES } from '../../wire/kv/layout.ts';
 import {
   FAILED_TIMER,
   KIND_AT,
@@ -11,8 +11,8 @@ import {
   RESERVED_FAILED,
   rangeOfKind,
   readMessage,
-} from '../../api/wire/kv/message-format.ts';
-import { hasPrefix } from '../../api/wire/kv/partition-format.ts';
+} from '../../wire/kv/message-format.ts';
+import { hasPrefix } from '../../wire/kv/partition-format.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

@@ -7,7 +7,7 @@
  *
  *   extra │ the sender's generation [ │ newline │ the receiver's generation ]
  */
-import { item } from '../../api/wire/kv/encode.ts';
+import { item } from '../../wire/kv/encode.ts';
 import {
   encodeNumbers,
   FAILED_TIMER,
@@ -17,8 +17,8 @@ import {
   type RecordReader,
   rangeOfKind,
   readNumbers,
-} from '../../api/wire/kv/message-format.ts';
-import { hasPrefix, partitionKey, RESERVED_GENERATION, TAG_BYTES_MAX } from '../../api/wire/kv/partition-format.ts';
+} from '../../wire/kv/message-format.ts';
+import { hasPrefix, partitionKey, RESERVED_GENERATION, TAG_BYTES_MAX } from '../../wire/kv/partition-format.ts';
 import type { ReservedStore } from './reserved-store.ts';
 
 /** The log time for which a drop is remembered. A message that waits even longer reaches the new partition. */

@@ -7,8 +7,12 @@
  */
 
 import { json } from '../../api/codecs/codecs.ts';
-import { item } from '../../api/wire/kv/encode.ts';
-import { ONCE_KEY } from '../../api/wire/kv/layout.ts';
+import { align } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
+import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
+import { item } from '../../wire/kv/encode.ts';
+import { ONCE_KEY } from '../../wire/kv/layout.ts';
 import {
   DELIVER_HEADER_BYTES,
   type DeferredReport,
@@ -17,7 +21,7 @@ import {
   MALFORMED,
   OPERATION_BYTES,
   WAITING,
-} from '../../api/wire/kv/message-commands.ts';
+} from '../../wire/kv/message-commands.ts';
 import {
   type Cursor,
   channelKey,
@@ -36,13 +40,9 @@ import {
   rankOf,
   readCursor,
   readNumbers,
-} from '../../api/wire/kv/message-format.ts';
-import { addJob } from '../../api/wire/kv/queue-jobs.ts';
-import { decodeAt } from '../../api/wire/typed-protocol.ts';
-import { align } from '../../base/bits.ts';
-import { SynodError } from '../../base/errors.ts';
-import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
-import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
+} from '../../wire/kv/message-format.ts';
+import { addJob } from '../../wire/kv/queue-jobs.ts';
+import { decodeAt } from '../../wire/typed-protocol.ts';
 import { emptyCommand } from '../command-batch.ts';
 import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
 import type { Backlog } from './backlog.ts';

@@ -1,7 +1,7 @@
 /** Checks the options of `context.enqueue`, and returns the parts of a job's message that follow its id. */
 import { inspect } from 'node:util';
-import { GROUP_RULE, isGroup } from '../../api/wire/kv/queue-jobs.ts';
 import { JOB_GROUPS_FROM } from '../../base/rules.ts';
+import { GROUP_RULE, isGroup } from '../../wire/kv/queue-jobs.ts';
 
 const DELAY_MS_MAX = 2 ** 40;
 

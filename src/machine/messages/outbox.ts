@@ -6,8 +6,9 @@
  *   append ─▶ | trimmed | pending … sent | ─ collect ─▶ DELIVER commands          trim ◀─ the target's cursor
  */
 
-import { type Item, item } from '../../api/wire/kv/encode.ts';
-import { ENTRY_HEADER_BYTES, EXPIRIES_MAX, ITEM_PUT, PAGE_HEADER_BYTES } from '../../api/wire/kv/layout.ts';
+import { align } from '../../base/bits.ts';
+import { type Item, item } from '../../wire/kv/encode.ts';
+import { ENTRY_HEADER_BYTES, EXPIRIES_MAX, ITEM_PUT, PAGE_HEADER_BYTES } from '../../wire/kv/layout.ts';
 import {
   DELIVER_HEADER_BYTES,
   type DeferredReport,
@@ -17,7 +18,7 @@ import {
   NONE_DEFERRED,
   OP_DELIVER,
   readReport,
-} from '../../api/wire/kv/message-commands.ts';
+} from '../../wire/kv/message-commands.ts';
 import {
   channelKey,
   encodeNumbers,
@@ -33,8 +34,7 @@ import {
   readNumbers,
   rewriteMessageKey,
   shardOfKey,
-} from '../../api/wire/kv/message-format.ts';
-import { align } from '../../base/bits.ts';
+} from '../../wire/kv/message-format.ts';
 import { KeyBuffer } from '../kv-port.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

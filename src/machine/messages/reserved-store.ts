@@ -1,11 +1,11 @@
 /** Reads and writes the reserved keys of messages in the shard's kv machine. It serves the paths that may allocate. */
 
-import { CommandWriter } from '../../api/wire/kv/command-writer.ts';
-import { type RangeEntry, readRange } from '../../api/wire/kv/decode.ts';
-import type { Item } from '../../api/wire/kv/encode.ts';
-import { KV_VERSION_REQUIRED, RANGE_AFTER } from '../../api/wire/kv/layout.ts';
-import type { KeyRange } from '../../api/wire/kv/message-format.ts';
-import { KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
+import { CommandWriter } from '../../wire/kv/command-writer.ts';
+import { type RangeEntry, readRange } from '../../wire/kv/decode.ts';
+import type { Item } from '../../wire/kv/encode.ts';
+import { KV_VERSION_REQUIRED, RANGE_AFTER } from '../../wire/kv/layout.ts';
+import type { KeyRange } from '../../wire/kv/message-format.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import type { EngineKv } from '../kv-port.ts';
 import { KeyBuffer, KvPort } from '../kv-port.ts';
 

@@ -5,9 +5,9 @@
 import { inspect } from 'node:util';
 import { hasBrace } from '../../api/partitions.ts';
 import { tagOf } from '../../api/routing.ts';
-import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/wire/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isShortAscii } from '../../base/utf8.ts';
+import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../wire/typed-protocol.ts';
 
 const SHOWN_LENGTH_MAX = 100;
 

@@ -4,11 +4,11 @@
  */
 
 import { readShortUtf8 } from '../../api/codecs/small-json.ts';
-import { encodeRange } from '../../api/wire/kv/encode.ts';
-import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../../api/wire/kv/layout.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { binaryText } from '../../base/binary-text.ts';
 import { align } from '../../base/bits.ts';
+import { encodeRange } from '../../wire/kv/encode.ts';
+import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../../wire/kv/layout.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import type { KvPort } from '../kv-port.ts';
 
 export interface RangeRequest {

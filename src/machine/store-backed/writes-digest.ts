@@ -3,9 +3,10 @@
  * transaction in `words`, up to the byte `end`. A replayed log must give the same checksums, so no level's form may change.
  * @hot
  */
-import { ATOMIC_HEADER_BYTES, ITEM_HEADER_BYTES } from '../../api/wire/kv/layout.ts';
+
 import { align } from '../../base/bits.ts';
 import { HASHED_DIGESTS_FROM, UNORDERED_DIGESTS_FROM } from '../../base/rules.ts';
+import { ATOMIC_HEADER_BYTES, ITEM_HEADER_BYTES } from '../../wire/kv/layout.ts';
 import { mixReply } from '../command-batch.ts';
 import { hashKey } from '../kv/block.ts';
 

@@ -1,21 +1,21 @@
 /**
- * Answers the queries of `topKeys` for one replica (api/wire/kv/usage-protocol). It counts commands only during a
+ * Answers the queries of `topKeys` for one replica (wire/kv/usage-protocol). It counts commands only during a
  * measurement, and nothing of it is replicated.
  */
 import type { Command, CommandBatch, Reply } from '../../api/state-machine.ts';
-import { CallTally } from '../../api/wire/kv/call-tally.ts';
+import { KEY_BYTES_MAX, OWNERS_MAX } from '../../base/limits.ts';
+import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
+import type { HostedMachine } from '../../machine/hosted-machine.ts';
+import { KvMachine } from '../../machine/kv/machine.ts';
+import { scanOwners } from '../../machine/kv/owner-sizes.ts';
+import { CallTally } from '../../wire/kv/call-tally.ts';
 import {
   type KeyForm,
   type Measured,
   type Scanned,
   USAGE_HEADER_BYTES,
   type UsageQuery,
-} from '../../api/wire/kv/usage-protocol.ts';
-import { KEY_BYTES_MAX, OWNERS_MAX } from '../../base/limits.ts';
-import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
-import type { HostedMachine } from '../../machine/hosted-machine.ts';
-import { KvMachine } from '../../machine/kv/machine.ts';
-import { scanOwners } from '../../machine/kv/owner-sizes.ts';
+} from '../../wire/kv/usage-protocol.ts';
 
 const MEASUREMENTS_MAX = 8;
 /** A measurement whose caller has left is forgotten after this long. So is a result, which a repeated query may need. */

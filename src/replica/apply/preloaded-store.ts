@@ -3,10 +3,10 @@
  * to a new worker, which adopts them instead of reading the keys of the snapshot that they equal.
  */
 
-import { IMAGE_HEAD_BYTES } from '../../api/wire/kv/layout.ts';
-import { isMark } from '../../api/wire/kv/sidecar-mark.ts';
 import type { StoreParts } from '../../machine/kv/hash-table.ts';
 import type { SnapshotName } from '../../storage/snapshot/format.ts';
+import { IMAGE_HEAD_BYTES } from '../../wire/kv/layout.ts';
+import { isMark } from '../../wire/kv/sidecar-mark.ts';
 
 /** A new shard's image begins with its head and a table without sessions. */
 const LEADING_CHUNKS = 2;

@@ -1,10 +1,11 @@
 /** Converts whatever a machine threw into text for the caller. */
-import { QUERY_DETAILS } from '../../api/wire/refusals.ts';
+
 import { isError } from '../../platform/realm.ts';
+import { QUERY_DETAILS } from '../../wire/refusals.ts';
 
 /**
  * Writes the message of `error` to `target` as UTF-8, truncated to at most `capacity` bytes. The code and data of
- * a `defineMachine` machine's error follow it (api/wire/refusals). Returns the number of bytes written.
+ * a `defineMachine` machine's error follow it (wire/refusals). Returns the number of bytes written.
  */
 export function encodeMessage(error: unknown, target: Uint8Array, capacity: number): number {
   const encoded = new TextEncoder().encode(messageOf(error));

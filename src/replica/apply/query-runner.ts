@@ -2,13 +2,14 @@
  * Runs queries on a group's state machine, and holds the last answer.
  * @hot
  */
-import { isUsageQuery } from '../../api/wire/kv/usage-protocol.ts';
+
 import { assert } from '../../base/assert.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { emptyCommand, emptyReply, isLength, type ReplyMemory } from '../../machine/command-batch.ts';
 import type { HostedCommand, HostedMachine, HostedReply } from '../../machine/hosted-machine.ts';
 import { PartitionUnpacking } from '../../machine/hosting/unpacking-guard.ts';
 import { REPLY_OK, REPLY_QUERY_FAILED, REPLY_TOO_LARGE, REPLY_UNPACKING } from '../../rings/layout.ts';
+import { isUsageQuery } from '../../wire/kv/usage-protocol.ts';
 import { KeyUsage } from './key-usage.ts';
 import type { MachineVersion } from './machine-version.ts';
 import type { ApplyPhase } from './phase.ts';

@@ -6,9 +6,6 @@
  * @hot
  */
 
-import { SIDECAR_PREFIX_BYTES } from '../../api/wire/kv/layout.ts';
-import { isMarked } from '../../api/wire/kv/sidecar-mark.ts';
-import { KV_GET } from '../../api/wire/kv/single-key.ts';
 import { align, popcount } from '../../base/bits.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
@@ -23,6 +20,9 @@ import {
   REPLY_OK,
   TYPE_PADDING,
 } from '../../rings/layout.ts';
+import { SIDECAR_PREFIX_BYTES } from '../../wire/kv/layout.ts';
+import { isMarked } from '../../wire/kv/sidecar-mark.ts';
+import { KV_GET } from '../../wire/kv/single-key.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { GrantReaders } from '../group/ports.ts';
 import { SlotMarker } from './slot-marker.ts';

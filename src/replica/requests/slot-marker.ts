@@ -4,10 +4,6 @@
  * @hot
  */
 
-import { encodeAtomic, item } from '../../api/wire/kv/encode.ts';
-import { PARKED_DELAYED, PARKED_TAKEN, RESERVED_PARKED } from '../../api/wire/kv/layout.ts';
-import { parkedKey, reservedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { align, fromWords } from '../../base/bits.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
@@ -38,6 +34,10 @@ import {
   TYPE_PADDING,
   TYPE_RESUME_SESSION,
 } from '../../rings/layout.ts';
+import { encodeAtomic, item } from '../../wire/kv/encode.ts';
+import { PARKED_DELAYED, PARKED_TAKEN, RESERVED_PARKED } from '../../wire/kv/layout.ts';
+import { parkedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import type { Applier } from '../apply/applier.ts';
 import { readDowntime, readStamp } from '../apply/calendar-stamp.ts';
 

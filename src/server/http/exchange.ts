@@ -6,11 +6,11 @@
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { tooLarge } from '../../api/command-size.ts';
-import { wireDetailsOf } from '../../api/wire/refusals.ts';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { GrowingBytes } from '../../base/growing-bytes.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
+import { tooLarge } from '../../wire/command-size.ts';
+import { wireDetailsOf } from '../../wire/refusals.ts';
 import { HttpError } from '../http-error.ts';
 import { SMALL_BODY_BYTES, type TransferBudget } from './transfer-budget.ts';
 

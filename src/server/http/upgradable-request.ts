@@ -1,6 +1,6 @@
 /** Tells the Upgrade request of `synod/client` from other requests with that header. */
 import { IncomingMessage } from 'node:http';
-import { UPGRADE_PROTOCOL } from '../../api/wire/resp-runs.ts';
+import { UPGRADE_PROTOCOL } from '../../wire/resp-runs.ts';
 
 const WANTS_UPGRADE = Symbol('wantsUpgrade');
 

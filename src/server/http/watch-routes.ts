@@ -5,12 +5,12 @@
  *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events; a client can resume at any id (event-ids.ts)
  */
 import { keysOfShards } from '../../api/routing.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { SynodError } from '../../base/errors.ts';
 import { readValidUtf8 } from '../../base/valid-utf8.ts';
 import { BEGIN, nextRevision } from '../../store/change-feed.ts';
 import { KvCalls } from '../../store/kv-calls.ts';
 import type { Watcher } from '../../store/watcher.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import { HttpError } from '../http-error.ts';
 import { type ClientTarget, unreadyShards } from '../target.ts';
 import type { RouteContext } from './context.ts';

@@ -1,9 +1,9 @@
 /** The types that define a Redis command, and the argument parsers that several commands share. */
 
-import type { ItemResult } from '../../api/wire/kv/decode.ts';
-import { calendar, type Item } from '../../api/wire/kv/encode.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import type { Role } from '../../config/index.ts';
+import type { ItemResult } from '../../wire/kv/decode.ts';
+import { calendar, type Item } from '../../wire/kv/encode.ts';
 import type { Glob } from './glob.ts';
 import { latin1, NOT_AN_INTEGER, type Reply, reject } from './replies.ts';
 import type { ScriptCache } from './scripts/cache.ts';

@@ -2,8 +2,9 @@
  * The state that all connections of the Redis-protocol (RESP) server share: the node that they serve, the limits and
  * the access rules.
  */
-import type { NodeHello } from '../../api/wire/resp-runs.ts';
+
 import type { ByteHost } from '../../store/kv-calls.ts';
+import type { NodeHello } from '../../wire/resp-runs.ts';
 import type { Authorizer } from '../auth.ts';
 import type { AccessRejections } from '../rejections.ts';
 import type { ClientTarget } from '../target.ts';

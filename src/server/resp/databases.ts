@@ -3,12 +3,12 @@
  * of a recipe that is named after the database, so they are hidden from the store, and each is in one shard.
  */
 import type { Routing } from '../../api/routing.ts';
-import type { Item } from '../../api/wire/kv/encode.ts';
-import { ITEM_COPY, ITEM_MOVE } from '../../api/wire/kv/layout.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { byteKeys, type KeyRange, recipeKeys } from '../../store/keyspace.ts';
 import { isMachineKey, visibleRanges } from '../../store/machine-values.ts';
+import type { Item } from '../../wire/kv/encode.ts';
+import { ITEM_COPY, ITEM_MOVE } from '../../wire/kv/layout.ts';
 import { checkKey, type Plan } from './command.ts';
 import { MACHINE_KEY } from './key-routing.ts';
 import { reject } from './replies.ts';

@@ -3,17 +3,17 @@
  * engine then handles few calls instead of many, and the replies are written in one piece.
  */
 
+import { align } from '../../base/bits.ts';
+import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
+import { copyRange, copyViewed, VIEWED_BYTES_MAX } from '../../base/copy-range.ts';
 import {
   ATOMIC_HEADER_BYTES,
   ITEM_GET,
   ITEM_HEADER_BYTES,
   ITEM_RESULT_BYTES,
   KV_ATOMIC,
-} from '../../api/wire/kv/layout.ts';
-import { KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../api/wire/kv/single-key.ts';
-import { align } from '../../base/bits.ts';
-import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
-import { copyRange, copyViewed, VIEWED_BYTES_MAX } from '../../base/copy-range.ts';
+} from '../../wire/kv/layout.ts';
+import { KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import { bulks, errorLine, REJECTED, type Reply, TEXT_BYTES_MAX, writeLength, writeText } from './replies.ts';
 
 const KEYS_MAX = 256;

@@ -1,6 +1,6 @@
 /** The Redis commands that work on keys: existence, expiry, renaming and listing. */
-import { readInspection } from '../../api/wire/kv/decode.ts';
-import { type Item, item } from '../../api/wire/kv/encode.ts';
+import { readInspection } from '../../wire/kv/decode.ts';
+import { type Item, item } from '../../wire/kv/encode.ts';
 import {
   type Client,
   type Command,

@@ -7,10 +7,10 @@
  */
 import { randomInt } from 'node:crypto';
 import { keysOfShards } from '../../api/routing.ts';
-import { item } from '../../api/wire/kv/encode.ts';
-import { RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../../api/wire/kv/layout.ts';
 import type { KeyRange } from '../../store/keyspace.ts';
 import type { KvCalls } from '../../store/kv-calls.ts';
+import { item } from '../../wire/kv/encode.ts';
+import { RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../../wire/kv/layout.ts';
 import type { KeyspaceCalls } from './command.ts';
 import { prefixOf, rangesOf, routeOfDatabase } from './databases.ts';
 import type { Glob } from './glob.ts';

@@ -1,9 +1,9 @@
 /** One Redis command or transaction in flight. It collects the answers to its parts, and builds the reply from them. */
 import type { Receiver } from '../../api/calls.ts';
-import { type ItemResult, readAtomic } from '../../api/wire/kv/decode.ts';
-import { isReadingKind } from '../../api/wire/kv/encode.ts';
-import { ITEM_GET } from '../../api/wire/kv/layout.ts';
-import { KV_CONFLICT, KV_OK } from '../../api/wire/kv/single-key.ts';
+import { type ItemResult, readAtomic } from '../../wire/kv/decode.ts';
+import { isReadingKind } from '../../wire/kv/encode.ts';
+import { ITEM_GET } from '../../wire/kv/layout.ts';
+import { KV_CONFLICT, KV_OK } from '../../wire/kv/single-key.ts';
 import type { Plan } from './command.ts';
 import { replyDropped } from './connection.ts';
 import type { RespContext } from './context.ts';

@@ -1,12 +1,12 @@
 /**
  * Collects the replies to one SYNOD.RUN request, which is a batch of commands or queries (called records). The replies
- * go into a single buffer, which is sent to the client as one RESP push message (api/wire/resp-runs.ts).
+ * go into a single buffer, which is sent to the client as one RESP push message (wire/resp-runs.ts).
  */
 import { copyBytes } from '../../api/calls.ts';
-import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../api/wire/resp-runs.ts';
 import { borrowBuffer, returnBuffer } from '../../base/buffer-pool.ts';
 import { copyRange } from '../../base/copy-range.ts';
 import { SynodError } from '../../base/errors.ts';
+import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES } from '../../wire/resp-runs.ts';
 import { encodeError } from '../wire-error.ts';
 
 /**

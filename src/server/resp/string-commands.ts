@@ -3,10 +3,10 @@
  * the command's other operations if the condition is false. A guard does not abort the surrounding transaction, so
  * every command also works inside MULTI.
  */
-import { type ItemResult, readInspection, readLength } from '../../api/wire/kv/decode.ts';
-import { type Item, indexIn, item } from '../../api/wire/kv/encode.ts';
-import { KV_OVERFLOW, TTL_KEPT } from '../../api/wire/kv/layout.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
+import { type ItemResult, readInspection, readLength } from '../../wire/kv/decode.ts';
+import { type Item, indexIn, item } from '../../wire/kv/encode.ts';
+import { KV_OVERFLOW, TTL_KEPT } from '../../wire/kv/layout.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import {
   type Client,
   type Command,

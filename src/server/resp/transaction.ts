@@ -2,8 +2,8 @@
  * The state of the Redis commands WATCH and MULTI on one connection. At EXEC, the queued commands run as a single
  * transaction of the key-value state machine.
  */
-import { readInspection } from '../../api/wire/kv/decode.ts';
-import { item } from '../../api/wire/kv/encode.ts';
+import { readInspection } from '../../wire/kv/decode.ts';
+import { item } from '../../wire/kv/encode.ts';
 import type { Client, Command, Plan } from './command.ts';
 import { inDatabase } from './databases.ts';
 import { array, errorReply, latin1, nilOf, OK, textOf } from './replies.ts';

@@ -5,8 +5,8 @@
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import { UPGRADE_PROTOCOL } from '../../api/wire/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
+import { UPGRADE_PROTOCOL } from '../../wire/resp-runs.ts';
 import { bearerTokenOf } from '../auth.ts';
 import { AccessDenied } from '../rejections.ts';
 import type { UpgradeTarget } from '../upgrade-target.ts';

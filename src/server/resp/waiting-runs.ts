@@ -4,8 +4,8 @@
  * node that is cut off or stuck stays silent.
  */
 
-import { NOTICE_BACKOFF, NOTICE_MS, RUN_MODES, type RunMode } from '../../api/wire/resp-runs.ts';
 import { InFlightMap } from '../../base/in-flight-map.ts';
+import { NOTICE_BACKOFF, NOTICE_MS, RUN_MODES, type RunMode } from '../../wire/resp-runs.ts';
 
 interface Notice {
   sinceMs: number;

@@ -6,8 +6,8 @@
 import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs/codecs.ts';
 import { onLimit } from '../../api/deadline.ts';
 import type { CallOptions, ReadOptions } from '../../api/options.ts';
-import { NAME_CHARACTERS_MAX } from '../../api/wire/kv/queue-jobs.ts';
 import { SynodError } from '../../base/errors.ts';
+import { NAME_CHARACTERS_MAX } from '../../wire/kv/queue-jobs.ts';
 import { checkInteger, show } from '../check-options.ts';
 import { HALF_PAIR, recipeKeys } from '../keyspace.ts';
 import { type Host, KvCalls } from '../kv-calls.ts';

@@ -12,11 +12,11 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { json } from '../../api/codecs/codecs.ts';
 import { onAbort } from '../../api/deadline.ts';
-import { type Item, item } from '../../api/wire/kv/encode.ts';
-import { PARKED_DELAYED } from '../../api/wire/kv/layout.ts';
-import { parkedKey } from '../../api/wire/kv/reserved-keys.ts';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
+import { type Item, item } from '../../wire/kv/encode.ts';
+import { PARKED_DELAYED } from '../../wire/kv/layout.ts';
+import { parkedKey } from '../../wire/kv/reserved-keys.ts';
 import { show } from '../check-options.ts';
 import { TTL_MS_MAX } from '../operations.ts';
 import { isPassing, retry, retryDelayMs } from '../retrying.ts';

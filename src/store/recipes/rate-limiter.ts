@@ -4,10 +4,10 @@
  */
 
 import type { CallOptions } from '../../api/options.ts';
-import { item } from '../../api/wire/kv/encode.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { SynodError } from '../../base/errors.ts';
 import { readUtf8 } from '../../base/utf8.ts';
+import { item } from '../../wire/kv/encode.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import { checkInteger, checkOptions, checkRecipeId, invalid, show, withDefaults } from '../check-options.ts';
 import { recipeKeys } from '../keyspace.ts';
 import { type Host, KvCalls, limitOptions, type NamedOptions } from '../kv-calls.ts';

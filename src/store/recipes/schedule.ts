@@ -4,11 +4,11 @@
  */
 
 import { limitsOf, waitWithin } from '../../api/deadline.ts';
-import { readInspection } from '../../api/wire/kv/decode.ts';
-import { calendar, item } from '../../api/wire/kv/encode.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
+import { readInspection } from '../../wire/kv/decode.ts';
+import { calendar, item } from '../../wire/kv/encode.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import { checkFunction, checkInteger, checkOptions, show } from '../check-options.ts';
 import type { KeepAlive } from '../keep-alive.ts';
 import { type Host, limitOptions } from '../kv-calls.ts';

@@ -11,10 +11,10 @@
 
 import { json, jsonText } from '../../api/codecs/codecs.ts';
 import { limitsOf, onAbort, waitWithin } from '../../api/deadline.ts';
-import { type Item, item } from '../../api/wire/kv/encode.ts';
-import { ITEM_PUT } from '../../api/wire/kv/layout.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
 import { SynodError } from '../../base/errors.ts';
+import { type Item, item } from '../../wire/kv/encode.ts';
+import { ITEM_PUT } from '../../wire/kv/layout.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import { KeepAlive } from '../keep-alive.ts';
 import type { KvCalls } from '../kv-calls.ts';
 import { itemOf } from '../operations.ts';

@@ -1,12 +1,13 @@
 /** Lists the jobs of a queue that no worker has and that have not failed. queue.ts describes their keys. */
-import { commandWriter } from '../../api/wire/kv/command-writer.ts';
-import { type ItemResult, readAtomic } from '../../api/wire/kv/decode.ts';
-import { item } from '../../api/wire/kv/encode.ts';
-import { PARKED_DELAYED, PARKED_TAKEN } from '../../api/wire/kv/layout.ts';
-import { parkedKey } from '../../api/wire/kv/reserved-keys.ts';
-import { KV_OK } from '../../api/wire/kv/single-key.ts';
+
 import type { SynodError } from '../../base/errors.ts';
 import { readUtf8 } from '../../base/utf8.ts';
+import { commandWriter } from '../../wire/kv/command-writer.ts';
+import { type ItemResult, readAtomic } from '../../wire/kv/decode.ts';
+import { item } from '../../wire/kv/encode.ts';
+import { PARKED_DELAYED, PARKED_TAKEN } from '../../wire/kv/layout.ts';
+import { parkedKey } from '../../wire/kv/reserved-keys.ts';
+import { KV_OK } from '../../wire/kv/single-key.ts';
 import type { Waiting } from './job-claims.ts';
 import type { RecipeStore } from './namespace.ts';
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
+import { forceNewCluster } from '../../../src/backup/force-new-cluster.ts';
 import { type Cluster, kv, type Node, type NodeOptions, openCluster, openNode, restore } from '../../../src/index.ts';
 import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';

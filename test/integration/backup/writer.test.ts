@@ -17,12 +17,12 @@ import { join } from 'node:path';
 import { PassThrough, Writable } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { writeBackup } from '../../../src/engine/backup/writer.ts';
+import { writeBackup } from '../../../src/backup/writer.ts';
 import { backupOf, KvShard } from '../../support/backup-kit.ts';
 import { codeOf } from '../../support/error-codes.ts';
 import { withPnpHandles } from '../../support/pnp-handles.ts';
 
-const test = suite<{ root: string }>('engine/backup/writer');
+const test = suite<{ root: string }>('backup/writer');
 
 test.before.each((context) => {
   context.root = mkdtempSync(join(tmpdir(), 'synod-write-'));

@@ -3,11 +3,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KV_PUTS, SIDECAR_PREFIX_BYTES } from '../../../src/api/wire/kv/layout.ts';
 import { PACKED_TTLS_FROM, RULES_13 } from '../../../src/base/rules.ts';
-import type { Handle } from '../../../src/engine/handle.ts';
+import type { Handle } from '../../../src/handles/handle.ts';
 import { kv, openPort } from '../../../src/index.ts';
 import { KvCalls } from '../../../src/store/kv-calls.ts';
+import { KV_PUTS, SIDECAR_PREFIX_BYTES } from '../../../src/wire/kv/layout.ts';
 import { RedeployedNodes } from '../../support/redeployed-nodes.ts';
 import { until } from '../../support/until.ts';
 

@@ -2,9 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { URGENT } from '../../../src/api/calls.ts';
-import { encodeAtomic, item } from '../../../src/api/wire/kv/encode.ts';
 import { LANES_PER_GROUP_MAX } from '../../../src/base/limits.ts';
 import { openCluster } from '../../../src/index.ts';
+import { encodeAtomic, item } from '../../../src/wire/kv/encode.ts';
 
 const test = suite('renewal lane');
 const URGENTLY = { [URGENT]: true } as object;

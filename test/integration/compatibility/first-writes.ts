@@ -8,12 +8,12 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { readInfo } from '../../../src/api/wire/kv/decode.ts';
-import { encodeInfo } from '../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST, sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
 import { LATEST_STORE_FROM } from '../../../src/base/rules.ts';
-import { HttpClient } from '../../../src/client/remote/http-client.ts';
+import { HttpClient } from '../../../src/client/http-client.ts';
 import { kv, type SynodError } from '../../../src/index.ts';
+import { readInfo } from '../../../src/wire/kv/decode.ts';
+import { encodeInfo } from '../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../../src/wire/kv/layout.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { exchange, pipeline } from '../../support/redis-endpoint.ts';
 import { until } from '../../support/until.ts';

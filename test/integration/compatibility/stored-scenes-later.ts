@@ -1,10 +1,10 @@
 /** What each scene of stored-scenes.ts must do once the rules of 0.14 have begun on its data. */
 import { rejects } from 'node:assert';
 import * as assert from 'uvu/assert';
-import { readInfo } from '../../../src/api/wire/kv/decode.ts';
-import { encodeInfo } from '../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST } from '../../../src/api/wire/kv/layout.ts';
 import { KvCalls } from '../../../src/store/kv-calls.ts';
+import { readInfo } from '../../../src/wire/kv/decode.ts';
+import { encodeInfo } from '../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST } from '../../../src/wire/kv/layout.ts';
 import { type Form, habitsOf } from '../../support/habits-13.ts';
 import { until } from '../../support/until.ts';
 import { CRON, callRaw, outcomeOf, runJobs, type SceneName, type Stage } from './stored-scenes.ts';

@@ -6,7 +6,7 @@
  *
  * The writer stores what `observe` gives under 0.13, at the backup and at the end. That must not depend on the date.
  */
-import { encodeUpgrade } from '../../../src/api/wire/kv/encode.ts';
+import { encodeUpgrade } from '../../../src/wire/kv/encode.ts';
 import { DECADES_MS, type Form, THROWERS } from '../../support/habits-13.ts';
 import { until } from '../../support/until.ts';
 

@@ -1,8 +1,8 @@
 /** Fills the disk of a node that has rewind files, and prints the outcome of each step that then needs their space. */
 import { appendFileSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { checkDiskSpace } from '../../../src/engine/resharding/build/disk-space.ts';
 import { kv, openNode } from '../../../src/index.ts';
+import { checkDiskSpace } from '../../../src/resharding/build/disk-space.ts';
 import { addRewindFile, rewindBytes } from '../../../src/storage/rewind/files.ts';
 import { freePorts } from '../../support/node-process.ts';
 

@@ -2,7 +2,6 @@
 import { rejects } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { TYPED_INDEX_PENDING } from '../../../src/api/wire/typed-protocol.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { kv, openPort } from '../../../src/index.ts';
 import { FOLLOWED_KEYS_MAX } from '../../../src/machine/store-backed/read-set.ts';
@@ -10,6 +9,7 @@ import { HttpServer } from '../../../src/server/http/server.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { upgradeTo } from '../../../src/server/resp/upgrade.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { TYPED_INDEX_PENDING } from '../../../src/wire/typed-protocol.ts';
 import { board, runs, saving } from '../../support/task-board.ts';
 
 const test = suite('integration: calls between keys');

@@ -2,10 +2,10 @@
 import { rejects } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { TYPED_REJECTED } from '../../../src/api/wire/typed-protocol.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { combineMachines, defineMachine, kv, openPort } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { TYPED_REJECTED } from '../../../src/wire/typed-protocol.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { RedeployedNodes } from '../../support/redeployed-nodes.ts';
 import { until } from '../../support/until.ts';

@@ -1,11 +1,11 @@
 /** A copy of a remote command with an id, which a slow node submits after a drop or a refusal. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { isRequest } from '../../../src/api/wire/kv/request.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { defineMachine } from '../../../src/index.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { isRequest } from '../../../src/wire/kv/request.ts';
 import { FaultProxy } from '../../support/fault-proxy.ts';
 import { openEndpoint } from '../../support/http-endpoint.ts';
 import { machine as tenants } from './tenant-machine.ts';

@@ -6,9 +6,8 @@ import { pipeline } from 'node:stream/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { keysOfShards } from '../../../src/api/routing.ts';
-import { kv as protocol } from '../../../src/api/wire/kv/single-key.ts';
-import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
-import { backupStopped } from '../../../src/engine/backup/offline-source.ts';
+import { forceNewCluster } from '../../../src/backup/force-new-cluster.ts';
+import { backupStopped } from '../../../src/backup/offline-source.ts';
 import {
   type ClusterOptions,
   type Machine,
@@ -18,6 +17,7 @@ import {
   restore,
 } from '../../../src/index.ts';
 import { KvCalls } from '../../../src/store/kv-calls.ts';
+import { kv as protocol } from '../../../src/wire/kv/single-key.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { whenLed } from '../../support/transfer.ts';

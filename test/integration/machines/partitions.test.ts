@@ -3,16 +3,16 @@ import { rejects, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BYTES_RECEIVER, callCommand, senderOf } from '../../../src/api/calls.ts';
-import { typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
-import { atomicProtocol } from '../../../src/client/atomic-calls.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { defineMachine, kv, openPort } from '../../../src/index.ts';
 import { CommandGate } from '../../../src/machine/hosting/command-gate.ts';
 import { FOLLOWED_KEYS_MAX } from '../../../src/machine/store-backed/read-set.ts';
+import { atomicProtocol } from '../../../src/machine-calls/atomic-calls.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { upgradeTo } from '../../../src/server/resp/upgrade.ts';
 import { openTestCluster, simulate } from '../../../src/testing/index.ts';
+import { typedProtocol } from '../../../src/wire/typed-protocol.ts';
 import { runCli } from '../../support/run-cli.ts';
 import tenants, { runs, tenantMachine } from '../../support/tenant-machine.ts';
 

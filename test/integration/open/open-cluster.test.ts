@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv } from '../../../src/api/wire/kv/single-key.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 import type { ClusterOptions, Logger } from '../../../src/config/index.ts';
 import { openCluster } from '../../../src/open/open-cluster.ts';
+import { kv } from '../../../src/wire/kv/single-key.ts';
 import { effort } from '../../support/effort.ts';
 
 const test = suite('open/open-cluster');

@@ -3,13 +3,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
-import { typedProtocol, UNCHANGED } from '../../../src/api/wire/typed-protocol.ts';
 import { RULES_13 } from '../../../src/base/rules.ts';
-import { type Client, openClient } from '../../../src/client/remote/client.ts';
+import { type Client, openClient } from '../../../src/client/client.ts';
 import { bytes, combineMachines, defineMachine, json, kv, structured } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { sidecarPrefix } from '../../../src/wire/kv/layout.ts';
+import { typedProtocol, UNCHANGED } from '../../../src/wire/typed-protocol.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the machines differ in their types

@@ -9,7 +9,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeEndpoint } from '../../../src/api/net/endpoints.ts';
 import { signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
-import { openClient } from '../../../src/client/remote/client.ts';
+import { openClient } from '../../../src/client/client.ts';
 import { kv } from '../../../src/store/open.ts';
 import { makeDial } from '../../../src/transport/connection/dialer.ts';
 import { probeNode } from '../../../src/transport/connection/probe.ts';

@@ -22,7 +22,7 @@ test('they compile without skipLibCheck, and offer no internal member', () => {
   );
   assert.is(status, 0, stdout);
   const own = stdout.split(/\r?\n/).filter((file) => file.includes('/dist/src/'));
-  assert.ok(own.some((file) => file.endsWith('/engine/node.d.ts')));
+  assert.ok(own.some((file) => file.endsWith('/handles/node.d.ts')));
   assert.equal(
     own.filter((file) => readFileSync(file, 'utf8').includes('@internal')),
     [],

@@ -1,7 +1,7 @@
 /** Settings, clients and machines refuse an undefined option whose absence removes a protection. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { checkClientOptions } from '../../../src/client/remote/check-options.ts';
+import { checkClientOptions } from '../../../src/client/check-options.ts';
 import { loadNodeConfig, validateNodeOptions } from '../../../src/config/index.ts';
 import { pinNodePaths } from '../../../src/config/pin-paths.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';

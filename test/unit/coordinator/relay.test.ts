@@ -1,6 +1,7 @@
 /** When the relay pauses, and what it logs about messages that wait. The test plays the clock and both shards. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { Relay, type Sender } from '../../../src/coordinator/relay.ts';
 import {
   DELIVER_HEADER_BYTES,
   DONE,
@@ -8,9 +9,8 @@ import {
   encodeTrim,
   HELD,
   NONE_DEFERRED,
-} from '../../../src/api/wire/kv/message-commands.ts';
-import { encodeNumbers } from '../../../src/api/wire/kv/message-format.ts';
-import { Relay, type Sender } from '../../../src/coordinator/relay.ts';
+} from '../../../src/wire/kv/message-commands.ts';
+import { encodeNumbers } from '../../../src/wire/kv/message-format.ts';
 import { VirtualTimers } from '../../support/virtual-timers.ts';
 
 const test = suite('coordinator/relay');

@@ -4,8 +4,8 @@ import * as assert from 'uvu/assert';
 import { LOG_SLOW, SNAPSHOT_FIGURES } from '../../../src/rings/layout.ts';
 import type { StatusWriter } from '../../../src/rings/status-block.ts';
 import { LinkStatusWriter } from '../../../src/transport/link-status.ts';
-import { FakeCluster } from '../engine/fake-cluster.ts';
-import { FakeNode } from '../engine/fake-node.ts';
+import { FakeCluster } from '../handles/fake-cluster.ts';
+import { FakeNode } from '../handles/fake-node.ts';
 
 const test = suite('status');
 

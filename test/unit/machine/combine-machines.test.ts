@@ -3,11 +3,11 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Schema } from '../../../src/api/codecs/codecs.ts';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
-import { typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
 import { combineMachines } from '../../../src/machine/combine-machines.ts';
 import { defineMachine, type Machine, type StoreContext } from '../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';
 import { CommandGate, commandMayGrow } from '../../../src/machine/hosting/command-gate.ts';
+import { typedProtocol } from '../../../src/wire/typed-protocol.ts';
 import { withWarnings } from '../../support/machine-warnings.ts';
 import { MessageShard } from '../../support/message-shards.ts';
 

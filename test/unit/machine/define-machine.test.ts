@@ -2,9 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, type Schema, text } from '../../../src/api/codecs/codecs.ts';
-import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
-import type { TypedCalls } from '../../../src/engine/typed-handle.ts';
+import type { TypedCalls } from '../../../src/handles/typed-handle.ts';
 import { type ApplyContext, defineMachine, type Machine } from '../../../src/machine/define-machine.ts';
+import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/wire/typed-protocol.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';

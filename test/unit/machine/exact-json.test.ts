@@ -3,13 +3,13 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../src/api/codecs/codecs.ts';
 import type { StateMachine } from '../../../src/api/state-machine.ts';
-import { TYPED_REFUSED, TYPED_REJECTED } from '../../../src/api/wire/typed-protocol.ts';
 import { EXACT_JSON_FROM, RULES_08, rulesOf } from '../../../src/base/rules.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { StoreContext } from '../../../src/machine/definition/machine-definition.ts';
 import { refusal } from '../../../src/machine/definition/refusal.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';
 import { writeReply } from '../../../src/machine/definition/typed-replies.ts';
+import { TYPED_REFUSED, TYPED_REJECTED } from '../../../src/wire/typed-protocol.ts';
 import { ANN, MessageShard } from '../../support/message-shards.ts';
 
 const test = suite('machine: exact JSON');

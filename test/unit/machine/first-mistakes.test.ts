@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
-import { typedProtocol } from '../../../src/api/wire/typed-protocol.ts';
+import { typedProtocol } from '../../../src/wire/typed-protocol.ts';
 
 const test = suite('machine/first-mistakes');
 

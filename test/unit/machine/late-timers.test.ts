@@ -2,9 +2,6 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, item } from '../../../src/api/wire/kv/encode.ts';
-import { sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
-import { encodeTrim } from '../../../src/api/wire/kv/message-commands.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { ONE_CLOCK_FROM, RULES_13, rulesOf } from '../../../src/base/rules.ts';
@@ -13,6 +10,9 @@ import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../src/machine/definition/store-state.ts';
 import type { MessageSource } from '../../../src/machine/hosted-machine.ts';
 import { SLICE_MS, TimeSlice } from '../../../src/replica/apply/time-slice.ts';
+import { encodeAtomic, item } from '../../../src/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../../src/wire/kv/layout.ts';
+import { encodeTrim } from '../../../src/wire/kv/message-commands.ts';
 import { AppliedMachine, START_MS } from '../../support/applied-machine.ts';
 
 const DAY_MS = 86_400_000;

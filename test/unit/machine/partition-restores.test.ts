@@ -1,16 +1,21 @@
 /** The steps of a partition's restore in one replica, with a restart from a snapshot between any two batches. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, encodeRange, item } from '../../../src/api/wire/kv/encode.ts';
-import { sidecarPrefix } from '../../../src/api/wire/kv/layout.ts';
-import { ABSENT, DONE, encodeOperation, MALFORMED, WAITING } from '../../../src/api/wire/kv/message-commands.ts';
-import {
-  OP_DROP,
-  RESERVED_LOADING,
-  RESERVED_PIECE,
-  RESERVED_RESTORE,
-} from '../../../src/api/wire/kv/partition-format.ts';
-import { reservedKey, timerKey } from '../../../src/api/wire/kv/reserved-keys.ts';
+import { PartitionReader } from '../../../src/backup/partition-source.ts';
+import { Prng } from '../../../src/base/prng.ts';
+import { PARTITION_RESTORES_FROM, RULES_13 } from '../../../src/base/rules.ts';
+import { combineMachines } from '../../../src/machine/combine-machines.ts';
+import { defineMachine } from '../../../src/machine/define-machine.ts';
+import { SWEPT_PER_STEP } from '../../../src/machine/kv/dropped-partitions.ts';
+import { blocksWith, keyOfBlock } from '../../../src/machine/kv/key-walk.ts';
+import type { KvMachine } from '../../../src/machine/kv/machine.ts';
+import { PiecePacker } from '../../../src/machine-calls/restore-pieces.ts';
+import { REPLY_OK, REPLY_UNPACKING } from '../../../src/rings/layout.ts';
+import { encodeAtomic, encodeRange, item } from '../../../src/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../../src/wire/kv/layout.ts';
+import { ABSENT, DONE, encodeOperation, MALFORMED, WAITING } from '../../../src/wire/kv/message-commands.ts';
+import { OP_DROP, RESERVED_LOADING, RESERVED_PIECE, RESERVED_RESTORE } from '../../../src/wire/kv/partition-format.ts';
+import { reservedKey, timerKey } from '../../../src/wire/kv/reserved-keys.ts';
 import {
   ENTRY_TIMER,
   ENTRY_VALUE,
@@ -22,17 +27,7 @@ import {
   STEP_CANCEL,
   STEP_LOAD,
   STEP_SWITCH,
-} from '../../../src/api/wire/kv/restore-format.ts';
-import { Prng } from '../../../src/base/prng.ts';
-import { PARTITION_RESTORES_FROM, RULES_13 } from '../../../src/base/rules.ts';
-import { PiecePacker } from '../../../src/client/restore-pieces.ts';
-import { PartitionReader } from '../../../src/engine/backup/partition-source.ts';
-import { combineMachines } from '../../../src/machine/combine-machines.ts';
-import { defineMachine } from '../../../src/machine/define-machine.ts';
-import { SWEPT_PER_STEP } from '../../../src/machine/kv/dropped-partitions.ts';
-import { blocksWith, keyOfBlock } from '../../../src/machine/kv/key-walk.ts';
-import type { KvMachine } from '../../../src/machine/kv/machine.ts';
-import { REPLY_OK, REPLY_UNPACKING } from '../../../src/rings/layout.ts';
+} from '../../../src/wire/kv/restore-format.ts';
 import { AppliedMachine, START_MS } from '../../support/applied-machine.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the machine has no types

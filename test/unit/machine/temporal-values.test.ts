@@ -5,7 +5,6 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../src/api/codecs/codecs.ts';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
-import { partEnd, writeParts } from '../../../src/api/wire/kv/index-format.ts';
 import { RULES_13, TEMPORAL_VALUES_FROM } from '../../../src/base/rules.ts';
 import { finishSteps } from '../../../src/base/steps.ts';
 import { showValue } from '../../../src/cli/args/machine-values.ts';
@@ -14,6 +13,7 @@ import { differenceOf } from '../../../src/machine/plain-state/state-difference.
 import { fingerprintState } from '../../../src/machine/plain-state/state-fingerprint.ts';
 import { decodeState, encodeState } from '../../../src/machine/plain-state/state-image.ts';
 import { encodeChanged } from '../../../src/store/value-fields.ts';
+import { partEnd, writeParts } from '../../../src/wire/kv/index-format.ts';
 import { AppliedMachine, START_MS } from '../../support/applied-machine.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the values are of any type

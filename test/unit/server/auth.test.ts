@@ -13,7 +13,7 @@ import type { HttpServer } from '../../../src/server/http/server.ts';
 import { nodeName } from '../../../src/transport/tls/identity.ts';
 import { TestCertificates } from '../../support/certificates.ts';
 import { openEndpoint } from '../../support/http-endpoint.ts';
-import { FakeTarget } from '../engine/fake-target.ts';
+import { FakeTarget } from '../handles/fake-target.ts';
 
 const test = suite('server/auth');
 

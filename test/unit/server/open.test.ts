@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import type { NodeEndpoint } from '../../../src/api/net/endpoints.ts';
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
 import { openNodeEndpoint } from '../../../src/server/open.ts';
-import { FakeTarget } from '../engine/fake-target.ts';
+import { FakeTarget } from '../handles/fake-target.ts';
 
 const test = suite('server/open');
 

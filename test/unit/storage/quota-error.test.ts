@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { constants } from 'node:os';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { awaitSpace } from '../../../src/engine/resharding/nodes/await-space.ts';
+import { awaitSpace } from '../../../src/resharding/nodes/await-space.ts';
 import { unwritable, writeWhole } from '../../../src/storage/datadir/files.ts';
 import { withQuotaCode } from '../../../src/storage/quota-error.ts';
 

@@ -1,11 +1,11 @@
 /** Tests how the handle's default timeout limits updates and transactions. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KV_OK } from '../../../src/api/wire/kv/single-key.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { kv } from '../../../src/store/open.ts';
 import { TurnQueue } from '../../../src/store/turn-queue.ts';
 import type { Store } from '../../../src/store/types.ts';
+import { KV_OK } from '../../../src/wire/kv/single-key.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 

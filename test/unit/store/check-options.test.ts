@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../src/api/codecs/codecs.ts';
-import { openIndex } from '../../../src/client/index-reader.ts';
+import { openIndex } from '../../../src/machine-calls/index-reader.ts';
 import { CALL_OPTIONS, type CallName } from '../../../src/store/check-options.ts';
 import { kv } from '../../../src/store/open.ts';
 import { barrier } from '../../../src/store/recipes/barrier.ts';

@@ -1,14 +1,14 @@
 /** If a node cannot read the changes of index entries, a subscription follows the changes of keys. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ChangesAnswer } from '../../../src/api/wire/kv/decode.ts';
-import { KV_OK } from '../../../src/api/wire/kv/single-key.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 import type { FeedCursor } from '../../../src/store/cursor.ts';
 import { readEntryChanges } from '../../../src/store/entry-changes.ts';
 import { EntryFilter } from '../../../src/store/entry-filter.ts';
 import type { KvCalls } from '../../../src/store/kv-calls.ts';
 import { RangeIndex } from '../../../src/store/range-index.ts';
+import type { ChangesAnswer } from '../../../src/wire/kv/decode.ts';
+import { KV_OK } from '../../../src/wire/kv/single-key.ts';
 import { codeOf } from '../../support/code-of.ts';
 
 const test = suite('store/entry-changes');

@@ -2,10 +2,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../src/api/routing.ts';
-import { encodeUpgrade } from '../../../src/api/wire/kv/encode.ts';
-import { kv } from '../../../src/api/wire/kv/single-key.ts';
 import { type ByteHost, KvCalls, keysOfShards } from '../../../src/store/kv-calls.ts';
 import { kv as openStore } from '../../../src/store/open.ts';
+import { encodeUpgrade } from '../../../src/wire/kv/encode.ts';
+import { kv } from '../../../src/wire/kv/single-key.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 import { bytes } from '../../support/upgraded-kv.ts';

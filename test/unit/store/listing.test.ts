@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RangePage } from '../../../src/api/wire/kv/decode.ts';
 import { kv } from '../../../src/store/open.ts';
+import { RangePage } from '../../../src/wire/kv/decode.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 
 const COUNT = 400;

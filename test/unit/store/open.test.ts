@@ -3,8 +3,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes, json } from '../../../src/api/codecs/codecs.ts';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
-import { kv as commands } from '../../../src/api/wire/kv/single-key.ts';
 import { kv } from '../../../src/store/open.ts';
+import { kv as commands } from '../../../src/wire/kv/single-key.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 

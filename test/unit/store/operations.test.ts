@@ -2,10 +2,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { text } from '../../../src/api/codecs/codecs.ts';
-import { CHECK_EQUALS, CHECK_PRESENT, CHECK_REVISION } from '../../../src/api/wire/kv/layout.ts';
 import { textKeys } from '../../../src/store/keyspace.ts';
 import { checkOf, checkTtl, guardOf, notANumber, putField, putOf, sameShard } from '../../../src/store/operations.ts';
 import type { Lease, Lock } from '../../../src/store/types.ts';
+import { CHECK_EQUALS, CHECK_PRESENT, CHECK_REVISION } from '../../../src/wire/kv/layout.ts';
 
 const coding = { keys: textKeys('p/'), codecOf: () => text as never };
 

@@ -2,13 +2,13 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PAGE_HEADER_BYTES } from '../../../src/api/wire/kv/layout.ts';
 import type { FeedCursor } from '../../../src/store/cursor.ts';
 import { textKeys } from '../../../src/store/keyspace.ts';
 import { type ByteHost, KvCalls } from '../../../src/store/kv-calls.ts';
 import { kv } from '../../../src/store/open.ts';
 import { OwnChanges } from '../../../src/store/own-changes.ts';
 import { indexedRange, RangeIndex } from '../../../src/store/range-index.ts';
+import { PAGE_HEADER_BYTES } from '../../../src/wire/kv/layout.ts';
 import { effort } from '../../support/effort.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 

@@ -2,8 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
+import { HandshakeError } from '../../../src/client/node-pool.ts';
 import { barrier, election, liveConfig, lock, queue, schedule } from '../../../src/client/recipes/index.ts';
-import { HandshakeError } from '../../../src/client/remote/node-pool.ts';
 import type { ByteHost } from '../../../src/store/kv-calls.ts';
 import { kv } from '../../../src/store/open.ts';
 import { codeOf } from '../../support/code-of.ts';

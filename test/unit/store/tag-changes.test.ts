@@ -1,12 +1,12 @@
 /** The filters that drop the changes of other tags and entries from a page before it is decoded. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { readChanges } from '../../../src/api/wire/kv/decode.ts';
-import { CHANGE_PUT, PAGE_HEADER_BYTES } from '../../../src/api/wire/kv/layout.ts';
 import { KEY_BYTES_MAX } from '../../../src/base/limits.ts';
 import { EntryFilter } from '../../../src/store/entry-filter.ts';
 import { indexedRange } from '../../../src/store/range-index.ts';
 import { rangeOfTag, rangeOfTagPrefix, TagFilter } from '../../../src/store/tag-changes.ts';
+import { readChanges } from '../../../src/wire/kv/decode.ts';
+import { CHANGE_PUT, PAGE_HEADER_BYTES } from '../../../src/wire/kv/layout.ts';
 
 const test = suite('store/tag-changes');
 

@@ -8,12 +8,12 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type AtomicAnswer, type ItemResult, readInspection } from '../../../api/wire/kv/decode.ts';
-import { type Item, item } from '../../../api/wire/kv/encode.ts';
-import { KV_OK } from '../../../api/wire/kv/single-key.ts';
 import type { SynodError } from '../../../base/errors.ts';
 import { REPLY_BYTES_MAX } from '../../../base/limits.ts';
 import { type Keyspace, recipeKeys } from '../../../store/keyspace.ts';
+import { type AtomicAnswer, type ItemResult, readInspection } from '../../../wire/kv/decode.ts';
+import { type Item, item } from '../../../wire/kv/encode.ts';
+import { KV_OK } from '../../../wire/kv/single-key.ts';
 import { shardOfStored } from '../key-routing.ts';
 import type { ReadPath, RedisBackend } from '../redis-backend.ts';
 import { CommandError, errorLine, errorReply, isReplyTooLarge, TooLarge } from '../replies.ts';

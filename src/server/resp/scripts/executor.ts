@@ -1,9 +1,9 @@
 /** Runs tasks on the script thread. It sees only the entries in a task, and returns the writes without making them. */
 
-import { isReadOnly, item } from '../../../api/wire/kv/encode.ts';
-import { TTL_KEPT } from '../../../api/wire/kv/layout.ts';
 import { REPLY_BYTES_MAX } from '../../../base/limits.ts';
 import { ROLES } from '../../../config/index.ts';
+import { isReadOnly, item } from '../../../wire/kv/encode.ts';
+import { TTL_KEPT } from '../../../wire/kv/layout.ts';
 import { type Client, type Command, type Plan, word } from '../command.ts';
 import { COMMANDS } from '../command-table.ts';
 import { inDatabase, storedKey } from '../databases.ts';

@@ -3,8 +3,10 @@
  * operations to which Redis commands compile, so a command has one implementation inside and outside scripts.
  */
 
-import type { ItemResult } from '../../../api/wire/kv/decode.ts';
-import type { Item } from '../../../api/wire/kv/encode.ts';
+import { highWord } from '../../../base/bits.ts';
+import { isMachineKey } from '../../../store/machine-values.ts';
+import type { ItemResult } from '../../../wire/kv/decode.ts';
+import type { Item } from '../../../wire/kv/encode.ts';
 import {
   CALENDAR_BASE,
   CHECK_EQUALS,
@@ -28,10 +30,8 @@ import {
   LEASE_ID_MAX,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
-} from '../../../api/wire/kv/layout.ts';
-import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../../api/wire/kv/single-key.ts';
-import { highWord } from '../../../base/bits.ts';
-import { isMachineKey } from '../../../store/machine-values.ts';
+} from '../../../wire/kv/layout.ts';
+import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../../wire/kv/single-key.ts';
 import { isInt64, type Plan, parseInt64 } from '../command.ts';
 import { CROSS_SHARD, MACHINE_KEY, shardOfStored } from '../key-routing.ts';
 import { latin1 } from '../replies.ts';

@@ -16,7 +16,7 @@ import { backupOf, KvShard } from '../../../support/backup-kit.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { unpackFixture } from '../../../support/stored-directory.ts';
 import { until } from '../../../support/until.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
+import { FakeTarget } from '../../../unit/handles/fake-target.ts';
 
 const test = suite<{ root: string; target: FakeTarget; endpoint: HttpServer }>('cli/commands/backup');
 

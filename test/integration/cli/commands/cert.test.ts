@@ -9,7 +9,7 @@ import type { NodeEndpoint } from '../../../../src/api/net/endpoints.ts';
 import { validateNodeOptions } from '../../../../src/config/index.ts';
 import { openNodeEndpoint } from '../../../../src/server/open.ts';
 import { runCli } from '../../../support/run-cli.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
+import { FakeTarget } from '../../../unit/handles/fake-target.ts';
 
 const test = suite('cli/commands/cert');
 

@@ -4,14 +4,14 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { createMachine } from '../../../../src/machine/kv/machine.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
+import { FakeTarget } from '../../../unit/handles/fake-target.ts';
 
 const test = suite('cli/commands/kv');
 

@@ -5,7 +5,7 @@ import { pendingChangeError } from '../../../../src/api/status/pending-change.ts
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
+import { FakeTarget } from '../../../unit/handles/fake-target.ts';
 
 const test = suite('cli/commands/member');
 

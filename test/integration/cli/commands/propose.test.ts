@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
+import { FakeTarget } from '../../../unit/handles/fake-target.ts';
 
 const test = suite('cli/commands/propose');
 

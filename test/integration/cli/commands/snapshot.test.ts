@@ -11,7 +11,7 @@ import { GROUPS_MAX } from '../../../../src/base/limits.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
-import { FakeTarget } from '../../../unit/engine/fake-target.ts';
+import { FakeTarget } from '../../../unit/handles/fake-target.ts';
 
 const test = suite('cli/commands/snapshot');
 

@@ -4,17 +4,17 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isPersistent, type Sender } from '../../../../src/api/calls.ts';
-import { startsWithMark } from '../../../../src/api/wire/kv/sidecar-mark.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { RUNS_IN_FLIGHT_MAX } from '../../../../src/client/query-runs.ts';
-import { openClient } from '../../../../src/client/remote/client.ts';
-import { HttpClient } from '../../../../src/client/remote/http-client.ts';
+import { openClient } from '../../../../src/client/client.ts';
+import { HttpClient } from '../../../../src/client/http-client.ts';
 import { openNode } from '../../../../src/index.ts';
+import { RUNS_IN_FLIGHT_MAX } from '../../../../src/machine-calls/query-runs.ts';
+import { startsWithMark } from '../../../../src/wire/kv/sidecar-mark.ts';
 import { MachineModules, type UntypedMachine } from '../../../support/machine-modules.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
 
-const test = suite('client/remote: bad queries');
+const test = suite('client: bad queries');
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const PATIENT = { timeout: 60_000 };
 

@@ -25,7 +25,7 @@ const losingReplies = (port: number) =>
       .on('data', (bytes: Buffer) => (bytes.includes('octet-stream') ? socket.destroy() : socket.write(bytes)));
   }).listen(0, '127.0.0.1');
 
-const test = suite('client/remote/machine-session');
+const test = suite('client/machine-session');
 
 test('a command is applied once if its reply is lost or its node is killed', async () => {
   const cluster = await NodeCluster.make(3, { shards: 1, workers: 1, machine });

@@ -1,10 +1,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeUpgrade } from '../../../../src/api/wire/kv/encode.ts';
-import { keyOfKvCommand, kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { openCluster } from '../../../../src/index.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
+import { encodeUpgrade } from '../../../../src/wire/kv/encode.ts';
+import { keyOfKvCommand, kv } from '../../../../src/wire/kv/single-key.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 
 function post(url: string, body: Uint8Array = new Uint8Array(0), role = 'write'): Promise<Response> {

@@ -1,9 +1,9 @@
 /** GETRANGE reads only its bytes if it is a query, and has the same reply in the log and in a transaction. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_MALFORMED, KV_OK } from '../../../../src/api/wire/kv/single-key.ts';
 import { LATEST_RULES } from '../../../../src/base/rules.ts';
+import { encodeAtomic, item } from '../../../../src/wire/kv/encode.ts';
+import { KV_MALFORMED, KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { closeEndpoints, exchange, pipeline, serve } from '../../../support/redis-endpoint.ts';
 

@@ -7,10 +7,10 @@ import { Redis } from 'ioredis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ReadOptions } from '../../../../src/api/options.ts';
-import { mayGrow } from '../../../../src/api/wire/kv/encode.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { decimalSum } from '../../../../src/server/resp/decimal-sum.ts';
+import { mayGrow } from '../../../../src/wire/kv/encode.ts';
 import { effort } from '../../../support/effort.ts';
 import {
   closeEndpoints,

@@ -3,7 +3,7 @@
  * after a restart and be repairable as recovery.md says, while the others serve.
  */
 import type { SynodError } from '../../../../src/base/errors.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { type Host, KEYS } from '../harness/host.ts';
 import { releaseOf, urlOf } from '../harness/ledger.ts';

@@ -7,7 +7,7 @@
  *
  * With `reshard: 'rolling'`, the nodes restart one at a time and keep their callers, and may first be rolled back.
  */
-import { STALL_MS } from '../../../../src/engine/pause.ts';
+import { STALL_MS } from '../../../../src/resharding/pause.ts';
 import { type CommandLine, DIRECTORY, type Host } from '../harness/host.ts';
 import { idsOf, type Operator } from '../harness/operator.ts';
 import type { StoryEpisode } from '../harness/stage.ts';

@@ -1,12 +1,12 @@
 /** Timers, fan-out and cycles with a full backlog (cascade.ts) on simulated nodes, through kills, backups and resharding. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { restore } from '../../../../src/backup/restore.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { failedMessages } from '../../../../src/client/failed-messages.ts';
 import { queue } from '../../../../src/client/recipes/index.ts';
-import { restore } from '../../../../src/engine/backup/restore.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import type { Opened } from '../../../../src/index.ts';
+import { failedMessages } from '../../../../src/machine-calls/failed-messages.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';
 import { DIRECTORY, type Host } from '../harness/host.ts';

@@ -1,10 +1,10 @@
 /** Changed code on simulated nodes: disputes without a majority, restarts, the runbook, and replays after a crash. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { backupStopped } from '../../../../src/backup/offline-source.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { openClient } from '../../../../src/client/remote/client.ts';
+import { openClient } from '../../../../src/client/client.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { GroupDriver } from '../../../../src/replica/group/driver.ts';
 import { kv } from '../../../../src/store/open.ts';

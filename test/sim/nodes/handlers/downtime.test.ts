@@ -1,7 +1,7 @@
 /** TTLs, timers, the delays of jobs and rate limits count the time that the cluster was down. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { queue } from '../../../../src/store/recipes/queue.ts';

@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { type Queue, queue } from '../../../../src/store/recipes/queue.ts';
 import type { TakenJob } from '../../../../src/store/recipes/queue-workers.ts';

@@ -1,7 +1,7 @@
 /** Messages between shards on simulated nodes: crashes, deployments, changes of members and diverged replicas. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import type { Opened } from '../../../../src/index.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { effort } from '../../../support/effort.ts';

@@ -8,12 +8,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { readInfo } from '../../../../src/api/wire/kv/decode.ts';
-import { encodeInfo } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
 import { RULES_14 } from '../../../../src/base/rules.ts';
 import { kv, type Node } from '../../../../src/index.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
+import { readInfo } from '../../../../src/wire/kv/decode.ts';
+import { encodeInfo } from '../../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
 import { effort } from '../../../support/effort.ts';
 import { type Form, type Habit, habitsOf, keysOf } from '../../../support/habits-13.ts';
 import { expectToPass } from '../harness/expect.ts';

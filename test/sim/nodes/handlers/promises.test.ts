@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { effort } from '../../../support/effort.ts';

@@ -1,6 +1,6 @@
 /** Sends the calls of the workloads to embedded handles and to a remote client, and classifies their errors. */
 import { isDeepStrictEqual } from 'node:util';
-import { type Client, openClient } from '../../../../src/client/remote/client.ts';
+import { type Client, openClient } from '../../../../src/client/client.ts';
 import { CALL_MS, type Call, isExplained, NOT_APPLIED, type Outcome, perform } from './calls.ts';
 import type { Coverage } from './coverage.ts';
 import { type Host, Killed } from './host.ts';

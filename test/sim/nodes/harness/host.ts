@@ -1,7 +1,7 @@
 /** One simulated machine: its disk, the process that runs its node, and a client inside that process. */
 import { SynodError } from '../../../../src/base/errors.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { openNode } from '../../../../src/open/open-node.ts';
 import type { Entry as StoreEntry } from '../../../../src/store/types.ts';
 // `openNode` imports this on demand, which would otherwise take real time.

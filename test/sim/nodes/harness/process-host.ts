@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { NodeStatus } from '../../../../src/api/status/status.ts';
 import { type ErrorCode, SynodError } from '../../../../src/base/errors.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import type { Entry } from '../system/disk.ts';
 import type { Process } from '../system/world.ts';
 import type { Call, Outcome } from './calls.ts';

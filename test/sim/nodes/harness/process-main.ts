@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import type { NodeStatus } from '../../../../src/api/status/status.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { openNode } from '../../../../src/open/open-node.ts';
 import { type Call, perform } from './calls.ts';
 import { executeTool } from './tools.ts';

@@ -1,7 +1,7 @@
 /** Steps for scripts that call a user's machine at particular nodes, without the checked clients. */
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import type { Host } from './host.ts';
 import type { Operator } from './operator.ts';
 import { seedsFrom } from './simulate.ts';

@@ -1,7 +1,7 @@
 /** Compares the replicas of real processes, which `replicas.ts` cannot watch, through their snapshot files. */
 import { join } from 'node:path';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { SNAPSHOTS } from '../../../../src/storage/datadir/node-metadata.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../../../src/storage/snapshot/file-store.ts';
 import { readSnapshot, readSnapshotName, type SnapshotName } from '../../../../src/storage/snapshot/format.ts';

@@ -1,9 +1,10 @@
 /** The offline tools of the runbooks. A run of a tool is plain data, so it can be sent to another process. */
+
+import { forceNewCluster } from '../../../../src/backup/force-new-cluster.ts';
+import { backupStopped } from '../../../../src/backup/offline-source.ts';
+import { restore } from '../../../../src/backup/restore.ts';
+import { writeBackup } from '../../../../src/backup/writer.ts';
 import type { ClusterOptions } from '../../../../src/config/index.ts';
-import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
-import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
-import { restore } from '../../../../src/engine/backup/restore.ts';
-import { writeBackup } from '../../../../src/engine/backup/writer.ts';
 import { openCluster } from '../../../../src/open/open-cluster.ts';
 import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
 

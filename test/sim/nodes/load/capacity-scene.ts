@@ -1,8 +1,8 @@
 /** Plays the plan of a seed (capacity-plan.ts), and requires that no patient call fails and no healthy job starves. */
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
+import { openClient } from '../../../../src/client/client.ts';
 import { queue } from '../../../../src/client/recipes/index.ts';
-import { openClient } from '../../../../src/client/remote/client.ts';
 import { kv } from '../../../../src/index.ts';
 import { expectToPass } from '../harness/expect.ts';
 import type { Host } from '../harness/host.ts';

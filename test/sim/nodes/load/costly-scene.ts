@@ -8,7 +8,7 @@ import {
   TICK_MS,
 } from '../../../../src/base/limits.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';
 import type { Host } from '../harness/host.ts';

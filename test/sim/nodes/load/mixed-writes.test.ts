@@ -5,7 +5,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { openClient } from '../../../../src/client/remote/client.ts';
+import { openClient } from '../../../../src/client/client.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { effort } from '../../../support/effort.ts';

@@ -1,8 +1,8 @@
 /** Events that meet a slot of which only a part is applied. No reader may see that part, and no command is lost or repeated. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { restore } from '../../../../src/backup/restore.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import { restore } from '../../../../src/engine/backup/restore.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { DIRECTORY, type Host } from '../harness/host.ts';

@@ -1,7 +1,7 @@
 /** Calls that wait for something other than a reply end when their node closes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { expectToPass } from '../harness/expect.ts';
 
 const test = suite('sim closing');

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';
 import { lock, rateLimiter } from '../../../../src/client/recipes/index.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';

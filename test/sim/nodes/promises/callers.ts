@@ -1,8 +1,8 @@
 /** Makes each call at a node and on the model, one at a time, and fails the run if the results differ. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { failedMessages, failedTimers } from '../../../../src/client/failed-messages.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
+import { failedMessages, failedTimers } from '../../../../src/machine-calls/failed-messages.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { lock } from '../../../../src/store/recipes/lock.ts';
 import { queue } from '../../../../src/store/recipes/queue.ts';

@@ -2,7 +2,7 @@
  * What happens to the cluster between the calls. The model learns only how much real time passes, and how many leaders
  * take over. A long stop is a step of all wall clocks, so it costs no simulated time.
  */
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import type { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import type { Process } from '../system/world.ts';

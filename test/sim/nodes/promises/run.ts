@@ -5,7 +5,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { serveBatch } from '../harness/batches.ts';
 import { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';

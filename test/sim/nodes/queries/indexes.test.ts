@@ -1,7 +1,7 @@
 /** At every node, each index equals a scan of the store, after events that meet writes, builds and paused slots. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { type Index, json, kv } from '../../../../src/index.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import type { Host } from '../harness/host.ts';

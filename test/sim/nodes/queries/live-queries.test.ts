@@ -1,9 +1,9 @@
 /** Whenever the cluster is quiet, the last answer of each subscription equals a fresh read. A write runs few queries. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RUNS_IN_FLIGHT_MAX } from '../../../../src/client/query-runs.ts';
-import { openClient } from '../../../../src/client/remote/client.ts';
+import { openClient } from '../../../../src/client/client.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
+import { RUNS_IN_FLIGHT_MAX } from '../../../../src/machine-calls/query-runs.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';
 import type { Host } from '../harness/host.ts';

@@ -1,7 +1,7 @@
 /** A query that reaches a key through `read` or an index must treat its date as a direct read does. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { type Index, json, kv } from '../../../../src/index.ts';
 import { effort } from '../../../support/effort.ts';
 import { interrupt } from '../episodes/episodes.ts';

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ReadGrantsStatus } from '../../../../src/api/status/status.ts';
-import { openClient } from '../../../../src/client/remote/client.ts';
+import { openClient } from '../../../../src/client/client.ts';
 import { kv, type Node } from '../../../../src/index.ts';
 import { expectToPass } from '../harness/expect.ts';
 import { type Host, KEYS } from '../harness/host.ts';

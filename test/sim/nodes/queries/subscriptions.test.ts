@@ -2,8 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { MachineCalls, SubscribeCall } from '../../../../src/api/typed-calls.ts';
-import { openClient } from '../../../../src/client/remote/client.ts';
-import { HttpClient } from '../../../../src/client/remote/http-client.ts';
+import { openClient } from '../../../../src/client/client.ts';
+import { HttpClient } from '../../../../src/client/http-client.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { effort } from '../../../support/effort.ts';
 import { deploy as deploySum, scripted as scriptedSums, sum } from '../handlers/sum-scene.ts';

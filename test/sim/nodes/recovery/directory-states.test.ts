@@ -4,9 +4,9 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
-import { restore } from '../../../../src/engine/backup/restore.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import { forceNewCluster } from '../../../../src/backup/force-new-cluster.ts';
+import { restore } from '../../../../src/backup/restore.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { directoryState } from '../../../../src/storage/datadir/directory-state.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';

@@ -4,12 +4,12 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { exportValues } from '../../../../src/backup/export.ts';
+import { backupStopped, type StoppedBackupOptions } from '../../../../src/backup/offline-source.ts';
+import { BackupReader } from '../../../../src/backup/reader.ts';
+import { writeBackup } from '../../../../src/backup/writer.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { exportValues } from '../../../../src/engine/backup/export.ts';
-import { backupStopped, type StoppedBackupOptions } from '../../../../src/engine/backup/offline-source.ts';
-import { BackupReader } from '../../../../src/engine/backup/reader.ts';
-import { writeBackup } from '../../../../src/engine/backup/writer.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { kv } from '../../../../src/index.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';

@@ -5,11 +5,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { forceNewCluster } from '../../../../src/backup/force-new-cluster.ts';
+import { restore } from '../../../../src/backup/restore.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
-import { restore } from '../../../../src/engine/backup/restore.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { effort } from '../../../support/effort.ts';

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Overview } from '../../../../src/api/status/overview.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { FileSnapshotStore } from '../../../../src/storage/snapshot/file-store.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { expectToPass } from '../harness/expect.ts';

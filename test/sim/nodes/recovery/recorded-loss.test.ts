@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Overview } from '../../../../src/api/status/overview.ts';
-import { OfflineReplica } from '../../../../src/engine/backup/offline-replica.ts';
+import { OfflineReplica } from '../../../../src/backup/offline-replica.ts';
 import { kv, type Node } from '../../../../src/index.ts';
 import { lockOfflineDirectory } from '../../../../src/storage/datadir/offline-directory.ts';
 import { filesBelow, inflict } from '../episodes/file-mishaps.ts';

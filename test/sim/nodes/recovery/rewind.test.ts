@@ -1,11 +1,11 @@
 /** Backups of earlier times, from nodes whose clocks differ and whose messages never rest (token-machine.ts). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { inspectRewind } from '../../../../src/engine/backup/node-history.ts';
-import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
-import { restore } from '../../../../src/engine/backup/restore.ts';
-import { writeBackup } from '../../../../src/engine/backup/writer.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import { inspectRewind } from '../../../../src/backup/node-history.ts';
+import { backupStopped } from '../../../../src/backup/offline-source.ts';
+import { restore } from '../../../../src/backup/restore.ts';
+import { writeBackup } from '../../../../src/backup/writer.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { kv } from '../../../../src/index.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';

@@ -1,8 +1,8 @@
 /** A cluster grows from one node, gets another id, and its founder then starts alone on an empty or old directory. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import { forceNewCluster } from '../../../../src/backup/force-new-cluster.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { expectToPass } from '../harness/expect.ts';
 import { DIRECTORY, type Host } from '../harness/host.ts';

@@ -1,12 +1,12 @@
 /** Backups, resharding and recoveries of nodes whose messages never rest (token-machine.ts). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
-import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
-import { type Restored, restore } from '../../../../src/engine/backup/restore.ts';
-import { writeBackup } from '../../../../src/engine/backup/writer.ts';
-import type { MessageLoss } from '../../../../src/engine/capture/message-channels.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import { forceNewCluster } from '../../../../src/backup/force-new-cluster.ts';
+import { backupStopped } from '../../../../src/backup/offline-source.ts';
+import { type Restored, restore } from '../../../../src/backup/restore.ts';
+import { writeBackup } from '../../../../src/backup/writer.ts';
+import type { MessageLoss } from '../../../../src/capture/message-channels.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';
 import { DIRECTORY, type Host, KEYS } from '../harness/host.ts';

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeOptions } from '../../../../src/config/index.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
 import { type NodeFile, readNodeFile } from '../../../../src/storage/datadir/stored-formats.ts';
 import { kv } from '../../../../src/store/open.ts';

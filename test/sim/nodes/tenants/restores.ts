@@ -4,15 +4,15 @@
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import { renameSync } from 'node:fs';
-import { RESERVED_PIECE, RESERVED_RESTORE } from '../../../../src/api/wire/kv/partition-format.ts';
-import { reservedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { PHASE_LOADING, PHASE_UNPACKING, readState } from '../../../../src/api/wire/kv/restore-format.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { dropPartition } from '../../../../src/client/drop-partition.ts';
-import { restorePartition } from '../../../../src/client/restore-partition.ts';
-import '../../../../src/engine/backup/partition-source.ts';
-import { restore } from '../../../../src/engine/backup/restore.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import { dropPartition } from '../../../../src/machine-calls/drop-partition.ts';
+import { restorePartition } from '../../../../src/machine-calls/restore-partition.ts';
+import { RESERVED_PIECE, RESERVED_RESTORE } from '../../../../src/wire/kv/partition-format.ts';
+import { reservedKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { PHASE_LOADING, PHASE_UNPACKING, readState } from '../../../../src/wire/kv/restore-format.ts';
+import '../../../../src/backup/partition-source.ts';
+import { restore } from '../../../../src/backup/restore.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import { SWEPT_PER_STEP } from '../../../../src/machine/kv/dropped-partitions.ts';
 import { KvCalls } from '../../../../src/store/kv-calls.ts';
 import { DIRECTORY, type Host } from '../harness/host.ts';

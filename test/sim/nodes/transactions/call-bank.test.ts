@@ -1,7 +1,7 @@
 /** A bank of calls between keys, with subscriptions to its total. It meets the faults of the bank of transactions. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { openClient } from '../../../../src/client/remote/client.ts';
+import { openClient } from '../../../../src/client/client.ts';
 import { json, kv } from '../../../../src/index.ts';
 import { effort } from '../../../support/effort.ts';
 import { expectToPass } from '../harness/expect.ts';

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../../src/base/prng.ts';
-import type { Node } from '../../../../src/engine/node.ts';
+import type { Node } from '../../../../src/handles/node.ts';
 import type { Entry, KeyedEntry } from '../../../../src/store/types.ts';
 import type { Clients } from '../harness/clients.ts';
 import { type Host, Killed } from '../harness/host.ts';

@@ -7,8 +7,8 @@ import { refuseJsonLoss } from '../../../../src/api/codecs/json-loss.ts';
 import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-rules.ts';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { isTemporal } from '../../../../src/api/temporal.ts';
-import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { RULES_13 } from '../../../../src/base/rules.ts';
+import { typedProtocol } from '../../../../src/wire/typed-protocol.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the values are of any type
 type Any = any;

@@ -5,9 +5,9 @@ import * as assert from 'uvu/assert';
 import { bytes, codecByKey, json, type Schema, text } from '../../../../src/api/codecs/codecs.ts';
 import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-rules.ts';
 import { textFormOf } from '../../../../src/api/codecs/text-form.ts';
-import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { RULES_08 } from '../../../../src/base/rules.ts';
+import { typedProtocol } from '../../../../src/wire/typed-protocol.ts';
 
 const noValue = (error: unknown): boolean => error instanceof SynodError && error.code === 'ERR_SYNOD_VALUE';
 const written = (value: Uint8Array): string => new TextDecoder().decode(value);

@@ -9,10 +9,10 @@ import { enterJsonRules, leaveJsonRules } from '../../../../src/api/codecs/json-
 import { writeSmallJson } from '../../../../src/api/codecs/small-json.ts';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import { textFormOf } from '../../../../src/api/codecs/text-form.ts';
-import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { RULES_08 } from '../../../../src/base/rules.ts';
 import { jsonObject } from '../../../../src/config/value-types.ts';
+import { typedProtocol } from '../../../../src/wire/typed-protocol.ts';
 import { deepen } from '../../../support/deepen.ts';
 
 const test = suite('api/codecs/json-loss');

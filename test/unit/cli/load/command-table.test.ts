@@ -2,13 +2,13 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RawRing } from '../../../../bench/floors/raw-ring.ts';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
-import { KV_CONFLICT, KV_INCREMENT, KV_OK, KV_PUT, KV_SWAP } from '../../../../src/api/wire/kv/single-key.ts';
 import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { EncodedCommands } from '../../../../src/cli/load/command-table.ts';
 import { KEY_BYTES, makeKeyTables } from '../../../../src/cli/load/key-table.ts';
 import { createMachine } from '../../../../src/machine/kv/audit.ts';
 import { decodeReport, reportQuery } from '../../../../src/machine/kv/audit-report.ts';
 import { createMachine as createKv } from '../../../../src/machine/kv/machine.ts';
+import { KV_CONFLICT, KV_INCREMENT, KV_OK, KV_PUT, KV_SWAP } from '../../../../src/wire/kv/single-key.ts';
 
 const CLIENT = 77;
 const PAYLOAD = 64;

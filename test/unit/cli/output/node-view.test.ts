@@ -2,12 +2,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { summaryOf } from '../../../../src/cli/output/node-view.ts';
-import { HttpClient } from '../../../../src/client/remote/http-client.ts';
+import { HttpClient } from '../../../../src/client/http-client.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import type { TargetStatus } from '../../../../src/server/target.ts';
 import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
-import { FakeTarget } from '../../engine/fake-target.ts';
+import { FakeTarget } from '../../handles/fake-target.ts';
 
 const test = suite('cli/output/node-view');
 

@@ -2,9 +2,9 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { tooLarge } from '../../../../src/api/command-size.ts';
 import { asRetryable, SynodError } from '../../../../src/base/errors.ts';
 import { closed, publishedBefore, unknown } from '../../../../src/coordinator/calls/errors.ts';
+import { tooLarge } from '../../../../src/wire/command-size.ts';
 
 const test = suite('coordinator/calls/errors');
 

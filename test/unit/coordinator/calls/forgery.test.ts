@@ -1,12 +1,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, encodeOnce, item } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_PUTS, KV_RUN, sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { encodeTrim } from '../../../../src/api/wire/kv/message-commands.ts';
-import { encodeRequest } from '../../../../src/api/wire/kv/request.ts';
-import { leaseKey, parkedKey, reservedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { forgeryTest } from '../../../../src/coordinator/calls/forgery.ts';
+import { encodeAtomic, encodeOnce, item } from '../../../../src/wire/kv/encode.ts';
+import { KV_PUTS, KV_RUN, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { encodeTrim } from '../../../../src/wire/kv/message-commands.ts';
+import { encodeRequest } from '../../../../src/wire/kv/request.ts';
+import { leaseKey, parkedKey, reservedKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 
 const test = suite('coordinator/calls/forgery');

@@ -1,12 +1,12 @@
 /** The user's lane: the fast path as it is, and errors where waiting would not help. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { SESSIONS_MAX } from '../../../../src/base/limits.ts';
 import type { Lane } from '../../../../src/coordinator/calls/lane.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { codeOf, codeThrown } from '../../../support/error-codes.ts';
 import { until } from '../../../support/until.ts';
-import { FakeCluster } from '../../engine/fake-cluster.ts';
+import { FakeCluster } from '../../handles/fake-cluster.ts';
 
 const ALL = 1_000_000;
 

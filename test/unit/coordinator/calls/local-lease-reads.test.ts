@@ -1,8 +1,6 @@
 /** When the calling thread may answer a lease get under a read grant (W5, W6). A stand-in replaces the addon's clock. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { calendar, encodeAtomic, encodeRange, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_GET } from '../../../../src/api/wire/kv/single-key.ts';
 import { LocalReads } from '../../../../src/coordinator/calls/local-reads.ts';
 import type { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
@@ -13,6 +11,8 @@ import { clearLease, publishLease } from '../../../../src/rings/lane-lease.ts';
 import { createLane } from '../../../../src/rings/lane-writer.ts';
 import { LANE_READS_LEASE, STATUS_APPLIED_WORD } from '../../../../src/rings/layout.ts';
 import { createStatusBlock } from '../../../../src/rings/status-block.ts';
+import { calendar, encodeAtomic, encodeRange, encodeUpgrade, item } from '../../../../src/wire/kv/encode.ts';
+import { KV_GET } from '../../../../src/wire/kv/single-key.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { singleKey } from '../../../support/marked-follower.ts';

@@ -1,8 +1,6 @@
 /** Lanes go to the replica that leads; a shard that cannot go on says why, with replica and slot. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { Router } from '../../../../src/coordinator/calls/router.ts';
 import {
@@ -21,6 +19,8 @@ import {
   ROLE_LEADER,
   STATUS_REUSES_WORD,
 } from '../../../../src/rings/layout.ts';
+import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { FakeGroup } from './fake-group.ts';
 
 class Watched {

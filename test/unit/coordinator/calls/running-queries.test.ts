@@ -3,10 +3,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { persistent } from '../../../../src/api/calls.ts';
 import { type ObservedReadOptions, ON_RUNNING } from '../../../../src/api/running-query.ts';
-import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { Proposals } from '../../../../src/coordinator/calls/proposals.ts';
 import { LaneReader } from '../../../../src/rings/lane-reader.ts';
+import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
 import { FakeGroup } from './fake-group.ts';
 import { bytes, jobEnd, turn } from './proposals-fixture.ts';
 

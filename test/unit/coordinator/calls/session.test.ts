@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { LaneClient } from '../../../../src/coordinator/calls/lane-client.ts';
 import { parseToken, sessionToken } from '../../../../src/coordinator/calls/session.ts';
-import { FakeCluster } from '../../engine/fake-cluster.ts';
+import { FakeCluster } from '../../handles/fake-cluster.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const codeOf = (promise: Promise<unknown>): Promise<string> =>

@@ -2,11 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Receiver } from '../../../../src/api/calls.ts';
-import { encodeHistory, encodeRange, isUpgrade } from '../../../../src/api/wire/kv/encode.ts';
-import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { StoreUpgrades, type UpgradePorts } from '../../../../src/coordinator/calls/store-upgrades.ts';
+import { encodeHistory, encodeRange, isUpgrade } from '../../../../src/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 
 const test = suite('coordinator/calls/store-upgrades');
 const PUT = kv.put('a', 'x');

@@ -7,7 +7,6 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
 import { REASONS } from '../../../../src/api/status/link-reasons.ts';
-import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { AWAKE_AT_START } from '../../../../src/base/limits.ts';
 import {
   LATEST_LEVEL,
@@ -23,6 +22,7 @@ import { prepareMachine } from '../../../../src/coordinator/rollout/machine-depl
 import { MachineRollout } from '../../../../src/coordinator/rollout/machine-rollout.ts';
 import { RulesAgreement } from '../../../../src/coordinator/rollout/rules-agreement.ts';
 import { MachineExchange, ownMachine } from '../../../../src/transport/connection/machine-block.ts';
+import { typedProtocol } from '../../../../src/wire/typed-protocol.ts';
 import { add, payloadOf } from '../../../support/atomic-bank.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { MachineModules } from '../../../support/machine-modules.ts';

@@ -6,7 +6,6 @@ import { type Codec, json } from '../../../../src/api/codecs/codecs.ts';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { LATEST_LEVEL, RULES_13, rulesOf } from '../../../../src/base/rules.ts';
-import { atomicProtocol } from '../../../../src/client/atomic-calls.ts';
 import { replyError } from '../../../../src/coordinator/calls/errors.ts';
 import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
@@ -14,6 +13,7 @@ import type { StoreState } from '../../../../src/machine/definition/store-state.
 import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
 import { BUGS_MAX } from '../../../../src/machine/environment/mistakes.ts';
 import { hidingBugs } from '../../../../src/machine/hosting/raw-queries.ts';
+import { atomicProtocol } from '../../../../src/machine-calls/atomic-calls.ts';
 import { encodeMessage } from '../../../../src/replica/apply/query-error.ts';
 import { REPLY_QUERY_FAILED } from '../../../../src/rings/layout.ts';
 import { MessageShard } from '../../../support/message-shards.ts';

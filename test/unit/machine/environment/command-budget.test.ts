@@ -3,9 +3,9 @@ import { throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LATEST_RULES, RULES_13, rulesOf } from '../../../../src/base/rules.ts';
-import { atomicProtocol } from '../../../../src/client/atomic-calls.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
+import { atomicProtocol } from '../../../../src/machine-calls/atomic-calls.ts';
 import { withWarnings } from '../../../support/machine-warnings.ts';
 import { MessageShard } from '../../../support/message-shards.ts';
 

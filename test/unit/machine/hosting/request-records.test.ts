@@ -4,14 +4,14 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PromiseReceiver, type Sender } from '../../../../src/api/calls.ts';
 import type { CommandOptions } from '../../../../src/api/options.ts';
-import { encodeRequest } from '../../../../src/api/wire/kv/request.ts';
-import { KV_PUT } from '../../../../src/api/wire/kv/single-key.ts';
-import { extend } from '../../../../src/api/wire/typed-protocol.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import { CommandGate, commandMayGrow } from '../../../../src/machine/hosting/command-gate.ts';
+import { proposeValue } from '../../../../src/machine-calls/machine-call.ts';
+import { encodeRequest } from '../../../../src/wire/kv/request.ts';
+import { KV_PUT } from '../../../../src/wire/kv/single-key.ts';
+import { extend } from '../../../../src/wire/typed-protocol.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
 import { codeOf } from '../../../support/code-of.ts';
 

@@ -6,12 +6,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
-import { encodeAtomic, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
-import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { ReplyRun } from '../../../../src/machine/command-batch.ts';
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
+import { encodeAtomic, encodeUpgrade, item } from '../../../../src/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { CounterMachine } from '../../../support/counter.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';

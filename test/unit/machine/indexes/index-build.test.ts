@@ -1,14 +1,14 @@
 /** The work and the memory of a build. The property of builds checks their entries. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_REQUIRED, RANGE_BYTES_MAX } from '../../../../src/api/wire/kv/layout.ts';
-import { KV_REPLY_BYTES } from '../../../../src/api/wire/kv/single-key.ts';
 import { encodeUtf8 } from '../../../../src/base/utf8.ts';
 import { KeyScan } from '../../../../src/machine/indexes/key-scan.ts';
 import { LeafTable } from '../../../../src/machine/indexes/leaf-table.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { KeyBuffer, KvPort } from '../../../../src/machine/kv-port.ts';
+import { encodeAtomic, item } from '../../../../src/wire/kv/encode.ts';
+import { KV_VERSION_REQUIRED, RANGE_BYTES_MAX } from '../../../../src/wire/kv/layout.ts';
+import { KV_REPLY_BYTES } from '../../../../src/wire/kv/single-key.ts';
 import { IndexedReplica, times } from '../../../support/indexed-replica.ts';
 
 const test = suite('the build of an index');

@@ -1,11 +1,6 @@
 /** The indexes of one replica: what they follow, when they answer, and when they fail. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
-import { OP_INDEX } from '../../../../src/api/wire/kv/index-format.ts';
-import { KV_VERSION_REQUIRED } from '../../../../src/api/wire/kv/layout.ts';
-import { ABSENT, encodeOperation, WAITING } from '../../../../src/api/wire/kv/message-commands.ts';
-import { encodeRun } from '../../../../src/api/wire/kv/run.ts';
 import { LATEST_RULES } from '../../../../src/base/rules.ts';
 import { encodeUtf8 } from '../../../../src/base/utf8.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
@@ -17,6 +12,11 @@ import type { Leaf } from '../../../../src/machine/indexes/leaf.ts';
 import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
 import { KvPort } from '../../../../src/machine/kv-port.ts';
 import { TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
+import { calendar, encodeAtomic, encodeUpgrade, item } from '../../../../src/wire/kv/encode.ts';
+import { OP_INDEX } from '../../../../src/wire/kv/index-format.ts';
+import { KV_VERSION_REQUIRED } from '../../../../src/wire/kv/layout.ts';
+import { ABSENT, encodeOperation, WAITING } from '../../../../src/wire/kv/message-commands.ts';
+import { encodeRun } from '../../../../src/wire/kv/run.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
 import { forKv, IndexedReplica, kvCommand, type Row, times } from '../../../support/indexed-replica.ts';
 

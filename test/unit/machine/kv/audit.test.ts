@@ -1,10 +1,10 @@
 /** Tests the audit machine: its counts, its digests, numbers out of order, and the kv machine that it wraps. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { GatheredCommands, ReplyRun } from '../../../../src/machine/command-batch.ts';
 import { AUDIT_HEADER_BYTES, AuditMachine, createMachine } from '../../../../src/machine/kv/audit.ts';
 import { decodeReport, mixDigest, reportQuery } from '../../../../src/machine/kv/audit-report.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 

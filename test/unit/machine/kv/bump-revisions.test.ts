@@ -5,14 +5,14 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
-import { readHistory } from '../../../../src/api/wire/kv/decode.ts';
-import { encodeHistory, encodeUpgrade } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { AUDIT_HEADER_BYTES, AuditMachine } from '../../../../src/machine/kv/audit.ts';
 import { bumpRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { readHistory } from '../../../../src/wire/kv/decode.ts';
+import { encodeHistory, encodeUpgrade } from '../../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/wire/kv/single-key.ts';
 import { CounterMachine } from '../../../support/counter.ts';
 import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';

@@ -1,9 +1,9 @@
 /** Direct access while keys are due, which is the one case in which it differs from a plain lookup or write. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { encodeAtomic, encodeUpgrade, item } from '../../../../src/wire/kv/encode.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 

@@ -1,15 +1,15 @@
 /** Downtime shortens the TTLs of ordinary keys, and from ONE_CLOCK_FROM on also delays and rate limits. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { readAtomic, readInspection } from '../../../../src/api/wire/kv/decode.ts';
-import { encodeAtomic, encodeUpgrade, type Item, item, leased } from '../../../../src/api/wire/kv/encode.ts';
-import { EXPIRIES_MAX, KV_VERSION_LATEST, PARKED_DELAYED, PARKED_TAKEN } from '../../../../src/api/wire/kv/layout.ts';
-import { leaseKey, parkedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { KV_OK } from '../../../../src/api/wire/kv/single-key.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { storedKey } from '../../../../src/server/resp/databases.ts';
 import { recipeKeys } from '../../../../src/store/keyspace.ts';
+import { readAtomic, readInspection } from '../../../../src/wire/kv/decode.ts';
+import { encodeAtomic, encodeUpgrade, type Item, item, leased } from '../../../../src/wire/kv/encode.ts';
+import { EXPIRIES_MAX, KV_VERSION_LATEST, PARKED_DELAYED, PARKED_TAKEN } from '../../../../src/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 

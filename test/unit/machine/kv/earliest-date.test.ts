@@ -1,18 +1,11 @@
 /** The kv machine reports the earliest date of the keys that a query has found. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import {
-  calendar,
-  encodeAtomic,
-  encodeRange,
-  encodeUpgrade,
-  item,
-  leased,
-} from '../../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST } from '../../../../src/api/wire/kv/layout.ts';
-import { leaseKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { KV_GET } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { calendar, encodeAtomic, encodeRange, encodeUpgrade, item, leased } from '../../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST } from '../../../../src/wire/kv/layout.ts';
+import { leaseKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { KV_GET } from '../../../../src/wire/kv/single-key.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { singleKey } from '../../../support/marked-follower.ts';

@@ -1,10 +1,10 @@
 /** Tests the history of changes, which is searched by revision and bounded in bytes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type HistoryAnswer, readHistory } from '../../../../src/api/wire/kv/decode.ts';
-import { CHANGE_DELETE, CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/api/wire/kv/layout.ts';
 import { HISTORY_PERIOD_MS, KvHistory } from '../../../../src/machine/kv/history.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { type HistoryAnswer, readHistory } from '../../../../src/wire/kv/decode.ts';
+import { CHANGE_DELETE, CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/wire/kv/layout.ts';
 
 function answer(history: KvHistory, after: number, skip: number, capacity: number): Uint8Array {
   const bytes = new Uint8Array(1 << 20);

@@ -1,12 +1,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { item } from '../../../../src/api/wire/kv/encode.ts';
-import { EXPIRIES_MAX } from '../../../../src/api/wire/kv/layout.ts';
-import { asOrdinaryKey, RESERVED_LOGGED_ID } from '../../../../src/api/wire/kv/logged-ids.ts';
-import { RESERVED_PARTITION_ID } from '../../../../src/api/wire/kv/partition-format.ts';
-import { reservedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
 import { SWEPT_PER_STEP } from '../../../../src/machine/kv/dropped-partitions.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { item } from '../../../../src/wire/kv/encode.ts';
+import { EXPIRIES_MAX } from '../../../../src/wire/kv/layout.ts';
+import { asOrdinaryKey, RESERVED_LOGGED_ID } from '../../../../src/wire/kv/logged-ids.ts';
+import { RESERVED_PARTITION_ID } from '../../../../src/wire/kv/partition-format.ts';
+import { reservedKey } from '../../../../src/wire/kv/reserved-keys.ts';
 import { addId, hasId } from '../../../support/logged-ids.ts';
 import { copyChunks, finish, ShardSet } from '../../../support/shard-set.ts';
 

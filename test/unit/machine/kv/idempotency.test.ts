@@ -1,10 +1,10 @@
 /** Tests that a command with an id is applied once, even if it arrives twice. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, encodeOnce, item } from '../../../../src/api/wire/kv/encode.ts';
-import { ONCE_KEY, ONCE_REPLY_BYTES_MAX } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { encodeAtomic, encodeOnce, item } from '../../../../src/wire/kv/encode.ts';
+import { ONCE_KEY, ONCE_REPLY_BYTES_MAX } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 import { bytes, UpgradedKv } from '../../../support/upgraded-kv.ts';

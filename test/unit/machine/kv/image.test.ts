@@ -4,11 +4,11 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { item } from '../../../../src/api/wire/kv/encode.ts';
-import { IMAGE_CHUNK_BYTES } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { OrderedIndex } from '../../../../src/machine/kv/ordered-index.ts';
+import { item } from '../../../../src/wire/kv/encode.ts';
+import { IMAGE_CHUNK_BYTES } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 import { bytes, UpgradedKv } from '../../../support/upgraded-kv.ts';

@@ -1,17 +1,11 @@
 /** The kv machine keeps a history without values for the queries that ask for it, and for no others. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { readChanges } from '../../../../src/api/wire/kv/decode.ts';
-import {
-  encodeAtomic,
-  encodeChanges,
-  encodeKeyChanges,
-  encodeUpgrade,
-  item,
-} from '../../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST } from '../../../../src/api/wire/kv/layout.ts';
-import { KV_NOT_FOUND, KV_OK } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { readChanges } from '../../../../src/wire/kv/decode.ts';
+import { encodeAtomic, encodeChanges, encodeKeyChanges, encodeUpgrade, item } from '../../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST } from '../../../../src/wire/kv/layout.ts';
+import { KV_NOT_FOUND, KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 

@@ -2,10 +2,10 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KEY_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { createMachine, KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 

@@ -2,12 +2,12 @@
 import { getHeapStatistics } from 'node:v8';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeUpgrade } from '../../../../src/api/wire/kv/encode.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { buffersOf, KvHashTable } from '../../../../src/machine/kv/hash-table.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { freeDeadBuffers } from '../../../../src/platform/memory/gc-pressure.ts';
+import { encodeUpgrade } from '../../../../src/wire/kv/encode.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 

@@ -1,11 +1,11 @@
 /** Tests the paging of range queries. The property tests compare all kinds of range with a sorted list. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type RangeAnswer, readHistory, readRange } from '../../../../src/api/wire/kv/decode.ts';
-import { encodeHistory, encodeRange, encodeUpgrade, item } from '../../../../src/api/wire/kv/encode.ts';
-import { RANGE_AFTER, RANGE_BYTES_MAX, RANGE_COUNT } from '../../../../src/api/wire/kv/layout.ts';
-import { KV_MALFORMED, KV_NOT_FOUND, KV_OK } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { type RangeAnswer, readHistory, readRange } from '../../../../src/wire/kv/decode.ts';
+import { encodeHistory, encodeRange, encodeUpgrade, item } from '../../../../src/wire/kv/encode.ts';
+import { RANGE_AFTER, RANGE_BYTES_MAX, RANGE_COUNT } from '../../../../src/wire/kv/layout.ts';
+import { KV_MALFORMED, KV_NOT_FOUND, KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { bytes, text, UpgradedKv } from '../../../support/upgraded-kv.ts';
 

@@ -1,12 +1,12 @@
 /** The contracts of reads on another thread, with both sides on one thread. integration/calls/read-race runs them apart. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, encodeRange, item, leased } from '../../../../src/api/wire/kv/encode.ts';
-import { RANGE_REVERSE } from '../../../../src/api/wire/kv/layout.ts';
-import { leaseKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { buffersOf } from '../../../../src/machine/kv/hash-table.ts';
+import { encodeAtomic, encodeRange, item, leased } from '../../../../src/wire/kv/encode.ts';
+import { RANGE_REVERSE } from '../../../../src/wire/kv/layout.ts';
+import { leaseKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { SharedKv, WindowReader } from '../../../support/shared-kv.ts';
 

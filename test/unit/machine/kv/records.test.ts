@@ -1,11 +1,11 @@
 /** Tests the expiry of keys before and after the upgrade. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { readHistory } from '../../../../src/api/wire/kv/decode.ts';
-import { encodeHistory, item } from '../../../../src/api/wire/kv/encode.ts';
-import { CHANGE_EXPIRY, EXPIRIES_MAX } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { readHistory } from '../../../../src/wire/kv/decode.ts';
+import { encodeHistory, item } from '../../../../src/wire/kv/encode.ts';
+import { CHANGE_EXPIRY, EXPIRIES_MAX } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { bytes, text, UpgradedKv } from '../../../support/upgraded-kv.ts';
 

@@ -1,10 +1,10 @@
 /** Checks the gradual growth of the hash table in a case that random keys seldom reach. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeUpgrade } from '../../../../src/api/wire/kv/encode.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { KvHashTable } from '../../../../src/machine/kv/hash-table.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { encodeUpgrade } from '../../../../src/wire/kv/encode.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 
 /** The table starts with half this many slots, so these keys make it grow twice. */

@@ -2,10 +2,10 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
-import { CHECK_PRESENT, ITEM_CLEAR, ITEM_PUT } from '../../../../src/api/wire/kv/layout.ts';
 import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { TransactionReader } from '../../../../src/machine/kv/transaction-reader.ts';
+import { encodeAtomic, item } from '../../../../src/wire/kv/encode.ts';
+import { CHECK_PRESENT, ITEM_CLEAR, ITEM_PUT } from '../../../../src/wire/kv/layout.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
 
 function open(payload: Uint8Array): { items: TransactionReader; isWhole: boolean } {

@@ -4,15 +4,9 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { item } from '../../../../src/api/wire/kv/encode.ts';
-import { EXPIRIES_MAX } from '../../../../src/api/wire/kv/layout.ts';
-import {
-  KV_CONFLICT,
-  KV_MALFORMED,
-  KV_NOT_A_NUMBER,
-  KV_NOT_FOUND,
-  KV_OK,
-} from '../../../../src/api/wire/kv/single-key.ts';
+import { item } from '../../../../src/wire/kv/encode.ts';
+import { EXPIRIES_MAX } from '../../../../src/wire/kv/layout.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { bytes, text, UpgradedKv } from '../../../support/upgraded-kv.ts';
 
 const [a, b] = [bytes('a'), bytes('b')];

@@ -9,11 +9,11 @@ import {
   type Item,
   item,
   leased,
-} from '../../../../src/api/wire/kv/encode.ts';
-import { EXPIRIES_MAX, PARKED_DELAYED } from '../../../../src/api/wire/kv/layout.ts';
-import { leaseKey, parkedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { encodeRun } from '../../../../src/api/wire/kv/run.ts';
-import { KV_PUT } from '../../../../src/api/wire/kv/single-key.ts';
+} from '../../../../src/wire/kv/encode.ts';
+import { EXPIRIES_MAX, PARKED_DELAYED } from '../../../../src/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../../../src/wire/kv/run.ts';
+import { KV_PUT } from '../../../../src/wire/kv/single-key.ts';
 import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { encodePuts } from '../../../support/encode-puts.ts';
 import { bytes } from '../../../support/kv-steps.ts';

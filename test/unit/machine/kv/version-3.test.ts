@@ -2,6 +2,7 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import {
   readAtomic,
   readChanges,
@@ -9,7 +10,7 @@ import {
   readInfo,
   readInspection,
   readRange,
-} from '../../../../src/api/wire/kv/decode.ts';
+} from '../../../../src/wire/kv/decode.ts';
 import {
   calendar,
   encodeAtomic,
@@ -22,7 +23,7 @@ import {
   item,
   leased,
   mayGrow,
-} from '../../../../src/api/wire/kv/encode.ts';
+} from '../../../../src/wire/kv/encode.ts';
 import {
   KV_EXPIRED,
   KV_ID_REUSED,
@@ -32,12 +33,11 @@ import {
   KV_SKIPPED,
   PARKED_DELAYED,
   RANGE_COUNT,
-} from '../../../../src/api/wire/kv/layout.ts';
-import { leaseKey, parkedKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { encodeRun, readRun } from '../../../../src/api/wire/kv/run.ts';
-import { KV_CONFLICT, KV_MALFORMED, KV_NOT_FOUND, KV_OK, kv } from '../../../../src/api/wire/kv/single-key.ts';
-import { nameOfKvCall } from '../../../../src/api/wire/kv/trace-names.ts';
-import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+} from '../../../../src/wire/kv/layout.ts';
+import { leaseKey, parkedKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { encodeRun, readRun } from '../../../../src/wire/kv/run.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_NOT_FOUND, KV_OK, kv } from '../../../../src/wire/kv/single-key.ts';
+import { nameOfKvCall } from '../../../../src/wire/kv/trace-names.ts';
 import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 

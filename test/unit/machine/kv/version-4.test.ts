@@ -2,7 +2,10 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { readInfo } from '../../../../src/api/wire/kv/decode.ts';
+import { wordAt } from '../../../../src/base/bits.ts';
+import { PACKED_TTLS_FROM, RULES_13 } from '../../../../src/base/rules.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { readInfo } from '../../../../src/wire/kv/decode.ts';
 import {
   encodeAtomic,
   encodeInfo,
@@ -10,14 +13,11 @@ import {
   encodeUpgrade,
   type Item,
   item,
-} from '../../../../src/api/wire/kv/encode.ts';
-import { IDEMPOTENT_GUARDED, KV_SKIPPED } from '../../../../src/api/wire/kv/layout.ts';
-import { DUE_RANGE, dueKey, leaseKey, readRoutedKey, timerKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { encodeRun } from '../../../../src/api/wire/kv/run.ts';
-import { KV_CONFLICT, KV_MALFORMED, KV_NOT_A_NUMBER, KV_OK, kv } from '../../../../src/api/wire/kv/single-key.ts';
-import { wordAt } from '../../../../src/base/bits.ts';
-import { PACKED_TTLS_FROM, RULES_13 } from '../../../../src/base/rules.ts';
-import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+} from '../../../../src/wire/kv/encode.ts';
+import { IDEMPOTENT_GUARDED, KV_SKIPPED } from '../../../../src/wire/kv/layout.ts';
+import { DUE_RANGE, dueKey, leaseKey, readRoutedKey, timerKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { encodeRun } from '../../../../src/wire/kv/run.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_NOT_A_NUMBER, KV_OK, kv } from '../../../../src/wire/kv/single-key.ts';
 import { encodeIdempotent } from '../../../support/encode-idempotent.ts';
 import { encodePuts } from '../../../support/encode-puts.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';

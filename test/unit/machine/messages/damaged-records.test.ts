@@ -2,19 +2,19 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeAtomic, item } from '../../../../src/api/wire/kv/encode.ts';
-import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { encodeOperation, OP_RETRY } from '../../../../src/api/wire/kv/message-commands.ts';
+import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { createStatusBlock, StatusWriter } from '../../../../src/rings/status-block.ts';
+import { encodeAtomic, item } from '../../../../src/wire/kv/encode.ts';
+import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { encodeOperation, OP_RETRY } from '../../../../src/wire/kv/message-commands.ts';
 import {
   encodeMessage,
   encodeNumbers,
   MESSAGE_JOB,
   messageKey,
   RESERVED_FAILED,
-} from '../../../../src/api/wire/kv/message-format.ts';
-import { dueKey, reservedKey, timerKey } from '../../../../src/api/wire/kv/reserved-keys.ts';
-import { defineMachine } from '../../../../src/machine/define-machine.ts';
-import { createStatusBlock, StatusWriter } from '../../../../src/rings/status-block.ts';
+} from '../../../../src/wire/kv/message-format.ts';
+import { dueKey, reservedKey, timerKey } from '../../../../src/wire/kv/reserved-keys.ts';
 import { ABE, ANN, MessageShard } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/damaged-records');

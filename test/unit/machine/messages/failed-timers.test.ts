@@ -3,13 +3,13 @@ import { throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DONE, encodeOperation, OP_REMOVE, OP_RETRY } from '../../../../src/api/wire/kv/message-commands.ts';
 import { LATEST_RULES, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import { failedTimerId } from '../../../../src/machine/messages/failed-timers.ts';
 import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
+import { DONE, encodeOperation, OP_REMOVE, OP_RETRY } from '../../../../src/wire/kv/message-commands.ts';
 import { withWarnings } from '../../../support/machine-warnings.ts';
 import { MessageShard, withSmallBacklog } from '../../../support/message-shards.ts';
 

@@ -3,9 +3,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Schema } from '../../../../src/api/codecs/codecs.ts';
 import { groupOfKey } from '../../../../src/api/routing.ts';
-import { readRange } from '../../../../src/api/wire/kv/decode.ts';
-import { encodeRange } from '../../../../src/api/wire/kv/encode.ts';
-import { RESERVED_BYTES, sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
+import type { SynodError } from '../../../../src/base/errors.ts';
+import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
+import { readRange } from '../../../../src/wire/kv/decode.ts';
+import { encodeRange } from '../../../../src/wire/kv/encode.ts';
+import { RESERVED_BYTES, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
 import {
   ABSENT,
   DONE,
@@ -19,12 +22,9 @@ import {
   OP_RETRY,
   UNSUPPORTED,
   WAITING,
-} from '../../../../src/api/wire/kv/message-commands.ts';
-import { RESERVED_FAILED, rangeOfKind } from '../../../../src/api/wire/kv/message-format.ts';
-import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/api/wire/kv/request.ts';
-import type { SynodError } from '../../../../src/base/errors.ts';
-import { defineMachine, type StoreContext } from '../../../../src/machine/define-machine.ts';
-import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
+} from '../../../../src/wire/kv/message-commands.ts';
+import { RESERVED_FAILED, rangeOfKind } from '../../../../src/wire/kv/message-format.ts';
+import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/wire/kv/request.ts';
 import { ABE, ANN, BOB, MessageShard, SHARDS } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/messaging');

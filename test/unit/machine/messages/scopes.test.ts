@@ -3,14 +3,14 @@ import { throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { encodeOperation, OP_RETRY } from '../../../../src/api/wire/kv/message-commands.ts';
-import { typedProtocol } from '../../../../src/api/wire/typed-protocol.ts';
 import { LATEST_LEVEL, LATEST_RULES, RULES_13, rulesOf, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
-import { atomicProtocol } from '../../../../src/client/atomic-calls.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { Handlers } from '../../../../src/machine/definition/machine-definition.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
+import { atomicProtocol } from '../../../../src/machine-calls/atomic-calls.ts';
+import { encodeOperation, OP_RETRY } from '../../../../src/wire/kv/message-commands.ts';
+import { typedProtocol } from '../../../../src/wire/typed-protocol.ts';
 import { withWarnings } from '../../../support/machine-warnings.ts';
 import { MessageShard } from '../../../support/message-shards.ts';
 

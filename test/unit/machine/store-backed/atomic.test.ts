@@ -2,13 +2,13 @@
 import { rejects, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ATOMIC_REFUSED, FIRST_ENTRY_AT } from '../../../../src/api/wire/atomic-protocol.ts';
-import { TypedReceiver } from '../../../../src/api/wire/typed-protocol.ts';
 import { LATEST_LEVEL, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
-import { checkedEntries, type Entry } from '../../../../src/client/atomic-calls.ts';
-import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { CommandGate, commandMayGrow } from '../../../../src/machine/hosting/command-gate.ts';
+import { checkedEntries, type Entry } from '../../../../src/machine-calls/atomic-calls.ts';
+import { proposeValue } from '../../../../src/machine-calls/machine-call.ts';
+import { ATOMIC_REFUSED, FIRST_ENTRY_AT } from '../../../../src/wire/atomic-protocol.ts';
+import { TypedReceiver } from '../../../../src/wire/typed-protocol.ts';
 import { add, atomicCallsTo, bankWith, payloadOf, SINGLE, senderTo } from '../../../support/atomic-bank.ts';
 import { MessageShard, withSmallBacklog } from '../../../support/message-shards.ts';
 

@@ -4,16 +4,16 @@ import { rejects, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { structured } from '../../../../src/api/codecs/structured-codec.ts';
-import { TypedReceiver } from '../../../../src/api/wire/typed-protocol.ts';
 import { LATEST_LEVEL, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
-import { proposeValue } from '../../../../src/client/machine-call.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { installEnvironment } from '../../../../src/machine/environment/determinism.ts';
 import { CommandGate, commandMayGrow } from '../../../../src/machine/hosting/command-gate.ts';
+import { proposeValue } from '../../../../src/machine-calls/machine-call.ts';
 import { simulate } from '../../../../src/testing/simulate.ts';
+import { TypedReceiver } from '../../../../src/wire/typed-protocol.ts';
 import { atomicCallsTo, SINGLE, senderTo } from '../../../support/atomic-bank.ts';
 import { MessageShard, withSmallBacklog } from '../../../support/message-shards.ts';
 

@@ -1,10 +1,10 @@
 /** The values that a long outage has ended are removed in steps, before any timer runs. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { EXPIRIES_MAX } from '../../../../src/api/wire/kv/layout.ts';
 import { RULES_13 } from '../../../../src/base/rules.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { SLICE_MS, TimeSlice } from '../../../../src/replica/apply/time-slice.ts';
+import { EXPIRIES_MAX } from '../../../../src/wire/kv/layout.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
 
 const VALUES = 3.5 * EXPIRIES_MAX;

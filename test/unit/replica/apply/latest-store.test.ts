@@ -1,12 +1,12 @@
 /** From LATEST_STORE_FROM on, a shard has the latest store, whichever calls it has had. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { readHistory, readInfo } from '../../../../src/api/wire/kv/decode.ts';
-import { encodeHistory, encodeInfo } from '../../../../src/api/wire/kv/encode.ts';
-import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { LATEST_STORE_FROM, RULES_13 } from '../../../../src/base/rules.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
+import { readHistory, readInfo } from '../../../../src/wire/kv/decode.ts';
+import { encodeHistory, encodeInfo } from '../../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 

@@ -1,13 +1,13 @@
 /** Migrations: each step runs once, in pauses, by the rules of the release that logged the switch. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { defineMachine, type StoreMachineDefinition } from '../../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import type { MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { longCall } from '../../../../src/replica/apply/long-call.ts';
 import { encodeHead, IMAGE_HEAD_BYTES } from '../../../../src/replica/apply/machine-version.ts';
+import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { AppliedMachine, START_MS } from '../../../support/applied-machine.ts';
 
 const test = suite('replica/apply/machine-version');

@@ -1,8 +1,6 @@
 /** What a follower's readers see of its read grant, on the real driver (W5, W6). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { sidecarPrefix } from '../../../../src/api/wire/kv/layout.ts';
-import { KV_GET } from '../../../../src/api/wire/kv/single-key.ts';
 import { makeBallot } from '../../../../src/paxos/ballot.ts';
 import * as M from '../../../../src/paxos/message.ts';
 import { READ_BY_LEASE } from '../../../../src/paxos/read-index.ts';
@@ -14,6 +12,8 @@ import { createLane } from '../../../../src/rings/lane-writer.ts';
 import { BATCH_HEADER_BYTES, LANE_READS_LEASE } from '../../../../src/rings/layout.ts';
 import { createStatusBlock } from '../../../../src/rings/status-block.ts';
 import { FRAME_AUX2_WORD } from '../../../../src/transport/frame.ts';
+import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { KV_GET } from '../../../../src/wire/kv/single-key.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
 import { GRANTS } from '../../../support/grant-group.ts';

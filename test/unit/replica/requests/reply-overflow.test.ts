@@ -7,7 +7,7 @@ import { ReplyOverflow } from '../../../../src/replica/requests/reply-overflow.t
 import { REPLY_HEADER_BYTES, REPLY_OK } from '../../../../src/rings/layout.ts';
 import { until } from '../../../support/until.ts';
 import { FakeGroup } from '../../coordinator/calls/fake-group.ts';
-import { FakeCluster } from '../../engine/fake-cluster.ts';
+import { FakeCluster } from '../../handles/fake-cluster.ts';
 
 const LENGTH = 60_000;
 const RUN_BYTES = 1 << 16;

@@ -1,7 +1,6 @@
 /** Deletes during a snapshot copy no more than their share of the memory, and the snapshot is then taken again. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { item } from '../../../../src/api/wire/kv/encode.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { SnapshotManager } from '../../../../src/replica/snapshot/manager.ts';
@@ -9,6 +8,7 @@ import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
 import { StoreMeter } from '../../../../src/replica/status/store-meter.ts';
 import { MemoryGauge } from '../../../../src/rings/memory-gauge.ts';
 import { createStatusBlock } from '../../../../src/rings/status-block.ts';
+import { item } from '../../../../src/wire/kv/encode.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { MemorySnapshots } from '../../../support/memory-snapshots.ts';

@@ -1,14 +1,14 @@
 /** Two workers of one process build indexes under a virtual clock and a shared memory limit. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { NO_ROOM } from '../../../../src/api/wire/kv/index-format.ts';
-import { WAITING } from '../../../../src/api/wire/kv/message-commands.ts';
 import { IndexBuilder, STALLED_MS } from '../../../../src/replica/worker/index-builder.ts';
 import type { WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
 import { DOORBELL_WORDS, STATUS_WORDS } from '../../../../src/rings/layout.ts';
 import { GAUGE_UNIT_BYTES, MemoryGauge } from '../../../../src/rings/memory-gauge.ts';
 import { StatusReader } from '../../../../src/rings/status-block.ts';
 import type { IndexSizes } from '../../../../src/storage/datadir/index-sizes.ts';
+import { NO_ROOM } from '../../../../src/wire/kv/index-format.ts';
+import { WAITING } from '../../../../src/wire/kv/message-commands.ts';
 import { IndexedReplica, times } from '../../../support/indexed-replica.ts';
 
 const test = suite('replica/worker/index-builder');

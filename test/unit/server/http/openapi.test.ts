@@ -2,10 +2,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RESTORE_PATH } from '../../../../src/api/net/paths.ts';
-import { DONE, encodeOperation } from '../../../../src/api/wire/kv/message-commands.ts';
-import { OP_RESTORE } from '../../../../src/api/wire/kv/partition-format.ts';
 import { OPENAPI } from '../../../../src/server/http/openapi.ts';
 import { ROUTES } from '../../../../src/server/http/routes.ts';
+import { DONE, encodeOperation } from '../../../../src/wire/kv/message-commands.ts';
+import { OP_RESTORE } from '../../../../src/wire/kv/partition-format.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 
 const BINARY = { 'content-type': 'application/octet-stream' };

@@ -5,12 +5,12 @@ import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { keyOfKvCommand, kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { IDLE_CONNECTIONS_MAX } from '../../../../src/server/http/connections.ts';
 import type { HttpServer } from '../../../../src/server/http/server.ts';
+import { keyOfKvCommand, kv } from '../../../../src/wire/kv/single-key.ts';
 import { openEndpoint } from '../../../support/http-endpoint.ts';
-import { FakeTarget } from '../../engine/fake-target.ts';
+import { FakeTarget } from '../../handles/fake-target.ts';
 
 const test = suite('server/http/server');
 

@@ -5,7 +5,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { TransferBudget } from '../../../../src/server/http/transfer-budget.ts';
-import { FakeTarget } from '../../engine/fake-target.ts';
+import { FakeTarget } from '../../handles/fake-target.ts';
 
 const test = suite('server/http/transfer-budget');
 const MIB = 2 ** 20;

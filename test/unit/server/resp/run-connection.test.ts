@@ -5,6 +5,12 @@ import type { Socket } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../../src/api/routing.ts';
+import type { SynodError } from '../../../../src/base/errors.ts';
+import { RespLink } from '../../../../src/client/link.ts';
+import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
+import { RequestParser } from '../../../../src/server/resp/parser.ts';
+import { RespServer } from '../../../../src/server/resp/server.ts';
+import { kv } from '../../../../src/store/open.ts';
 import {
   encodeHello,
   encodeRunRequest,
@@ -13,13 +19,7 @@ import {
   readError,
   readRunReplies,
   UPGRADE_PROTOCOL,
-} from '../../../../src/api/wire/resp-runs.ts';
-import type { SynodError } from '../../../../src/base/errors.ts';
-import { RespLink } from '../../../../src/client/remote/link.ts';
-import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
-import { RequestParser } from '../../../../src/server/resp/parser.ts';
-import { RespServer } from '../../../../src/server/resp/server.ts';
-import { kv } from '../../../../src/store/open.ts';
+} from '../../../../src/wire/resp-runs.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { until } from '../../../support/until.ts';
 

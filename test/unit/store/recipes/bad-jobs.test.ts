@@ -4,11 +4,11 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs/codecs.ts';
-import { mayGrow } from '../../../../src/api/wire/kv/encode.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
 import { queue } from '../../../../src/store/recipes/queue.ts';
 import type { TakenJob } from '../../../../src/store/recipes/queue-workers.ts';
+import { mayGrow } from '../../../../src/wire/kv/encode.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 

@@ -2,11 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KeyvSynod } from '../../../../src/adapters/keyv.ts';
-import { mayGrow } from '../../../../src/api/wire/kv/encode.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { election, lock, queue, schedule } from '../../../../src/client/recipes/index.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
+import { mayGrow } from '../../../../src/wire/kv/encode.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 

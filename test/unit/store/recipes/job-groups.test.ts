@@ -1,13 +1,13 @@
 /** The jobs of a group run in order. A queue lists and cancels its waiting jobs. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { item } from '../../../../src/api/wire/kv/encode.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { RULES_13 } from '../../../../src/base/rules.ts';
 import { type Claim, JobClaims } from '../../../../src/store/recipes/job-claims.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
 import { type Queue, queue } from '../../../../src/store/recipes/queue.ts';
+import { item } from '../../../../src/wire/kv/encode.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';

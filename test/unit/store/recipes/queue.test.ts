@@ -2,9 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Codec, json } from '../../../../src/api/codecs/codecs.ts';
-import { mayGrow } from '../../../../src/api/wire/kv/encode.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { queue } from '../../../../src/store/recipes/queue.ts';
+import { mayGrow } from '../../../../src/wire/kv/encode.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';

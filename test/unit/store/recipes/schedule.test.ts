@@ -2,10 +2,10 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { item } from '../../../../src/api/wire/kv/encode.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
 import { timetableOf } from '../../../../src/store/recipes/periods.ts';
 import { type ScheduledRun, schedule } from '../../../../src/store/recipes/schedule.ts';
+import { item } from '../../../../src/wire/kv/encode.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';

@@ -2,9 +2,9 @@
 import { getEventListeners } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv } from '../../../../src/api/wire/kv/single-key.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
 import { enter, type QueueTicket } from '../../../../src/store/recipes/wait-queue.ts';
+import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';

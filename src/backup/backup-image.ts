@@ -1,0 +1,75 @@
+/** Encodes a shard's state for a backup: as a plain snapshot, without the parts that hold deleted values. */
+import { setImmediate as turn } from 'node:timers/promises';
+import type { Slot } from '../base/types.ts';
+import { encodeImage } from '../capture/snapshot-file.ts';
+import { type Crc, readSnapshot, type SnapshotName, snapshotBytes } from '../storage/snapshot/format.ts';
+import type { OpenImage } from '../storage/snapshot/reader.ts';
+import { DroppedRecords } from './dropped-records.ts';
+import { withoutPast } from './new-directory.ts';
+
+/** The event loop runs after this many bytes. */
+const PART_BYTES = 1 << 20;
+
+export interface BackupImage {
+  readonly slot: Slot;
+  /** Returns the size of the parts. It must be called before them. */
+  measure(): Promise<number>;
+  /** Yields the snapshot's bytes in consecutive parts. Call it only once. The caller owns the yielded buffers. */
+  parts(): AsyncGenerator<Uint8Array>;
+  close(): Promise<void>;
+}
+
+export async function* encodeParts(
+  name: SnapshotName,
+  crc: Crc,
+  chunks: Iterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let blocks: Uint8Array[] = [];
+  let bytes = 0;
+  const append = (block: Uint8Array): void => {
+    blocks.push(block.slice());
+    bytes += block.length;
+  };
+  for (const _step of encodeImage(name, crc, chunks, append)) {
+    if (bytes < PART_BYTES) continue;
+    yield Buffer.concat(blocks);
+    [blocks, bytes] = [[], 0];
+    await turn();
+  }
+  yield Buffer.concat(blocks);
+}
+
+/** Takes over a stored snapshot. `machine` is as in `withoutPast`. */
+export function backupImageOf(stored: OpenImage, name: SnapshotName, machine: string, crc: Crc): BackupImage {
+  function* chunks(): Generator<Uint8Array> {
+    const all = readSnapshot(stored.source, name, crc, true);
+    try {
+      yield* withoutPast(all, machine);
+    } finally {
+      all.return(undefined);
+    }
+  }
+  const dropped = new DroppedRecords();
+  return {
+    slot: stored.slot,
+    async measure() {
+      const bytes = await measure(dropped.find(chunks()));
+      return dropped.isEmpty ? bytes : measure(dropped.omit(chunks()));
+    },
+    parts: () => encodeParts(name, crc, dropped.omit(chunks())),
+    close: stored.close,
+  };
+}
+
+async function measure(chunks: Iterable<Uint8Array>): Promise<number> {
+  const lengths: { length: number }[] = [];
+  let bytes = 0;
+  for (const { length } of chunks) {
+    lengths.push({ length });
+    bytes += length;
+    if (bytes < PART_BYTES) continue;
+    bytes = 0;
+    await turn();
+  }
+  return snapshotBytes(lengths);
+}

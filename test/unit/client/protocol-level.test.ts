@@ -1,0 +1,81 @@
+/** The level that clients and nodes announce to each other, and nodes of other releases. */
+import { rejects } from 'node:assert';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
+import { type ClientRequest, createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { mock } from 'node:test';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { openClient } from '../../../src/client/client.ts';
+import { RespServer } from '../../../src/server/resp/server.ts';
+import { kv } from '../../../src/store/open.ts';
+import type { NodeHello } from '../../../src/wire/resp-runs.ts';
+import { serve } from '../../support/kv-endpoint.ts';
+
+const test = suite('client, protocol level');
+
+/** Writes a key to a node whose hello is changed by `change`. */
+async function putAt(change: (hello: NodeHello) => object): Promise<void> {
+  const { hello } = RespServer.prototype;
+  const changed = mock.method(RespServer.prototype, 'hello', function (this: RespServer) {
+    return change(hello.call(this));
+  });
+  const { url, endpoint } = await serve();
+  try {
+    await using client = openClient({ url, timeoutMs: 60_000 });
+    await kv(client).put('key', 'value');
+  } finally {
+    changed.mock.restore();
+    await endpoint.close(10);
+  }
+}
+
+test('a client and a node announce the level 6', async () => {
+  const [ofClient, ofNode] = [new Set(), new Set()];
+  const note = (message: unknown) =>
+    ofClient.add((message as { request: ClientRequest }).request.getHeader('synod-level'));
+  subscribe('http.client.request.start', note);
+  await putAt((hello) => ofNode.add(hello.level) && hello).finally(() =>
+    unsubscribe('http.client.request.start', note),
+  );
+  assert.equal([[...ofClient], [...ofNode]], [[6], [6]]);
+});
+
+const OUTDATED = {
+  code: 'ERR_SYNOD_CONFIG',
+  message: /earlier release of Synod than this client\. Upgrade the nodes first/,
+};
+
+test('a node of a later release is used, and one of an earlier release is refused with the step', async () => {
+  await putAt((hello) => ({ ...hello, level: 7 }));
+  for (const level of [5, undefined])
+    await rejects(
+      putAt((hello) => ({ ...hello, level })),
+      OUTDATED,
+    );
+});
+
+test('over plain HTTP, a node of 0.13 is refused too', async () => {
+  const older = createServer((_, response) => response.end('{"shards":1,"takesNumbers":true}')).listen(0, '127.0.0.1');
+  await once(older, 'listening');
+  await using client = openClient({ url: `http://127.0.0.1:${(older.address() as AddressInfo).port}` });
+  await rejects(kv(client).put('key', 'value'), OUTDATED).finally(() => older.close());
+});
+
+test('GET /routing tells each client what its release asks for, and other callers only the routing', async () => {
+  const { url, endpoint } = await serve();
+  const extraFields = async (level?: string): Promise<object> => {
+    const response = await fetch(`${url}/routing`, { headers: level === undefined ? {} : { 'synod-level': level } });
+    const { level: ofNode, takesNumbers } = (await response.json()) as Partial<NodeHello>;
+    return [ofNode, takesNumbers];
+  };
+  const answers = await Promise.all([undefined, '5', '6'].map(extraFields)).finally(() => endpoint.close(10));
+  assert.equal(answers, [
+    [undefined, undefined],
+    [undefined, true],
+    [6, undefined],
+  ]);
+});
+
+test.run();
