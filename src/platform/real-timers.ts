@@ -1,7 +1,7 @@
 /**
  * The real timers and clocks of Node.js. A test runner's fake timers replace the globals with functions that run nothing
  * until the test says so, which would hang every call. The bundler therefore substitutes these exports for the globals
- * of the same names (native/bundler/bundle.ts).
+ * of the same names (.build/bundle.ts).
  *
  * The named exports of a built-in module are fixed at its first import, and Sinon may have replaced them by then. Later
  * they change only with `syncBuiltinESMExports`. Fake timers do not call it, but the simulator does, and so runs the

@@ -30,7 +30,7 @@ const TOP_LEVEL_ALSO = ['package-lock.json', 'CHANGELOG.md', 'LICENSE'];
 
 const sources = loadTree(ROOT, ['src', 'workers'], ['.ts']).filter(({ path }) => !path.startsWith('src/docs/'));
 const tests = loadTree(ROOT, ['test'], ['.ts']);
-const programs = [...sources, ...tests, ...loadTree(ROOT, ['native', 'bench'], ['.ts'])];
+const programs = [...sources, ...tests, ...loadTree(ROOT, ['native', 'bench', '.build'], ['.ts'])];
 const folders = TOP_LEVEL.filter((name) => !name.includes('.'));
 const paths = folders.flatMap((folder) => listFiles(ROOT, folder));
 const texts = loadTree(ROOT, folders, ['.ts', '.md', '.cc', '.h', '.json', '.txt']);

@@ -14,7 +14,7 @@ import { buildDouble, Judge } from './judge.ts';
 
 /** A test that takes less time than this never counts as hanging. */
 const PATIENCE_MS = 10_000;
-const COPIED = ['package.json', 'dist', 'test', 'src', 'workers', 'bench', 'native'];
+const COPIED = ['package.json', 'dist', 'test', 'src', 'workers', 'bench', 'native', '.build'];
 
 const { values, positionals } = parseArgs({
   options: { jobs: { type: 'string' }, searches: { type: 'boolean', default: false } },

@@ -16,11 +16,11 @@ import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { inBlockScope } from '../../../native/bundler/block-scope.ts';
-import { withoutDocComments } from '../../../native/bundler/comments.ts';
-import { ENTRIES, MACHINES } from '../../../native/bundler/entries.ts';
+import { inBlockScope } from '../../../.build/block-scope.ts';
+import { withoutDocComments } from '../../../.build/comments.ts';
+import { ENTRIES, MACHINES } from '../../../.build/entries.ts';
 
-const PROGRAMS = fileURLToPath(new URL('../../../native/bundler/', import.meta.url));
+const PROGRAMS = fileURLToPath(new URL('../../../../.build/', import.meta.url));
 const MODULES = fileURLToPath(new URL('../../../../node_modules', import.meta.url));
 
 const test = suite('bundle');
@@ -31,7 +31,7 @@ test('the bundle follows every change of the compiled modules, and leaves them i
   const compiled = join(root, '.compiled');
   const index = join(dist, 'src/index.js');
   const bundle = (): void => {
-    const { status, stderr } = spawnSync(process.execPath, [join(compiled, 'native/bundler/bundle.js')], {
+    const { status, stderr } = spawnSync(process.execPath, [join(root, '.build/bundle.ts')], {
       encoding: 'utf8',
     });
     assert.equal([status, stderr], [0, '']);
@@ -50,7 +50,7 @@ test('the bundle follows every change of the compiled modules, and leaves them i
   try {
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
     symlinkSync(MODULES, join(root, 'node_modules'));
-    cpSync(PROGRAMS, join(compiled, 'native/bundler'), { recursive: true });
+    cpSync(PROGRAMS, join(root, '.build'), { recursive: true });
     for (const module of [...ENTRIES, ...MACHINES, 'src/platform/real-timers', 'test/old'])
       compile(module, 'export {};\n');
     compile('src/index', entry);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { build } from 'esbuild';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { inlineConstants } from '../../../native/bundler/constants.ts';
+import { inlineConstants } from '../../../.build/constants.ts';
 
 const test = suite('constants');
 

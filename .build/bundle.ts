@@ -12,7 +12,6 @@
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { inBlockScope } from './block-scope.ts';
 import { inlineCommander } from './commander-package.ts';
@@ -24,8 +23,8 @@ import { shipLua } from './lua-package.ts';
 import { hasContent, hashBundleInputs, readOutputs, writeOutputs } from './outputs.ts';
 import { TRACED, tracedReference, tracedSource } from './traced.ts';
 
-const compiled = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
-const root = dirname(compiled);
+const root = dirname(import.meta.dirname);
+const compiled = join(root, '.compiled');
 const dist = join(root, 'dist');
 const joined = join(dist, 'joined');
 const constants = inlineConstants();

@@ -26,7 +26,7 @@ export function readOutputs(root: string, compiled: string, declarations: Readon
 export function hashBundleInputs(root: string, outputs: Outputs): string {
   const hash = createHash('sha256').update(readFileSync(join(root, 'package.json')));
   for (const [name, content] of outputs)
-    if (content !== undefined && /^(?:src|workers|native)\//.test(name)) hash.update(`\0${name}\0`).update(content);
+    if (content !== undefined && /^(?:src|workers|\.build)\//.test(name)) hash.update(`\0${name}\0`).update(content);
   return hash.digest('hex');
 }
 
