@@ -74,6 +74,19 @@ test('every file imports only what its area may', () => holds(sources, dependenc
 test('only the group driver reads the Outbox', () => holds(sources, outboxViolations));
 test('no import cycles', () =>
   none(importCycles([...sources, ...programs.filter(({ path }) => path.startsWith('bench/'))])));
+test('no two folders import each other, even indirectly', () => {
+  const folderOf = (path: string): string => path.split('/', 2).join('/');
+  const folders = Array.from(
+    Map.groupBy(sources, ({ path }) => folderOf(path)),
+    ([path, files]) => ({
+      path,
+      imports: files
+        .flatMap(({ imports }) => imports.map((one) => ({ ...one, target: folderOf(one.target) })))
+        .filter(({ target }) => target !== path),
+    }),
+  );
+  none(importCycles(folders));
+});
 test('the core is pure', () => holds(inFolder('src/paxos/'), rules.coreViolations));
 test('hot files use no syntax that allocates', () => holds(programs, rules.hotViolations));
 test('messages of assertions are constant', () => holds(sources, rules.assertMessageViolations));
