@@ -10,7 +10,7 @@ import { COMMANDS } from '../../src/cli/command-list.ts';
 import { WORKERS_MAX } from '../../src/config/auto-workers.ts';
 import { LISTED_ENTRIES_MAX } from '../../src/machine/indexes/query-indexes.ts';
 import { BACKLOG_BYTES_MAX } from '../../src/machine/messages/backlog.ts';
-import { MESSAGE_BYTES_MAX } from '../../src/machine/messages/drafts.ts';
+import { MESSAGE_BYTES_MAX } from '../../src/machine/messages/message-writer.ts';
 import { CALL_DEPTH_MAX } from '../../src/machine/store-backed/nested-calls.ts';
 import { TIMER_NAME_BYTES_MAX, TIMER_VALUE_BYTES_MAX } from '../../src/machine/timers.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';

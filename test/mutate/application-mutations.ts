@@ -67,7 +67,7 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   m(
     MACHINE,
     'this.#moveTo(bytes, from, to, undefined,',
-    'this.messages.drafts.commit(call); this.#moveTo(bytes, from, to, undefined,',
+    'this.messages.staged.commit(call); this.#moveTo(bytes, from, to, undefined,',
     'atomic call: a refused one sends its messages',
     ATOMIC,
   ),

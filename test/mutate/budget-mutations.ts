@@ -5,7 +5,7 @@ const BUDGET = 'machine/environment/command-budget';
 const TIMERS = 'machine/definition/timer-changes';
 const TABLE = 'machine/store-backed/route-table';
 const WRITES = 'machine/store-backed/store-transaction';
-const DRAFTS = 'machine/messages/drafts';
+const STAGED = 'machine/messages/staged-messages';
 const RESULTS = 'machine/store-backed/message-results';
 const INSTALL = 'coordinator/rollout/install-check';
 const UNIT = [`unit/${BUDGET}`];
@@ -32,7 +32,7 @@ export const BUDGET_MUTATIONS: readonly Mutation[] = [
     'replies: a retry leads to onReturn',
     REPLIES,
   ),
-  m(DRAFTS, 'commandBudget.refund(MESSAGE_COST, size);', '', 'budget: an undone message stays charged', UNIT),
+  m(STAGED, 'commandBudget.refund(MESSAGE_COST, size);', '', 'budget: an undone message stays charged', UNIT),
   m(TABLE, 'refund(pending);', ';', 'budget: an overwritten value stays charged', UNIT),
   m(TABLE, 'refund(replaced);', ';', 'budget: a value that a call has overwritten stays charged', UNIT),
   m(TABLE, 'commandBudget.adjust(-ROUTE_COST);', '', 'budget: a visited key stays charged', UNIT),
@@ -52,7 +52,7 @@ export const BUDGET_MUTATIONS: readonly Mutation[] = [
     'failed timers: a restored replica of 0.13 differs',
     FAILED,
   ),
-  m(RESULTS, 'drafts.failReply(sender, result);', ';', 'replies: one without a handler is dropped', REPLIES),
+  m(RESULTS, 'writer.failReply(sender, result);', ';', 'replies: one without a handler is dropped', REPLIES),
   m(RESULTS, 'rules >= TYPED_RESULTS_FROM && ', '', 'replies: an old log keeps what it has dropped', REPLIES),
   m(
     'coordinator/rollout/machine-rollout',

@@ -7,19 +7,23 @@ const SIDECAR = 'machine/hosting/sidecar';
 const CLUSTER = ['integration/machines/messages'];
 const [RELAY, RELAY_TEST] = ['coordinator/relay', ['unit/coordinator/relay']];
 const NODES = ['sim/nodes/handlers/messages'];
-const [DRAFTS, INBOX, OUTBOX, BACKLOG] = ['drafts', 'inbox', 'outbox', 'backlog'].map(
-  (name) => `machine/messages/${name}`,
-);
+const [WRITER, STAGED, INBOX, OUTBOX, BACKLOG] = [
+  'message-writer',
+  'staged-messages',
+  'inbox',
+  'outbox',
+  'backlog',
+].map((name) => `machine/messages/${name}`);
 
 export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m(
     'machine/definition/call-context',
-    'this.drafts?.discard();',
+    'this.messages?.staged.discard();',
     '',
     'messages: a refused command still sends (U1)',
     UNIT,
   ),
-  m(DRAFTS, 'return digest;', 'return 0;', 'messages: a message does not enter the digest (U1)', UNIT),
+  m(STAGED, 'return digest;', 'return 0;', 'messages: a message does not enter the digest (U1)', UNIT),
   m(OUTBOX, '.trimmed = { number, atMs };', ';', 'messages: numbers start again after a restore (U2)', UNIT),
   m(INBOX, '!isAfter(message.atMs, number, cursor)', 'false', 'messages: a repetition is applied (U3)', UNIT),
   m(INBOX, 'previousMs !== FIRST_PENDING', 'false', 'messages: a delivery may overtake another (U3)', UNIT),
@@ -30,10 +34,10 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     'messages: a trim removes what was not delivered (U4)',
     UNIT,
   ),
-  m(INBOX, 'return drafts.commit(this.#call);', 'return 0;', 'messages: a refused message is dropped (U5)', UNIT),
-  m(INBOX, 'drafts.discard();', '', 'messages: a receiver that refuses still sends (U5)', UNIT),
+  m(INBOX, 'return staged.commit(this.#call);', 'return 0;', 'messages: a refused message is dropped (U5)', UNIT),
+  m(INBOX, 'staged.discard();', '', 'messages: a receiver that refuses still sends (U5)', UNIT),
   m(INBOX, 'message.version > version', 'false', 'messages: a message is applied by an older version (U6)', UNIT),
-  m(DRAFTS, 'backlog.bytes + drafted <=', '0 <=', 'messages: the backlog has no limit (U6)', UNIT),
+  m(WRITER, 'backlog.bytes + sentBytes <=', '0 <=', 'messages: the backlog has no limit (U6)', UNIT),
   m(
     'machine/hosting/request-records',
     'reply.isRetryable === true',
@@ -48,8 +52,8 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     'messages: a full store takes none (U6)',
     CLUSTER,
   ),
-  m(DRAFTS, 'outbox.sent + this.#count + 1', '1', 'messages: two jobs share an id (U7)', UNIT),
-  m(DRAFTS, 'call.rules >= MESSAGES_FROM', 'true', 'messages: a machine sends beside release 0.5 (U8)', UNIT),
+  m(WRITER, 'outbox.sent + this.staged.count + 1', '1', 'messages: two jobs share an id (U7)', UNIT),
+  m(WRITER, 'call.rules >= MESSAGES_FROM', 'true', 'messages: a machine sends beside release 0.5 (U8)', UNIT),
   m(
     'machine/store-backed/store-machine',
     'operation !== 0 && command.rules >= MESSAGES_FROM',
@@ -86,8 +90,8 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m(BACKLOG, 'deferredRank < rankOf(depth, atMs)', 'true', 'messages: a cycle deadlocks (U10)', WAITING),
   m(BACKLOG, 'growth <= 0', 'true', 'messages: a late fan-out outruns its work (U10)', WAITING),
   m(BACKLOG, 'depth < DEPTH_MAX', 'true', 'messages: a cascade grows without end (U10)', WAITING),
-  m(DRAFTS, 'toSelf.length === 1', 'false', 'messages: a loop outruns its work (U10)', WAITING),
-  m(DRAFTS, 'this.refusal = error;', ';', 'messages: an id keeps a caught backlog error (U10)', WAITING),
+  m(STAGED, 'toSelf.length === 1', 'false', 'messages: a loop outruns its work (U10)', WAITING),
+  m(WRITER, 'this.staged.refusal = error;', ';', 'messages: an id keeps a caught backlog error (U10)', WAITING),
   m(
     'resharding/build/message-repartition',
     '...this.#deferred, ',

@@ -47,10 +47,11 @@ import { emptyCommand } from '../command-batch.ts';
 import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
 import type { Backlog } from './backlog.ts';
 import { DeferredMessages } from './deferred.ts';
-import { type Drafts, NO_HANDLER } from './drafts.ts';
 import type { FailedMessages } from './failed.ts';
 import { type Generations, readStamp, senderGeneration } from './generations.ts';
+import { NO_HANDLER } from './message-writer.ts';
 import { MalformedWrite, type ReservedStore } from './reserved-store.ts';
+import type { StagedMessages } from './staged-messages.ts';
 
 /** The user's machine, as the inbox calls it. */
 export interface Recipient {
@@ -68,7 +69,7 @@ export interface Recipient {
 export interface InboxParts {
   store: ReservedStore;
   backlog: Backlog;
-  drafts: Drafts;
+  staged: StagedMessages;
   failed: FailedMessages;
   generations: Generations;
   recipient: Recipient;
@@ -227,7 +228,7 @@ export class Inbox {
 
   /** Handles a message that has just arrived. Like the methods below, it returns a checksum of the effects. */
   #receive(message: RecordReader, source: number, position: Position): number {
-    const { recipient, drafts, backlog } = this.#parts;
+    const { recipient, staged, backlog } = this.#parts;
     const { kind, depth, atMs } = message;
     if (kind === MESSAGE_JOB) return this.#addJob(message);
     const turnedAway = this.#turnAway(message, source, position, depth);
@@ -236,7 +237,7 @@ export class Inbox {
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
-    if (drafts.count === 0 || this.#call.rules < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
+    if (staged.count === 0 || this.#call.rules < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
     const { next } = this.#deferred;
     const admission = next !== undefined && next.rank <= rankOf(depth, atMs) ? 'wait' : backlog.admit(depth, atMs);
     if (admission === 'wait') return this.#defer(message, source, position);
@@ -245,7 +246,7 @@ export class Inbox {
 
   #attempt(message: RecordReader): string | number | undefined {
     this.handled += 1;
-    this.#parts.drafts.replyGeneration = senderGeneration(message);
+    this.#parts.staged.replyGeneration = senderGeneration(message);
     return this.#parts.recipient.attempt(message, this.#call);
   }
 
@@ -256,11 +257,11 @@ export class Inbox {
 
   /** Commits an attempt that has succeeded, unless it sends and must not. */
   #finish(message: RecordReader, source: number, position: Position, depth: number, admission: SendPermit): number {
-    const { recipient, drafts, backlog } = this.#parts;
+    const { recipient, staged, backlog } = this.#parts;
     const hasNoRoom =
-      admission === 'fail' ? drafts.count > 0 : !backlog.mayGrowAt(depth) && drafts.growthOver(message) > 0;
+      admission === 'fail' ? staged.count > 0 : !backlog.mayGrowAt(depth) && staged.growthOver(message) > 0;
     if (hasNoRoom) return this.#refuse(message, source, position, depth, 'ERR_SYNOD_FULL', MESSAGE_FAILURE);
-    drafts.deepen(message, depth);
+    staged.setDepth(message, depth);
     return recipient.commit(this.#call);
   }
 
@@ -272,15 +273,15 @@ export class Inbox {
     code: string | number,
     kind = MESSAGE_RETURN,
   ): number {
-    const { drafts } = this.#parts;
-    drafts.discard();
+    const { staged } = this.#parts;
+    staged.discard();
     if (message.kind === MESSAGE_RETURN)
       return this.#keep(message, source, position, kind === MESSAGE_RETURN ? NOT_TAKEN : OVERFLOWED);
     const { from, to, body, version } = message.message;
     const stamp = this.#parts.generations.stamp(to, 0, to.length, senderGeneration(message) || undefined);
-    drafts.add(source, { kind, version, from: to, to: from, extra: Buffer.concat([json.encode(code), stamp]), body });
-    if (this.#call.rules >= DEFERRED_MESSAGES_FROM) drafts.deepen(message, depth);
-    return drafts.commit(this.#call);
+    staged.add(source, { kind, version, from: to, to: from, extra: Buffer.concat([json.encode(code), stamp]), body });
+    if (this.#call.rules >= DEFERRED_MESSAGES_FROM) staged.setDepth(message, depth);
+    return staged.commit(this.#call);
   }
 
   #keep(message: RecordReader, source: number, position: Position, reason: string): number {

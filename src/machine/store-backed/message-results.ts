@@ -13,7 +13,7 @@ import type { CallContext } from '../definition/call-context.ts';
 import { type AnyDefinition, type ApplyContext, isTable, type StoreContext } from '../definition/machine-definition.ts';
 import { NewCommands } from '../definition/new-commands.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
-import type { Drafts } from '../messages/drafts.ts';
+import type { MessageWriter } from '../messages/message-writer.ts';
 
 const AMBIGUOUS_RESULT =
   "A handler in onMessage returned a result without a type, and the sender's apply is a single function. To send the " +
@@ -35,14 +35,14 @@ export class MessageResults {
     const { send, sender = '' } = context as StoreContext;
     const { definition } = this.#context;
     const { version = 0, rules } = this.#context.call as HostedCommand;
-    const drafts = this.#context.drafts as Drafts;
-    drafts.jobId = undefined;
+    const writer = this.#context.messages as MessageWriter;
+    writer.jobId = undefined;
     const result = messageHandlerOf(definition, command)?.call(definition, state, command, context);
     if (result === undefined || isPromise(result)) return result;
     // An arrow function returns the id from `enqueue` by accident.
-    if (rules >= HANDLED_RESULTS_FROM && result === drafts.jobId) return undefined;
+    if (rules >= HANDLED_RESULTS_FROM && result === writer.jobId) return undefined;
     if (rules < HANDLED_RESULTS_FROM || this.#isHandled(result, sender, version, rules)) send(sender, result);
-    else if (rules >= TYPED_RESULTS_FROM && typeof typeOf(result) === 'string') drafts.failReply(sender, result);
+    else if (rules >= TYPED_RESULTS_FROM && typeof typeOf(result) === 'string') writer.failReply(sender, result);
     return undefined;
   };
 
