@@ -12,12 +12,12 @@ import { makeProject, ROOT } from './project.ts';
 export const EXCERPT_PAGES = [
   'store',
   'recipes',
-  'machines',
+  'machine-access',
   'testing',
   'plain-state',
   'fast-wallets',
   'using',
-  'client',
+  'lanes',
 ];
 /** The names that the examples expect the surrounding application to define. */
 const AROUND = `
