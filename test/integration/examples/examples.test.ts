@@ -10,6 +10,8 @@ import { openTestCluster, type TimeMachine } from 'synod/testing';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HttpServer } from '../../../src/server/http/server.ts';
+import { recipeStore } from '../../../src/store/recipes/namespace.ts';
+import { timetableOf } from '../../../src/store/recipes/periods.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { effort } from '../../support/effort.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
@@ -75,6 +77,9 @@ test('the election, queue and barrier examples run', async () => {
   const send = async (_mail: object, { id }: { id: string }) => working.abort(id);
   await manual.run('Queue', { cluster, send, signal: working.signal });
   assert.is(working.signal.reason, 'order-17');
+  // A new job would wait for the next night, so record it as an old one that has missed a run.
+  const { id } = await timetableOf({ cron: '0 3 * * *', timeZone: 'Europe/Berlin' });
+  await recipeStore(cluster, 'schedule-done', 'nightly-report').store.put('timetables', [{ id, since: 0, renewed: 0 }]);
   const nightly = new AbortController();
   await manual.run('Scheduled job', {
     cluster,
