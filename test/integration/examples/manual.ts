@@ -17,7 +17,6 @@ export const EXCERPT_PAGES = [
   'plain-state',
   'fast-wallets',
   'using',
-  'client',
   'lanes',
 ];
 /** The names that the examples expect the surrounding application to define. */
