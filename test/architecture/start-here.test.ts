@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert';
 
 const WORDS_MAX = 7500;
 const ROUTE_WORDS_MAX = 20_000;
-const MANUAL_WORDS_MAX = 100_000;
+const MANUAL_WORDS_MAX = 90_000;
 const README_BYTES_MAX = 8000;
 
 const read = (page: string): string => readFileSync(new URL(`../../../src/docs/${page}`, import.meta.url), 'utf8');
@@ -47,7 +47,7 @@ test('the guides to changing several routing keys begin with the same table', ()
   assert.equal(tables.slice(1), [tables[0], tables[0]]);
 });
 
-test('the manual has at most 100,000 words', () => {
+test('the manual has at most 90,000 words', () => {
   const names = readdirSync(new URL('../../../src/docs', import.meta.url)).filter((name) => name.endsWith('.md'));
   const words = countWords(names.map(read));
   assert.ok(words > WORDS_MAX && words <= MANUAL_WORDS_MAX, `it has ${words}`);
