@@ -1,20 +1,23 @@
-/** The state that the concurrent updates of one key and handle share, and the read with which it begins (update.ts). */
+/**
+ * The state that the concurrent `update` calls of one key and handle share. update.ts has the steps of each call.
+ *
+ *   read ─▶ write ─▶ write ─▶ write (the tip)
+ *           └───── in flight ─────┘
+ *
+ * Each write is conditional on the version before it, and the next update builds on the tip. The window bounds the writes
+ * in flight. A write that fails breaks the chain, because its successors were built on its value. The next call then reads
+ * the key again.
+ */
 
-import { newPromise, type Receiver, type Resolve, takeResolve } from '../api/calls.ts';
-import type { Codec } from '../api/codecs/codecs.ts';
-import type { ReadOptions } from '../api/options.ts';
 import type { Field } from '../api/staging-buffer.ts';
-import { fromWords, wordAt } from '../base/bits.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
-import { commandWriter } from '../wire/kv/command-writer.ts';
-import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../wire/kv/single-key.ts';
 import { type KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
+import { KeyVersion } from './key-version.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { QueueProgress } from './queue-progress.ts';
 import { TickClock } from './tick-clock.ts';
 import type { TurnQueue } from './turn-queue.ts';
-import { fieldAt } from './value-fields.ts';
 
 /** A longer value is not repeated as a condition. Its successor waits for its revision instead. */
 const CONDITION_LENGTH_MAX = 1 << 16;
@@ -25,49 +28,29 @@ const WINDOW_UNUSED_MAX = 1024;
 /** Handles that compete may lose twice for each turn that they get, which must not close their windows. */
 const WINDOW_STEP = 3;
 
-/** A value of the key, which was either read or sent in a write. */
-export class Version {
-  /** Undefined if the key does not exist. */
-  readonly value: Field | undefined;
-  /** Undefined unless the value is known to have been stored. It is 0 if the key does not exist. */
-  revision: number | undefined;
-  /** The chain's clock when the read or write was sent. It is 0 for a local read, which may be of any age. */
-  sentAt = 0;
-  /** The `sentAt` of the read from which this version descends. */
-  origin = 0;
-  /** Resolves once the outcome of the write has been recorded. */
-  written: Promise<unknown> | undefined;
-  /** True if the value was read from the local replica, which may lag. */
-  isLocal = false;
-
-  constructor(value: Field | undefined, revision: number | undefined) {
-    this.value = value;
-    this.revision = revision;
-  }
-}
-
-interface Chains {
-  readonly byId: InFlightMap<string, Chain>;
+/** The chains of one handle, by the id of their key. */
+interface HandleChains {
+  readonly byId: InFlightMap<string, UpdateChain>;
   readonly ticks: TickClock;
 }
 
-const chainsOfHandles = new WeakMap<KvCalls, Chains>();
+const chainsOfHandles = new WeakMap<KvCalls, HandleChains>();
 
-/** What the pending updates of one key and handle share. */
-export class Chain {
-  readonly #all: Chains;
+export class UpdateChain {
+  readonly #chains: HandleChains;
   readonly #id: string;
-  /** The latest turn that one of the calls has claimed. The writes that follow its write use it too. */
+  /** The key's turn (key-turn.ts) that one of the calls has claimed last. The writes that follow its write use it too. */
   turn: KeyTurn | undefined;
-  #members = 0;
-  /** Undefined until a call has to wait or repeat. */
+  #callCount = 0;
+  /** Tells waiting calls that the chain still advances. It is undefined until a call has to wait or repeat. */
   #progress: QueueProgress | undefined;
-  /** Orders the starts of calls, reads and writes. */
+  /** A logical clock, which advances when a call begins and when a read or write is sent. */
   clock = 0;
   /** The version on which the next update builds. Undefined before the first read and after a failed write. */
-  tip: Version | undefined;
+  tip: KeyVersion | undefined;
   /** The number of times in a row that another writer has broken the chain. */
   losses = 0;
+  /** The longest value that a condition may repeat. It is -1 once a command has been too large. */
   conditionLengthMax = CONDITION_LENGTH_MAX;
   /** The calls that wait for the turn, a revision or room in the window. */
   queue: TurnQueue | undefined;
@@ -76,45 +59,46 @@ export class Chain {
   #window = WINDOW_MAX;
   #inFlight = 0;
   /** Without an outcome by this tick, the chain stops sending, so that an outage leaves few outcomes unknown. */
-  #dueAt = 0;
+  #outcomeDueAt = 0;
   #onOutcome: (() => void) | undefined;
 
-  private constructor(all: Chains, id: string) {
-    this.#all = all;
+  private constructor(chains: HandleChains, id: string) {
+    this.#chains = chains;
     this.#id = id;
   }
 
   /** Returns the chain of a key, which exists until each call that has joined it has left. */
-  static join(calls: KvCalls, name: Field): Chain {
-    let all = chainsOfHandles.get(calls);
-    if (all === undefined) {
-      all = { byId: new InFlightMap(), ticks: new TickClock() };
-      chainsOfHandles.set(calls, all);
+  static join(calls: KvCalls, name: Field): UpdateChain {
+    let chains = chainsOfHandles.get(calls);
+    if (chains === undefined) {
+      chains = { byId: new InFlightMap(), ticks: new TickClock() };
+      chainsOfHandles.set(calls, chains);
     }
     const id = idOfKey(name);
-    let chain = all.byId.get(id);
+    let chain = chains.byId.get(id);
     if (chain === undefined) {
-      chain = new Chain(all, id);
-      all.byId.set(id, chain);
+      chain = new UpdateChain(chains, id);
+      chains.byId.set(id, chain);
     }
-    chain.#members += 1;
+    chain.#callCount += 1;
     return chain;
   }
 
   leave(): void {
-    this.#members -= 1;
-    if (this.#members > 0) return;
-    this.#all.byId.delete(this.#id);
+    this.#callCount -= 1;
+    if (this.#callCount > 0) return;
+    this.#chains.byId.delete(this.#id);
     // The map's earlier tables keep the chain alive until a full garbage collection, so it must hold nothing else.
     this.tip = undefined;
   }
 
   get progress(): QueueProgress {
     this.#progress ??= new QueueProgress();
-    this.#progress.calls = this.#members;
+    this.#progress.calls = this.#callCount;
     return this.#progress;
   }
 
+  /** True if the chain has lost so often that it must claim the turn before it reads again. */
   get isContested(): boolean {
     return this.losses >= LOSSES_BEFORE_CLAIM;
   }
@@ -124,19 +108,19 @@ export class Chain {
   }
 
   /** True if the window has room for a write, and its condition can name the tip. */
-  get isReady(): boolean {
+  get canAppend(): boolean {
     const { tip } = this;
     if (tip === undefined || this.#inFlight >= this.#window) return false;
-    if (this.#inFlight > 0 && this.#all.ticks.hasReached(this.#dueAt)) return false;
+    if (this.#inFlight > 0 && this.#chains.ticks.hasReached(this.#outcomeDueAt)) return false;
     return tip.revision !== undefined || (tip.value as Field).length <= this.conditionLengthMax;
   }
 
-  /** Makes a write the tip. Either `confirm`, `lose` or `breakAt` must follow. */
-  extend(write: Version, isExpired: boolean): void {
+  /** Makes a write the tip. `isExpired` says that its `expiresAt` has passed. `confirm`, `loseRace` or `breakAt` follows. */
+  append(write: KeyVersion, isExpired: boolean): void {
     write.sentAt = ++this.clock;
     // An expired write leaves no key. That guess has no `sentAt`, so a function that throws for it runs again.
-    this.tip = isExpired ? Object.assign(new Version(undefined, 0), { origin: write.origin }) : write;
-    if (this.#inFlight++ === 0) this.#dueAt = this.#all.ticks.nextDue();
+    this.tip = isExpired ? Object.assign(new KeyVersion(undefined, 0), { readAt: write.readAt }) : write;
+    if (this.#inFlight++ === 0) this.#outcomeDueAt = this.#chains.ticks.nextDue();
   }
 
   /** Resolves when a write in flight has ended. Only the call at the head of the queue waits for it. */
@@ -147,12 +131,13 @@ export class Chain {
   }
 
   #endWrite(): void {
-    if (--this.#inFlight > 0) this.#dueAt = this.#all.ticks.nextDue();
+    if (--this.#inFlight > 0) this.#outcomeDueAt = this.#chains.ticks.nextDue();
     this.#onOutcome?.();
     this.#onOutcome = undefined;
   }
 
-  confirm(write: Version, revision: number): void {
+  /** Records that a write was stored. */
+  confirm(write: KeyVersion, revision: number): void {
     write.revision = revision;
     this.losses = 0;
     this.#progress?.noteServed();
@@ -161,7 +146,7 @@ export class Chain {
   }
 
   /** Records that a write has met another writer's value or turn. */
-  lose(write: Version, isTurnTaken: boolean): void {
+  loseRace(write: KeyVersion, isTurnTaken: boolean): void {
     if (!this.breakAt(write)) return;
     this.losses = Math.max(this.losses + 1, isTurnTaken ? LOSSES_BEFORE_CLAIM : 0);
     this.#window = Math.min(this.#window, Math.max(this.#inFlight, WINDOW_UNUSED_MAX));
@@ -169,69 +154,31 @@ export class Chain {
   }
 
   /** Starts again from a read that was sent at `sentAt`, unless the tip was sent at `freshAfter` or later. */
-  offer(read: Version, sentAt: number, freshAfter: number): void {
+  restartFrom(read: KeyVersion, sentAt: number, freshAfter: number): void {
     if (this.tip !== undefined && this.tip.sentAt >= freshAfter) return;
     read.sentAt = sentAt;
-    read.origin = sentAt;
+    read.readAt = sentAt;
     this.tip = read;
   }
 
   /** Starts from a local read, which only the starter may use. */
-  offerLocal(read: Version): void {
+  startFromLocalRead(read: KeyVersion): void {
     read.isLocal = true;
-    read.origin = ++this.clock;
+    read.readAt = ++this.clock;
     this.tip = read;
   }
 
   /** Lets the other calls follow the starter. If it has failed before its write, they read the key themselves. */
-  endStart(): void {
+  clearStarter(): void {
     this.starter = undefined;
     if (this.tip?.isLocal) this.tip = undefined;
   }
 
   /** Abandons the versions that were built on a failed write. Returns false if an earlier failure has done so. */
-  breakAt(failed: Version): boolean {
+  breakAt(failed: KeyVersion): boolean {
     this.#endWrite();
-    if (this.tip?.origin !== failed.origin) return false;
+    if (this.tip?.readAt !== failed.readAt) return false;
     this.tip = undefined;
     return true;
-  }
-}
-
-export function revisionOfReply(bytes: Uint8Array, offset: number): number {
-  const at = offset + KV_REPLY_REVISION_BYTE;
-  return fromWords(wordAt(bytes, at), wordAt(bytes, at + 4));
-}
-
-/** A read of a key. It needs a promise only if it is not answered at once, on the calling thread. */
-export class VersionRead {
-  static readonly #receiver: Receiver<VersionRead> = {
-    reply(read, bytes, offset, length) {
-      const isFound = bytes[offset] === KV_OK;
-      const value = isFound ? fieldAt(read.#codec, bytes, offset + KV_REPLY_BYTES, offset + length) : undefined;
-      read.#settle(new Version(value, isFound ? revisionOfReply(bytes, offset) : 0));
-    },
-    fail: (read, error) => read.#settle(Promise.reject(error)),
-  };
-
-  readonly #codec: Codec<unknown>;
-  #outcome: Version | Promise<Version> | undefined;
-  #resolve: Resolve<Version> | undefined;
-
-  constructor(codec: Codec<unknown>) {
-    this.#codec = codec;
-  }
-
-  send(calls: KvCalls, route: string, name: Field, options?: ReadOptions): Version | Promise<Version> {
-    calls.sendQuery(route, commandWriter.singleKey(KV_GET, name, ''), VersionRead.#receiver, this, options);
-    if (this.#outcome !== undefined) return this.#outcome;
-    const version = newPromise<Version>();
-    this.#resolve = takeResolve<Version>();
-    return version;
-  }
-
-  #settle(outcome: Version | Promise<Version>): void {
-    if (this.#resolve === undefined) this.#outcome = outcome;
-    else this.#resolve(outcome);
   }
 }
