@@ -26,7 +26,7 @@ export const PACK_MUTATIONS: readonly Mutation[] = [
     'kv: a slice applies beside 0.13',
     ['resp/getrange'],
   ),
-  m('server/resp/redis-connection', 'this.#logged > 0 ? given', 'false ? given', 'redis: a slice is logged', [
+  m('server/resp/ordered-calls', 'this.#logged > 0 ? given', 'false ? given', 'redis: a slice is logged', [
     'resp/getrange',
   ]),
   m(

@@ -5,21 +5,18 @@ import { isReadingKind } from '../../wire/kv/encode.ts';
 import { ITEM_GET } from '../../wire/kv/layout.ts';
 import { KV_CONFLICT, KV_OK } from '../../wire/kv/single-key.ts';
 import type { Plan } from './command.ts';
-import { replyDropped } from './connection.ts';
-import type { RespContext } from './context.ts';
+import { type Connection, replyDropped } from './connection.ts';
 import type { Part } from './redis-backend.ts';
 import { CommandError, errorLine, isReplyTooLarge, REJECTED, type Reply } from './replies.ts';
+import type { ReplyQueue } from './reply-queue.ts';
 
-/** What a call needs from its connection. */
-export interface PlanReplies {
-  readonly context: RespContext;
-  readonly isGone: () => boolean;
+/** What a call needs from ordered-calls.ts. */
+export interface PlanHost {
+  readonly connection: Connection & { readonly isGone: () => boolean };
+  readonly replies: ReplyQueue;
   sendPart(call: PlanCall, part: Part): void;
   /** Records that a part has an outcome. */
   countAnswer(isLogged: boolean): void;
-  canHoldReply(bytes: number): boolean;
-  /** Changes the count of bytes that wait for other parts. */
-  hold(bytes: number): void;
   /** Returns the reply to a failed call. */
   failure(error: unknown, isWrite: boolean): string;
   finishPlan(call: PlanCall, reply: Reply): void;
@@ -31,9 +28,9 @@ export class PlanCall implements Receiver<Part> {
   /** The number of values that the plan returns. */
   readonly values: number = 0;
   isLogged = false;
-  /** The request number of the reply. */
+  /** The reply's slot in the queue. */
   slot = 0;
-  readonly #replies: PlanReplies;
+  readonly #host: PlanHost;
   #results: ItemResult[] | undefined;
   #parts = 0;
   #left = 0;
@@ -41,9 +38,9 @@ export class PlanCall implements Receiver<Part> {
   #hasPassedChecks = true;
   #failure: unknown;
 
-  constructor(plan: Plan, replies: PlanReplies) {
+  constructor(plan: Plan, host: PlanHost) {
     this.plan = plan;
-    this.#replies = replies;
+    this.#host = host;
     for (const { kind } of plan.operations) {
       if (kind === ITEM_GET) this.values += 1;
       else this.isWrite ||= !isReadingKind(kind);
@@ -53,15 +50,15 @@ export class PlanCall implements Receiver<Part> {
   send(parts: readonly Part[]): void {
     this.#parts += parts.length;
     this.#left += parts.length;
-    for (const part of parts) this.#replies.sendPart(this, part);
+    for (const part of parts) this.#host.sendPart(this, part);
   }
 
   isGone(): boolean {
-    return this.#replies.isGone();
+    return this.#host.connection.isGone();
   }
 
   reply(part: Part, bytes: Uint8Array, offset: number, length: number): void {
-    if (!this.#replies.canHoldReply(length)) this.fail(part, this.#unheld(length));
+    if (!this.#host.connection.canHoldReply(length)) this.fail(part, this.#unheld(length));
     else if (bytes[offset] !== KV_OK && bytes[offset] !== KV_CONFLICT) this.fail(part, new CommandError(REJECTED));
     else {
       const { status, results } = readAtomic(bytes, offset, length);
@@ -72,7 +69,7 @@ export class PlanCall implements Receiver<Part> {
         for (let i = 0; i < results.length; i++) this.#results[part.indexes[i]] = results[i];
       }
       this.#heldBytes += length;
-      this.#replies.hold(length);
+      this.#host.replies.hold(length);
       this.#endPart();
     }
   }
@@ -88,21 +85,21 @@ export class PlanCall implements Receiver<Part> {
 
   /** Returns the error for an answer of `length` bytes that the connection has no room for. */
   #unheld(length: number): Error {
-    const { connectionBytesMax } = this.#replies.context.limits;
+    const { connectionBytesMax } = this.#host.connection.context.limits;
     if (this.isWrite || this.#heldBytes + length <= connectionBytesMax) return replyDropped(this.isWrite);
     return new CommandError(`ERR the reply exceeds ${connectionBytesMax} bytes; ask for fewer keys`);
   }
 
   #endPart(): void {
-    this.#replies.countAnswer(this.isLogged);
+    this.#host.countAnswer(this.isLogged);
     if (--this.#left > 0) return;
-    this.#replies.hold(-this.#heldBytes);
-    this.#replies.finishPlan(this, this.#outcome());
+    this.#host.replies.hold(-this.#heldBytes);
+    this.#host.finishPlan(this, this.#outcome());
   }
 
   #outcome(): Reply {
     if (this.#failure === undefined) return this.plan.decode(this.#results as ItemResult[], this.#hasPassedChecks);
     if (this.isWrite && this.#parts > 1) return errorLine('UNKNOWN only some keys may have been deleted');
-    return this.#replies.failure(this.#failure, this.isWrite);
+    return this.#host.failure(this.#failure, this.isWrite);
   }
 }

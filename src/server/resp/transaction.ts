@@ -22,7 +22,7 @@ export class Transaction {
   /** True if a command was rejected between MULTI and EXEC. As in Redis, EXEC must then fail. */
   isAborted = false;
   /**
-   * The number of WATCH commands that have not succeeded, and the request number of the last WATCH. A failed one stays
+   * The number of WATCH commands that have not succeeded, and the slot of the last WATCH. A failed one stays
    * counted, which makes EXEC fail, unless the client can have seen the error before it sent MULTI.
    */
   unconfirmedWatches = 0;
