@@ -1,6 +1,6 @@
 /**
  * Keeps the calls that cannot be sent yet in call order. A handle has one queue for the time until its routing is known,
- * and one per shard in which a watch is starting.
+ * one for the pause of a resharding (resharding/paused-calls.ts), and one per shard in which a watch is starting.
  *
  *   write, write, gate, write ─▶ each write is sent once every gate before it has opened
  */
