@@ -13,7 +13,7 @@ import type { KvCalls } from '../store/kv-calls.ts';
 
 /**
  * Any other call of an embedded handle waits for at most this many queries of subscriptions. A remote client has a window
- * that suits its route, and keeps them in order too (remote/read-queue).
+ * that suits its route, and keeps them in order too (client/read-queue).
  */
 export const RUNS_IN_FLIGHT_MAX = 64;
 

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert';
 
 const read = (path: string): string => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8');
 
-const test = suite('bundler/traced');
+const test = suite('.build/traced');
 
 test('every dependency has a static import', () => {
   const imported = [...read('dist/joined/traced.js').matchAll(/^import '([^.].*)';$/gm)].map(([, name]) => name);

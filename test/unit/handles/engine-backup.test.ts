@@ -6,7 +6,7 @@ import { collect, KvShard, openImageOf, snapshotOf } from '../../support/backup-
 import { codeOf } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
-const test = suite('engine: backup');
+const test = suite('handles/engine: backup');
 
 test('a backup requests a snapshot of every shard from every replica, and uses the first that is ready', () =>
   FakeCluster.run(async (fake) => {
