@@ -12,10 +12,11 @@ import type { TlsFiles } from '../transport/tls/checks.ts';
 import { keyOfKvCommand } from '../wire/kv/single-key.ts';
 import { AccessFile } from './access-file.ts';
 import { HttpServer } from './http/server.ts';
+import { unconfirmedRestore } from './readiness.ts';
 import { RedisListener } from './resp/listener.ts';
 import { RespServer } from './resp/server.ts';
 import { upgradeTo } from './resp/upgrade.ts';
-import { type ClientTarget, unconfirmedRestore } from './target.ts';
+import type { ServedHandle } from './served-handle.ts';
 import { loadNodeTls } from './tls.ts';
 
 /**
@@ -23,7 +24,7 @@ import { loadNodeTls } from './tls.ts';
  * non-loopback address uses TLS if the node has TLS settings.
  */
 export async function openNodeEndpoint(
-  target: ClientTarget,
+  target: ServedHandle,
   config: NodeConfig,
   warn: (text: string) => void,
   tlsFiles?: TlsFiles,

@@ -19,9 +19,13 @@ export const MISHAP_MUTATIONS: readonly Mutation[] = [
   m('store/recipes/queue-workers', ' || mayBeApplied;', ';', 'mishaps: a repeated result counts as a lost claim', [
     'unit/store/recipes/bad-jobs.test',
   ]),
-  m('server/target', 'return isUnconfirmed;', 'return false;', 'mishaps: a restore without a majority draws clients', [
-    'integration/client/remote/cluster-identity.test',
-  ]),
+  m(
+    'server/readiness',
+    'return isUnconfirmed;',
+    'return false;',
+    'mishaps: a restore without a majority draws clients',
+    ['integration/client/remote/cluster-identity.test'],
+  ),
   m(
     'server/resp/connection',
     ' && this.#parser.backlog > BACKLOG_BYTES_MAX',

@@ -1,11 +1,11 @@
 /** A client endpoint over kv machines in this thread. */
 
 import { shardOf } from '../../src/api/routing.ts';
-import type { ClientTarget } from '../../src/server/target.ts';
+import type { ServedHandle } from '../../src/server/served-handle.ts';
 import { type EndpointOptions, openEndpoint } from './http-endpoint.ts';
 import { KvCluster, KvProcess } from './kv-cluster.ts';
 
-class Target extends KvProcess implements ClientTarget {
+class Target extends KvProcess implements ServedHandle {
   async changeMembers(): Promise<void> {}
 
   status() {

@@ -1,9 +1,9 @@
 /** The context that is passed to HTTP route handlers. */
-import type { ClientTarget } from '../target.ts';
+import type { ServedHandle } from '../served-handle.ts';
 import type { HttpSessions } from './sessions.ts';
 
 export interface RouteContext {
-  target: ClientTarget;
+  target: ServedHandle;
   sessions: HttpSessions;
   payloadBytesMax: number;
   timeoutMs: number;

@@ -15,7 +15,7 @@ import { bytes, type Codec } from '../../api/codecs/codecs.ts';
 import { recipeKeys } from '../../store/keyspace.ts';
 import { KvCalls } from '../../store/kv-calls.ts';
 import { StoreHandle } from '../../store/store.ts';
-import type { ClientTarget } from '../target.ts';
+import type { ServedHandle } from '../served-handle.ts';
 
 /**
  * A watch cursor of up to this length is used directly as an event id. Clients send the id back in a header, so the
@@ -56,19 +56,19 @@ export interface Positions {
  * different key, so that the records spread over the shards.
  */
 export class CursorRecords {
-  static readonly #all = new WeakMap<ClientTarget, CursorRecords>();
+  static readonly #all = new WeakMap<ServedHandle, CursorRecords>();
   readonly #calls: KvCalls;
   readonly #bytesMax: number;
   /** The size in bytes of each stored record, by record name, oldest first. */
   readonly #sizes = new Map<string, number>();
   #bytes = 0;
 
-  constructor(target: ClientTarget, bytesMax = KEPT_BYTES_MAX) {
+  constructor(target: ServedHandle, bytesMax = KEPT_BYTES_MAX) {
     this.#calls = KvCalls.of(target);
     this.#bytesMax = bytesMax;
   }
 
-  static of(target: ClientTarget): CursorRecords {
+  static of(target: ServedHandle): CursorRecords {
     if (!CursorRecords.#all.has(target)) CursorRecords.#all.set(target, new CursorRecords(target));
     return CursorRecords.#all.get(target) as CursorRecords;
   }

@@ -19,7 +19,7 @@ import { kv } from '../../store/open.ts';
 import { TTL_MS_MAX } from '../../store/operations.ts';
 import type { Expected, PutOptions, Store } from '../../store/types.ts';
 import { HttpError } from '../http-error.ts';
-import type { ClientTarget } from '../target.ts';
+import type { ServedHandle } from '../served-handle.ts';
 import type { RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { matches, readPreconditions } from './preconditions.ts';
@@ -32,10 +32,10 @@ const CONSISTENCIES = ['linearizable', 'lease', 'session', 'stale'];
 const METHODS = 'GET, HEAD, PUT, DELETE';
 
 type ByteStore = Store<{ [key: string]: Uint8Array }>;
-const plainStores = new WeakMap<ClientTarget, ByteStore>();
-const toolStores = new WeakMap<ClientTarget, ByteStore>();
+const plainStores = new WeakMap<ServedHandle, ByteStore>();
+const toolStores = new WeakMap<ServedHandle, ByteStore>();
 
-export function storeOf(exchange: HttpExchange, target: ClientTarget): ByteStore {
+export function storeOf(exchange: HttpExchange, target: ServedHandle): ByteStore {
   const machineValues = exchange.word('machineValues', ['false', 'true']) === 'true';
   const stores = machineValues ? toolStores : plainStores;
   if (!stores.has(target)) stores.set(target, kv(target, { codec: bytes, machineValues }));
@@ -135,7 +135,7 @@ const notFound = (): SynodError => new SynodError('ERR_SYNOD_NOT_FOUND', 'The ke
 const preconditionFailed = (): SynodError =>
   new SynodError('ERR_SYNOD_PRECONDITION', 'The key does not satisfy If-Match or If-None-Match. Nothing was changed.');
 
-export function knownRouting({ routing }: ClientTarget): Routing {
+export function knownRouting({ routing }: ServedHandle): Routing {
   if (!isPromise(routing)) return routing;
   throw new SynodError(
     'ERR_SYNOD_NO_LEADER',

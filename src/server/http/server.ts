@@ -2,7 +2,7 @@
  * The HTTP endpoint of a node or cluster, for clients, the command line, probes and metrics. It limits connections,
  * requests, headers, bodies and time. Beyond loopback it requires TLS, unless `insecure` is set.
  *
- *   request ─▶ limits ─▶ Host check ─▶ route ─▶ access check ─▶ handler ─▶ ClientTarget (a Cluster or a Node)
+ *   request ─▶ limits ─▶ Host check ─▶ route ─▶ access check ─▶ handler ─▶ ServedHandle (a Cluster or a Node)
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
@@ -30,7 +30,7 @@ import { HttpError } from '../http-error.ts';
 import { listenError } from '../listen-error.ts';
 import { OpenFiles } from '../open-files.ts';
 import { AccessDenied, AccessRejections } from '../rejections.ts';
-import type { ClientTarget } from '../target.ts';
+import type { ServedHandle } from '../served-handle.ts';
 import type { UpgradeTarget } from '../upgrade-target.ts';
 import { Connections } from './connections.ts';
 import type { RouteContext } from './context.ts';
@@ -43,7 +43,7 @@ import { TransferBudget } from './transfer-budget.ts';
 import { UpgradableRequest } from './upgradable-request.ts';
 
 export interface ClientEndpointOptions {
-  target: ClientTarget;
+  target: ServedHandle;
   cluster?: ClusterIdentity | undefined;
   /** While this returns true, clients must not bind themselves to `cluster` (see `unconfirmedRestore`). */
   isUnconfirmed?: () => boolean;

@@ -12,7 +12,8 @@ import { KvCalls } from '../../store/kv-calls.ts';
 import type { Watcher } from '../../store/watcher.ts';
 import { KV_OK } from '../../wire/kv/single-key.ts';
 import { HttpError } from '../http-error.ts';
-import { type ClientTarget, unreadyShards } from '../target.ts';
+import { unreadyShards } from '../readiness.ts';
+import type { ServedHandle } from '../served-handle.ts';
 import type { RouteContext } from './context.ts';
 import { CursorRecords, EventIds } from './event-ids.ts';
 import { EventStream } from './event-stream.ts';
@@ -159,7 +160,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   }
 }
 
-async function resolveId(target: ClientTarget, id: string, initial: boolean): Promise<string> {
+async function resolveId(target: ServedHandle, id: string, initial: boolean): Promise<string> {
   const cursor = (await CursorRecords.of(target).cursorOf(id)) ?? (initial ? BEGIN : undefined);
   if (cursor !== undefined) return cursor;
   throw new SynodError(
@@ -172,7 +173,7 @@ async function resolveId(target: ClientTarget, id: string, initial: boolean): Pr
  * Validates the cursor from which a client wants to resume a watch, before the response begins. Rejects if the cursor
  * is malformed or the changes after it are no longer available. `first` is the promise of the watch's first event.
  */
-async function checkCursor(target: ClientTarget, cursor: string, first: Promise<unknown>): Promise<void> {
+async function checkCursor(target: ServedHandle, cursor: string, first: Promise<unknown>): Promise<void> {
   first.catch(() => {});
   const routes = keysOfShards(knownRouting(target));
   const positions = cursor.split(',').map((place) => place.split(/[:.]/).map(Number));
@@ -186,13 +187,13 @@ async function checkCursor(target: ClientTarget, cursor: string, first: Promise<
   await Promise.race([first, allValid]);
 }
 
-const leaderless = new WeakMap<ClientTarget, { at: number; shards: Set<number> }>();
+const leaderless = new WeakMap<ServedHandle, { at: number; shards: Set<number> }>();
 
 /**
  * Starts a timer that ends a watch's event stream if, for several checks in a row, a watched shard has no leader known
  * to this node or has stopped on this node. The client can then reconnect to another node.
  */
-function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () => string): NodeJS.Timeout {
+function checkLeaders(exchange: HttpExchange, target: ServedHandle, cursor: () => string): NodeJS.Timeout {
   let checks = 0;
   return setInterval(() => {
     let known = leaderless.get(target);

@@ -10,14 +10,14 @@ import { nameOf, renderMetrics, type Sample } from '../../api/status/prometheus.
 import type { Address } from '../../config/index.ts';
 import { measureVolumeAsync } from '../../platform/free-space.ts';
 import { HttpServer } from '../http/server.ts';
-import type { ClientTarget } from '../target.ts';
+import type { ServedHandle } from '../served-handle.ts';
 import { compareClocks } from './clock-health.ts';
 import { Monitor, type MonitorSource } from './monitor.ts';
 import { monitorRoutes } from './routes.ts';
 
 export interface MonitorServerOptions {
   source: MonitorSource;
-  target: ClientTarget;
+  target: ServedHandle;
   listen: Address;
   /** Executes a fault injection action that was requested on the demo's dashboard. */
   obey?: ((order: Order) => void) | undefined;

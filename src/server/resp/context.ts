@@ -7,12 +7,12 @@ import type { ByteHost } from '../../store/kv-calls.ts';
 import type { NodeHello } from '../../wire/resp-runs.ts';
 import type { Authorizer } from '../auth.ts';
 import type { AccessRejections } from '../rejections.ts';
-import type { ClientTarget } from '../target.ts';
+import type { ServedHandle } from '../served-handle.ts';
 import type { ReplyBudget } from './reply-budget.ts';
 import type { WaitingRunsByShard } from './waiting-runs.ts';
 
 /** The part of a cluster or node that the server needs. */
-export type RespTarget = ByteHost & Pick<ClientTarget, 'status' | 'rollout'>;
+export type RespTarget = ByteHost & Pick<ServedHandle, 'status' | 'rollout'>;
 
 export interface RespLimits {
   connectionsMax: number;

@@ -10,7 +10,7 @@ import { openDashboard } from '../../../src/cli/demo/dashboard.ts';
 import { kv, openCluster } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { monitorRoutes } from '../../../src/server/monitor/routes.ts';
-import type { ClientTarget } from '../../../src/server/target.ts';
+import type { ServedHandle } from '../../../src/server/served-handle.ts';
 import { browserPath } from '../../support/browser-path.ts';
 import { SCENES, type Scene, watchScene } from '../../support/monitor-scenes.ts';
 
@@ -18,7 +18,7 @@ const SIZES = [
   { width: 1440, height: 900 },
   { width: 360, height: 740 },
 ];
-const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown as ClientTarget;
+const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown as ServedHandle;
 
 const test = suite('integration/server/dashboard');
 

@@ -1,13 +1,13 @@
-/** A ClientTarget without a cluster. It echoes each request, unless a test sets `answer`. */
+/** A ServedHandle without a cluster. It echoes each request, unless a test sets `answer`. */
 
 import type { CallOptions } from '../../../src/api/options.ts';
-import type { ClientTarget, TargetStatus } from '../../../src/server/target.ts';
+import type { ServedHandle, ServedStatus } from '../../../src/server/served-handle.ts';
 
-export class FakeTarget implements ClientTarget {
+export class FakeTarget implements ServedHandle {
   readonly calls: string[] = [];
   readonly routing = { shards: 1, byTag: true };
   readonly signals: (AbortSignal | undefined)[] = [];
-  state: TargetStatus = { shards: [{ shard: 0, leader: 2, error: undefined }] };
+  state: ServedStatus = { shards: [{ shard: 0, leader: 2, error: undefined }] };
   /** What the next calls do instead of echoing. */
   answer: ((bytes: Uint8Array) => Promise<Uint8Array>) | undefined;
 
@@ -19,7 +19,7 @@ export class FakeTarget implements ClientTarget {
     return this.#take(`read ${key} ${query.length} ${options?.timeout} ${options?.consistency}`, query, options);
   }
 
-  status(): TargetStatus {
+  status(): ServedStatus {
     return this.state;
   }
 

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HttpServer } from '../../../../src/server/http/server.ts';
-import type { TargetStatus } from '../../../../src/server/target.ts';
+import type { ServedStatus } from '../../../../src/server/served-handle.ts';
 import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 
@@ -10,8 +10,8 @@ const test = suite('cli/commands/status');
 
 const PART = { shard: 0, error: undefined, role: 'follower', commands: 0, snapshot: { ageMs: -1 } };
 const LINKS = [{ node: 1, state: 'up' }];
-const READY = { id: 2, shards: [{ ...PART, leader: 1 }], workers: [], links: LINKS } as TargetStatus;
-const UNREADY = { id: 2, shards: [{ ...PART, leader: 0 }], workers: [], links: LINKS } as TargetStatus;
+const READY = { id: 2, shards: [{ ...PART, leader: 1 }], workers: [], links: LINKS } as ServedStatus;
+const UNREADY = { id: 2, shards: [{ ...PART, leader: 0 }], workers: [], links: LINKS } as ServedStatus;
 
 let target: AssessedTarget;
 let endpoint: HttpServer;
@@ -72,7 +72,7 @@ test('--wait waits for every listed address', async () => {
 });
 
 test('a node that has no report from its peer promises no spare node', async () => {
-  target.state = { ...READY, links: [...LINKS, { node: 3, state: 'up' }] } as TargetStatus;
+  target.state = { ...READY, links: [...LINKS, { node: 3, state: 'up' }] } as ServedStatus;
   assert.match(
     (await run()).stdout,
     /^Serving\. .* could block writes, because node 1 has not reported whether it votes\.$/m,

@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Overview } from '../../../../src/api/status/overview.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
-import type { TargetStatus } from '../../../../src/server/target.ts';
+import type { ServedStatus } from '../../../../src/server/served-handle.ts';
 import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { effort } from '../../../support/effort.ts';
 import { watchScene } from '../../../support/monitor-scenes.ts';
@@ -22,7 +22,7 @@ test('a screen begins with the health summary, and --json prints the whole overv
     { node: 1, state: 'up' },
     { node: 3, state: 'down' },
   ];
-  target.state = { id: 2, shards: [part], workers: [], links } as TargetStatus;
+  target.state = { id: 2, shards: [part], workers: [], links } as ServedStatus;
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
   try {
@@ -59,7 +59,7 @@ const hasScript = spawnSync('script', ['--version']).status === 0;
 (hasScript ? test : test.skip)('in a terminal (needs script), q quits and refreshes print no warning', async () => {
   const target = new AssessedTarget();
   const part = { shard: 0, leader: 1, error: undefined, role: 'leader', commands: 0, snapshot: { ageMs: -1 } };
-  target.state = { id: 1, shards: [part], workers: [], links: [] } as TargetStatus;
+  target.state = { id: 1, shards: [part], workers: [], links: [] } as ServedStatus;
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
   const main = fileURLToPath(new URL('../../../../src/cli/main.js', import.meta.url));

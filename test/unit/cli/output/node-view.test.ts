@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { summaryOf } from '../../../../src/cli/output/node-view.ts';
 import { HttpClient } from '../../../../src/client/http-client.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
-import type { TargetStatus } from '../../../../src/server/target.ts';
+import type { ServedStatus } from '../../../../src/server/served-handle.ts';
 import { AssessedTarget } from '../../../support/assessed-target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 import { FakeTarget } from '../../handles/fake-target.ts';
@@ -12,7 +12,7 @@ import { FakeTarget } from '../../handles/fake-target.ts';
 const test = suite('cli/output/node-view');
 
 const PART = { shard: 0, leader: 1, error: undefined, role: 'follower', commands: 0, snapshot: { ageMs: -1 } };
-const STATUS = { id: 2, shards: [PART], workers: [], links: [{ node: 1, state: 'up' }] } as TargetStatus;
+const STATUS = { id: 2, shards: [PART], workers: [], links: [{ node: 1, state: 'up' }] } as ServedStatus;
 
 async function asked(overview: object | undefined, ask: (client: HttpClient) => Promise<void>): Promise<void> {
   const target = Object.assign(new FakeTarget(), { overview, state: STATUS });

@@ -2,9 +2,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { HttpExchange } from '../../../../src/server/http/exchange.ts';
-import { fullShards, ROUTES, routeOf, unreadyShards } from '../../../../src/server/http/routes.ts';
+import { fullShards, ROUTES, routeOf } from '../../../../src/server/http/routes.ts';
 import type { HttpError } from '../../../../src/server/http-error.ts';
-import type { TargetStatus } from '../../../../src/server/target.ts';
+import { unreadyShards } from '../../../../src/server/readiness.ts';
+import type { ServedStatus } from '../../../../src/server/served-handle.ts';
 
 const test = suite('server/http/routes');
 
@@ -53,7 +54,7 @@ test('a request with the wrong method gets the list of allowed methods', () => {
 
 // A node is ready when every shard has a leader.
 
-const shards = (...leaders: number[]): TargetStatus['shards'] =>
+const shards = (...leaders: number[]): ServedStatus['shards'] =>
   leaders.map((leader, shard) => ({ shard, leader, error: undefined }));
 
 test("readiness counts a cluster's replicas from 0 and node ids from 1", () => {

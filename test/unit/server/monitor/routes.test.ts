@@ -3,10 +3,10 @@ import * as assert from 'uvu/assert';
 import type { DashboardView, Order } from '../../../../src/api/status/overview.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { monitorRoutes, PAGE_PATHS, pageFile } from '../../../../src/server/monitor/routes.ts';
-import type { ClientTarget } from '../../../../src/server/target.ts';
+import type { ServedHandle } from '../../../../src/server/served-handle.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 
-const target = { status: () => ({ id: 1, shards: [] }), metrics: () => 'synod_up 1\n' } as unknown as ClientTarget;
+const target = { status: () => ({ id: 1, shards: [] }), metrics: () => 'synod_up 1\n' } as unknown as ServedHandle;
 const listen = { host: '127.0.0.1', port: 0 };
 
 const test = suite('server/monitor/routes');

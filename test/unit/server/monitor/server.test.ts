@@ -2,11 +2,11 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Overview } from '../../../../src/api/status/overview.ts';
 import { MonitorServer, overviewSamples, watchFreeSpace } from '../../../../src/server/monitor/server.ts';
-import type { ClientTarget } from '../../../../src/server/target.ts';
+import type { ServedHandle } from '../../../../src/server/served-handle.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 import { until } from '../../../support/until.ts';
 
-const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown as ClientTarget;
+const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown as ServedHandle;
 
 const test = suite('server/monitor/server');
 
