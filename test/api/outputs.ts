@@ -160,7 +160,9 @@ async function observePartitions(observer: Observer): Promise<void> {
     ['status', '--ready --wait 60'],
     ['propose', '{a}k 1'],
     ['show', '{a}'],
+    ['backup', 'tenants.synod'],
     ['partition drop', 'a'],
+    ['partition restore', 'a tenants.synod'],
   ])
     await observer.run(name, `--url http://${http} ${rest}`);
   await observer.run('propose', `--url http://${http} {b}k "fail"`);
