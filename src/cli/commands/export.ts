@@ -7,7 +7,7 @@ import { plural } from '../../base/plural.ts';
 import { printable } from '../../base/printable.ts';
 import { textOf } from '../args/bytes-input.ts';
 import type { Command } from '../args/dispatch.ts';
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, type Call, FlagError, type FlagValues } from '../args/flags.ts';
 import { printAll } from '../output/lines.ts';
 
@@ -24,7 +24,7 @@ export const EXPORT: Command = {
     { name: 'partition', default: undefined, ...anyText('a name'), doc: 'print only the values of this partition' },
     { name: 'prefix', default: undefined, ...anyText('a text'), doc: 'print only the keys that begin with this' },
   ],
-  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO],
   run: runExport,
 };
 
@@ -48,7 +48,11 @@ async function runExport({ values, words }: Call): Promise<number> {
   } finally {
     reader.close();
   }
-  return EXIT_OK;
+  if (count > 0 || values['partition'] === undefined) return EXIT_OK;
+  console.error(
+    `synod: the backup has no values of the partition ${printable(prefix.slice(1, -1))}. Check its spelling and its encoding.`,
+  );
+  return EXIT_NO;
 }
 
 function prefixOf(values: FlagValues): string {

@@ -63,6 +63,14 @@ test('a partition or a prefix selects the values', async () => {
   assert.is((await run('file', '--partition', 'acme', '--prefix', 'a')).code, 2);
 });
 
+test('a partition that the backup lacks is reported, but a prefix may select nothing', async () => {
+  const { code, stdout, stderr } = await run('file', '--partition', 'Acme');
+  assert.equal([code, stdout], [5, '']);
+  assert.match(stderr, 'no values of the partition Acme. Check its spelling');
+  assert.is((await run('file', '--partition', 'acme2')).code, 0);
+  assert.is((await run('file', '--prefix', '{Acme}')).code, 0);
+});
+
 test('a damaged backup fails, and claims no count', async () => {
   const damaged = readFileSync(join(directory, 'file'));
   damaged[damaged.length - 100] ^= 1;
