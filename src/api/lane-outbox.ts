@@ -10,7 +10,7 @@
  * Calls leave before the end of their job once this many calls or bytes have accumulated for one lane, so that the workers and the
  * disk can start while this thread encodes further calls. Lower limits would cause more WAL writes than the overlap is worth.
  */
-export const PUBLISH_CALLS = 512;
+export const PUBLISH_CALLS = 1024;
 const PUBLISH_BYTES = 1 << 18;
 /** Used to schedule microtasks. This is cheaper than `queueMicrotask`, which creates an async resource. */
 const RESOLVED = Promise.resolve();
