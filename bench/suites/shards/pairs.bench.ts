@@ -12,6 +12,7 @@ import type { Settings } from '../../harness/flags.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
 import { type Contender, runRounds, valuesOf } from '../../harness/rounds.ts';
 import type { Figures } from '../../harness/row.ts';
+import { warmUp } from '../../harness/thread-time.ts';
 import { type Call, closedLoop } from '../calls/load.ts';
 import { type Closers, closing } from '../calls/setup.ts';
 import { loans } from './loans.ts';
@@ -37,7 +38,7 @@ export function pairsCases(settings: Settings): BenchCase[] {
   return LOADS.map((load) => ({
     suite: 'shards',
     name: `pairs-${load}`,
-    times: 7 * pairsOf(settings).length,
+    times: 13 * pairsOf(settings).length,
     run: (context) => closing((stack) => measure(load, context, stack)),
   }));
 }
@@ -47,9 +48,11 @@ async function measure(load: (typeof LOADS)[number], context: Context, stack: Cl
   const turns = new Map<Pair, Contender>();
   for (const pair of pairsOf(settings)) {
     const call = await open(load, pair, context, stack);
+    // With many shards, V8 has more to compile and the histories have more to fill, so no fixed time suits all pairs.
+    if (!settings.smoke) await warmUp((ms) => closedLoop(call, CALLERS, ms), settings.seconds);
     turns.set(pair, { round: async (ms) => ({ perSecond: await closedLoop(call, CALLERS, ms) }), readings: [] });
   }
-  // The first pass is the warm-up. It takes turns too, because a thread that idles for long loses compiled code.
+  // The first pass ends the warm-up, because a thread that idles for long loses compiled code.
   for (let pass = settings.smoke ? 1 : 0; pass < 2; pass++) await runRounds([...turns.values()], settings);
   const figures: Figures = { replicas: settings.replicas };
   for (const [{ shards, workers }, turn] of turns) {
