@@ -39,7 +39,7 @@ const SWEPT_PER_TICK = 128;
  * because each of them lengthens every iteration of the event loop.
  */
 const SWEPT_BUSY_MAX = 32;
-/** With more active groups than this, the quiet ones tick in turns (tick-turn.ts). */
+/** With more active groups than this, the quiet and the busy ones have turns (tick-turn.ts). */
 const TICKED_TOGETHER_MAX = 8;
 
 export class ActiveGroups {
@@ -190,8 +190,10 @@ export class ActiveGroups {
     if (!group.isRunning || !this.#isActive[group.groupId]) return;
     const hasWork = this.#quiet === undefined || group.hasWork();
     if (hasWork) this.ready.add(group.groupId);
-    group.turn.mayRest = !hasWork && this.active.length > TICKED_TOGETHER_MAX && !group.needsEveryTick;
-    group.turn.rest();
+    const { turn } = group;
+    turn.mayWait = this.active.length > TICKED_TOGETHER_MAX && !group.needsEveryTick;
+    turn.mayRest = turn.mayWait && !hasWork && group.hasIdleLanes;
+    turn.rest();
   }
 
   /** Makes a group ready after a frame, a durable record or a tick, unless that has concerned only its core. */

@@ -7,7 +7,8 @@
  *   follower         ·    ·    1 2 3, frame  ·    ·
  *
  * The core thus gets the same ticks and messages in the same order, and no heartbeat or timeout moves. A turn is a tick
- * at which the group is also reported and visited. For a group that is not quiet, every tick is one.
+ * at which the group is also reported and visited. A busy group runs each tick at once, but its slots bring visits of
+ * their own, so it has no more turns than a quiet one. For any other group, every tick is a turn.
  * @hot
  */
 import { HEARTBEAT_TICKS } from '../../base/limits.ts';
@@ -25,9 +26,13 @@ export class TickTurn {
   unreported = 0;
   /** True if the last visit has left nothing outside the driver that waits for a tick. */
   mayRest = false;
+  /** True if the last visit has left nothing outside the driver that waits for a tick, except a leader's lanes. */
+  mayWait = false;
+  /** True if a slot has been applied since the last turn. */
+  hasApplied = false;
   readonly #driver: GroupDriver;
   readonly #skippedMax: number;
-  /** The ticks that may still be put off, or -1 unless the group is quiet, and those that the core has yet to run. */
+  /** The ticks that may still be put off, or -1 unless the group is quiet or busy, and those that the core has yet to run. */
   #left = -1;
   #owed = 0;
   #isRequested = true;
@@ -52,6 +57,7 @@ export class TickTurn {
     this.skipped = this.#isNext ? 0 : this.skipped + 1;
     this.unreported += 1;
     this.#isRequested = false;
+    if (this.skipped === 0) this.hasApplied = false;
     if (this.skipped === 0 || this.#left === 0) return false;
     this.#left -= 1;
     this.#owed += 1;
@@ -74,6 +80,6 @@ export class TickTurn {
   /** Allows the next ticks to be put off. Call it after the input that followed `catchUp`. */
   rest(): void {
     const ticks = this.mayRest && !this.#isRequested ? this.#driver.silentTicks | 0 : 0;
-    this.#left = ticks > 0 ? ticks : -1;
+    this.#left = ticks > 0 || (this.hasApplied && this.mayWait) ? ticks : -1;
   }
 }

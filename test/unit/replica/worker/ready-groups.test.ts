@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../../src/base/prng.ts';
 import { TERMS_FROM } from '../../../../src/base/rules.ts';
+import type { LaneClient } from '../../../../src/coordinator/calls/lane-client.ts';
 import { GroupQueue } from '../../../../src/replica/worker/group-queue.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { TURN_TICKS_MAX } from '../../../../src/replica/worker/tick-turn.ts';
@@ -151,6 +152,44 @@ test('a quiet group is visited only in its turns, unless it leads and something 
   const visits = count(groupsOf(cluster), 'execute');
   cluster.pass(4 * TURN_TICKS_MAX);
   assert.equal(visits, [4 * TURN_TICKS_MAX, ...new Array(3 * SHARDS - 1).fill(4)]);
+});
+
+/** Passes ticks with a command before each, and returns the numbers of reports and of ticks of each replica of shard 0. */
+function passBusy(cluster: ShardedWorkers, lane: LaneClient, ticks: number): { reports: number[]; ticks: number[] } {
+  const groups = cluster.running.map(({ host }) => host.groups[0]);
+  const reports = count(groups, 'tickServices');
+  const coreTicks = count(
+    groups.map(({ driver }) => driver.replica),
+    'tick',
+  );
+  for (let n = 0; n < ticks; n++) {
+    send(lane);
+    // One iteration each, so that every tick finds a slot in flight.
+    for (const { host } of cluster.running.toReversed()) host.doWork();
+    cluster.workers[0].host.doWork();
+    cluster.pass(1);
+    takeReplies(lane);
+  }
+  return { reports: [...reports], ticks: [...coreTicks] };
+}
+
+test('a busy group misses no tick but is reported only in its turns, until it stops applying slots', async () => {
+  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  const [lane] = cluster.openLanes();
+  passBusy(cluster, lane, TURN_TICKS_MAX);
+  const ticks = 2 * TURN_TICKS_MAX;
+  assert.equal(passBusy(cluster, lane, ticks), { reports: [2, 2, 2], ticks: [ticks, ticks, ticks] });
+  for (const worker of cluster.workers.slice(1)) cluster.stalled.add(worker);
+  passBusy(cluster, lane, TURN_TICKS_MAX);
+  assert.equal(passBusy(cluster, lane, 10), { reports: [10], ticks: [10] });
+});
+
+test('a busy leader has a turn at every tick if something waits for its time', async () => {
+  using cluster = await new ShardedWorkers().start(3, SHARDS);
+  const [lane] = cluster.openLanes();
+  Object.defineProperty(groupsOf(cluster)[0].driver.applier, 'dueMs', { value: 30_000 });
+  passBusy(cluster, lane, TURN_TICKS_MAX);
+  assert.equal(passBusy(cluster, lane, TURN_TICKS_MAX).reports, [TURN_TICKS_MAX, 1, 1]);
 });
 
 test('a late worker reports every group, also if its turn is the second of two ticks', async () => {
