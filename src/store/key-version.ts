@@ -18,8 +18,8 @@ export class KeyVersion {
   revision: number | undefined;
   /** The logical clock of the chain (update-chain.ts) when the read or write was sent, or 0 for a local read. */
   sentAt = 0;
-  /** The `sentAt` of the read from which this version descends. The versions of one unbroken chain share it. */
-  readAt = 0;
+  /** That clock at the read from which this version descends. The versions of one unbroken chain share it. */
+  chainStart = 0;
   /** Resolves once the outcome of the write has been recorded. */
   written: Promise<unknown> | undefined;
   /** True if the value was read from the local replica, which may lag by any time. */

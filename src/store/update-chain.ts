@@ -119,7 +119,7 @@ export class UpdateChain {
   append(write: KeyVersion, isExpired: boolean): void {
     write.sentAt = ++this.clock;
     // An expired write leaves no key. That guess has no `sentAt`, so a function that throws for it runs again.
-    this.tip = isExpired ? Object.assign(new KeyVersion(undefined, 0), { readAt: write.readAt }) : write;
+    this.tip = isExpired ? Object.assign(new KeyVersion(undefined, 0), { chainStart: write.chainStart }) : write;
     if (this.#inFlight++ === 0) this.#outcomeDueAt = this.#chains.ticks.nextDue();
   }
 
@@ -157,14 +157,14 @@ export class UpdateChain {
   restartFrom(read: KeyVersion, sentAt: number, freshAfter: number): void {
     if (this.tip !== undefined && this.tip.sentAt >= freshAfter) return;
     read.sentAt = sentAt;
-    read.readAt = sentAt;
+    read.chainStart = sentAt;
     this.tip = read;
   }
 
   /** Starts from a local read, which only the starter may use. */
   startFromLocalRead(read: KeyVersion): void {
     read.isLocal = true;
-    read.readAt = ++this.clock;
+    read.chainStart = ++this.clock;
     this.tip = read;
   }
 
@@ -177,7 +177,7 @@ export class UpdateChain {
   /** Abandons the versions that were built on a failed write. Returns false if an earlier failure has done so. */
   breakAt(failed: KeyVersion): boolean {
     this.#endWrite();
-    if (this.tip?.readAt !== failed.readAt) return false;
+    if (this.tip?.chainStart !== failed.chainStart) return false;
     this.tip = undefined;
     return true;
   }
