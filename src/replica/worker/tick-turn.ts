@@ -7,8 +7,8 @@
  *   follower         ·    ·    1 2 3, frame  ·    ·
  *
  * The core thus gets the same ticks and messages in the same order, and no heartbeat or timeout moves. A turn is a tick
- * at which the group is also reported and visited. A busy group runs each tick at once, but its slots bring visits of
- * their own, so it has no more turns than a quiet one. For any other group, every tick is a turn.
+ * at which the group is also reported and visited. A busy group of the store runs each tick at once, but has no more
+ * turns than a quiet one, because its slots bring their own visits. For any other group, every tick is a turn.
  * @hot
  */
 import { HEARTBEAT_TICKS } from '../../base/limits.ts';
