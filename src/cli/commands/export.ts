@@ -8,7 +8,7 @@ import { printable } from '../../base/printable.ts';
 import { textOf } from '../args/bytes-input.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, type Call, FlagError, type FlagValues } from '../args/flags.ts';
+import { anyText, type Call, FlagError } from '../args/flags.ts';
 import { printAll } from '../output/lines.ts';
 
 export const EXPORT: Command = {
@@ -29,7 +29,8 @@ export const EXPORT: Command = {
 };
 
 async function runExport({ values, words }: Call): Promise<number> {
-  const prefix = prefixOf(values);
+  const { partition, prefix: given } = values as { partition?: string; prefix?: string };
+  const prefix = prefixOf(partition, given);
   const reader = new BackupReader(words[0] ?? '');
   const rest: Unexported = { recipeKeys: 0, hasMachineState: false };
   let count = 0;
@@ -48,15 +49,14 @@ async function runExport({ values, words }: Call): Promise<number> {
   } finally {
     reader.close();
   }
-  if (count > 0 || values['partition'] === undefined) return EXIT_OK;
+  if (count > 0 || partition === undefined) return EXIT_OK;
   console.error(
-    `synod: the backup has no values of the partition ${printable(prefix.slice(1, -1))}. Check its spelling and its encoding.`,
+    `synod: the backup has no values of the partition ${printable(partition)}. Check its spelling and its encoding.`,
   );
   return EXIT_NO;
 }
 
-function prefixOf(values: FlagValues): string {
-  const { partition, prefix } = values as { partition?: string; prefix?: string };
+function prefixOf(partition: string | undefined, prefix: string | undefined): string {
   if (partition === undefined) return prefix ?? '';
   if (prefix !== undefined)
     throw new FlagError(
