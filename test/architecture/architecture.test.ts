@@ -76,7 +76,7 @@ test('no import cycles', () =>
   none(importCycles([...sources, ...programs.filter(({ path }) => path.startsWith('bench/'))])));
 test('no two folders import each other, even indirectly', () => {
   const folderOf = (path: string): string => path.split('/', 2).join('/');
-  const folders = Array.from(
+  const graph = Array.from(
     Map.groupBy(sources, ({ path }) => folderOf(path)),
     ([path, files]) => ({
       path,
@@ -85,7 +85,7 @@ test('no two folders import each other, even indirectly', () => {
         .filter(({ target }) => target !== path),
     }),
   );
-  none(importCycles(folders));
+  none(importCycles(graph));
 });
 test('the core is pure', () => holds(inFolder('src/paxos/'), rules.coreViolations));
 test('hot files use no syntax that allocates', () => holds(programs, rules.hotViolations));
