@@ -11,6 +11,8 @@ const NUMBER_SHOWN_MAX = 40;
 /** A double keeps every number of this many digits, and is itself identified by DOUBLE_DIGITS. */
 const EXACT_DIGITS = 15;
 const DOUBLE_DIGITS = 17;
+/** The most digits that `toPrecision` gives. */
+const PRECISION_MAX = 100;
 const [QUOTE, BACKSLASH, PLUS, MINUS, DOT, ZERO, NINE, LOWER_E, OPENING, CLOSING] = Buffer.from('"\\+-.09e{}');
 /** Turns `E` into `e`, and a square bracket into a brace. */
 const LOWER_CASE = 0x20;
@@ -24,12 +26,17 @@ export function isRounded(text: string, value: number): boolean {
   return digits === undefined ? Math.abs(value) > Number.MAX_SAFE_INTEGER : digits !== significantDigits(shortest);
 }
 
-/** Like `isRounded`, but accepts a double as C prints it with `%.17g`, such as 0.10000000000000001 for 0.1. */
+/** Like `isRounded`, but accepts a double in any form in which a library prints it, such as 0.10000000000000001 for 0.1. */
 export function isNoDouble(text: string, value: number): boolean {
   if (!isRounded(text, value)) return false;
   const digits = significantDigits(text) ?? '';
-  if (digits.length <= EXACT_DIGITS || digits.length > DOUBLE_DIGITS || INTEGER.test(text)) return true;
-  return digits !== significantDigits(value.toPrecision(digits.length));
+  const { length } = digits;
+  if (length >= PRECISION_MAX || INTEGER.test(text) || !Number.isFinite(value)) return true;
+  // RapidJSON prints any digits that read back as the double. No library gets those of a whole number wrong.
+  if (length > EXACT_DIGITS && length <= DOUBLE_DIGITS) return Number.isInteger(value) && Math.abs(value) <= 2 ** 53;
+  // Any other digits must be the double's own. C rounds a final 5 to even, and `toPrecision` always up.
+  const digitsOf = (count: number): string | undefined => significantDigits(value.toPrecision(count));
+  return digits !== digitsOf(length) && `${digits}5` !== digitsOf(length + 1);
 }
 
 /** Returns undefined for another notation, such as hexadecimal. */

@@ -16,10 +16,29 @@ test('a double is accepted as any language prints it', async () => {
     assert.is(problemOf(text), undefined, text);
 });
 
+test('a double is accepted with the digits that real libraries have printed', () => {
+  const printed = {
+    'RapidJSON 1.1': ['0.13387664401253275', '0.0006079551531001926', '275.37771434183005', '12345678901234567000.0'],
+    'Java 17': ['2.03232097857192992E17', '3.8245308408134393E25', '4.9E-324'],
+    '%.17g': ['0.30618667602539062', '4.9406564584124654e-324'],
+    '%.18e': ['1.338766440125327417e-01', '5.000009536743164062e-01'],
+    '%.15f': ['451.214903844538185'],
+    'Decimal(0.1)': ['0.1000000000000000055511151231257827021181583404541015625'],
+  };
+  for (const [library, texts] of Object.entries(printed)) assert.is(problemOf(`[${texts}]`), undefined, library);
+});
+
 test('a number that no double stands for is found', () => {
   const long = ['9007199254740993', '-1234567890123456789', '9007199254740993.0', '0.1234567890123456789'];
   for (const text of [...long, '1.0000000000000001', '1E400', '-1e-400', '3e-324'])
     assert.match(String(problemOf(`{"\\"":[1,${text}]}`)), `the number ${text} would be rounded`);
+  for (const text of [
+    '1234567890.12345678',
+    `0.${'3'.repeat(200)}`,
+    '1.2345678901234567e400',
+    '1.2345678901234567e-400',
+  ])
+    assert.match(String(problemOf(text)), 'would be rounded');
   assert.match(String(problemOf('9007199254740992')), 'is 2^53 or more in size');
 });
 
