@@ -1,6 +1,6 @@
 /**
  * Rejects unknown and repeated query parameters, which could be meant as a condition, an expiry or a part of a key.
- * Browsers and caches add parameters of their own to a GET or HEAD, so it may have those that no route has or resembles.
+ * Browsers and caches add parameters of their own to a GET or HEAD, so it may have those that cannot be meant to select data.
  */
 import { suggestName } from '../../base/suggest.ts';
 import { HttpError } from '../http-error.ts';
@@ -16,7 +16,12 @@ const KNOWN = new Map(
     }),
   ),
 );
-const OF_ANY_ROUTE = new Set([...KNOWN.values()].flat());
+/**
+ * These select no data, and callers add them to every request. A gateway may also want a `token`, because an
+ * `EventSource` cannot send headers.
+ */
+const GENERAL = new Set(['timeout', 'consistency', 'token']);
+const OF_ANY_ROUTE = new Set([...KNOWN.values()].flat()).difference(GENERAL);
 /** A remote client sends the shard count by which it has routed a call. */
 const INTERNAL = 'shards';
 const NAMES_CHECKED_MAX = 16;

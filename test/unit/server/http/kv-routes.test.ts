@@ -173,6 +173,16 @@ test('a parameter of another route, or a repeated one, is rejected', () =>
     assert.is((await fetch(`${url}/kv/a?timeout=9000&v=1&v=2`, { method: 'HEAD' })).status, 404);
   }));
 
+test('every GET may have a timeout, a consistency and the token of a gateway', () =>
+  withServer(async (url) => {
+    await fetch(`${url}/kv/a`, { method: 'PUT', body: 'x' });
+    for (const path of ['/kv/a', '/watch', '/healthz', '/routing']) {
+      const response = await fetch(`${url}${path}?timeout=9000&consistency=stale&token=jwt`);
+      assert.is(response.status, 200, path);
+      await response.body?.cancel();
+    }
+  }));
+
 test('a write with any unknown parameter is rejected, and changes nothing', () =>
   withServer(async (url) => {
     await fetch(`${url}/kv/a`, { method: 'PUT', body: 'old' });
