@@ -68,7 +68,8 @@ export function rateLimiter(
       // would share one token bucket.
       if (!['string', 'number', 'bigint'].includes(typeof given))
         throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected a string or a number, got ${show(given)}.`);
-      const key = `${given}`;
+      // Half an emoji must not fail the call, because callers admit a request that they cannot count.
+      const key = `${given}`.toWellFormed();
       if (!Number.isSafeInteger(count) || count < 0 || count > limit)
         throw invalid('count', `an integer from 0 to the limit of ${limit}`, count);
       const costUs = Math.floor(count * eachUs);

@@ -23,6 +23,12 @@ test('all processes share one bucket per key, which refills steadily', async () 
   assert.is((await take(0)).remaining, 3);
 });
 
+test('a key with half an emoji is limited too', async () => {
+  const limiter = rateLimiter(new KvCluster(4).process(), 'login', LIMIT);
+  const key = 'ann😀'.slice(0, 4);
+  assert.equal([(await limiter.take(key, 3)).ok, (await limiter.take(key)).ok], [true, false]);
+});
+
 test('invalid counts, keys and limits are rejected', async () => {
   const host = new KvCluster().process();
   assert.is(await codeOf(rateLimiter(host, 'api', LIMIT).take('ann', 4)), 'ERR_SYNOD_CONFIG');
