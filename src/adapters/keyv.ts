@@ -76,6 +76,8 @@ export class KeyvSynod extends EventEmitter {
   /** True if the latest Keyv 6 that has taken this adapter has assigned no namespace, or if an earlier one has not. */
   #awaitsNamespace = false;
   #hasPlainUser = false;
+  /** The number of instances of Keyv 6 that have taken this adapter. */
+  #users = 0;
   /** The text between a namespace of Keyv 6 and the key. Another one hides the entries that were stored before. */
   namespaceSeparator: string = SEPARATOR;
   /**
@@ -102,6 +104,7 @@ export class KeyvSynod extends EventEmitter {
     this.on('newListener', (event) => {
       if (event !== 'error' || !this.#isOffered) return;
       this.#isOffered = false;
+      this.#users += 1;
       this.#hasPlainUser ||= this.#awaitsNamespace;
       this.#awaitsNamespace = true;
     });
@@ -121,7 +124,8 @@ export class KeyvSynod extends EventEmitter {
 
   /**
    * The namespace of the entries, which Keyv assigns. `clear` and `iterator` cover only this namespace. Replacing a
-   * chosen namespace throws `ERR_SYNOD_CONFIG`, because two Keyv instances would then share their entries.
+   * chosen namespace throws `ERR_SYNOD_CONFIG`, because two Keyv instances would then share their entries. A Keyv 6 that has
+   * the adapter to itself may change its namespace.
    */
   get namespace(): string | undefined {
     return this.#namespace;
@@ -129,7 +133,7 @@ export class KeyvSynod extends EventEmitter {
 
   /** Called by Keyv. */
   set namespace(name: string | undefined) {
-    const chosen = this.#namespace;
+    const chosen = this.#users === 1 ? undefined : this.#namespace;
     this.#awaitsNamespace = false;
     if (chosen && (chosen !== DEFAULT_NAMESPACE || this.#version === 6) && chosen !== name) throw sharedAdapter(chosen);
     if (name && this.#hasPlainUser) throw sharedAdapter(name);

@@ -49,6 +49,17 @@ test('each instance of Keyv 6 needs its own adapter, and keeps its entries where
   assert.equal(await new Keyv({ store, namespace: 'users' }).deleteMany(['ann', 'bob']), [true, false]);
 });
 
+test('Keyv 6 may change its namespace until another instance takes its adapter', async () => {
+  const store = new KeyvSynod(new KvCluster().process());
+  const cache = new Keyv({ store, namespace: 'v1' });
+  await cache.set('ann', 1);
+  cache.namespace = 'v2';
+  assert.is(await cache.get('ann'), undefined);
+  cache.namespace = 'v1';
+  assert.is(await new Keyv({ store, namespace: 'v1' }).get('ann'), 1);
+  assert.throws(() => Object.assign(cache, { namespace: 'v2' }), /separate KeyvSynod/);
+});
+
 test('Keyv 6 without a namespace lists and clears all of its own entries, and says if it has left others', async () => {
   const host = new KvCluster().process();
   const [plain, users] = [{}, { namespace: 'users' }].map((more) => new Keyv({ store: new KeyvSynod(host), ...more }));
