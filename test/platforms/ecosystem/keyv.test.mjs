@@ -33,7 +33,7 @@ describe.each(KINDS)('%s', (kind) => {
   });
   afterAll(() => opened.close());
 
-  // This suite and cache-manager are written for Keyv 5.
+  // This suite is written for Keyv 5.
   describe("Keyv's own suite", () => {
     keyvTestSuite(vitest, Keyv5, store);
     keyvIteratorTests(vitest, Keyv5, () => adapterPerNamespace(store));
@@ -54,7 +54,7 @@ describe.each(KINDS)('%s', (kind) => {
   });
 
   test('cache-manager computes a wrapped value once', async () => {
-    const cache = createCache({ stores: [new Keyv5({ store: store(), namespace: 'manager' })] });
+    const cache = createCache({ stores: [new Keyv6({ store: store(), namespace: 'manager' })] });
     let calls = 0;
     const load = () => cache.wrap('answer', () => ++calls, 3_600_000);
     expect([await load(), await load()]).toEqual([1, 1]);
