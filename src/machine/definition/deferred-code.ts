@@ -16,6 +16,9 @@ const ENDS_NAME = [':', '=', ';', '}'];
 const ASSIGNS = /^(?:\+\+|--|(?:[-+*/%&|^?]*|<<|>>>?)=)$/;
 /** The methods that change an array, a map, a set or a date. */
 const MUTATES = /^(?:push|pop|shift|unshift|splice|sort|reverse|fill|add|delete|clear|set\w*)$/;
+const STATE_READS = ['get', 'list', 'ttlMs'];
+/** The members of a context that are no functions. */
+const CONTEXT_DATA = ['key', 'partition', 'sender', 'version', 'options', 'logTimeMs'];
 
 function isAwait(tokens: FunctionTokens, at: number): boolean {
   const { all } = tokens;
@@ -41,6 +44,8 @@ class Handles {
   readonly #context: string[];
   /** These two, and the variables of the enclosing blocks whose values use them. */
   readonly #names: Set<string>;
+  /** Those of `#names` that hold only data, such as the routing key or a copy of a stored value. */
+  readonly #data: Set<string>;
   /** Minifiers give the function's own variables the same names. */
   readonly #own: Set<string>;
 
@@ -49,16 +54,36 @@ class Handles {
     this.#span = span;
     this.#isStore = isStore;
     this.#own = tokens.declaredIn(span);
-    [this.#state = [], , this.#context = []] = tokens.head().parameters;
+    const { parameters } = tokens.head();
+    [this.#state = [], , this.#context = []] = parameters.map((at) => tokens.namesOf(at));
     this.#names = new Set([...this.#state, ...this.#context]);
-    for (const [from, to] of tokens.groupsAround(span[0]).flatMap((open) => tokens.declarationsOf(open)))
-      if (tokens.usesOf(this.#names, [from, to]).length > 0)
-        for (const name of tokens.namesOf(from)) this.#names.add(name);
+    this.#data = new Set(tokens.namesFrom(parameters[2], CONTEXT_DATA));
+    for (const declaration of tokens.groupsAround(span[0]).flatMap((open) => tokens.declarationsOf(open)))
+      this.#follow(declaration);
   }
 
-  /** Returns the indexes at which the function uses them. */
+  #follow([from, to]: Span): void {
+    const tokens = this.#tokens;
+    const uses = tokens.usesOf(this.#names, [from, to]);
+    if (uses.length === 0) return;
+    const isData = uses.every((at) => this.#yieldsData(at));
+    for (const name of tokens.namesOf(from)) {
+      this.#names.add(name);
+      if (isData || tokens.namesFrom(from, CONTEXT_DATA).includes(name)) this.#data.add(name);
+      else this.#data.delete(name);
+    }
+  }
+
+  #yieldsData(at: number): boolean {
+    const [name, member] = [this.#tokens.all[at], this.#tokens.isMember(at + 2) ? this.#tokens.all[at + 2] : ''];
+    if (this.#state.includes(name)) return this.#isStore && STATE_READS.includes(member);
+    return this.#data.has(name) || (this.#context.includes(name) && CONTEXT_DATA.includes(member));
+  }
+
+  /** Returns the indexes at which the function uses them, except where it only reads data. */
   uses(): number[] {
-    return this.#tokens.usesOf(this.#names.difference(this.#own), this.#span);
+    const uses = this.#tokens.usesOf(this.#names.difference(this.#own), this.#span);
+    return uses.filter((at) => !this.#data.has(this.#tokens.all[at]) || this.mayChange(at, true));
   }
 
   /** True if the function changes what a loop or a callback has taken from a plain state. */
@@ -74,15 +99,15 @@ class Handles {
     return tokens.usesOf(parts, this.#span).some((at) => tokens.isMember(at + 2) && this.mayChange(at));
   }
 
-  /** False if the use at `at` only reads a value. */
-  mayChange(at: number): boolean {
+  /** False if the use at `at` only reads a value. A change of an object counts if `countsObjects` is true. */
+  mayChange(at: number, countsObjects = !this.#isStore): boolean {
     const tokens = this.#tokens;
     const { all } = tokens;
-    if (this.#isStore && this.#state.includes(all[at])) return !['get', 'list', 'ttlMs'].includes(all[at + 2]);
+    if (this.#isStore && this.#state.includes(all[at])) return !STATE_READS.includes(all[at + 2]);
     let end = at + 1;
     while (all[end] === '[' || tokens.isMember(end) || tokens.isMember(end + 1)) end = tokens.after(end);
     if (all[end] === '(' && (end === at + 1 || (end === at + 3 && this.#context.includes(all[at])))) return true;
-    if (this.#isStore) return false;
+    if (!countsObjects) return false;
     if (all[end] === '(') return MUTATES.test(all[end - 1]);
     return ASSIGNS.test(all[end] ?? '') || ['++', '--', 'delete'].includes(all[at - 1]);
   }
@@ -105,7 +130,7 @@ export function defers(source: string, isStore: boolean): boolean {
       else if (!callee.isMethod && TAKES_NOTHING.test(all.slice(at + 1, at + 7).join(' ')))
         loggerEnd = Math.max(loggerEnd, tokens.after(at));
     } else if (all[at] === 'async' && tokens.isVariable(at)) {
-      const [from, to] = tokens.functionAt(at);
+      const [from, to] = tokens.expressionAt(at, true);
       if (!all.slice(from, to).some((_, i) => isAwait(tokens, from + i))) continue;
       const isCalled = all[to] === '(' || (all[to] === ')' && all[to + 1] === '(');
       const mayRead = at < loggerEnd || isCalled;

@@ -10,14 +10,17 @@ const CLOSES = [')', ']', '}'];
 const DECLARES = ['const', 'let', 'var', 'using', 'function'];
 /** In a pattern, a variable follows one of these. Any other name belongs to a default value. */
 const PRECEDES_VARIABLE = [...OPENS, ',', ':', '...'];
+/** Matches a name, a literal or a closing bracket. */
+const ENDS_OPERAND = /(?:[\p{ID_Continue}$'"`)\]}]|\+\+|--)$/u;
 
 export class FunctionTokens {
   readonly all: readonly string[];
   /** The index of the closing bracket, for each opening one. */
   readonly #closings = new Map<number, number>();
+  readonly #lineStarts = new Set<number>();
 
   constructor(source: string) {
-    this.all = tokensOf(source);
+    this.all = tokensOf(source, this.#lineStarts);
     const open: number[] = [];
     for (const [at, token] of this.all.entries()) {
       if (OPENS.includes(token)) open.push(at);
@@ -71,6 +74,13 @@ export class FunctionTokens {
     return this.all.slice(at, this.after(at)).filter((_, i) => this.isVariable(at + i) && isDeclared(at + i));
   }
 
+  /** Returns the variables that the object pattern at `open` takes from these properties. */
+  namesFrom(open: number, keys: readonly string[]): string[] {
+    if (this.all[open] !== '{') return [];
+    const taken = this.split(open, [',']).filter(([from]) => keys.includes(this.all[from]));
+    return taken.flatMap(([from]) => this.namesOf(this.all[from + 1] === ':' ? from + 2 : from));
+  }
+
   /** Returns the variables that any scope within the span declares or assigns. */
   declaredIn([from, to]: Span): Set<string> {
     const names = new Set<string>();
@@ -84,33 +94,38 @@ export class FunctionTokens {
     return names;
   }
 
-  /** Returns the span of the function that begins at `from`. */
-  functionAt(from: number): Span {
-    let to = from;
-    while (to < this.all.length && ![...CLOSES, ',', ';'].includes(this.all[to])) {
-      const isBody = this.all[to] === '{' && (this.all[to - 1] === ')' || this.all[to - 1] === '=>');
-      to = this.after(to);
-      if (isBody) break;
-    }
-    return [from, to];
+  /** True if the token at `at` follows a complete expression. In code without semicolons, it begins the next statement. */
+  #endsExpression(at: number): boolean {
+    const token = this.all[at];
+    if (token === undefined || [...CLOSES, ',', ';'].includes(token)) return true;
+    return this.#lineStarts.has(at) && NAME.test(token) && ENDS_OPERAND.test(this.all[at - 1]);
   }
 
-  /** Returns the variables of each parameter of the whole function, and the index at which its body begins. */
-  head(): { parameters: string[][]; body: number } {
-    if (this.all[1] === '=>') return { parameters: [[this.all[0]]], body: 2 };
+  /** Returns the span of the expression that begins at `from`, or of its first function if `isFunction` is true. */
+  expressionAt(from: number, isFunction: boolean): Span {
+    for (let at = from; ;) {
+      const isBody = this.all[at] === '{' && (this.all[at - 1] === ')' || this.all[at - 1] === '=>');
+      at = this.after(at);
+      if ((isFunction && isBody) || this.#endsExpression(at)) return [from, at];
+    }
+  }
+
+  /** Returns the indexes at which each parameter of the whole function and its body begin. */
+  head(): { parameters: number[]; body: number } {
+    if (this.all[1] === '=>') return { parameters: [0], body: 2 };
     let open = 0;
     while (open < this.all.length && this.all[open] !== '(') open = this.after(open);
     const end = this.after(open);
-    const parameters = this.split(open, [',']).map(([from]) => this.namesOf(from));
+    const parameters = this.split(open, [',']).map(([from]) => from);
     return { parameters, body: this.all[end] === '=>' ? end + 1 : end };
   }
 
   /** Returns the declarations of the block at `open` itself, each from its name to the end of its value. */
   declarationsOf(open: number): Span[] {
     if (this.all[open] !== '{') return [];
-    return this.split(open, [',', ';', ...DECLARES]).flatMap(([from, to]): Span[] => {
-      if (this.all[from - 1] === 'function') return [this.functionAt(from)];
-      return this.all[this.after(from)] === '=' ? [[from, to]] : [];
+    return this.split(open, [',', ';', ...DECLARES]).flatMap(([from]): Span[] => {
+      const isFunction = this.all[from - 1] === 'function';
+      return isFunction || this.all[this.after(from)] === '=' ? [this.expressionAt(from, isFunction)] : [];
     });
   }
 }

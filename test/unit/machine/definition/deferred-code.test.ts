@@ -53,6 +53,42 @@ test('the state and the context are followed through the variables of the handle
   expect(true, ofPlain, undefined, false);
 });
 
+test('a logger may read the data that the handler has taken from its state or context', () => {
+  const loggers = [
+    'ship(key).catch(async (error) => { await report(key, error); });',
+    'const balance = (state.get("n") ?? 0) + 1; tracer.trace("pay", async () => { await ship(key, balance); });',
+    'const order = state.get("order"), { lines } = order; async function audit() { await ship(lines.join()); } audit();',
+  ];
+  expect(false, loggers);
+  expect(false, [loggers[0]], undefined, false);
+  expect(false, ['e.forEach(async e=>{await f(n,o,e)})'], 't,e,{key:n,options:{region:o}}');
+  const ofContext = ['const { key, call } = context;', 'const key = context.key;'];
+  const logger = 'queue.add(async () => await ship(key));';
+  expect(
+    false,
+    ofContext.map((taken) => `${taken} ${logger}`),
+    'state, command, context',
+  );
+  expect(true, [
+    'const order = state.get("order"); command.forEach(async (n) => { order.total += await n; });',
+    'const { lines } = state.get("order"); command.forEach(async (n) => lines.push(await n));',
+    'const balance = () => state.get("n"); command.forEach(async (n) => ship(await n, balance()));',
+    'const orders = repositoryOf(state, key); command.forEach(async (n) => orders.save(await n));',
+    'command.forEach(async (n) => pay(call, key, await n));',
+  ]);
+});
+
+test('a statement without a semicolon ends at its line', () => {
+  expect(false, [
+    'const audit = async (line) => await ship(line)\n state.put("n", 1)\n audit(command)',
+    'const { line } = command\n state.put("n", 1)\n queue.add(async () => { await ship(line) })',
+  ]);
+  expect(true, [
+    'const later = async (n) =>\n add(await n) ||\n state\n .put("n", n)\n later(1)',
+    'const one = 1\n const add = (n) =>\n state.put("n", n)\n limit(async () => add(await one))',
+  ]);
+});
+
 test('strings, templates, regular expressions, comments and the names of properties do not count', () => {
   const bodies = [
     `return ['await', "we await (it)"];`,
