@@ -3,7 +3,7 @@
  *
  * A value that ends while a timer is due is *held*: callers no longer find it, but it stays stored until that timer has
  * fired. So is a timer that would otherwise overtake it. A running timer sees every stored value, whereas indexes and
- * subscriptions learn of the end at once.
+ * subscriptions learn of the end at once. A watch reports only the removal.
  *
  *   in the order of expiry   value   timer   timer │ value   lock      timer
  *                            removed due     due   │ held    removed   held

@@ -44,7 +44,7 @@ export interface RangeAnswer {
 }
 
 export interface HistoryChange extends RangeEntry {
-  /** CHANGE_PUT, CHANGE_DELETE or CHANGE_EXPIRY. */
+  /** CHANGE_PUT, CHANGE_DELETE, CHANGE_EXPIRY or CHANGE_HELD. */
   kind: number;
 }
 

@@ -170,6 +170,8 @@ export const ENTRY_HEADER_BYTES = 16;
 export const CHANGE_PUT = 1;
 export const CHANGE_DELETE = 2;
 export const CHANGE_EXPIRY = 3;
+/** A value has ended, but stays stored for an earlier timer (machine/kv/timer-order). Its removal is another change. */
+export const CHANGE_HELD = 4;
 
 /**
  * The maximum size of a range or history reply. Building one of this size takes about 0.1 ms, and longer ones would

@@ -86,6 +86,23 @@ test('advance moves the calendar for good, and resolves when every due timer has
   assert.equal(await cluster.read('date', 0), [1, 1]);
 });
 
+test('a watch reports once that a value has expired, also if the value was held for a timer', async () => {
+  using modules = new MachineModules();
+  const machine = modules.define(`state: 'store', query() {}, onTimer() {},
+    apply(state, name, { setTimer }) { state.put(name, 1, { ttlMs: ${2 * HOUR} }); setTimer('t', ${HOUR}); }`);
+  await using cluster = await openTestCluster<UntypedMachine>({ machine });
+  const changes = kv(cluster, { machineValues: true, prefix: '{k}' }).watch('');
+  await cluster.propose('k', 'held');
+  await cluster.advance(3 * HOUR);
+  await cluster.propose('k', 'last');
+  const seen: unknown[] = [];
+  for await (const change of changes) {
+    if (change.type === 'put' && change.key === 'last') break;
+    seen.push(change.type === 'delete' && change.isExpired ? 'expiry' : change.type);
+  }
+  assert.equal(seen, ['put', 'expiry']);
+});
+
 test("advance moves Date.now() of a machine without timers, but not the dates of the store's keys", async () => {
   using modules = new MachineModules();
   const machine = modules.define('init: () => ({}), apply: () => Date.now(), query() {}');
