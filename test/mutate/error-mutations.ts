@@ -3,6 +3,7 @@ import { type Mutation, m } from './mutation.ts';
 
 const REPLIES = 'machine/definition/typed-replies';
 const WATCH = 'machine/environment/promise-watch';
+const CHAINS = 'machine/environment/promise-chains';
 const DEFERRED = 'machine/definition/deferred-code';
 const REFUSALS = ['unit/machine/definition/refusal'];
 const PROMISES = ['unit/machine/environment/promise-watch'];
@@ -35,8 +36,9 @@ export const ERROR_MUTATIONS: readonly Mutation[] = [
     REFUSALS,
   ),
   m('machine/hosting/raw-queries', 'isRefusal(thrown)', 'true', "errors: a raw query's exception is shown", REFUSALS),
-  m(WATCH, 'chained.add(this)', '0', 'errors: a returned promise counts as not chained', PROMISES),
-  m(WATCH, 'chained.add(parent)', '0', 'errors: an awaited promise counts as not chained', PROMISES),
+  m(CHAINS, 'link(promise, UNKNOWN)', 'link(promise, {})', 'errors: a returned promise counts as not caught', PROMISES),
+  m(CHAINS, 'this.link(parent, UNKNOWN)', '0', 'errors: an awaited promise counts as not caught', PROMISES),
+  m(CHAINS, "[Promise, 'all'],", '', 'errors: a bug in Promise.all commits half', PROMISES),
   m(WATCH, '|| isVerdict(reason)', '', 'errors: a caught refusal commits half', PROMISES),
   m(WATCH, 'rules >= UNHANDLED_REJECTIONS_FROM', 'true', 'errors: old rejections replay as caught', PROMISES),
   m(WATCH, '|| isNoted(reason)', '', "errors: the state's error in a chained promise commits half", PROMISES),

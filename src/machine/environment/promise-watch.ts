@@ -1,7 +1,7 @@
 /**
  * Finds the exception that an `async` function has turned into a rejected promise while a handler ran. A rejection counts
- * if nothing is chained to its promise, or if its reason is a verdict on the call. A logger's failure differs between
- * replicas, but its program catches it.
+ * if its chain of promises ends in no catch, or if its reason is a verdict on the call. A logger's failure differs
+ * between replicas, but its program catches it.
  *
  *   begin ─▶ the handler, whose new promises are noted ─▶ throwRejection ─▶ end
  */
@@ -9,6 +9,7 @@ import { type InspectOptions, inspect } from 'node:util';
 import { promiseHooks } from 'node:v8';
 import { type Context, createContext, runInContext, Script } from 'node:vm';
 import { UNHANDLED_REJECTIONS_FROM } from '../../base/rules.ts';
+import { followForwarders, PromiseChains } from './promise-chains.ts';
 import { isUnreplicated } from './unreplicated.ts';
 
 /** Only one handler runs at a time, so all machines of a thread share these. */
@@ -18,7 +19,7 @@ let removeHook: (() => void) | undefined;
 let keepsHook = false;
 /** False under earlier rules, for which every rejection counts. */
 let notesChains = false;
-const chained = new WeakSet<object>();
+let chains: PromiseChains | undefined;
 /** What the state and the context have thrown since `beginPromiseWatch`. A loop of caught errors must hold no memory. */
 let verdicts: { objects: WeakSet<object>; others: Set<unknown> } | undefined;
 
@@ -46,15 +47,16 @@ export function withVerdicts<Given extends unknown[], Result>(
 const isNoted = (reason: unknown): boolean =>
   verdicts !== undefined && (verdicts.objects.has(reason as object) || verdicts.others.has(reason));
 
-/**
- * `return promise` in an `async` function chains to that promise only after the handler has ended, but reads its `then` at
- * once. So does every other way to chain, except `await`, which shows as the parent of a new promise.
- */
+/** Returns the chains of the running handler, if its rules have them. */
+const currentChains = (): PromiseChains | undefined =>
+  isWatching && notesChains ? (chains ??= new PromiseChains()) : undefined;
+
+/** Every way to chain to a promise reads its `then` at once, except `await`. */
 const NOTED_THEN: PropertyDescriptor & ThisType<object> = {
   configurable: true,
   get() {
-    chained.add(this);
-    return Reflect.get(Object.getPrototypeOf(this), 'then', this);
+    const then = Reflect.get(Object.getPrototypeOf(this), 'then', this);
+    return currentChains()?.follow(this, then) ?? then;
   },
   set(value: unknown) {
     Object.defineProperty(this, 'then', { value, writable: true, enumerable: true });
@@ -63,10 +65,19 @@ const NOTED_THEN: PropertyDescriptor & ThisType<object> = {
 
 function note(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
   if (!isWatching) return;
-  if (notesChains && parent !== undefined) chained.add(parent);
+  if (parent !== undefined) currentChains()?.noteChild(parent);
   if (isUnreplicated()) return;
   (created ??= []).push(promise);
   if (notesChains) Reflect.defineProperty(promise, 'then', NOTED_THEN);
+}
+
+function installHook(): () => void {
+  const stop = promiseHooks.onInit(note);
+  const restore = followForwarders(currentChains);
+  return () => {
+    stop();
+    restore();
+  };
 }
 
 /** The hook stays if `ownsThread` is true. On an application's thread, it would slow every promise. */
@@ -74,13 +85,14 @@ export function beginPromiseWatch(ownsThread: boolean, rules: number): void {
   isWatching = true;
   notesChains = rules >= UNHANDLED_REJECTIONS_FROM;
   if (removeHook !== undefined) return;
-  removeHook = promiseHooks.onInit(note) as () => void;
+  removeHook = installHook();
   keepsHook = ownsThread;
 }
 
 export function endPromiseWatch(): void {
   isWatching = false;
   created = undefined;
+  chains = undefined;
   verdicts = undefined;
   if (keepsHook) return;
   removeHook?.();
@@ -94,10 +106,8 @@ export function throwRejection(isVerdict: (reason: unknown) => boolean): void {
   isWatching = false;
   const rejected = created?.filter(isRejected) ?? [];
   if (rejected.length === 0) return;
-  // Reading the reasons chains to the promises.
-  const areCaught = rejected.map((promise) => chained.has(promise));
   for (const [at, reason] of reasonsOf(rejected).entries())
-    if (!areCaught[at] || isVerdict(reason) || isNoted(reason)) throw reason;
+    if (chains?.isCaught(rejected[at]) !== true || isVerdict(reason) || isNoted(reason)) throw reason;
 }
 
 const STATE_ONLY: InspectOptions = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };

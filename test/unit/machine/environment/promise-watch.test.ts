@@ -53,6 +53,21 @@ const CATCHES: ((ship: () => Promise<never>) => unknown)[] = [
     (method) => (ship: () => Promise<never>) => (Promise[method] as typeof Promise.all)([ship()]).catch(ignore),
   ),
   (ship) => Promise.try(ship).catch(ignore),
+  (ship) => ship().then(ignore).then(ignore).catch(ignore),
+  (ship) => Promise.all([ship().catch(ignore), 1]),
+  (ship) => Promise.all(Iterator.from([1, 2]).map(() => ship().catch(ignore))),
+  (ship) => Promise.any([ship(), 1]),
+  (ship) => Promise.allSettled([Promise.all([ship().finally(ignore)])]),
+  (ship) => (async () => Promise.race([ship(), new Promise(ignore)]))().catch(ignore),
+  async (ship) => {
+    try {
+      await Promise.all([ship(), ship()]);
+    } catch {}
+  },
+  (ship) => {
+    const shipped = ship();
+    return unreplicated(() => shipped.then(ignore).catch(ignore));
+  },
   (ship) => {
     const shipped = ship();
     return unreplicated(() => shipped.catch(ignore));
@@ -96,6 +111,51 @@ test('a rejection to which nothing is chained is a bug, whatever else has been c
   for (const catches of CATCHES) {
     const replica = replicaOf(() => [catches(down), bug(), catches(down)]);
     throws(() => replica.propose('k', 0), { code: 'ERR_SYNOD_MACHINE_BUG', machineCode: 'FORGOTTEN' });
+  }
+});
+
+/** The ways to chain to a promise that only pass its rejection on. */
+const FORWARDS: ((failed: Promise<never>) => Promise<unknown>)[] = [
+  (failed) => Promise.all([1, Promise.resolve(), failed, failed]),
+  (failed) => Promise.all([failed]).then(ignore),
+  (failed) => Promise.race([failed]),
+  (failed) => failed.then(ignore),
+  (failed) => failed.finally(ignore),
+  (failed) => {
+    const logged = down();
+    const next = failed.then(ignore);
+    logged.catch(ignore);
+    return next;
+  },
+];
+
+test('a rejection whose chain ends in no catch is a bug, and undoes the writes before it', () => {
+  const check = (): void => {
+    for (const forwards of FORWARDS)
+      for (const catches of CATCHES) {
+        let last: Promise<unknown> | undefined;
+        let stored: unknown;
+        const replica = replicaOf((state) => {
+          stored = state.get('n');
+          if (last !== undefined) return;
+          state.put('n', 1);
+          catches(down);
+          last = forwards(failing(Object.assign(new TypeError(), { code: 'FORWARDED' })));
+          catches(down);
+        });
+        throws(() => replica.propose('k', 0), { machineCode: 'FORWARDED' }, String(forwards));
+        replica.read('k');
+        strictEqual(stored, undefined);
+      }
+  };
+  const { all } = Promise;
+  check();
+  strictEqual(Promise.all, all, "the application's thread keeps its own methods");
+  const uninstall = installEnvironment(undefined);
+  try {
+    check();
+  } finally {
+    uninstall();
   }
 });
 

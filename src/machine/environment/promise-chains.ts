@@ -1,0 +1,83 @@
+/**
+ * Records where each promise of a handler would pass a rejection, because no callback runs before the handler has ended.
+ *
+ *   a promise ─▶ `then` without a catch, `finally`, `all`, `race` ─▶ another promise
+ *             ─▶ `catch`, `allSettled`, `any` ─▶ a function, which catches it
+ *             ─▶ `await` or `return` in an async function ─▶ unknown, which counts as a catch
+ */
+import { isUnreplicated } from './unreplicated.ts';
+
+/** The promise or function that receives a rejection. */
+interface Link {
+  to: object;
+}
+
+/** V8 shows neither a `try` around an `await`, nor which promise is resolved with another. */
+const UNKNOWN = (): void => {};
+
+/** The chains of one handler. */
+export class PromiseChains {
+  readonly #links = new Map<object, Link[]>();
+  /** The second argument of the latest call of `then`. */
+  lastCatch: object | undefined = undefined;
+  #isInThen = false;
+
+  link(from: object, to: object): Link {
+    const link = { to };
+    this.#links.getOrInsert(from, []).push(link);
+    return link;
+  }
+
+  /** Outside `then`, only `await` gives a new promise a parent. The promises of `unreplicated` are not followed. */
+  noteChild(parent: object): void {
+    if (!this.#isInThen || isUnreplicated()) this.link(parent, UNKNOWN);
+  }
+
+  /** Returns a replacement for `then`. A promise that is resolved with this one reads `then` now, but calls it later. */
+  follow(promise: object, then: Promise<unknown>['then']): Promise<unknown>['then'] {
+    const link = this.link(promise, UNKNOWN);
+    return (onFulfilled, onRejected) => {
+      this.#isInThen = true;
+      try {
+        const next = then.call(promise, onFulfilled, onRejected);
+        link.to = this.lastCatch = typeof onRejected === 'function' ? onRejected : next;
+        return next as never;
+      } finally {
+        this.#isInThen = false;
+      }
+    };
+  }
+
+  isCaught(promise: object): boolean {
+    const reached = new Set([promise]);
+    for (const receiver of reached) {
+      const links = this.#links.get(receiver);
+      if (links === undefined && typeof receiver === 'function') return true;
+      for (const { to } of links ?? []) reached.add(to);
+    }
+    return false;
+  }
+}
+
+/** These give `then` a function that only passes the rejection on to their result. */
+const FORWARDERS = [
+  [Promise, 'all'],
+  [Promise, 'race'],
+  [Promise.prototype, 'finally'],
+] as const;
+
+/** Replaces the methods that forward a rejection, and returns a function that puts them back. */
+export function followForwarders(current: () => PromiseChains | undefined): () => void {
+  const originals = FORWARDERS.map(([target, name]) => Reflect.get(target, name));
+  for (const [at, [target, name]] of FORWARDERS.entries())
+    Reflect.set(target, name, function (this: unknown, input: unknown): unknown {
+      const chains = current();
+      const before = chains?.lastCatch;
+      const result = originals[at].call(this, input);
+      if (chains?.lastCatch !== undefined && chains.lastCatch !== before) chains.link(chains.lastCatch, result);
+      return result;
+    });
+  return () => {
+    for (const [at, [target, name]] of FORWARDERS.entries()) Reflect.set(target, name, originals[at]);
+  };
+}
