@@ -11,15 +11,21 @@ import { dataFileMode } from '../platform/private-files.ts';
 import { syncDirectory, syncHandle } from '../platform/sync-path.ts';
 import { mintId, unwritable } from '../storage/datadir/files.ts';
 import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
+import { supersedes } from './replaced-file.ts';
 
 /** An unfinished file that has not been written for this long was left by a process that ended. */
 const ABANDONED_MS = 600_000;
 
 /**
  * Writes `parts` to a path or a stream, and leaves the stream open. Resolves with the number of bytes written. Rejects
- * with ERR_SYNOD_BACKUP if the backup's last line is missing.
+ * with ERR_SYNOD_BACKUP if the backup's last line is missing. A file that the backup does not supersede is renamed, which
+ * `warn` reports.
  */
-export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: string | Writable): Promise<number> {
+export async function writeBackup(
+  parts: AsyncIterable<Uint8Array>,
+  target: string | Writable,
+  warn?: (text: string) => void,
+): Promise<number> {
   if (!isTarget(target))
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
@@ -35,7 +41,7 @@ export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: stri
     }
     if (endOf(tail, bytes) === undefined) throw cutShort('The backup');
   }
-  if (typeof target === 'string') await writeFile(whole(), findFile(resolve(target)));
+  if (typeof target === 'string') await writeFile(whole(), findFile(resolve(target)), warn);
   else await pipeline(whole, target, { end: false }).catch(refuseUnread);
   return bytes;
 }
@@ -73,10 +79,11 @@ function describeFailure(path: string, cause: unknown): SynodError {
   return new SynodError('ERR_SYNOD_DIRECTORY', `${path}: the name is too long. Choose a shorter one.`, { cause });
 }
 
-async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promise<void> {
+async function writeFile(parts: AsyncIterable<Uint8Array>, path: string, warn?: (text: string) => void): Promise<void> {
   removeAbandoned(path);
   // Backups to one path can overlap, and would mix their bytes in a common file.
-  const unfinished = `${path}.${mintId()}.part`;
+  const name = `${path}.${mintId()}`;
+  const unfinished = `${name}.part`;
   let file: FileHandle | undefined;
   try {
     // A backup holds all the data, so it must not be more readable than the file that it replaces.
@@ -84,6 +91,12 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
     for await (const part of parts) await file.writeFile(part);
     await syncHandle(file);
     await file.close();
+    if (!supersedes(unfinished, path)) {
+      renameOver(path, `${name}.kept`);
+      warn?.(
+        `${path} was not an earlier backup of this cluster, so it is kept as ${name}.kept. Delete it if you do not need it.`,
+      );
+    }
     renameOver(unfinished, path);
     syncDirectory(dirname(path));
   } catch (error) {

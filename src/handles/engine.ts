@@ -88,11 +88,12 @@ export class Engine extends Handle {
   /**
    * Writes a backup of all shards to a file or a stream. Each shard includes everything acknowledged before the call,
    * but different shards are captured at different moments. `restore` creates a new cluster from the backup.
+   * It replaces only an earlier backup of this cluster, and renames any other file at `target`, with a warning.
    *
    * @returns The number of bytes written.
    */
   backup(target: string | Writable, options?: BackupOptions): Promise<number> {
-    return writeBackup(this.backupParts(options), target);
+    return writeBackup(this.backupParts(options), target, (text) => this.#coordinator.reporter.warn(text));
   }
 
   /** @internal Like `backup`, but yields the backup's bytes in chunks. */

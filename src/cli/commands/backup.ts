@@ -26,6 +26,7 @@ export const BACKUP: Command = {
     '- The backup holds every write acknowledged before it began.',
     '- The cluster keeps accepting writes, so the shards are captured at different moments.',
     '- The file gets its final name only when it is complete. To create a new cluster from it, run synod restore.',
+    '- It replaces an earlier backup of the same cluster. Any other file of that name is renamed to <file>.<number>.kept.',
     '- To back up a stopped node, pass --directory.',
     '- To get an earlier state of a stopped node, add --until with a time. synod log inspect shows the earliest one.',
   ],
@@ -80,8 +81,9 @@ async function backUp(values: FlagValues, file: string, output: Writable): Promi
       until = new Date(timeMs).toISOString();
     },
   });
-  const bytes = await writeBackup(counted(parts), file === '-' ? output : file);
-  if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
+  const warn = (text: string): void => console.error(`warning: ${text}`);
+  const bytes = await writeBackup(counted(parts), file === '-' ? output : file, warn);
+  if (messageLosses !== undefined) warn(describeMessageLosses(messageLosses));
   if (isJson)
     new Console(file === '-' ? process.stderr : output).log(JSON.stringify({ file, bytes, until, messageLosses }));
   else if (file !== '-')

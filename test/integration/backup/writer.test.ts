@@ -17,8 +17,10 @@ import { join } from 'node:path';
 import { PassThrough, Writable } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { takeBackup } from '../../../src/backup/take.ts';
 import { writeBackup } from '../../../src/backup/writer.ts';
-import { backupOf, KvShard } from '../../support/backup-kit.ts';
+import type { Slot } from '../../../src/base/types.ts';
+import { backupOf, CLUSTER, collect, KvShard, SLOT, sourceOf } from '../../support/backup-kit.ts';
 import { codeOf } from '../../support/error-codes.ts';
 import { withPnpHandles } from '../../support/pnp-handles.ts';
 
@@ -33,14 +35,45 @@ async function* inParts(bytes: Uint8Array, size = 1000): AsyncGenerator<Uint8Arr
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
+/** Returns a backup of a cluster whose shards are at these slots. */
+function backupAt(slots: number[], clusterId = CLUSTER): Promise<Uint8Array> {
+  const source = sourceOf(
+    slots.map(() => new KvShard()),
+    { clusterId },
+  );
+  const image = async (shard: number) => ({ ...(await source.image(shard, SLOT)), slot: slots[shard] as Slot });
+  return collect(takeBackup({ ...source, image }));
+}
+
 test('a complete backup replaces the previous file, and a truncated one leaves it unchanged', async ({ root }) => {
   const backup = await backupOf(new KvShard({ a: '1' }));
   const path = join(root, 'nightly');
-  writeFileSync(path, 'yesterday');
+  const yesterday = Buffer.from(await backupAt([SLOT - 1]));
+  writeFileSync(path, yesterday);
   assert.is(await codeOf(writeBackup(inParts(backup.subarray(0, -5)), path)), 'ERR_SYNOD_BACKUP');
-  assert.equal([readdirSync(root), readFileSync(path, 'utf8')], [['nightly'], 'yesterday']);
+  assert.equal([readdirSync(root), readFileSync(path)], [['nightly'], yesterday]);
   assert.is(await writeBackup(inParts(backup), path), backup.length);
   assert.equal([readdirSync(root), Buffer.compare(readFileSync(path), backup)], [['nightly'], 0]);
+});
+
+test('a backup keeps a file that is not an earlier backup of its cluster, and names it', async ({ root }) => {
+  const path = join(root, 'nightly');
+  const backup = await backupAt([5, 5]);
+  const others = [await backupAt([1, 1], CLUSTER + 1), await backupAt([4, 6]), Buffer.from('members: 1@a:7101\n')];
+  const obsolete = [await backupAt([5, 5]), await backupAt([5, 4]), Buffer.alloc(0)];
+  for (const old of [...others, ...obsolete]) {
+    writeFileSync(path, old);
+    const warnings: string[] = [];
+    await writeBackup(inParts(backup), path, (text) => warnings.push(text));
+    assert.is(Buffer.compare(readFileSync(path), backup), 0);
+    assert.is(warnings.length, others.includes(old) ? 1 : 0);
+    for (const warning of warnings) {
+      const kept = /kept as (.*\.kept)/.exec(warning)?.[1] as string;
+      assert.is(Buffer.compare(readFileSync(kept), old), 0);
+      rmSync(kept);
+    }
+    assert.equal(readdirSync(root), ['nightly']);
+  }
 });
 
 test('a backup that overlaps another one to the same path leaves a whole file', async ({ root }) => {
