@@ -93,10 +93,11 @@ for (const [name, [key, other, fields]] of Object.entries(STATES))
 
     const asOf013 = async (body: Uint8Array) => latin1(await node.post(target, body, { 'synod-level': '5' }));
     assert.is(await asOf013(keyed(key, one, true)), '\0bob\x01');
-    assert.not.match(await asOf013(marked(kv.delete(key))), 'Upgrade');
-    for (const value of values) assert.match(await asOf013(value), 'Upgrade the command line');
+    for (const value of [...values, marked(kv.delete(key)), marked(kv.get(key))])
+      assert.match(await asOf013(value), 'Upgrade the command line');
     db.inBytes.rollout.knownRules.fill(RULES_13);
     assert.is(await asOf013(keyed(other, one, true)), '\0ann\x01', 'during the upgrade');
+    assert.not.match(await asOf013(marked(kv.delete(key))), 'Upgrade');
   });
 
 for (const [name, codec] of Object.entries({ json, 'json.of': ANY_JSON }))
