@@ -253,7 +253,8 @@ export function textKeys(prefix: string): Keyspace {
 const isRecipeKey = (key: Uint8Array): boolean => RECIPES.every((byte, at) => key[at] === byte);
 const latin1Route = (key: Uint8Array): string => Buffer.from(key.subarray(0, ROUTE_CHARACTERS)).toString('latin1');
 const routeOfBytes = (key: Uint8Array): string => (isUtf8(key) ? readUtf8(key) : latin1Route(key));
-const spreadRoute = (name: string, key: AnyKey): string => `${name}/${key}`.slice(0, ROUTE_CHARACTERS);
+/** The cut may fall inside an emoji. Its half has always been hashed as U+FFFD. */
+const spreadRoute = (name: string, key: AnyKey): string => `${name}/${key}`.slice(0, ROUTE_CHARACTERS).toWellFormed();
 
 /**
  * Splits a key that a recipe (such as a lock or queue) has stored into the recipe's kind, the instance's name, and the

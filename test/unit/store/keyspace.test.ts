@@ -83,4 +83,9 @@ test('the route of a stored key is the route under which it was written', () => 
     assert.is(routeOfStoredKey(bytes.encode(key)), bytes.route(key));
 });
 
+test('a long key of a rate limiter has a valid route, in the shard in which it has always been', () => {
+  const start = 'k'.repeat(251);
+  assert.is(recipeKeys('rate', 'api').route(`${start}😀`), `api/${start}\ufffd`);
+});
+
 test.run();
