@@ -13,7 +13,7 @@ const EXAMPLE_LENGTH_MAX = 80;
  * that check is impossible.
  */
 export const SINGLE_SHARD_WARNING =
-  'The cluster had one shard, so keys written under another routing key could not be detected. Each key is now in the shard of its own name.';
+  'The cluster had one shard. Keys of the store that are used together now need the same hash tag, and a raw command of the store needs its own key as the routing key.';
 
 export function cannotReshard(reason: string, cause?: unknown): SynodError {
   const message = `The shard count cannot be changed: ${reason} Nothing was changed.`;
