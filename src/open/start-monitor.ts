@@ -51,7 +51,8 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
       const address = formatAddress(entries[at] as Address);
       return { ...row, address, ...(clockOffsetMs !== undefined && { clockOffsetMs }) };
     });
-    return { ...seen, nodes, abandonedReshards: node.rolling?.abandonedAttempts ?? 0 };
+    const isInstallRefused = node.rollout?.install?.refusal !== undefined;
+    return { ...seen, nodes, isInstallRefused, abandonedReshards: node.rolling?.abandonedAttempts ?? 0 };
   };
   const source: MonitorSource = {
     ...{ cluster: config.cluster, kind: 'node', canBreak: false, observe },

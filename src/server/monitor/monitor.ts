@@ -24,6 +24,7 @@ import { joined } from './faults.ts';
 import { assessHealth, isCutOff } from './health.ts';
 import { addToHistory, emptyHistory } from './history.ts';
 import { indexProblem, withIndexes } from './index-health.ts';
+import { withInstall } from './install-health.ts';
 import { withLoad } from './load-health.ts';
 import { withMemory } from './memory-health.ts';
 import { withMessages } from './message-health.ts';
@@ -58,6 +59,7 @@ export interface Observation {
   isRemoved?: boolean;
   isExcluded?: boolean;
   isPaused?: boolean;
+  isInstallRefused?: boolean;
   /** True if the node has just started, and has yet to reach some member for the first time. */
   isConnecting?: boolean;
 }
@@ -103,6 +105,8 @@ export class Monitor {
   #messagesSince: number | undefined;
   /** Since when an index does not fit or has unsortable values. */
   #indexesSince: number | undefined;
+  /** Since when keys of the store keep the machine from being installed. */
+  #installSince: number | undefined;
   /** Since when a voter lags or calls are refused. */
   #loadSince: number | undefined;
   /** Since when the clocks differ. */
@@ -214,7 +218,8 @@ export class Monitor {
       this.#note([{ at, level: 'warn', text: 'an attempt to reshard was abandoned' }]);
     this.#abandonedReshards = abandonedReshards;
     this.#indexesSince = indexProblem(indexes) !== undefined ? (this.#indexesSince ?? at) : undefined;
-    const ofIndexes = withIndexes(health, indexes, this.#indexesSince ?? at);
+    this.#installSince = observation.isInstallRefused === true ? (this.#installSince ?? at) : undefined;
+    const ofIndexes = withIndexes(withInstall(health, this.#installSince), indexes, this.#indexesSince ?? at);
     const ofState = withMemory(ofIndexes, memory, this.#memorySince ?? at);
     this.#memorySince = ofState === ofIndexes ? undefined : (this.#memorySince ?? at);
     const ofMessages = withMessages(ofState, messages, this.#messagesSince ?? at);

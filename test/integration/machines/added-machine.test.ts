@@ -120,6 +120,10 @@ test('nodes keep serving a key that is written during the deployment, and instal
   }
   assert.is(warnings.filter((text) => NAMES_KEY.test(text)).length, 3);
   await rejects(nodes[0].propose('acme', 1, { timeout: 1 }), { code: 'ERR_SYNOD_UPGRADING', message: NAMES_KEY });
+  const summary = async (): Promise<string> => (await fetch(new URL('/overview', nodes[0].clientUrl))).text();
+  const refused = await summary();
+  assert.match(refused, /the machine cannot be installed.*keys that begin with/);
+  assert.not.match(refused, /acme/);
 
   // The way back is open.
   await start(2, 'kv');
@@ -131,6 +135,7 @@ test('nodes keep serving a key that is written during the deployment, and instal
   await kv(client).delete(KEY);
   await nodes[1].propose('acme', 5);
   await until(() => nodes.every((node) => node.status().machine.isInstalled));
+  assert.not.match(await summary(), /cannot be installed/);
   // The client has connected while such keys were the store's, and learns otherwise when it connects again.
   assert.is(await kv(client).count('app:'), 1);
   for (const handle of [...nodes, client]) assert.equal(await keysOf(handle), [`app:${KEY}`]);
