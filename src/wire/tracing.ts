@@ -37,7 +37,7 @@ export interface CallTrace {
   calls: number;
   /** The duration of the call in milliseconds. It is set once the call has settled. */
   durationMs?: number;
-  /** Why the call failed. It is absent if the call succeeded. */
+  /** Why the call failed. It is absent if the call got a reply, even one with a handler's refusal or bug. */
   error?: SynodError;
 }
 
