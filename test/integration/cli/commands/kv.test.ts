@@ -89,6 +89,13 @@ test('increment adds to decimal and binary numbers and rejects other values', as
   assert.match((await run(['increment', 'n'])).stderr, /is not a number/);
 });
 
+test('increment writes no binary number to a shard whose store a node of 0.13 has not raised', async () => {
+  const machine = new MachineCalls(createMachine({ groupId: 0, replicaIndex: 0 }));
+  target.answer = async (bytes) => machine.apply(bytes);
+  assert.match((await run(['increment', 'n'])).stderr, 'ERR_SYNOD_UPGRADING');
+  assert.is(kv.decodeReply(machine.query(kv.get('n'))).status, 'notFound');
+});
+
 test('a reply from a machine other than kv is reported as a usage error', async () => {
   target.answer = async () => Uint8Array.of(1, 2);
   const { code, stderr } = await run(['get', 'k']);
