@@ -111,6 +111,19 @@ test('an upgraded node reports once that the new rules have begun, and a new or 
   for (const stored of [RULES_06, LATEST_LEVEL]) assert.equal(await reportsFrom(stored), [0, 0, 0, 0]);
 });
 
+test('a node that joins during an upgrade reports the new rules too', async () => {
+  const reportsBeside = async (peerRules: number, storedRules = RULES_06): Promise<number> => {
+    let reports = 0;
+    const { rollout, announced } = await rolloutOf({}, 1, storedRules, () => void reports++);
+    rollout.onHandshake(1, { ...announced, rules: peerRules, activeRules: RULES_13 });
+    for (const rules of [LATEST_LEVEL, LATEST_RULES]) rollout.onRules(0, rules);
+    return reports;
+  };
+  assert.is(await reportsBeside(RULES_13 + 1), 1);
+  assert.is(await reportsBeside(LATEST_RULES), 0);
+  assert.is(await reportsBeside(RULES_13 + 1, LATEST_LEVEL), 0);
+});
+
 test('a later release is accepted until it has switched to its own rules', async () => {
   const { rollout, deployment, setup, announced } = await rolloutOf();
   const later = { rules: 9, activeRules: 9 };
