@@ -267,9 +267,13 @@ export class Handshake {
 
   #refusedByPeer(hello: Hello): void {
     this.#peer ??= hello;
-    const reason = hello.refusal as Reason;
+    const { self } = this.#ports;
+    // A member that bootstraps after losing its disk may get another default count. Its loss is the cause to report.
+    const isLost =
+      hello.refusal === 'shards' && helloViolation(self, hello, this.#expect(hello)) === 'wrongIncarnation';
+    const reason = isLost ? 'wrongIncarnation' : (hello.refusal as Reason);
     const conflict = reason === 'machine' && this.#step === 3 ? this.#machines.judge(this.#peer) : undefined;
-    this.#fail(conflict?.reason ?? reason, conflict?.detail ?? describeHello(hello, this.#ports.self, reason), true);
+    this.#fail(conflict?.reason ?? reason, conflict?.detail ?? describeHello(hello, self, reason), !isLost);
     this.line.stream.destroy();
   }
 
@@ -344,7 +348,7 @@ function describeHello(hello: Hello, self: Self, reason: Reason): string {
         'restored from different backups or with different --shards'
       );
     case 'shards':
-      return `node ${hello.nodeId} has ${plural(hello.shards, 'shard')}, node ${own.nodeId} has ${own.shards}; in a new cluster an omitted count follows workers, so set shards on every node and empty the new directories`;
+      return `node ${hello.nodeId} has ${plural(hello.shards, 'shard')}, node ${own.nodeId} has ${own.shards}; a node that has lost its data must rejoin, and in a new cluster an omitted count follows workers, so set shards on every node and empty the new directories`;
     case 'oldBoot':
       return `node ${hello.nodeId} reports boot counter ${hello.bootCounter}`;
     case 'wrongIncarnation':

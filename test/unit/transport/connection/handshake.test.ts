@@ -110,6 +110,22 @@ for (const [reason, options, by] of REFUSED) {
   });
 }
 
+test('a member with a new directory and another count is reported for its directory, whoever dials', async () => {
+  const lost = { incarnation: 7, shards: 1 };
+  const [dialed, dialing] = [shake({ acceptor: identity(2, lost) }), shake({ dialler: identity(1, lost) })];
+  await Promise.all([settled(dialed), settled(dialing)]);
+  for (const { failure } of [dialed.dialling, dialing.accepting])
+    assert.equal([failure?.reason, failure?.isByPeer], ['wrongIncarnation', false]);
+  assert.match(dialed.accepting.failure?.detail ?? '', 'must rejoin');
+});
+
+test('the first nodes of a cluster are refused for their different counts', async () => {
+  const expect = (nodeId: number): Expected => ({ nodeId, incarnation: 0, bootCounter: 0 });
+  const both = shake({ acceptor: identity(2, { shards: 1 }), expect });
+  await settled(both);
+  assert.equal([both.dialling.failure?.reason, both.dialling.failure?.isByPeer], ['shards', true]);
+});
+
 const STAMPED = { stamp: { mark: 3, beat: 0, isVerified: true }, starts: [{ start: 5, mark: 3, beat: 0 }] };
 /** Has seen a later start of node 1. */
 const knowsBetter = (nodeId: number): Expected | undefined =>
