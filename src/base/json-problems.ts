@@ -32,8 +32,9 @@ export function isNoDouble(text: string, value: number): boolean {
   const digits = significantDigits(text) ?? '';
   const { length } = digits;
   if (length >= PRECISION_MAX || INTEGER.test(text) || !Number.isFinite(value)) return true;
-  // RapidJSON prints any digits that read back as the double. No library gets those of a whole number wrong.
-  if (length > EXACT_DIGITS && length <= DOUBLE_DIGITS) return Number.isInteger(value) && Math.abs(value) <= 2 ** 53;
+  // RapidJSON prints any digits that read back as the double. A whole number of that length may be an id.
+  const mayBeId = Number.isInteger(value) && Math.abs(value) <= 10 ** DOUBLE_DIGITS;
+  if (length > EXACT_DIGITS && length <= DOUBLE_DIGITS && !mayBeId) return false;
   // Any other digits must be the double's own. C rounds a final 5 to even, and `toPrecision` always up.
   const digitsOf = (count: number): string | undefined => significantDigits(value.toPrecision(count));
   return digits !== digitsOf(length) && `${digits}5` !== digitsOf(length + 1);

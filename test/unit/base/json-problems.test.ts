@@ -28,6 +28,13 @@ test('a double is accepted with the digits that real libraries have printed', ()
   for (const [library, texts] of Object.entries(printed)) assert.is(problemOf(`[${texts}]`), undefined, library);
 });
 
+test('a whole number of up to 17 digits is not rounded, however it is written', () => {
+  for (const text of ['9007199254740995.0', '-12345678901234567.00', '1.2345678901234567e16', '99999999999999999.0'])
+    assert.match(String(problemOf(text)), 'would be rounded', text);
+  for (const text of ['9007199254740996.0', '-12345678901234568.00', '1.2345678901234568e+16', '9.876543210987654e16'])
+    assert.is(problemOf(text), undefined, text);
+});
+
 test('a number that no double stands for is found', () => {
   const long = ['9007199254740993', '-1234567890123456789', '9007199254740993.0', '0.1234567890123456789'];
   for (const text of [...long, '1.0000000000000001', '1E400', '-1e-400', '3e-324'])
