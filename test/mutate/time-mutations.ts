@@ -91,16 +91,21 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     'a read returns a key long after its date',
     GUARD_TESTS,
   ),
-  m(GUARD, ' || calendarEnd > this.#firstFreshSlot', '', 'a read at a node with a wrong clock never ends', GUARD_TESTS),
   m(
     GUARD,
-    'applier.takeEarliestDate();\n        applier.queries.run',
-    'applier.queries.run',
-    "a read is refused for another's key",
+    'calendarEnd > this.#firstFreshSlot',
+    'false',
+    'a read at a node with a wrong clock never ends',
     GUARD_TESTS,
   ),
+  m('replica/requests/read-queue', 'this.#dates?.beginRun();', '', "a read runs twice for another's key", GUARD_TESTS),
+  m(GUARD, 'Date(this.#driver.clockLeadMs)', 'Date()', 'a wrong clock delays every read of a TTL', GUARD_TESTS),
+  m('replica/group/driver', 'this.clockLeadMs > 0', 'false', 'a corrected clock still excuses a TTL', GUARD_TESTS),
+  m('machine/kv/records', 'earliest[1] = expiry;', ';', 'the kv machine reports no TTL', [
+    'unit/machine/kv/earliest-date.test',
+  ]),
   m(GUARD, '< WAIT_MS_MAX', '< Infinity', 'an overdue read blocks its lane while nothing can be logged', GUARD_TESTS),
-  m('machine/kv/records', 'this.#earliestDate[0] = date;', ';', 'the kv machine reports no date', [
+  m('machine/kv/records', 'earliest[0] = date;', ';', 'the kv machine reports no date', [
     'unit/machine/kv/earliest-date.test',
   ]),
   m(

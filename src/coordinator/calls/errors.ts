@@ -156,7 +156,7 @@ export function replyError(
     case REPLY_NO_CALENDAR:
       return new SynodError(
         'ERR_SYNOD_TIMEOUT',
-        "The read found a key whose date has passed by this node's clock, but the shard cannot log its expiry. " +
+        "The read found a key that has ended by this node's clock, but the shard cannot log its expiry. " +
           'Check the disks and clocks of the members, and try again.',
       );
     case REPLY_QUERY_FAILED:

@@ -84,18 +84,20 @@ class ReplicaView extends WindowMemory {
 }
 
 export class ShardReader {
-  /** The earliest date of the keys that the last query has found, or 0. */
+  /** The earliest date at which a key that the last query has found expires, or 0. */
   date = 0;
   /** For the caller, which must call `release` from time to time after a query. */
   isHolding = false;
   readonly #views: readonly ReplicaView[];
   readonly #seen: Float64Array;
+  readonly #reportsDates: boolean;
   #preferred = 0;
 
   /** `seen[0]` is the lowest position that a query may see. Each answer raises it to its own. */
-  constructor(status: readonly SharedArrayBuffer[], seen: Float64Array) {
+  constructor(status: readonly SharedArrayBuffer[], seen: Float64Array, reportsDates = true) {
     this.#views = status.map((block) => new ReplicaView(block));
     this.#seen = seen;
+    this.#reportsDates = reportsDates;
   }
 
   /**
@@ -138,7 +140,7 @@ export class ShardReader {
       // A listing may meet an unsorted leaf, and a torn read may follow an address into a page that does not exist.
       return false;
     } finally {
-      this.date = records.takeEarliestDate();
+      if (this.#reportsDates) this.date = records.takeEarliestDate();
     }
     if (isWeaklyOrdered) Atomics.store(fence, 0, 0);
     if (Atomics.load(words, SEQUENCE) !== sequence) return false;

@@ -4,6 +4,9 @@
  *
  *   a run of queries saw an overdue key ─▶ one query at a time ─▶ overdue? wait for a calendar logged after now
  *
+ * The end of a TTL counts as a date. A TTL must not depend on equal clocks, so a wait that leaves a key overdue measures
+ * how far this clock leads the calendar, and TTLs are then dated that much later. Each calendar can lower that lead.
+ *
  * A query of a user's machine likewise waits for the timers that fell due in an outage.
  *
  * The guard only delays or refuses answers, so a wrong clock at this node cannot break linearizability.
@@ -27,6 +30,8 @@ export class DateGuard {
   readonly #log: Pick<Wal, 'isFull'>;
   /** A calendar from this slot on was proposed after the batch's reads began. It is -1 until one of them is overdue. */
   #firstFreshSlot = -1;
+  /** The wall-clock time at which that slot was determined. */
+  readonly #freshFromMs = new Float64Array(1);
   /** The applied watermark at which a query was told to wait, or -1. */
   #waitedAt = -1;
   /** The last calendar that was applied when the wait began, and the time of that. Both outlast a batch. */
@@ -54,10 +59,16 @@ export class DateGuard {
     return this.#waitedAt === this.#driver.appliedWatermark && this.#refusal() === WAIT;
   }
 
+  /** Must precede a run of queries, because commands and other lanes have also left dates. */
+  beginRun(): void {
+    this.#driver.applier.takeEarliestDate();
+  }
+
   /** Returns false if the queries that have just run saw an overdue key. They must then run again, one at a time. */
   admitsRun(readIndex: number): boolean {
     if (this.judgesEach || !this.#sawOverdueKey()) return true;
     this.#firstFreshSlot = Math.max(readIndex, this.#driver.replica.state.window.nextSlot);
+    this.#freshFromMs[0] = this.#driver.wallMs();
     return false;
   }
 
@@ -66,11 +77,13 @@ export class DateGuard {
     const driver = this.#driver;
     const { applier } = driver;
     const { calendarEnd } = applier;
-    // Commands and other lanes have also left dates.
-    applier.takeEarliestDate();
     applier.queries.run(bytes, words, offset, length, room);
     this.#waitedAt = -1;
-    if (!this.#sawOverdueKey() || calendarEnd > this.#firstFreshSlot) return REPLY_OK;
+    if (!this.#sawOverdueKey()) return REPLY_OK;
+    if (calendarEnd > this.#firstFreshSlot) {
+      driver.clockLeadMs = Math.max(driver.clockLeadMs, this.#freshFromMs[0] - applier.calendarMs);
+      return REPLY_OK;
+    }
     if (calendarEnd !== this.#lastCalendarEnd) {
       this.#lastCalendarEnd = calendarEnd;
       driver.readClock();
@@ -96,7 +109,7 @@ export class DateGuard {
   }
 
   #sawOverdueKey(): boolean {
-    const dateMs = this.#driver.applier.takeEarliestDate();
+    const dateMs = this.#driver.applier.takeEarliestDate(this.#driver.clockLeadMs);
     return dateMs !== 0 && isOverdue(dateMs, this.#driver.wallMs());
   }
 }

@@ -91,6 +91,12 @@ test('a get goes to the worker if it finds a key whose date has long passed', ()
   assert.not.ok(isLocal(GET_A));
 });
 
+test('a get goes to the worker if it finds a key whose TTL has long ended', () => {
+  const { change, isLocal } = holder();
+  change(encodeAtomic([], [item.clock(Date.now() - 60_000), item.put(A, A, 58_000), item.put(B, B, 3_600_000)]));
+  assert.equal([GET_A, GET_B].map(isLocal), [false, true]);
+});
+
 test('W5: a get goes to the worker once the grant is withdrawn', () => {
   const { words, isLocal } = holder();
   clearLease(words);

@@ -15,7 +15,7 @@ const [DATED, LATER, LEASED, PERMANENT, TIMED] = ['a', 'b', 'c', 'd', 'e'].map(b
 
 const test = suite('kv earliest date');
 
-test('the machine reports the dates of live keys and of their leases', () => {
+test('the machine reports the dates at which live keys and their leases end', () => {
   const machine = new KvMachine();
   const calls = new MachineCalls(machine);
   calls.apply(encodeUpgrade(KV_VERSION_LATEST));
@@ -30,12 +30,14 @@ test('the machine reports the dates of live keys and of their leases', () => {
   ];
   for (const put of puts) calls.apply(encodeAtomic([], [put]));
   machine.store?.takeEarliestDate();
-  const dateOf = (query: Uint8Array, logTimeMs = 0): number => {
+  const dateOf = (query: Uint8Array, logTimeMs = 0, clockLeadMs = 0): number => {
     calls.query(query, logTimeMs);
-    return Math.max(0, (machine.store?.takeEarliestDate() as number) - NOW_MS);
+    return Math.max(0, (machine.store?.takeEarliestDate(clockLeadMs) as number) - NOW_MS);
   };
   const gets = [DATED, LATER, LEASED, PERMANENT, TIMED].map((key) => dateOf(singleKey(KV_GET, key)));
-  assert.equal(gets, [1000, 2000, 3000, 0, 0]);
+  assert.equal(gets, [1000, 2000, 3000, 0, 500]);
+  const both = encodeAtomic([], [item.get(DATED), item.get(TIMED)]);
+  assert.equal([dateOf(both), dateOf(both, 0, 100), dateOf(both, 0, 600), dateOf(both, 500)], [500, 600, 1000, 1000]);
   assert.is(dateOf(encodeAtomic([], [item.get(LATER), item.get(DATED), item.get(PERMANENT)])), 1000);
   assert.is(dateOf(encodeRange(LATER, TIMED, 10)), 2000);
   assert.is(dateOf(singleKey(KV_GET, DATED), 1000), 0, 'an expired key is not returned, so its date is of no concern');

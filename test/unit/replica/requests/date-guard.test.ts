@@ -1,4 +1,4 @@
-/** A linearizable or lease read does not return a key that is over a second past its date. */
+/** A linearizable or lease read does not return a key that is over a second past its date or TTL. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
@@ -19,18 +19,20 @@ import { ListMachine, put, takeCompletions } from '../../../support/lane-kit.ts'
 
 const START_MS = 1.8e12;
 const DATE_MS = START_MS + 60_000;
-const [PERMANENT, DATED] = [1, 2];
+const [PERMANENT, DATED, TIMED] = [1, 2, 3];
 const [ABSENT, FOUND] = [0, 1];
 
-/** Has a permanent key, and one that ends at DATE_MS by the logged calendar. */
+/** Has a permanent key, and one that ends at DATE_MS by the logged calendar. As TIMED, it does so by a TTL. */
 class TwoKeys extends ListMachine {
   #calendarMs = START_MS;
   dateSeen = 0;
+  isTtl = false;
+  runs = 0;
   readonly store = fakeStore({
-    takeEarliestDate: (): number => {
+    takeEarliestDate: (clockLeadMs = 0): number => {
       const { dateSeen } = this;
       this.dateSeen = 0;
-      return dateSeen;
+      return dateSeen !== 0 && this.isTtl ? dateSeen + clockLeadMs : dateSeen;
     },
   });
 
@@ -43,7 +45,10 @@ class TwoKeys extends ListMachine {
   }
 
   override query(query: Command, reply: Reply): void {
-    const isDated = query.words[query.offset >> 2] === DATED;
+    const key = query.words[query.offset >> 2];
+    const isDated = key !== PERMANENT;
+    this.isTtl = key === TIMED;
+    this.runs += 1;
     const isFound = !isDated || this.#calendarMs < DATE_MS;
     if (isDated && isFound) this.dateSeen = DATE_MS;
     reply.words[reply.offset >> 2] = isFound ? FOUND : ABSENT;
@@ -93,16 +98,29 @@ test('a wrong clock at the reader only delays each read until the next calendar'
   }
 });
 
+test('a wrong clock at the reader delays only the first read of a TTL, and excuses none once it is corrected', () => {
+  const { cluster, ask, answers } = make([]);
+  const { driver, host } = cluster.members[1];
+  let nowMs = START_MS;
+  for (const member of cluster.members) member.driver.wallMs = () => nowMs;
+  driver.wallMs = () => nowMs + 3_600_000;
+  assert.equal(ask(TIMED), []);
+  cluster.ticks(100);
+  assert.equal([answers(), ask(TIMED), ask(TIMED)], [[FOUND], [FOUND], [FOUND]]);
+  driver.wallMs = () => nowMs;
+  cluster.ticks(100);
+  nowMs = DATE_MS + 1001;
+  Object.defineProperty(host.log, 'isFull', { value: true });
+  assert.equal(ask(TIMED, PERMANENT), [-REPLY_NO_SPACE, FOUND]);
+});
+
 test('beside a full disk, only the overdue read is refused, whatever date other calls have left', () => {
   const { cluster, ask } = make([0, 1, 2]);
   const { host, machine } = cluster.members[1];
   Object.defineProperty(host.log, 'isFull', { value: true });
   assert.equal(ask(PERMANENT, DATED, PERMANENT), [FOUND, -REPLY_NO_SPACE, FOUND]);
-  const { store } = machine as TwoKeys;
-  const { takeEarliestDate } = store;
-  const left = [DATE_MS, DATE_MS];
-  store.takeEarliestDate = () => left.pop() ?? takeEarliestDate();
-  assert.equal(ask(PERMANENT), [FOUND]);
+  Object.assign(machine, { dateSeen: DATE_MS, runs: 0 });
+  assert.equal([ask(PERMANENT), (machine as TwoKeys).runs], [[FOUND], 1]);
 });
 
 test('if the leader cannot log a calendar, overdue reads stop holding up the others', () => {
