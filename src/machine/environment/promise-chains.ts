@@ -5,7 +5,8 @@
  *             ─▶ `catch`, `allSettled`, `any` ─▶ a function, which catches it
  *             ─▶ `await` or `return` in an async function ─▶ unknown, which counts as a catch
  */
-import { isUnreplicated } from './unreplicated.ts';
+
+type Then = Promise<unknown>['then'];
 
 /** The promise or function that receives a rejection. */
 interface Link {
@@ -18,7 +19,7 @@ const UNKNOWN = (): void => {};
 /** The chains of one handler. */
 export class PromiseChains {
   readonly #links = new Map<object, Link[]>();
-  /** The second argument of the latest call of `then`. */
+  /** The second argument of the latest `then` with two callbacks, which is how the forwarders call it. */
   lastCatch: object | undefined = undefined;
   #isInThen = false;
 
@@ -28,31 +29,37 @@ export class PromiseChains {
     return link;
   }
 
-  /** Outside `then`, only `await` gives a new promise a parent. The promises of `unreplicated` are not followed. */
+  /** Outside a followed `then`, a new promise has a parent after `await`, or after a call of the original method. */
   noteChild(parent: object): void {
-    if (!this.#isInThen || isUnreplicated()) this.link(parent, UNKNOWN);
+    if (!this.#isInThen) this.link(parent, UNKNOWN);
   }
 
   /** Returns a replacement for `then`. A promise that is resolved with this one reads `then` now, but calls it later. */
-  follow(promise: object, then: Promise<unknown>['then']): Promise<unknown>['then'] {
+  follow(promise: object, then: Then): Then {
     const link = this.link(promise, UNKNOWN);
-    return (onFulfilled, onRejected) => {
+    const followed: Then = (onFulfilled, onRejected) => {
       this.#isInThen = true;
       try {
         const next = then.call(promise, onFulfilled, onRejected);
-        link.to = this.lastCatch = typeof onRejected === 'function' ? onRejected : next;
+        link.to = typeof onRejected === 'function' ? onRejected : next;
+        if (onFulfilled && onRejected) this.lastCatch = onRejected;
         return next as never;
       } finally {
         this.#isInThen = false;
       }
     };
+    // A library may keep the method, and call it again or on another promise.
+    return function (this: unknown, ...callbacks) {
+      return (this === promise && link.to === UNKNOWN ? followed : then).apply(this, callbacks) as never;
+    };
   }
 
-  isCaught(promise: object): boolean {
+  /** True if a chain leaves the `watched` promises: to a function, to a library's promise, or into `unreplicated`. */
+  isCaught(promise: object, watched: ReadonlySet<object>): boolean {
     const reached = new Set([promise]);
     for (const receiver of reached) {
       const links = this.#links.get(receiver);
-      if (links === undefined && typeof receiver === 'function') return true;
+      if (links === undefined && !watched.has(receiver)) return true;
       for (const { to } of links ?? []) reached.add(to);
     }
     return false;

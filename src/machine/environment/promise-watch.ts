@@ -106,8 +106,9 @@ export function throwRejection(isVerdict: (reason: unknown) => boolean): void {
   isWatching = false;
   const rejected = created?.filter(isRejected) ?? [];
   if (rejected.length === 0) return;
+  const watched = new Set(created);
   for (const [at, reason] of reasonsOf(rejected).entries())
-    if (chains?.isCaught(rejected[at]) !== true || isVerdict(reason) || isNoted(reason)) throw reason;
+    if (chains?.isCaught(rejected[at], watched) !== true || isVerdict(reason) || isNoted(reason)) throw reason;
 }
 
 const STATE_ONLY: InspectOptions = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };

@@ -34,6 +34,15 @@ const ignore = (): void => {};
 const down = (): Promise<never> => failing(new Error('The collector is not connected.'));
 class Task extends Promise<never> {}
 
+/** A library's promise, which V8 does not know. */
+class Foreign {
+  constructor(start: (resolve: () => void, reject: () => void) => void) {
+    start(ignore, () => {});
+  }
+  static resolve = (value: unknown): unknown => value;
+  catch = ignore;
+}
+
 /** The ways in which a correct program catches the failure of `ship`. */
 const CATCHES: ((ship: () => Promise<never>) => unknown)[] = [
   (ship) => ship().catch(ignore),
@@ -56,6 +65,14 @@ const CATCHES: ((ship: () => Promise<never>) => unknown)[] = [
   (ship) => ship().then(ignore).then(ignore).catch(ignore),
   (ship) => Promise.all([ship().catch(ignore), 1]),
   (ship) => Promise.all(Iterator.from([1, 2]).map(() => ship().catch(ignore))),
+  (ship) => Promise.all.call(Foreign, [ship()]).catch(ignore),
+  (ship) => Promise.resolve().then.call(ship(), undefined, ignore),
+  (ship) => {
+    const shipped = ship();
+    const then = shipped.then.bind(shipped);
+    return [then(ignore).catch(ignore), then(undefined, ignore)];
+  },
+  (ship) => Promise.all(Iterator.from([1, 2]).filter((n) => n === 1 || void ship().catch(ignore))),
   (ship) => Promise.any([ship(), 1]),
   (ship) => Promise.allSettled([Promise.all([ship().finally(ignore)])]),
   (ship) => (async () => Promise.race([ship(), new Promise(ignore)]))().catch(ignore),
