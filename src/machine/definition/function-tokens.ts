@@ -12,6 +12,8 @@ const DECLARES = ['const', 'let', 'var', 'using', 'function'];
 const PRECEDES_VARIABLE = [...OPENS, ',', ':', '...'];
 /** Matches a name, a literal or a closing bracket. */
 const ENDS_OPERAND = /(?:[\p{ID_Continue}$'"`)\]}]|\+\+|--)$/u;
+/** A line break after one of these words ends no statement. */
+const CONTINUES = /^(?:await|new|typeof|void|delete|in|instanceof|function)$/;
 
 export class FunctionTokens {
   readonly all: readonly string[];
@@ -98,7 +100,12 @@ export class FunctionTokens {
   #endsExpression(at: number): boolean {
     const token = this.all[at];
     if (token === undefined || [...CLOSES, ',', ';'].includes(token)) return true;
-    return this.#lineStarts.has(at) && NAME.test(token) && ENDS_OPERAND.test(this.all[at - 1]);
+    if (!this.#lineStarts.has(at) || ['in', 'instanceof'].includes(token)) return false;
+    return (
+      NAME.test(token) &&
+      ENDS_OPERAND.test(this.all[at - 1]) &&
+      (this.isMember(at - 1) || !CONTINUES.test(this.all[at - 1]))
+    );
   }
 
   /** Returns the span of the expression that begins at `from`, or of its first function if `isFunction` is true. */

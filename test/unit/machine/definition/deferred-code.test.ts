@@ -85,6 +85,9 @@ test('a statement without a semicolon ends at its line', () => {
   ]);
   expect(true, [
     'const later = async (n) =>\n add(await n) ||\n state\n .put("n", n)\n later(1)',
+    'command.forEach(async (n) => await\n ship(n, state));',
+    'command.forEach(async (n) => await n\n instanceof Order && state.put("n", 1));',
+    'const orders = new\n Orders(state); command.forEach(async (n) => orders.save(await n));',
     'const one = 1\n const add = (n) =>\n state.put("n", n)\n limit(async () => add(await one))',
   ]);
 });
