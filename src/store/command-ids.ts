@@ -45,9 +45,10 @@ const show = (id: string | undefined): string => inspect(id, { maxStringLength: 
 
 export function idReused(call: Call, id: string): SynodError {
   const scope = call === 'transaction' ? '' : ' with this key';
+  const cause = call === 'command' || id.isWellFormed() ? '' : ' Ids that differ only in half an emoji count as one.';
   return new SynodError(
     'ERR_SYNOD_ID_USED',
-    `The id ${show(id)} was already used for another ${call}${scope}. That one may have taken effect, and this ` +
+    `The id ${show(id)} was already used for another ${call}${scope}.${cause} That one may have taken effect, and this ` +
       'one has not. Do not repeat it with a new id: read the state, or repeat the first exactly, with the same options and order of fields.',
   );
 }

@@ -49,7 +49,8 @@ const fingerprint = new Uint8Array(FINGERPRINT_BYTES);
 export function withId(route: string, command: Uint8Array, options: NamedOptions): Uint8Array {
   const { id = '', idsKeptMs = IDS_KEPT_MS_DEFAULT, request = command } = options;
   hashWriteId(id, route, hash);
-  fingerprintOf(request, fingerprint);
+  // All lone surrogates have the same hash, so the fingerprint must keep such ids from passing for a retry.
+  fingerprintOf(id.isWellFormed() ? request : Buffer.concat([request, Buffer.from(id, 'utf16le')]), fingerprint);
   return writer.idempotent(
     hash,
     fingerprint,

@@ -15,4 +15,12 @@ test('another write under a used id is rejected by name, and changes nothing', a
   assert.is((await store.get('order'))?.value, 'first');
 });
 
+test('ids that differ only in half an emoji do not pass for a retry of each other', async () => {
+  const store = kv(new KvCluster().process());
+  for (let count = 0; count < 2; count++) assert.is(await store.increment('n', 1, { id: 'ab\ud83d' }), 1);
+  const error = await store.increment('n', 1, { id: 'ab\ud83e' }).catch((thrown) => thrown);
+  assert.is(error.code, 'ERR_SYNOD_ID_USED');
+  assert.match(error.message, 'half an emoji');
+});
+
 test.run();
