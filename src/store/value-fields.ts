@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { copyBytes } from '../api/calls.ts';
-import type { Codec } from '../api/codecs/codecs.ts';
+import { type Codec, noValue } from '../api/codecs/codecs.ts';
 import { textFormOf } from '../api/codecs/text-form.ts';
 import type { Field } from '../api/staging-buffer.ts';
 import { encodeUtf8, readUtf8 } from '../base/utf8.ts';
@@ -40,6 +40,11 @@ export function encodeChanged(
   if (stored === undefined) return encodeField(codec, change(undefined));
   const given = decodeField(codec, stored);
   const value = change(given);
+  // A codec that can hold `undefined` would replace the value with it.
+  if (value === undefined && given !== undefined)
+    throw noValue(
+      'The update function returned undefined. Return the new value, or call delete or put. Nothing was written.',
+    );
   // `change` may have modified an object in place.
   const before = typeof given === 'object' && given !== null ? decodeField(codec, stored) : given;
   return isUnchanged(codec, before, value) ? stored : encodeField(codec, value);

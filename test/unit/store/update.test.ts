@@ -3,6 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes, json } from '../../../src/api/codecs/codecs.ts';
+import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import { kv } from '../../../src/store/open.ts';
 import { lock } from '../../../src/store/recipes/lock.ts';
 import { canReroute } from '../../../src/store/rerouting.ts';
@@ -264,6 +265,18 @@ test('the write of an update can follow a binary or long key to its new shard', 
     await store.update(Buffer.from(key), () => Uint8Array.of(1));
     assert.ok(canReroute(cluster.lastCommand, key, { ...cluster.routing, shards: 7 }), `key ${i}`);
   }
+});
+
+test('a function that forgets its result does not replace the value with undefined', async () => {
+  const store = kv<unknown>(new KvCluster().process(), { codec: structured });
+  await store.put('cart', { items: 1 });
+  assert.is(
+    await codeOf(store.update('cart', (cart) => void Object.assign(cart as object, { items: 2 }))),
+    'ERR_SYNOD_VALUE',
+  );
+  assert.equal((await store.get('cart'))?.value, { items: 1 });
+  await store.put('cart', undefined);
+  for (const key of ['cart', 'missing']) assert.is((await store.update(key, (same) => same)).value, undefined);
 });
 
 test.run();
