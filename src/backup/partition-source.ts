@@ -53,11 +53,20 @@ import {
   ENTRY_VALUE,
   type Entry,
   type PartitionSource,
+  type RestoreTarget,
 } from '../wire/kv/restore-format.ts';
 import { noBackup } from './format.ts';
+import type { CallerMachine } from './migrated-image.ts';
 import { PackedEntries } from './packed-entries.ts';
 import { BackupReader } from './reader.ts';
-import { type BackupRecord, type BackupShard, readShards } from './records.ts';
+import { type BackupRecord, type BackupShard, openShard, readShards } from './records.ts';
+
+export type { CallerMachine };
+
+export interface StoredPartition extends PartitionSource {
+  /** Returns the partition at the target's version. It reads the file in place of `entries`. */
+  migrate(machine: CallerMachine, target: RestoreTarget, signal: AbortSignal): Promise<PartitionSource>;
+}
 
 /** The event loop runs after this many bytes of records. */
 const TURN_BYTES = 1 << 18;
@@ -66,7 +75,7 @@ const EARLIER_IDS = reservedKey(0, 0);
 const PARKED_TIMERS = parkedKey(PARKED_TIMER, NOTHING);
 
 /** `tag` is the partition's name in braces. */
-export async function openPartition(file: string, tag: string, signal?: AbortSignal): Promise<PartitionSource> {
+export async function openPartition(file: string, tag: string, signal?: AbortSignal): Promise<StoredPartition> {
   const reader = new BackupReader(file);
   const shards = readShards(reader);
   const close = (): void => {
@@ -87,12 +96,24 @@ export async function openPartition(file: string, tag: string, signal?: AbortSig
           shard.store?.calendarOffset || Date.parse(head.stateAt ?? head.madeAt) - shard.logTimeMs,
         );
         const momentMs = shard.logTimeMs + offsetMs;
+        const partition = new PartitionReader(shard, tag, offsetMs);
         return {
           machine: { ...machine, version: machine.convertedTo ?? machine.version },
           momentMs,
           // A backup of 0.13 may have been made long after its moment, and then only the shard's last batch tells that.
           stateAt: new Date(head.stateAt ?? momentMs),
-          entries: new PartitionReader(shard, tag, offsetMs).entries(),
+          entries: partition.entries(),
+          async migrate(machine, target, signal) {
+            const { migratePartition } = await import('./partition-migration.ts');
+            const task = { machine, target, shard: wanted, shards: head.shards, momentMs };
+            const image = await migratePartition(shard, (record) => partition.mayNeed(record), task, signal);
+            const migrated = { shard: wanted, ...openShard(reader, image.values()) };
+            return {
+              ...this,
+              machine: target.machine,
+              entries: new PartitionReader(migrated, tag, offsetMs).entries(),
+            };
+          },
           [Symbol.dispose]: close,
         };
       }
@@ -118,6 +139,9 @@ function* paced(records: Iterable<BackupRecord>): Generator<BackupRecord | undef
     yield undefined;
   }
 }
+
+/** A key with a lease belongs to a running client, which has lost it since. */
+const hasLease = ({ expiry }: BackupRecord): boolean => expiry < 0 && expiry >= -LEASE_ID_MAX;
 
 /** Turns the records of one shard into the entries of a partition. */
 export class PartitionReader {
@@ -156,8 +180,7 @@ export class PartitionReader {
     for (const record of paced(this.#shard.records)) {
       if (record === undefined) yield undefined;
       else if (hasPrefix(record.key, this.#tag)) {
-        // A key with a lease belongs to a running client, which has lost it since.
-        if (record.expiry >= 0 || record.expiry < -LEASE_ID_MAX) yield this.#ending(ENTRY_VALUE, record.key, record);
+        if (!hasLease(record)) yield this.#ending(ENTRY_VALUE, record.key, record);
       } else if (record.key[0] === EARLIER_IDS[0]) yield* this.#readReserved(record);
     }
     // The timers that were due come before everything that was held for them, and keep their order.
@@ -165,6 +188,15 @@ export class PartitionReader {
       timer.timeMs = this.#firstEndMs = Math.max(1, Math.min(timer.timeMs, this.#firstEndMs - 1));
     yield* this.#due;
     yield* this.#messages();
+  }
+
+  /** True for all records from which the partition's entries are made, and for no value of another partition. */
+  mayNeed(record: BackupRecord): boolean {
+    const { key } = record;
+    if (hasLease(record)) return false;
+    if (key[0] !== EARLIER_IDS[0]) return hasPrefix(key, this.#tag);
+    const hasTag = Buffer.from(key.buffer, key.byteOffset, key.length).indexOf(this.#tag) >= 0;
+    return hasTag || messageKeyKind(key) !== 0 || this.#isEarlierId(record);
   }
 
   #ending(kind: number, key: Uint8Array, { value, expiry }: BackupRecord): Entry {

@@ -68,7 +68,8 @@ export function* readShards(reader: BackupReader): Generator<BackupShard> {
   }
 }
 
-function openShard(reader: BackupReader, chunks: Iterator<Uint8Array>): Omit<BackupShard, 'shard'> {
+/** Reads an image of the backup, or one that was made from it. */
+export function openShard(reader: BackupReader, chunks: Iterator<Uint8Array>): Omit<BackupShard, 'shard'> {
   const { head, storeHead } = readImageFront(chunks, reader.head.machine);
   const [logTimeMs] = new Float64Array(head.slice(0, IMAGE_HEAD_BYTES).buffer);
   const store = storeHead && finishSteps(openKvImage(storeHead, chunks));

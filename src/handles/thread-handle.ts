@@ -36,6 +36,8 @@ export class ThreadHandle extends Handle {
   readonly machine: string;
   /** @internal */
   readonly code: ThreadInit['code'];
+  /** @internal */
+  readonly machineOptions: unknown;
   readonly #port: MessagePort;
   readonly #isKvBeside: boolean;
   #switches = 0;
@@ -45,6 +47,7 @@ export class ThreadHandle extends Handle {
     super(dispatcherOf(port, init));
     this.machine = init.config.machine;
     this.code = init.code;
+    this.machineOptions = init.machineOptions;
     this.#isKvBeside = init.routing.isKvBeside === true;
     this.#port = port;
     port.on('message', (message: ToThread) => {
@@ -162,5 +165,6 @@ export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<T
     throw error;
   });
   handle.useDefinition(definition);
-  return typedHandle(handle, definition) as Opened<ThreadHandle, M>;
+  const { machine: name, machineOptions, code } = handle;
+  return typedHandle(handle, definition, { name, machineOptions, code }) as Opened<ThreadHandle, M>;
 }

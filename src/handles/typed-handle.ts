@@ -31,7 +31,7 @@ import type { EntityCalls } from '../machine-calls/entity-calls.ts';
 import { needsStore, openIndex } from '../machine-calls/index-reader.ts';
 import { IndexAwaitingSender } from '../machine-calls/index-wait.ts';
 import { proposeValue } from '../machine-calls/machine-call.ts';
-import { restorePartition } from '../machine-calls/restore-partition.ts';
+import { type RestorePorts, restorePartition } from '../machine-calls/restore-partition.ts';
 import { QuerySubscription } from '../machine-calls/subscription.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { commandReceiver, decodeOfCommand } from '../wire/command-replies.ts';
@@ -77,9 +77,13 @@ interface ByteCalls extends ByteHost, Partial<AsyncDisposable> {
 
 /**
  * Returns a wrapper of `handle` that encodes commands and queries and decodes replies. `definition` is the object that
- * was passed to `defineMachine`; if it is undefined, `handle` itself is returned.
+ * was passed to `defineMachine`; if it is undefined, `handle` itself is returned. `machine` says where its code is.
  */
-export function typedHandle<Handle extends ByteCalls & EventEmitter>(handle: Handle, definition: unknown): Handle {
+export function typedHandle<Handle extends ByteCalls & EventEmitter>(
+  handle: Handle,
+  definition: unknown,
+  machine?: RestorePorts['machine'],
+): Handle {
   if (definition === undefined) return handle;
   // The handle has private fields, so its methods must be bound to it rather than to the proxy. Those of
   // EventEmitter stay unbound, so that `on` and its relatives return the wrapper.
@@ -92,7 +96,7 @@ export function typedHandle<Handle extends ByteCalls & EventEmitter>(handle: Han
   });
   // The typed calls are own properties, so that looking them up does not pass through the proxy.
   const calls = {
-    ...callsOf(handle, definition as CallerDefinition),
+    ...callsOf(handle, definition as CallerDefinition, machine),
     inBytes: handle,
   };
   const typed = Object.create(bound, Object.getOwnPropertyDescriptors(calls)) as Handle;
@@ -101,7 +105,11 @@ export function typedHandle<Handle extends ByteCalls & EventEmitter>(handle: Han
   return typed;
 }
 
-function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string, unknown> {
+function callsOf(
+  handle: ByteCalls,
+  definition: CallerDefinition,
+  machine: RestorePorts['machine'],
+): Record<string, unknown> {
   const protocol = typedProtocol(definition, true);
   const { encodeCommand, encodeQuery } = protocol;
   const sender = senderOf(handle);
@@ -150,7 +158,7 @@ function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string
     describe: (key: string, options?: CallOptions) => describe(handle, protocol, key, options),
     dropPartition: (name: string, options?: CallOptions) => dropPartition(handle, name, options),
     restorePartition: (name: string, file: string, options?: CallOptions) =>
-      restorePartition(handle, name, file, options),
+      restorePartition(handle, name, file, options, { machine }),
     index: (name: string) =>
       openIndex(handle, name, async () => (protocol.isStoreBacked ? protocol : Promise.reject(needsStore()))),
     subscribe(key: string, query: unknown, options?: SubscribeOptions) {

@@ -34,12 +34,14 @@ export interface EntityCalls {
   dropPartition(name: string, options?: CallOptions): Promise<boolean>;
   /**
    * Replaces a partition with that of a backup: its values, timers, ids, failed timers and messages, at one point of the
-   * log. The backup may be of another cluster with the same machine and version. A remote client needs the role `operate`.
+   * log. The backup may be of another cluster with the same machine. One of an earlier version is migrated first.
+   * A remote client cannot migrate, and needs the role `operate`.
    *
    * @param name The partition's name, without braces.
    * @param file The path of the backup, which this process reads.
    * @param options `timeout` limits each step. Only `signal` ends the whole call.
-   * @throws {SynodError} `ERR_SYNOD_BACKUP`: the backup is damaged, lacks the partition, or has another machine or version.
+   * @throws {SynodError} `ERR_SYNOD_BACKUP`: the backup is damaged, lacks the partition, or has another machine or a later version.
+   * @throws {SynodError} `ERR_SYNOD_MACHINE_FAILED`: a migration threw.
    * @throws {SynodError} `ERR_SYNOD_DROPPED`: a drop or a later restore of the partition has ended this one.
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the partition may have been restored. Call again. After any other
    * error, this call has not changed it.

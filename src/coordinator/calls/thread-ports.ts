@@ -29,6 +29,7 @@ import { type CallCounts, Traffic } from './traffic.ts';
 export interface ThreadInit extends Omit<DispatcherParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
   config: Omit<EngineConfig, 'logger'>;
   code?: MachineSetup['code'];
+  machineOptions?: unknown;
   laneCounts: SharedArrayBuffer;
   /** The shared-memory control block of each worker, ordered by replica and then by worker. */
   blocks: SharedArrayBuffer[];

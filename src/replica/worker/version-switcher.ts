@@ -3,24 +3,14 @@
  * has announced its support (coordinator/rollout/machine-rollout). The leader proposes the switch record itself, ahead
  * of any further command from any lane or node.
  */
-import { align } from '../../base/bits.ts';
 import { includesRules, OLDEST_PEER_RULES, RULES_06, TERMS_FROM } from '../../base/rules.ts';
-import {
-  BATCH_HEADER_BYTES,
-  RECORD_ALIGNMENT,
-  RECORD_HEADER_BYTES,
-  RECORD_TYPE_SHIFT,
-  TYPE_SWITCH,
-} from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import { writeBatchHeader } from '../apply/batch-header.ts';
 import { rulesRecord } from '../apply/rules-record.ts';
+import { batchBytesOf, writeSwitchBatch } from '../apply/switch-batch.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { Agreement, MachineSetup } from './protocol.ts';
 import type { TimeKeeper } from './time-keeper.ts';
-
-const batchBytesOf = (text: Uint8Array): number =>
-  BATCH_HEADER_BYTES + align(RECORD_HEADER_BYTES + text.length, RECORD_ALIGNMENT);
 
 export class VersionSwitcher {
   readonly #driver: GroupDriver;
@@ -124,12 +114,7 @@ export class VersionSwitcher {
   #stage(text: Uint8Array): number {
     const length = batchBytesOf(text);
     const at = this.#driver.canPropose(length) ? this.#log.stage(length) : -1;
-    if (at < 0) return at;
-    const { stagedBytes, stagedWords } = this.#log;
-    stagedBytes.fill(0, at, at + length);
-    const record = at + BATCH_HEADER_BYTES;
-    stagedWords.set([RECORD_HEADER_BYTES + text.length, TYPE_SWITCH << RECORD_TYPE_SHIFT], record >> 2);
-    stagedBytes.set(text, record + RECORD_HEADER_BYTES);
+    if (at >= 0) writeSwitchBatch(this.#log.stagedBytes, this.#log.stagedWords, at, text);
     return at;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Runs one task of resharding on a thread of its own (workers/reshard-worker.ts). There the user's machine has the
+ * Runs one task of resharding or of a restore on a thread of its own (workers/reshard-worker.ts). There the user's machine has the
  * environment of a group worker, the caller's event loop stays free, and a state that is too large ends only that thread.
  *
  *   runOnBuilder ── task ──▶ serveTask ── progress … then the result or the failure ──▶ runOnBuilder
@@ -60,7 +60,7 @@ export interface BuilderOptions<Progress, Result = unknown> {
  * delete what the thread wrote, and the thread's copy of the state is gone before workers load theirs.
  */
 export async function runOnBuilder<Input, Progress, Result>(
-  name: 'build' | 'restore',
+  name: 'build' | 'restore' | 'migrate',
   input: Input,
   { config, onProgress, signal, onStart, onResult }: BuilderOptions<Progress, Result>,
 ): Promise<Result> {

@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { fromWords } from '../../base/bits.ts';
+import { fromWords, highWord } from '../../base/bits.ts';
 import { emptyCommand, emptyReply } from '../../machine/command-batch.ts';
 import { DUMP_VERSION, KvMachine } from '../../machine/kv/machine.ts';
 import { encodeUpgrade } from '../../wire/kv/encode.ts';
@@ -57,6 +57,12 @@ export function readKvHead(words: Int32Array): KvHead {
     calendarOffset: fromWords(words[1], words[7]),
     keys: fromWords(words[8], words[9]),
   };
+}
+
+/** Returns the first chunk of an image without history. */
+export function encodeKvHead({ version, revision, calendarOffset: offset, keys }: KvHead): Uint8Array {
+  const revisions = [revision, highWord(revision), revision, highWord(revision)];
+  return new Uint8Array(Int32Array.of(version, offset, ...revisions, 0, highWord(offset), keys, highWord(keys)).buffer);
 }
 
 /**

@@ -3,7 +3,7 @@
  * The caller turns the partition into *entries*, and sends them in *pieces*, which the shard stores as they are.
  *
  *   RESTORE   a command: step, id, version, pieces, moment │ tag │ pieces    reply: DONE, or an outcome below
- *             a query, whose rest is ignored                               reply: DONE │ the JSON of a RestoreTarget
+ *             a query: the hash of the caller's machineOptions │ padding   reply: DONE │ the JSON of a RestoreTarget
  *   piece     its place: order, 8 bytes │ number, 8 bytes   │ length, 4 bytes │ entries begun, 4 bytes │ bytes
  *   entry     kind │ 0 │ key length, 2 bytes │ value length, 4 bytes │ time, a double │ key │ value, each padded to 4 bytes
  *
@@ -62,7 +62,12 @@ const CLOSING_BRACE = 0x7d;
 export interface RestoreTarget {
   machine: MachineIdentity;
   rules: number;
+  timeZone?: string | undefined;
+  hasSameOptions: boolean;
 }
+
+/** Ends the message of each refusal. */
+export const NOT_RESTORED = 'The partition was not restored.';
 
 export interface RestoreState {
   phase: number;

@@ -173,7 +173,7 @@ test('of two restores at once, and of a restore and a drop, the later one wins',
   assert.equal(await db.read('{a}k', 'values'), { era: 2 });
 });
 
-test('a wrong file, name, machine or version is refused, and changes nothing', async () => {
+test('a wrong file, name or machine, or a later version, is refused, and changes nothing', async () => {
   using scratch = new MachineModules();
   const entity = (codec?: Any) =>
     defineMachine({ state: 'store', codec, apply: (state: Any) => state.put('n', 1) } as Any);

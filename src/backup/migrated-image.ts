@@ -1,0 +1,95 @@
+/**
+ * Takes a shard's image to a later version of its machine, as a deployment at the image's own moment would. The only
+ * batch is the switch. It has the image's log time and no stamp, so no timer fires and no message is applied.
+ */
+import { codecConflict, isSameMachine, type MachineIdentity, machineLabel } from '../api/machine-identity.ts';
+import { SynodError } from '../base/errors.ts';
+import { BorrowedSources, installEnvironment } from '../machine/environment/determinism.ts';
+import type { PinnedCode } from '../machine/environment/pinned-code.ts';
+import type { HostedMachine } from '../machine/hosted-machine.ts';
+import { type GivenMachine, loadHostedMachine } from '../machine/hosting/load.ts';
+import { Applier, MachineFailure } from '../replica/apply/applier.ts';
+import { tagOfTerm, writeBatchHeader } from '../replica/apply/batch-header.ts';
+import { machineOfImage } from '../replica/apply/machine-version.ts';
+import { SessionTable } from '../replica/apply/session-table.ts';
+import { batchBytesOf, writeSwitchBatch } from '../replica/apply/switch-batch.ts';
+import { wordsOf } from '../resharding/build/kv-source.ts';
+import { StepRunner } from '../resharding/build/steps.ts';
+import { NOT_RESTORED, type RestoreTarget } from '../wire/kv/restore-format.ts';
+
+/** The machine with which a caller migrates a backup. */
+export interface CallerMachine {
+  /** The path or URL of its module. */
+  name: string;
+  machineOptions: unknown;
+  /** The code that the caller's process has opened. */
+  code?: PinnedCode | undefined;
+  /** A test cluster's machine, which runs only on the calling thread. */
+  given?: GivenMachine | undefined;
+}
+
+export interface MigrationTask {
+  machine: CallerMachine;
+  target: RestoreTarget;
+  shard: number;
+  shards: number;
+  /** The date of the image. */
+  momentMs: number;
+  image: Uint8Array[];
+}
+
+/** Returns the chunks of the migrated image, in shared memory. Without `machine.given`, the thread must belong to Synod. */
+export async function migrateImage(task: MigrationTask, onPause: (progress: undefined) => void): Promise<Uint8Array[]> {
+  const { name, machineOptions, code, given } = task.machine;
+  const { timeZone } = task.target;
+  const borrowed = given && new BorrowedSources(timeZone);
+  if (borrowed === undefined) installEnvironment(timeZone);
+  const beganAsKv = machineOfImage(task.image[0])?.beganAsKv;
+  const factory = await loadHostedMachine(name, { beganAsKv, machineOptions, code }, given);
+  const create = (): HostedMachine => factory({ groupId: task.shard, shards: task.shards, replicaIndex: 0 });
+  const applier = new Applier(borrowed?.lendTo(create) ?? create(), new SessionTable());
+  checkCode(name, applier.version.code, task.target.machine);
+  const steps = migrate(applier, task);
+  try {
+    return await new StepRunner(() => onPause(undefined)).run(borrowed ? during(borrowed, steps) : steps);
+  } catch (error) {
+    if (!(error instanceof MachineFailure)) throw error;
+    const text = `A migration threw on the backup's data. Fix the step. ${NOT_RESTORED} ${error.details}`;
+    throw new SynodError('ERR_SYNOD_MACHINE_FAILED', text, { cause: error.cause });
+  }
+}
+
+/** Later code has the earlier steps too, as it does while it is deployed. */
+function checkCode(name: string, code: MachineIdentity, running: MachineIdentity): void {
+  const otherCodec = codecConflict(code, running) === undefined ? '' : ' with another codec';
+  if (isSameMachine(code, running) && otherCodec === '' && code.version >= running.version) return;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `${name} is ${machineLabel(code)}${otherCodec}, but the cluster runs ${machineLabel(running)}. Migrate the backup with the cluster's machine. ${NOT_RESTORED}`,
+  );
+}
+
+function* migrate(applier: Applier, { image, target, momentMs }: MigrationTask): Generator<unknown, Uint8Array[]> {
+  yield* applier.restore(image.values());
+  const text = applier.version.switchRecord(momentMs, target.machine.version);
+  const batch = new Uint8Array(batchBytesOf(text));
+  const words = wordsOf(batch);
+  writeSwitchBatch(batch, words, 0, text);
+  writeBatchHeader(words, 0, tagOfTerm(applier.term), applier.logTimeMs);
+  do yield applier.applyValue(batch, words, 0, batch.length, 0, true);
+  while (!applier.isObservable);
+  const chunks: Uint8Array[] = [];
+  for (const chunk of Iterator.from(applier.image())) {
+    const shared = new Uint8Array(new SharedArrayBuffer(chunk.length));
+    shared.set(chunk);
+    yield chunks.push(shared);
+  }
+  return chunks;
+}
+
+function* during<Result>(borrowed: BorrowedSources, steps: Generator<unknown, Result>): Generator<void, Result> {
+  for (; ; yield) {
+    const step = borrowed.during(() => steps.next());
+    if (step.done === true) return step.value;
+  }
+}
