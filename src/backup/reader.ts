@@ -195,7 +195,7 @@ function unreadable(name: string, cause: unknown): SynodError {
   const { code } = cause as NodeJS.ErrnoException;
   const text =
     code === 'EISDIR'
-      ? `${name} is a directory. Name the backup file first, and then the new directory.`
+      ? `${name} is a directory, where the file of a backup is expected. Check the order of the arguments.`
       : `${name} cannot be read (${code}). Check its path and permissions.`;
   return new SynodError('ERR_SYNOD_DIRECTORY', text, { cause });
 }

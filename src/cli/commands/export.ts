@@ -6,6 +6,7 @@ import { BackupReader } from '../../backup/reader.ts';
 import { plural } from '../../base/plural.ts';
 import { printable } from '../../base/printable.ts';
 import { textOf } from '../args/bytes-input.ts';
+import { JSON_FLAG } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, type Call, FlagError } from '../args/flags.ts';
@@ -23,6 +24,7 @@ export const EXPORT: Command = {
   flags: [
     { name: 'partition', default: undefined, ...anyText('a name'), doc: 'print only the values of this partition' },
     { name: 'prefix', default: undefined, ...anyText('a text'), doc: 'print only the keys that begin with this' },
+    { ...JSON_FLAG, doc: 'print an error as JSON too' },
   ],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO],
   run: runExport,
