@@ -46,6 +46,8 @@ export class BackupReader {
   /** The number of bytes of the backup that have been consumed so far. */
   #position = 0;
   #nextShard = 0;
+  /** After `skip`, the file's own position lags behind. */
+  #hasSkipped = false;
 
   /**
    * Opens the backup at `path`, or standard input if `path` is '-'. Throws ERR_SYNOD_BACKUP if it is not a valid
@@ -107,8 +109,8 @@ export class BackupReader {
   }
 
   /**
-   * Returns the header of the next shard's snapshot, or undefined after the last shard. The caller must have read the
-   * previous snapshot to its end.
+   * Returns the header of the next shard's snapshot, or undefined after the last shard. The caller must have skipped the
+   * previous snapshot, or read it to its end.
    */
   next(): BackupPart | undefined {
     const before = this.#position;
@@ -138,6 +140,13 @@ export class BackupReader {
         }
       },
     };
+  }
+
+  /** Passes over the shard's snapshot without reading it, which only a regular file allows. */
+  skip({ bytes }: BackupPart): void {
+    this.#position += bytes;
+    this.#from = this.#end;
+    this.#hasSkipped = true;
   }
 
   /** Reports the backup as damaged if `error`, from reading a snapshot, is of a kind that damage causes. */
@@ -178,7 +187,7 @@ export class BackupReader {
 
   #fill(): boolean {
     this.#from = 0;
-    this.#end = readSome(this.#file, this.#name, this.#buffer);
+    this.#end = readSome(this.#file, this.#name, this.#buffer, this.#hasSkipped ? this.#position : null);
     return this.#end > 0;
   }
 }
@@ -201,10 +210,10 @@ function unreadable(name: string, cause: unknown): SynodError {
 }
 
 /** Blocks until bytes arrive, even on a non-blocking pipe. Returns 0 at the end of the input. */
-function readSome(file: number, name: string, target: Uint8Array): number {
+function readSome(file: number, name: string, target: Uint8Array, position: number | null): number {
   for (;;) {
     try {
-      return readSync(file, target, 0, target.length, null);
+      return readSync(file, target, 0, target.length, position);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'EOF') return 0;

@@ -1,43 +1,64 @@
-/** Decides whether a new backup makes the file at its path obsolete. */
-import { closeSync, openSync, readSync, statSync } from 'node:fs';
-import { type BackupHead, type BackupPart, contentOf, LINE_BYTES_MAX } from './format.ts';
+/** Keeps the file at a backup's path, unless the new backup makes it obsolete. */
+import { rmSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { syncDirectory } from '../platform/sync-path.ts';
+import { mintId } from '../storage/datadir/files.ts';
+import { linkOrCopy } from '../storage/datadir/restored-directory.ts';
+import { filesBeside, removeFiles } from './files-beside.ts';
+import { BackupReader } from './reader.ts';
+
+/** A job that backs up a new cluster on each run must not fill the disk. */
+const KEPT_FILES_MAX = 3;
+
+/**
+ * Gives the file at `path` a second name unless `backup` supersedes it, and returns a warning if it does so. The first
+ * name stays, so that a crash leaves a complete file there.
+ */
+export function keepReplaced(backup: string, path: string): string | undefined {
+  if (supersedes(backup, path)) return undefined;
+  // The largest stay, so that the backups of empty clusters do not push a good one out.
+  const earlier = filesBeside(path, /^\.\d+\.kept$/).sort((a, b) => b.stats.size - a.stats.size);
+  const kept = `${path}.${mintId()}.kept`;
+  try {
+    linkOrCopy(path, kept);
+  } catch (error) {
+    rmSync(kept, { force: true });
+    throw error;
+  }
+  syncDirectory(dirname(path));
+  removeFiles(earlier.slice(KEPT_FILES_MAX - 1));
+  return (
+    `${path} was not an earlier backup of this cluster, so it is kept as ${kept}. Rename it if you need it, because ` +
+    `only ${KEPT_FILES_MAX} such files stay.`
+  );
+}
 
 /**
  * True if `path` is missing or empty, or is a backup of the same cluster in which no shard is ahead of `backup`. A cluster
  * that has started on an empty volume has another id or earlier slots.
  */
-export function supersedes(backup: string, path: string): boolean {
+function supersedes(backup: string, path: string): boolean {
   if (!statSync(path, { throwIfNoEntry: false })?.size) return true;
   const [next, old] = [positionOf(backup), positionOf(path)];
   if (next === undefined || old?.clusterId !== next.clusterId) return false;
   return old.slots.every((slot, shard) => slot <= next.slots[shard]);
 }
 
-/** Reads only the lines between the snapshots. Returns undefined unless the file is a backup that has all of them. */
+/** Returns undefined unless the file is a complete backup. */
 function positionOf(path: string): { clusterId: number; slots: number[] } | undefined {
-  const bytes = Buffer.alloc(LINE_BYTES_MAX);
-  let file: number | undefined;
-  let at = 0;
-  function line<Content>(): Content {
-    const end = bytes.subarray(0, readSync(file as number, bytes, 0, bytes.length, at)).indexOf('\n');
-    at += end + 1;
-    return contentOf(bytes.subarray(0, Math.max(0, end))) as Content;
-  }
+  let reader: BackupReader | undefined;
   try {
-    file = openSync(path, 'r');
-    const { clusterId, shards } = line<BackupHead>();
+    reader = new BackupReader(path);
     const slots: number[] = [];
-    while (slots.length < shards) {
-      at += 1;
-      const part = line<BackupPart>();
+    for (let part = reader.next(); part !== undefined; part = reader.next()) {
       slots.push(part.slot);
-      at += part.bytes;
+      reader.skip(part);
     }
-    return { clusterId, slots };
+    return { clusterId: reader.head.clusterId, slots };
   } catch {
     // reason: a file that cannot be read as a backup is not known to be obsolete.
     return undefined;
   } finally {
-    if (file !== undefined) closeSync(file);
+    reader?.close();
   }
 }

@@ -1,7 +1,7 @@
 /** Writes a backup to a stream, or to a file that gets its final name only once it is complete and durable. */
-import { lstatSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from 'node:fs';
+import { lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
-import { basename, dirname, join, resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { inspect } from 'node:util';
@@ -10,15 +10,16 @@ import { renameOver } from '../platform/os.ts';
 import { dataFileMode } from '../platform/private-files.ts';
 import { syncDirectory, syncHandle } from '../platform/sync-path.ts';
 import { mintId, unwritable } from '../storage/datadir/files.ts';
+import { filesBeside, removeFiles } from './files-beside.ts';
 import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
-import { supersedes } from './replaced-file.ts';
+import { keepReplaced } from './replaced-file.ts';
 
 /** An unfinished file that has not been written for this long was left by a process that ended. */
 const ABANDONED_MS = 600_000;
 
 /**
  * Writes `parts` to a path or a stream, and leaves the stream open. Resolves with the number of bytes written. Rejects
- * with ERR_SYNOD_BACKUP if the backup's last line is missing. A file that the backup does not supersede is renamed, which
+ * with ERR_SYNOD_BACKUP if the backup's last line is missing. A file that the backup does not supersede is kept, which
  * `warn` reports.
  */
 export async function writeBackup(
@@ -80,10 +81,9 @@ function describeFailure(path: string, cause: unknown): SynodError {
 }
 
 async function writeFile(parts: AsyncIterable<Uint8Array>, path: string, warn?: (text: string) => void): Promise<void> {
-  removeAbandoned(path);
+  removeFiles(filesBeside(path, /^(\.\d+)?\.part$/).filter(({ stats }) => Date.now() - stats.mtimeMs > ABANDONED_MS));
   // Backups to one path can overlap, and would mix their bytes in a common file.
-  const name = `${path}.${mintId()}`;
-  const unfinished = `${name}.part`;
+  const unfinished = `${path}.${mintId()}.part`;
   let file: FileHandle | undefined;
   try {
     // A backup holds all the data, so it must not be more readable than the file that it replaces.
@@ -91,31 +91,14 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string, warn?: 
     for await (const part of parts) await file.writeFile(part);
     await syncHandle(file);
     await file.close();
-    if (!supersedes(unfinished, path)) {
-      renameOver(path, `${name}.kept`);
-      warn?.(
-        `${path} was not an earlier backup of this cluster, so it is kept as ${name}.kept. Delete it if you do not need it.`,
-      );
-    }
+    const warning = keepReplaced(unfinished, path);
     renameOver(unfinished, path);
     syncDirectory(dirname(path));
+    if (warning !== undefined) warn?.(warning);
   } catch (error) {
     await file?.close();
     if (file !== undefined) await rm(unfinished, { force: true });
     throw describeFailure(path, error);
-  }
-}
-
-/** Deletes the unfinished files that earlier backups to `path` have left. */
-function removeAbandoned(path: string): void {
-  const [folder, own] = [dirname(path), basename(path)];
-  try {
-    for (const name of readdirSync(folder)) {
-      if (!name.startsWith(own) || !/^(\.\d+)?\.part$/.test(name.slice(own.length))) continue;
-      if (Date.now() - statSync(join(folder, name)).mtimeMs > ABANDONED_MS) rmSync(join(folder, name));
-    }
-  } catch {
-    // reason: a folder that cannot be listed may still take the backup, and opening the file reports any other problem.
   }
 }
 

@@ -88,7 +88,7 @@ export class Engine extends Handle {
   /**
    * Writes a backup of all shards to a file or a stream. Each shard includes everything acknowledged before the call,
    * but different shards are captured at different moments. `restore` creates a new cluster from the backup.
-   * It replaces only an earlier backup of this cluster, and renames any other file at `target`, with a warning.
+   * It replaces only an earlier backup of this cluster, and keeps any other file at `target` under a new name, with a warning.
    *
    * @returns The number of bytes written.
    */

@@ -26,7 +26,7 @@ export const BACKUP: Command = {
     '- The backup holds every write acknowledged before it began.',
     '- The cluster keeps accepting writes, so the shards are captured at different moments.',
     '- The file gets its final name only when it is complete. To create a new cluster from it, run synod restore.',
-    '- It replaces an earlier backup of the same cluster. Any other file of that name is renamed to <file>.<number>.kept.',
+    '- It replaces an earlier backup of the same cluster. Any other file of that name is kept as <file>.<number>.kept, up to three.',
     '- To back up a stopped node, pass --directory.',
     '- To get an earlier state of a stopped node, add --until with a time. synod log inspect shows the earliest one.',
   ],

@@ -76,6 +76,28 @@ test('a backup keeps a file that is not an earlier backup of its cluster, and na
   }
 });
 
+test('a job that backs up a new cluster on each run keeps three files, among them the largest', async ({ root }) => {
+  const path = join(root, 'nightly');
+  writeFileSync(`${path}.mine.kept`, 'a file of the user');
+  const backups = [await backupOf(new KvShard({ a: 'x'.repeat(999) }))];
+  for (let night = 1; night <= 5; night++) backups.push(await backupAt([1], CLUSTER + night));
+  for (const backup of backups) await writeBackup(inParts(backup), path);
+  const nights = readdirSync(root).map((name) => backups.findIndex((b) => readFileSync(join(root, name)).equals(b)));
+  assert.equal([nights.length, [-1, 0, 4, 5].filter((night) => !nights.includes(night))], [5, []]);
+});
+
+test('a file that is kept stays at its path until the new backup takes it', async ({ root }) => {
+  const path = join(root, 'nightly');
+  writeFileSync(path, 'yesterday');
+  const backup = await backupAt([1]);
+  async function* losingItsFile(): AsyncGenerator<Uint8Array> {
+    yield backup;
+    for (const name of readdirSync(root)) if (name.endsWith('.part')) rmSync(join(root, name));
+  }
+  assert.is(await codeOf(writeBackup(losingItsFile(), path)), 'ERR_SYNOD_DIRECTORY');
+  assert.is(readFileSync(path, 'utf8'), 'yesterday');
+});
+
 test('a backup that overlaps another one to the same path leaves a whole file', async ({ root }) => {
   const [slow, fast] = [await backupOf(new KvShard({ a: '1' })), await backupOf(new KvShard({ a: 'x'.repeat(999) }))];
   const path = join(root, 'nightly');
