@@ -63,6 +63,11 @@ export async function openTestCluster<M = unknown>(
   const realNow = realWallClock();
   let advancedMs = 0;
   const advance = async (ms: number): Promise<void> => {
+    if (!Number.isSafeInteger(ms) || ms < 0)
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        `advance needs a whole, non-negative number of milliseconds, not ${ms}.`,
+      );
     // A date timer needs the calendar of the keys to stay ahead. Without timers, that calendar returns to the real time.
     // A test may have derived its keys' dates from a faked date that is ahead.
     const keysNow = (): number =>

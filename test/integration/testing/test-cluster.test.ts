@@ -23,6 +23,10 @@ test('advancing time expires TTLs and leases without sleeping', async () => {
   assert.ok(second.token > first.token);
   await second.release();
   assert.is(await codeOf(cluster.advance(-1)), 'ERR_SYNOD_CONFIG');
+  assert.match(
+    await cluster.advance(1.5).then(String, String),
+    'advance needs a whole, non-negative number of milliseconds, not 1.5',
+  );
 });
 
 test("the store keeps the real time if a test fakes its thread's date", async () => {
