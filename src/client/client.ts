@@ -31,7 +31,7 @@ import { readUtf8 } from '../base/utf8.ts';
 import type { EntityCalls } from '../machine-calls/entity-calls.ts';
 import { checkedId, proposeNamedValue } from '../machine-calls/machine-call.ts';
 import { noteContext } from '../store/handle-context.ts';
-import type { ByteHost } from '../store/kv-calls.ts';
+import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
 import { canReroute, checkReroute, kvPart } from '../store/rerouting.ts';
 import { payloadOfValue } from '../wire/caller-value.ts';
 import { KV_RUN, SIDECAR_PREFIX_BYTES } from '../wire/kv/layout.ts';
@@ -102,7 +102,7 @@ export class Client implements ByteHost, AsyncDisposable {
   /** The queues of each shard, by mode. */
   readonly #queues = new WeakMap<Target, Record<string, WriteQueue | ReadQueue>>();
   readonly #ofValues: Sender = {
-    sendCommand: (key, value, to, context, options) => this.#send(key, value, 'valueCommand', to, context, options),
+    sendCommand: (key, value, to, context, options) => this.#sendValue(key, value, to, context, options),
     sendQuery: (key, value, to, context, options) => this.#send(key, value, 'valueQuery', to, context, options),
   };
   readonly #ofNamedValues: Pick<Sender, 'sendCommand'> = {
@@ -216,6 +216,25 @@ export class Client implements ByteHost, AsyncDisposable {
   /** @internal Like `read`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
     this.#send(key, query, 'query', receiver, context, options);
+  }
+
+  /** Keeps a caller's command behind the store's writes that wait for the routing. */
+  #sendValue<C>(key: string, value: Uint8Array, to: Receiver<C>, context: C, options?: CallOptions): void {
+    if (KvCalls.unroutedOf(this) === undefined) {
+      this.#send(key, value, 'valueCommand', to, context, options);
+      return;
+    }
+    try {
+      checkPayload(value);
+      const [copy, limits] = [new Uint8Array(value), this.#limits(options)];
+      const send = (): void =>
+        this.#send(key, copy, 'valueCommand', to, context, { ...options, ...optionsWithin(limits) });
+      KvCalls.of(this)
+        .inOrder(send, options)
+        .catch((error) => to.fail(context, error));
+    } catch (error) {
+      to.fail(context, error);
+    }
   }
 
   #send<C>(key: string, bytes: Uint8Array, kind: CallKind, to: Receiver<C>, context: C, options?: ReadOptions): void {
