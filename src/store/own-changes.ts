@@ -11,7 +11,7 @@ import { persistent } from '../api/calls.ts';
 import type { ReadOptions } from '../api/options.ts';
 import { binaryText } from '../base/binary-text.ts';
 import type { ChangesAnswer, FilteredChange } from '../wire/kv/decode.ts';
-import { CHANGE_PUT } from '../wire/kv/layout.ts';
+import { CHANGE_PUT, RANGE_KEYS } from '../wire/kv/layout.ts';
 import { KV_OK } from '../wire/kv/single-key.ts';
 import { comparePlaces, type FeedCursor, follows } from './cursor.ts';
 import { type KeyRange, keyAfter } from './keyspace.ts';
@@ -58,7 +58,7 @@ export class OwnChanges {
   }
 
   #query(place: FeedCursor, ranges: readonly KeyRange[], keysOnly = false): Promise<ChangesAnswer> {
-    return this.#calls.changes(this.#route, place, ranges, pageOptions(this.#calls), keysOnly);
+    return this.#calls.changes(this.#route, place, ranges, pageOptions(this.#calls), keysOnly ? RANGE_KEYS : 0);
   }
 
   /** Cuts as many gaps out of `all` as a query can describe, and forgets the other keys that were not needed for that. */

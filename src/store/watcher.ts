@@ -15,7 +15,7 @@ import { onAbort } from '../api/deadline.ts';
 import { type Routing, shardOf } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
 import { type HistoryChange, RangePage } from '../wire/kv/decode.ts';
-import { CHANGE_EXPIRY, CHANGE_HELD, CHANGE_PUT } from '../wire/kv/layout.ts';
+import { CHANGE_EXPIRY, CHANGE_PUT } from '../wire/kv/layout.ts';
 import { KV_OK } from '../wire/kv/single-key.ts';
 import { type ChangeListener, type ChangePage, type ChangePoll, feedOf, type ShardFeed } from './change-feed.ts';
 import type { StoreContext } from './context.ts';
@@ -450,7 +450,6 @@ export class Watcher implements Watch<Event> {
       const change = changes[this.#at];
       this.#at += 1;
       shard.place = placeAfter(change);
-      if (change.kind === CHANGE_HELD) continue;
       if (!isListed(shard, change) && !this.#isHidden(change.key)) return this.#eventOf(change);
     }
     shard.place = laterPlace(shard.place, next);

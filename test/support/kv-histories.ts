@@ -2,6 +2,7 @@
  * Plays histories of commands on a kv machine, and notes everything that another replica could observe. The fixture
  * `kv-histories-4250dadc.br` holds these notes for the C++ machine of release 0.12, so the streams must never change.
  */
+
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
 import { Prng } from '../../src/base/prng.ts';
@@ -21,6 +22,7 @@ import {
   encodeUpgrade,
   item,
 } from '../../src/wire/kv/encode.ts';
+import { RANGE_KEYS } from '../../src/wire/kv/layout.ts';
 import { KV_GET, kv } from '../../src/wire/kv/single-key.ts';
 import { BatchWriter } from './batch-writer.ts';
 import { encodePuts } from './encode-puts.ts';
@@ -68,7 +70,7 @@ const QUERIES = [
   ...ENDS.flatMap((from) =>
     ENDS.flatMap((to) => [
       ...[0, 1, 2, 4, 5, 8].map((flags) => encodeRange(from, to, 3 * flags, flags)),
-      encodeChanges(3, 1, [{ from, to }], to.length > 2),
+      encodeChanges(3, 1, [{ from, to }], to.length > 2 ? RANGE_KEYS : 0),
     ]),
   ),
 ];

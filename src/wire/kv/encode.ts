@@ -268,13 +268,13 @@ export function encodeChanges(
   after: number,
   skip: number,
   ranges: readonly { from: Uint8Array; to: Uint8Array }[],
-  keysOnly = false,
+  flags = 0,
 ): Uint8Array {
   const bytes = new Uint8Array(
     ranges.reduce((sum, { from, to }) => sum + 8 + align(from.length, 4) + align(to.length, 4), 20),
   );
   const words = new Int32Array(bytes.buffer);
-  words.set([KV_CHANGES | (keysOnly ? RANGE_KEYS << 8 : 0), skip, after, highWord(after), ranges.length]);
+  words.set([KV_CHANGES | (flags << 8), skip, after, highWord(after), ranges.length]);
   let at = 20;
   for (const { from, to } of ranges) {
     words.set([from.length, to.length], at / 4);
@@ -287,9 +287,7 @@ export function encodeChanges(
 
 /** Like `encodeChanges` without values, but large values do not shorten the history that answers it. */
 export function encodeKeyChanges(...[after, skip, ranges]: Parameters<typeof encodeChanges>): Uint8Array {
-  const bytes = encodeChanges(after, skip, ranges, true);
-  bytes[1] |= CHANGES_FROM_KEYS;
-  return bytes;
+  return encodeChanges(after, skip, ranges, RANGE_KEYS | CHANGES_FROM_KEYS);
 }
 
 /** Encodes a query for the kv machine's protocol version, newest revision and log time. */

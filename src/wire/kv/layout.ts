@@ -265,6 +265,8 @@ export const KV_EXPIRED = 11;
 export const RANGE_KEYS = 8;
 /** The ranges of a query with this flag must hold only keys that begin with a brace (machine/kv/history). */
 export const CHANGES_FROM_KEYS = 16;
+/** A CHANGES query reports CHANGE_HELD only with this flag or the previous one. A watch of any release sets neither. */
+export const CHANGES_WITH_HELD = 32;
 
 /**
  * The largest lease id. A key attached to a lease stores the negated id, from -2 down to -LEASE_ID_MAX, in its expiry

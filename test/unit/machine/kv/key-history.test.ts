@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { readChanges } from '../../../../src/wire/kv/decode.ts';
 import { encodeAtomic, encodeChanges, encodeKeyChanges, encodeUpgrade, item } from '../../../../src/wire/kv/encode.ts';
-import { KV_VERSION_LATEST } from '../../../../src/wire/kv/layout.ts';
+import { CHANGE_HELD, CHANGES_WITH_HELD, KV_VERSION_LATEST, RANGE_KEYS } from '../../../../src/wire/kv/layout.ts';
 import { KV_NOT_FOUND, KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { bytes } from '../../../support/kv-steps.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
@@ -41,7 +41,7 @@ test('large values leave no gap in the keys of the machine, whose image and othe
     [KV_OK, ['early', ...'bbbbbb']],
   );
   assert.is(store.keysAfter(revision - 1).status, KV_NOT_FOUND, 'the keys begin at the first query');
-  for (const query of [encodeChanges(revision, 0, ALL, true), encodeChanges(revision, 0, ALL)])
+  for (const query of [encodeChanges(revision, 0, ALL, RANGE_KEYS), encodeChanges(revision, 0, ALL)])
     assert.equal(store.calls.query(query), other.calls.query(query));
   assert.ok(Buffer.concat(store.image()).equals(Buffer.concat(other.image())));
   for (const _step of store.machine.restore(other.image()));
@@ -60,6 +60,21 @@ test('keys without a hash tag leave no gap in the machine, unless a query skips 
   const { revision } = keysAfter(0);
   for (let n = 0; n < 1100; n++) put('k'.repeat(1008), LARGE.subarray(0, 4096));
   assert.equal([keysAfter(revision).status, keysAfter(revision, 1).status], [KV_OK, KV_NOT_FOUND]);
+});
+
+test('a held value is reported to subscriptions and transactions, but not to the queries of a watch', () => {
+  const { machine, calls, put, keysAfter } = openStore();
+  put('early');
+  const { revision, history } = machine.records;
+  const after = revision[0]++;
+  history?.add(CHANGE_HELD, revision[0], new Int32Array(bytes('{k}v').slice().buffer), 0, 4, 0, 0);
+  const pages = [0, RANGE_KEYS, RANGE_KEYS | CHANGES_WITH_HELD].map((flags) =>
+    readChanges(calls.query(encodeChanges(after, 0, ALL, flags))),
+  );
+  assert.equal(
+    [...pages, keysAfter(after)].map(({ changes, next }) => [changes.length, next.after]),
+    [0, 0, 1, 1].map((count) => [count, after + 1]),
+  );
 });
 
 test.run();
