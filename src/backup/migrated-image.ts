@@ -33,6 +33,8 @@ export interface MigrationTask {
   target: RestoreTarget;
   shard: number;
   shards: number;
+  /** The slot of the switch, which seeds `Math.random()`. Partitions that are migrated separately need different ones. */
+  slot: number;
   /** The date of the image. */
   momentMs: number;
   image: Uint8Array[];
@@ -69,14 +71,17 @@ function checkCode(name: string, code: MachineIdentity, running: MachineIdentity
   );
 }
 
-function* migrate(applier: Applier, { image, target, momentMs }: MigrationTask): Generator<unknown, Uint8Array[]> {
+function* migrate(
+  applier: Applier,
+  { image, target, slot, momentMs }: MigrationTask,
+): Generator<unknown, Uint8Array[]> {
   yield* applier.restore(image.values());
   const text = applier.version.switchRecord(momentMs, target.machine.version);
   const batch = new Uint8Array(batchBytesOf(text));
   const words = wordsOf(batch);
   writeSwitchBatch(batch, words, 0, text);
   writeBatchHeader(words, 0, tagOfTerm(applier.term), applier.logTimeMs);
-  do yield applier.applyValue(batch, words, 0, batch.length, 0, true);
+  do yield applier.applyValue(batch, words, 0, batch.length, slot, true);
   while (!applier.isObservable);
   const chunks: Uint8Array[] = [];
   for (const chunk of Iterator.from(applier.image())) {

@@ -105,12 +105,20 @@ export async function openPartition(file: string, tag: string, signal?: AbortSig
           entries: partition.entries(),
           async migrate(machine, target, signal) {
             const { migratePartition } = await import('./partition-migration.ts');
-            const task = { machine, target, shard: wanted, shards: head.shards, momentMs };
+            const task = {
+              machine,
+              target,
+              shard: wanted,
+              shards: head.shards,
+              slot: routeHashOf(tag) >>> 0,
+              momentMs,
+            };
             const image = await migratePartition(shard, (record) => partition.mayNeed(record), task, signal);
             const migrated = { shard: wanted, ...openShard(reader, image.values()) };
             return {
               ...this,
               machine: target.machine,
+              hadValues: partition.hasValues,
               entries: new PartitionReader(migrated, tag, offsetMs).entries(),
             };
           },
@@ -145,6 +153,8 @@ const hasLease = ({ expiry }: BackupRecord): boolean => expiry < 0 && expiry >= 
 
 /** Turns the records of one shard into the entries of a partition. */
 export class PartitionReader {
+  /** True once `mayNeed` has met a value of the partition. */
+  hasValues = false;
   readonly #shard: BackupShard;
   readonly #tag: Uint8Array;
   readonly #route: number;
@@ -194,7 +204,9 @@ export class PartitionReader {
   mayNeed(record: BackupRecord): boolean {
     const { key } = record;
     if (hasLease(record)) return false;
-    if (key[0] !== EARLIER_IDS[0]) return hasPrefix(key, this.#tag);
+    const isValue = hasPrefix(key, this.#tag);
+    this.hasValues ||= isValue;
+    if (key[0] !== EARLIER_IDS[0]) return isValue;
     const hasTag = Buffer.from(key.buffer, key.byteOffset, key.length).indexOf(this.#tag) >= 0;
     return hasTag || messageKeyKind(key) !== 0 || this.#isEarlierId(record);
   }

@@ -129,6 +129,8 @@ export interface PartitionSource extends Disposable {
   /** The date of its state, by the clock of its shard. */
   momentMs: number;
   stateAt: Date;
+  /** True if the partition had values before its migration, which may have left no entry. */
+  hadValues?: boolean;
   /** Yields undefined now and then while it reads other data. */
   entries: Iterable<Entry | undefined>;
 }

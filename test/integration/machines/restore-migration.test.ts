@@ -164,6 +164,30 @@ test('a step that fails on the partition changes nothing, and one that fails on 
   assert.equal(await db.read('{a}k', null), { plan: 'p', migrated: true });
 });
 
+test('the partitions of one shard get different random numbers, and a repeated restore gets the same', async () => {
+  using scratch = new MachineModules();
+  const file = await backUp(scratch, (db) => putPlan(db).then(() => db.propose('{b}k', { put: [['plan', 'p']] })));
+  await using db = await open(write(scratch, 'v2', 2, "2: (state) => state.put('token', Math.random())"));
+  const tokenOf = async (name: string): Promise<number> => {
+    await db.restorePartition(name, file);
+    return (await db.read(`{${name}}k`, null)).token;
+  };
+  const token = await tokenOf('a');
+  assert.is.not(await tokenOf('b'), token);
+  assert.is(await tokenOf('a'), token);
+});
+
+test('a partition whose values the step deletes is restored as an empty one', async () => {
+  using scratch = new MachineModules();
+  const file = await backUp(scratch, putPlan);
+  await using db = await open(write(scratch, 'v2', 2, "2: (state) => state.delete('plan')"));
+  await db.propose('{a}k', { put: [['later', 1]] });
+  assert.is((await db.restorePartition('a', file)).values, 0);
+  assert.equal(await db.read('{a}k', null), {});
+  await putPlan(db);
+  assert.equal(await db.read('{a}k', null), { plan: 'p' });
+});
+
 test('a signal or closing ends a step that never returns', async () => {
   using scratch = new MachineModules();
   const file = await backUp(scratch, putPlan);
