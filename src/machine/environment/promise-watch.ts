@@ -108,7 +108,11 @@ export function throwRejection(isVerdict: (reason: unknown) => boolean): void {
   if (rejected.length === 0) return;
   const watched = new Set(created);
   for (const [at, reason] of reasonsOf(rejected).entries())
-    if (chains?.isCaught(rejected[at], watched) !== true || isVerdict(reason) || isNoted(reason)) throw reason;
+    if (chains?.isCaught(rejected[at], watched) !== true || isVerdict(reason) || isNoted(reason)) {
+      // The call reports the failure. The end of its chain would report it again, which ends an application's thread.
+      for (const promise of watched) void Promise.prototype.then.call(promise, undefined, () => {});
+      throw reason;
+    }
 }
 
 const STATE_ONLY: InspectOptions = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };

@@ -176,6 +176,22 @@ test('a rejection whose chain ends in no catch is a bug, and undoes the writes b
   }
 });
 
+test('a rejection that has failed its call is not reported again as unhandled', async () => {
+  const unhandled: unknown[] = [];
+  const note = (reason: unknown): number => unhandled.push(reason);
+  process.on('unhandledRejection', note);
+  try {
+    for (const forwards of FORWARDS) {
+      const replica = replicaOf(() => forwards(failing(new TypeError())));
+      throws(() => replica.propose('k', 0), { code: 'ERR_SYNOD_MACHINE_BUG' });
+    }
+    await new Promise(setImmediate);
+  } finally {
+    process.off('unhandledRejection', note);
+  }
+  deepStrictEqual(unhandled, []);
+});
+
 test('a refusal or an error of Synod counts although it is caught, also after the failure of a logger', () => {
   for (const catches of CATCHES) {
     const refuses = replicaOf(() => [catches(down), catches(() => failing(refusal('LOW')))]);
