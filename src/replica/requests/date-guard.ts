@@ -4,8 +4,8 @@
  *
  *   a run of queries saw an overdue key ─▶ one query at a time ─▶ overdue? wait for a calendar logged after now
  *
- * The end of a TTL counts as a date. A TTL must not depend on equal clocks, so a wait that leaves a key overdue measures
- * how far this clock leads the calendar, and TTLs are then dated that much later. Each calendar can lower that lead.
+ * The end of a TTL counts as a date. A TTL must not depend on equal clocks, so each wait measures how far this clock
+ * leads the calendar, and TTLs are then dated that much later. Each calendar can lower that lead.
  *
  * A query of a user's machine likewise waits for the timers that fell due in an outage.
  *
@@ -79,11 +79,11 @@ export class DateGuard {
     const { calendarEnd } = applier;
     applier.queries.run(bytes, words, offset, length, room);
     this.#waitedAt = -1;
-    if (!this.#sawOverdueKey()) return REPLY_OK;
     if (calendarEnd > this.#firstFreshSlot) {
       driver.clockLeadMs = Math.max(driver.clockLeadMs, this.#freshFromMs[0] - applier.calendarMs);
       return REPLY_OK;
     }
+    if (!this.#sawOverdueKey()) return REPLY_OK;
     if (calendarEnd !== this.#lastCalendarEnd) {
       this.#lastCalendarEnd = calendarEnd;
       driver.readClock();

@@ -82,4 +82,19 @@ scripted('a clock that is far ahead ends no key, and delays only the first reads
   assert.ok(world.now - startMs < 1000, 'no read waits for a calendar');
 });
 
+scripted(
+  'a clock that is ahead delays only the first read, even if its key ends meanwhile',
+  async (operator, hosts) => {
+    const { world } = operator.around;
+    await world.sleep(STALL_MS);
+    world.skewsMs.set(hosts[1].id, 60_000);
+    const found: unknown[] = [];
+    for (let round = 0; round < 5; round++) {
+      await hosts[0].execute(() => kv(hosts[0].node as Node).put('brief', 'found', { ttlMs: 100 }));
+      found.push(...(await answers([hosts[1]], 'brief')));
+    }
+    assert.equal(found.slice(1), Array(4).fill('found'));
+  },
+);
+
 test.run();
