@@ -102,7 +102,7 @@ export class Client implements ByteHost, AsyncDisposable {
   /** The queues of each shard, by mode. */
   readonly #queues = new WeakMap<Target, Record<string, WriteQueue | ReadQueue>>();
   readonly #ofValues: Sender = {
-    sendCommand: (key, value, to, context, options) => this.#sendValue(key, value, to, context, options),
+    sendCommand: (key, value, to, context, options) => this.#write(key, value, 'valueCommand', to, context, options),
     sendQuery: (key, value, to, context, options) => this.#send(key, value, 'valueQuery', to, context, options),
   };
   readonly #ofNamedValues: Pick<Sender, 'sendCommand'> = {
@@ -210,7 +210,7 @@ export class Client implements ByteHost, AsyncDisposable {
 
   /** @internal Like `propose`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: CallOptions): void {
-    this.#send(key, command, 'command', receiver, context, options);
+    this.#write(key, command, 'command', receiver, context, options);
   }
 
   /** @internal Like `read`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
@@ -218,17 +218,16 @@ export class Client implements ByteHost, AsyncDisposable {
     this.#send(key, query, 'query', receiver, context, options);
   }
 
-  /** Keeps a caller's command behind the store's writes that wait for the routing. */
-  #sendValue<C>(key: string, value: Uint8Array, to: Receiver<C>, context: C, options?: CallOptions): void {
+  /** Keeps a new command behind the store's writes that wait for the routing. A resend must not come here. */
+  #write<C>(key: string, bytes: Uint8Array, kind: CallKind, to: Receiver<C>, context: C, options?: CallOptions): void {
     if (KvCalls.unroutedOf(this) === undefined) {
-      this.#send(key, value, 'valueCommand', to, context, options);
+      this.#send(key, bytes, kind, to, context, options);
       return;
     }
     try {
-      checkPayload(value);
-      const [copy, limits] = [new Uint8Array(value), this.#limits(options)];
-      const send = (): void =>
-        this.#send(key, copy, 'valueCommand', to, context, { ...options, ...optionsWithin(limits) });
+      checkPayload(bytes);
+      const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
+      const send = (): void => this.#send(key, copy, kind, to, context, { ...options, ...optionsWithin(limits) });
       KvCalls.of(this)
         .inOrder(send, options)
         .catch((error) => to.fail(context, error));
@@ -356,7 +355,7 @@ export class Client implements ByteHost, AsyncDisposable {
       const isMoved =
         this.#transport.generation !== target.generation && (kv === undefined || canReroute(kv, keys[i], routing));
       if (!isMoved) batch.settle(i, error);
-      else if (mode === 'write') this.sendCommand(keys[i], bytes, receivers[i], contexts[i], optionsWithin(batch));
+      else if (mode === 'write') this.#send(keys[i], bytes, 'command', receivers[i], contexts[i], optionsWithin(batch));
       else this.sendQuery(keys[i], bytes, receivers[i], contexts[i], { ...optionsWithin(batch), consistency: mode });
     };
     const { routing } = this.#transport;

@@ -1,7 +1,11 @@
 /** The writes of a client that has yet to learn the routing are applied in call order. */
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { openClient } from '../../../../src/client/index.ts';
+import { type Client, openClient } from '../../../../src/client/index.ts';
 import { kv, openNode } from '../../../../src/index.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { freePorts } from '../../../support/node-process.ts';
@@ -25,6 +29,27 @@ test("a new client's commands and store writes keep their order, and a command k
     await writes;
     assert.equal([(await store.get(order))?.value, await aborted], [`${order.length - 1}`, 'ERR_SYNOD_ABORTED'], order);
   }
+});
+
+test("a new client's typed command stays behind its store write", async () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'synod-first-writes-'));
+  const path = join(directory.path, 'machine.mjs');
+  writeFileSync(
+    path,
+    `import { defineMachine } from '${new URL('../../../../src/index.js', import.meta.url)}';
+    export default defineMachine({ state: 'store', apply: (state, value) => void state.put('value', value) });`,
+  );
+  const [port, peerPort] = await freePorts(2);
+  const [listen, members] = [`127.0.0.1:${port}`, [`1@127.0.0.1:${peerPort}`]];
+  const settings = { id: 1, members, bootstrap: true, durability: 'memory', shards: 1, client: { listen } } as const;
+  await using node = await openNode({ ...settings, machine: path });
+  await node.ready();
+  const { default: machine } = await import(pathToFileURL(path).href);
+  await using client = openClient({ url: `http://${listen}`, machine }) as unknown as Client;
+  await Promise.all([kv(client).put('first', 'v'), client.propose('second', 1 as never)]);
+  const store = kv(node, { machineValues: true });
+  const [[first], [second]] = await Promise.all(['first', '{second}'].map((key) => Array.fromAsync(store.list(key))));
+  assert.ok(first.revision < second.revision);
 });
 
 test.run();
