@@ -18,7 +18,7 @@ import { needsStore, openIndex } from '../machine-calls/index-reader.ts';
 import { IndexAwaitingSender } from '../machine-calls/index-wait.ts';
 import { proposeValue } from '../machine-calls/machine-call.ts';
 import { type EncodedQuery, notStoreBacked, QuerySubscription } from '../machine-calls/subscription.ts';
-import type { ByteHost } from '../store/kv-calls.ts';
+import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
 import { commandReceiver, decodeOfCommand } from '../wire/command-replies.ts';
 import { type CallerDefinition, type TypedProtocol, TypedReceiver, typedProtocol } from '../wire/typed-protocol.ts';
 import { attempt, keepValue, keptFor } from './kept-value.ts';
@@ -74,7 +74,7 @@ export class ValueCalls {
   #known: TypedProtocol | undefined;
   readonly #receiver = new TypedReceiver(() => this.#protocol());
   readonly #ofCommands = commandReceiver(() => this.#protocol());
-  /** The calls that wait for a node's status. */
+  /** Releases the calls that wait for a node's status. They share the queue of the store's calls, to keep one order. */
   readonly #waiting = new Set<() => void>();
   #atomic: AtomicSender | undefined;
   #status: Promise<void> | undefined;
@@ -193,18 +193,15 @@ export class ValueCalls {
       // On a client, a timeout of 0 means none.
       const limits = (given?.timeout ?? 0) > 0 ? limitsOf(given, 0) : undefined;
       const resume = (): void => {
-        try {
-          if (this.#known === undefined) throw withoutMachine();
-          resolve(send(limits ? { ...(given as Options), ...optionsWithin(limits) } : given));
-        } catch (error) {
-          reject(error);
-        }
+        if (this.#known === undefined) throw withoutMachine();
+        resolve(send(limits ? { ...(given as Options), ...optionsWithin(limits) } : given));
       };
-      this.#waiting.add(resume);
+      const release = KvCalls.of(this.#client).hold({ send: resume, fail: reject }, given);
+      this.#waiting.add(release);
       // Calls with a limit of their own ask separately, so that one call's timeout or abort does not end the others.
       const isShared = options?.timeout === undefined && options?.signal === undefined;
       const status = isShared ? this.#askTogether() : this.#ask(options);
-      status.catch((error) => this.#waiting.delete(resume) && reject(error));
+      status.catch((error) => this.#waiting.delete(release) && release(error));
     });
   }
 
@@ -222,9 +219,9 @@ export class ValueCalls {
         throw new SynodError('ERR_SYNOD_CONFIG', 'The machine has a custom codec. Pass the machine to openClient.');
       this.#known = REPORTED[machine.isPartitioned ? 'partitioned' : machine.kind][machine.codec];
     }
-    for (const resume of this.#waiting) {
-      this.#waiting.delete(resume);
-      resume();
+    for (const release of this.#waiting) {
+      this.#waiting.delete(release);
+      release();
     }
   }
 }

@@ -19,7 +19,7 @@ function open(hasMachine: boolean, codec: 'json' | 'structured' = 'json') {
     receiver.reply(context, reply, 0, reply.length);
   };
   const machineStatus = async () => ({ kind: 'plain', codec });
-  const client = { sendCommand: send, sendQuery: send, machineStatus };
+  const client = { sendCommand: send, sendQuery: send, machineStatus, propose() {}, routing: { shards: 1 } };
   return { calls: new ValueCalls(client as never, hasMachine ? {} : undefined), sent };
 }
 

@@ -31,7 +31,7 @@ test("a new client's commands and store writes keep their order, and a command k
   }
 });
 
-test("a new client's typed command stays behind its store write", async () => {
+test("a new client's commands and store writes keep their order, whether or not it is given the machine", async () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'synod-first-writes-'));
   const path = join(directory.path, 'machine.mjs');
   writeFileSync(
@@ -45,11 +45,28 @@ test("a new client's typed command stays behind its store write", async () => {
   await using node = await openNode({ ...settings, machine: path });
   await node.ready();
   const { default: machine } = await import(pathToFileURL(path).href);
-  await using client = openClient({ url: `http://${listen}`, machine }) as unknown as Client;
-  await Promise.all([kv(client).put('first', 'v'), client.propose('second', 1 as never)]);
   const store = kv(node, { machineValues: true });
-  const [[first], [second]] = await Promise.all(['first', '{second}'].map((key) => Array.fromAsync(store.list(key))));
-  assert.ok(first.revision < second.revision);
+  for (const given of [{ machine }, {}])
+    for (const order of ['sp', 'ps', 'sps', 'psp', 'pss', ...('machine' in given ? [] : ['pb', 'bp', 'pbs'])]) {
+      await using client = openClient({ url: `http://${listen}`, ...given }) as unknown as Client;
+      const keys = [...order].map((_, at) => `${'machine' in given}-${order}-${at}`);
+      const write = (key: string, at: number) =>
+        order[at] === 's'
+          ? kv(client).put(key, 'v')
+          : client.propose(key, order[at] === 'p' ? (1 as never) : Buffer.from('1'));
+      await Promise.all(keys.map(write));
+      const lists = keys.map((key, at) => Array.fromAsync(store.list(order[at] === 's' ? key : `{${key}}`)));
+      const revisions = (await Promise.all(lists)).map(([entry]) => entry.revision);
+      assert.equal(
+        revisions,
+        revisions.toSorted((a, b) => a - b),
+        keys[0],
+      );
+    }
+  await using client = openClient({ url: `http://${listen}` });
+  const aborted = codeOf(client.propose('aborted', 1 as never, { signal: AbortSignal.abort() }));
+  await kv(client).put('after', 'v');
+  assert.is(await aborted, 'ERR_SYNOD_ABORTED', 'a command that has failed holds nothing back');
 });
 
 test.run();
