@@ -483,8 +483,7 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   get #partitions(): PartitionCaller {
-    const inTurn = this.#values.inTurn.bind(this.#values);
-    return { host: this, http: this.#http, limitsOf: (options) => this.#limits(options), inTurn };
+    return { host: this, http: this.#http, limitsOf: (options) => this.#limits(options) };
   }
 
   /** @internal Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */

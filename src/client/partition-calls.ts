@@ -22,20 +22,15 @@ export interface PartitionCaller {
   host: ByteHost;
   http: HttpClient;
   limitsOf(options: CallOptions | undefined): Limits;
-  /** Runs `send` after the calls that still wait to learn the machine's codec. */
-  inTurn(options: CallOptions, send: () => Promise<unknown>): Promise<unknown>;
 }
 
 /** Resolves when the client's earlier writes to the partition's shard have ended. */
-async function afterWrites({ host, inTurn }: PartitionCaller, name: string, limits: Limits): Promise<void> {
-  const send = async (): Promise<unknown> => {
-    const routing = KvCalls.of(host).routing(optionsWithin(limits));
-    if ((isPromise(routing) ? await routing : routing).isPartitioned !== true) return undefined;
-    return callCommand(senderOf(host), `{${name}}`, NO_EFFECT, BYTES_RECEIVER, optionsWithin(limits));
-  };
+async function afterWrites(host: ByteHost, name: string, limits: Limits): Promise<void> {
   for (;;) {
     try {
-      await inTurn(optionsWithin(limits), send);
+      const routing = KvCalls.of(host).routing(optionsWithin(limits));
+      if ((isPromise(routing) ? await routing : routing).isPartitioned === true)
+        await callCommand(senderOf(host), `{${name}}`, NO_EFFECT, BYTES_RECEIVER, optionsWithin(limits));
       return;
     } catch (cause) {
       const code = cause instanceof SynodError ? cause.code : undefined;
@@ -53,7 +48,7 @@ async function afterWrites({ host, inTurn }: PartitionCaller, name: string, limi
 export function dropRemotely(caller: PartitionCaller, name: string, options?: CallOptions): Promise<boolean> {
   return dropPartition(caller.host, name, options, async () => {
     const limits = caller.limitsOf(options);
-    await afterWrites(caller, name, limits);
+    await afterWrites(caller.host, name, limits);
     // The request is not repeated, so it must not be the one that finds out which node answers.
     await waitWithin(caller.http.findReadyNode(), limits);
     const request = { method: 'POST', kind: 'write', path: DROP_PATH, parameters: { name } } as const;
@@ -73,7 +68,7 @@ export function restoreRemotely(
   options?: CallOptions,
 ): Promise<RestoredPartition> {
   return restorePartition(caller.host, name, file, options, {
-    afterWrites: () => afterWrites(caller, name, caller.limitsOf(options)),
+    afterWrites: () => afterWrites(caller.host, name, caller.limitsOf(options)),
     log: (step, given) => sendRestoreStep(caller.http, step, caller.limitsOf(given)),
   });
 }

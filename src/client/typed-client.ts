@@ -152,11 +152,6 @@ export class ValueCalls {
     return openIndex(this.#client, name, (options) => this.#call(options, ofStore));
   }
 
-  /** Runs `send` after the calls that wait for the machine's codec. */
-  inTurn(options: CallOptions, send: () => Promise<unknown>): Promise<unknown> {
-    return this.#waiting.size === 0 ? send() : this.#call(options, send);
-  }
-
   describe(key: string, options?: CallOptions): Promise<unknown> {
     return this.#call(options, (rest) => describe(this.#client, this.#protocol(), key, rest), needsDefinedMachine);
   }
@@ -201,7 +196,9 @@ export class ValueCalls {
       // Calls with a limit of their own ask separately, so that one call's timeout or abort does not end the others.
       const isShared = options?.timeout === undefined && options?.signal === undefined;
       const status = isShared ? this.#askTogether() : this.#ask(options);
-      status.catch((error) => this.#waiting.delete(release) && release(error));
+      // A shared request may have released its calls just before this one joined it.
+      const end = (error?: unknown) => this.#waiting.delete(release) && release(error);
+      status.then(() => end(), end);
     });
   }
 

@@ -49,17 +49,26 @@ export class KvWriteQueue {
     };
   }
 
-  /** Adds a call behind a gate. It leaves the queue early if its limits end, or if the returned function fails it. */
-  add(call: WaitingCall, limits: Limits): (error: unknown) => void {
-    const entry: Entry = { call, deadline: limits.deadline };
+  /**
+   * Adds a call behind a gate. It leaves the queue early if its limits end, or if the returned function fails it. A
+   * `request` enforces the limits until it resolves, and its rejection fails the call.
+   */
+  add(call: WaitingCall, limits: Limits, request?: Promise<unknown>): (error: unknown) => void {
+    const entry: Entry = { call };
     const fail = (error: unknown): void => {
       entry.cancel?.();
       if (this.#entries.delete(entry)) call.fail(error);
     };
     this.#entries.add(entry);
     this.#lastGate = undefined;
-    if (limits.signal?.aborted) fail(abortedUnsent());
-    else entry.cancel = onLimit(limits, fail);
+    const enforce = (): void => {
+      if (!this.#entries.has(entry)) return;
+      entry.deadline = limits.deadline;
+      if (limits.signal?.aborted) fail(abortedUnsent());
+      else entry.cancel = onLimit(limits, fail);
+    };
+    if (request === undefined) enforce();
+    else request.then(enforce).catch(fail);
     return fail;
   }
 
@@ -67,7 +76,7 @@ export class KvWriteQueue {
   #drain(): void {
     const now = performance.now();
     for (const entry of this.#entries) {
-      const { call, deadline = 0, cancel } = entry;
+      const { call, deadline = Infinity, cancel } = entry;
       if (call === undefined) return;
       this.#entries.delete(entry);
       cancel?.();

@@ -5,7 +5,9 @@ import type { Receiver } from '../../../src/api/calls.ts';
 import { json } from '../../../src/api/codecs/codecs.ts';
 import { structured } from '../../../src/api/codecs/structured-codec.ts';
 import { ValueCalls } from '../../../src/client/typed-client.ts';
+import { KvCalls } from '../../../src/store/kv-calls.ts';
 import { TYPED_OK, typedProtocol } from '../../../src/wire/typed-protocol.ts';
+import { codeOf } from '../../support/code-of.ts';
 
 const test = suite('client/typed-arguments');
 const CODECS = { json, structured };
@@ -64,6 +66,31 @@ test('a first call sends what its codec makes of a value on which the codecs dif
       values[name]().map((value) => [...encodeCommand('k', value)]),
     );
   }
+});
+
+function openWith(machineStatus: () => Promise<undefined>) {
+  const client = { machineStatus, propose() {}, routing: { shards: 1 } } as never;
+  const write = (options?: object) => KvCalls.of(client).inOrder(() => 'sent', options);
+  return { calls: new ValueCalls(client), write };
+}
+
+test('a store call keeps its own limits behind a value that waits for the status', async () => {
+  const status = Promise.withResolvers<undefined>();
+  const { calls, write } = openWith(() => status.promise);
+  const value = codeOf(calls.propose('k', 1));
+  const leaving = new AbortController();
+  const limited = [write({ timeout: 1 }), write({ signal: leaving.signal })].map((call) => codeOf(call));
+  const patient = write();
+  leaving.abort();
+  assert.equal(await Promise.all(limited), ['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_ABORTED']);
+  status.resolve(undefined);
+  assert.equal([await value, await patient], ['ERR_SYNOD_CONFIG', 'sent']);
+});
+
+test('a call that follows a refused value at once is refused too, and holds nothing back', async () => {
+  const { calls, write } = openWith(() => new Promise((resolve) => setImmediate(resolve, undefined)));
+  assert.is(await codeOf(calls.describe('k').catch(() => calls.describe('k'))), 'ERR_SYNOD_CONFIG');
+  assert.is(await write(), 'sent');
 });
 
 test.run();
