@@ -24,5 +24,5 @@ export const TENANT_RESTORE_MUTATIONS: readonly Mutation[] = [
   mutation(OPERATIONS, 'this.#messages.generations.isOfRestore(tag, id)', 'false', 'a late step starts again'),
   mutation(SOURCE, 'yield* this.#messages();', '', "a backup's own messages are lost", CALLS),
   mutation(SOURCE, 'return this.#packed.read(record);', 'return [];', 'a backup lacks what was packed'),
-  mutation('client/partition-calls', 'await afterWrites(caller, name, limits);', '', 'a drop overtakes', CALLS),
+  mutation('client/partition-calls', 'await afterWrites(caller.host, name, limits);', '', 'a drop overtakes', CALLS),
 ];
