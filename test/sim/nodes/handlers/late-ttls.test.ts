@@ -1,4 +1,4 @@
-/** While log time stands still, no linearizable or lease read returns a key long after its time to live. */
+/** While log time is stalled, no linearizable or lease read returns a key long after its time to live. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Node } from '../../../../src/handles/node.ts';

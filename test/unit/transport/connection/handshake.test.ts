@@ -110,7 +110,7 @@ for (const [reason, options, by] of REFUSED) {
   });
 }
 
-test('a member with a new directory and another count is reported for its directory, whoever dials', async () => {
+test('a member with a new directory and another count is reported for its directory, whichever side connects', async () => {
   const lost = { incarnation: 7, shards: 1 };
   const [dialed, dialing] = [shake({ acceptor: identity(2, lost) }), shake({ dialler: identity(1, lost) })];
   await Promise.all([settled(dialed), settled(dialing)]);
