@@ -58,12 +58,14 @@ async function shards(site: Site): Promise<void> {
   assert.deepEqual(laterStarts(site), ROLLOUT);
 }
 
+/** As in the checklist, the application keeps its earlier client until every node is upgraded. */
 async function upgrade(site: Site): Promise<void> {
   await firstStart(site, 'earlier');
   await site.underWrites(async () => {
     await site.apply('--shards 2');
     await site.rolledOut(2 * PODS.length);
-  });
+  }, 'earlier');
+  await site.underWrites((written) => written());
   assert.deepEqual(laterStarts(site), ROLLOUT);
   assert.equal(site.kubelet.readyMin, PODS.length - 1);
 }

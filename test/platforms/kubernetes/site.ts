@@ -4,10 +4,11 @@ import { execFile } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { StatefulSet } from 'kubernetes-types/apps/v1.d.ts';
 import { CLIENT_PORT } from '../../../src/cli/manifests/deployment.ts';
-import { kv, openClient } from '../../../src/client/index.ts';
+import type * as ClientModule from '../../../src/client/index.ts';
 import { freePorts } from '../../support/node-process.ts';
 import type { ControlPlane } from './control-plane.ts';
 import { Kubelet, POD_PORTS } from './kubelet.ts';
@@ -31,7 +32,8 @@ export class Site {
   readonly kubelet: Kubelet;
   readonly #home: string;
   readonly #kubeconfig: string;
-  readonly #client: ReturnType<typeof openClient>;
+  readonly #images: Surroundings['images'];
+  readonly #urls: string[];
   readonly #acknowledged = KEYS.map(() => 0);
   readonly #failures: string[] = [];
   #file = '';
@@ -45,6 +47,7 @@ export class Site {
   private constructor(namespace: string, { plane, programs, home, images }: Surroundings, ports: number[]) {
     this.#home = join(home, namespace);
     this.#kubeconfig = plane.kubeconfig;
+    this.#images = images;
     const imageFolder = (image: string): string => join(this.#home, `image-${image}`);
     for (const [image, checkout] of Object.entries(images)) {
       mkdirSync(imageFolder(image), { recursive: true });
@@ -58,8 +61,7 @@ export class Site {
     const hostPort = (pod: string, port: number): number =>
       ports[PODS.indexOf(pod) * POD_PORTS.length + POD_PORTS.indexOf(port)];
     this.kubelet = new Kubelet(plane, { namespace, home: this.#home, imageFolder, hostPort });
-    const url = PODS.map((pod) => `http://127.0.0.1:${hostPort(pod, CLIENT_PORT)}`);
-    this.#client = openClient({ url, timeoutMs: WRITE_TIMEOUT_MS });
+    this.#urls = PODS.map((pod) => `http://127.0.0.1:${hostPort(pod, CLIENT_PORT)}`);
   }
 
   /** Runs a command of the operator, whose `synod` is that of `image`. */
@@ -108,11 +110,14 @@ export class Site {
   }
 
   /**
-   * Increments counters throughout `procedure`. No write may fail, and each must be applied exactly once.
-   * The procedure can wait for a further round of writes.
+   * Increments counters throughout `procedure`, with the client of `image`. No write may fail, and each must be applied
+   * exactly once. The procedure can wait for a further round of writes.
    */
-  async underWrites(procedure: (written: () => Promise<void>) => Promise<void>): Promise<void> {
-    const store = kv(this.#client);
+  async underWrites(procedure: (written: () => Promise<void>) => Promise<void>, image = 'current'): Promise<void> {
+    const entry = pathToFileURL(join(this.#images[image], 'dist/src/client/index.js'));
+    const { kv, openClient }: typeof ClientModule = await import(entry.href);
+    const client = openClient({ url: this.#urls, timeoutMs: WRITE_TIMEOUT_MS });
+    const store = kv(client);
     let isDone = false;
     const writers = KEYS.map(async (key, index) => {
       for (; !isDone; await pause(WRITE_PAUSE_MS))
@@ -129,6 +134,7 @@ export class Site {
     } finally {
       isDone = true;
       await Promise.all(writers);
+      await client.close();
     }
     assert.deepEqual([...this.kubelet.incidents, ...this.#failures], []);
   }
@@ -138,7 +144,6 @@ export class Site {
   }
 
   async close(): Promise<void> {
-    await this.#client.close();
     await this.kubelet.stop();
   }
 }
