@@ -39,7 +39,9 @@ export const PARTITION_MUTATIONS: readonly Mutation[] = [
     'sim/nodes/tenants/drops',
   ]),
   mutation(KEYS, 'if (isWholeKey(key))', 'if (isWholeKey(key) || /^[^{]/.test(key))', 'a key needs no partition'),
-  mutation(KEYS, ' && !/\\p{Surrogate}/u.test(key)', '', 'a partition may have a lone surrogate'),
+  mutation(KEYS, ' && !/\\p{Surrogate}/u.test(key)', '', 'a partition may have a lone surrogate', [
+    'property/partition-keys',
+  ]),
   mutation('machine/store-backed/nested-calls', '!hasBrace(key)', 'true', 'a call takes a key with braces'),
   mutation(
     ATOMIC,
