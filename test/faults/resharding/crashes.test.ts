@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';
-import { RULES_13 } from '../../../src/base/rules.ts';
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { validateOptions } from '../../../src/config/index.ts';
 import { kv, openCluster } from '../../../src/index.ts';
 import { writeGeneration } from '../../../src/resharding/build/generation-writer.ts';
@@ -143,7 +143,7 @@ for (const hasLinks of effort([true], [true, false])) {
 
 test('a cluster starts with all keys after a power cut in the middle of the switch', async () => {
   const steps = await stepsOf(original.afterKill(), reshard);
-  const switching = `"format":${clusterFormatOf(RULES_13) + 1}`;
+  const switching = `"format":${clusterFormatOf(LATEST_LEVEL) + 1}`;
   const switched = steps.filter((disk) => describe(disk).some((line) => line.includes(switching)));
   const directory = join(root, 'cut');
   mkdirSync(directory);

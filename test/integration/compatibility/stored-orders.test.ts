@@ -26,10 +26,12 @@ const optionsFor = (folder: string, kind: Kind) => ({
 /** The commits of the releases 0.4 to 0.7 and 0.9 to 0.13. */
 const RELEASES = '5b3e1354 7886abf8 d1b3956e fd9428e6 6128d894 9d2940ec 39b2e097 4250dadc afc8f294'.split(' ');
 const [RELEASE_04, ...WITH_RESHARDING] = RELEASES;
+/** The releases from 0.9 on, whose stored logs have the date. */
+const DATED = RELEASES.slice(RELEASES.indexOf('6128d894'));
 
 type Handle = Opened<Cluster | Node, UntypedMachine>;
 
-/** Since 0.13 a log dates its entries, so the fixture's age counts as downtime, and has outlasted the delay of one job. */
+/** The age of a dated fixture counts as downtime, and has outlasted the delay of one job. */
 async function assertQueue(handle: Handle, isDated: boolean): Promise<void> {
   const jobs = queue<string>(handle, 'mail');
   for (const id of ['done', 'first']) await jobs.add(id, { id });
@@ -58,7 +60,7 @@ async function assertWhole(handle: Handle, commit: string): Promise<void> {
   const lines = ['GET place', 'SELECT 1', 'GET place', 'SELECT 15', 'GET place', 'PERSIST place'];
   const replies = await askRedis({ RespServer, RedisListener }, handle, ...lines);
   assert.is(replies.replaceAll('\r\n', ' '), '$4 zero +OK $3 one +OK $4 last :1 +OK ');
-  if (commit !== RELEASE_04) await assertQueue(handle, commit === RELEASES.at(-1));
+  if (commit !== RELEASE_04) await assertQueue(handle, DATED.includes(commit));
 }
 
 /** Opens three stored nodes, checks their data, and passes the first to `check`. */
