@@ -188,6 +188,7 @@ async function observeTools(observer: Observer): Promise<void> {
     ['accept', 'node-2 --without none'],
     ['recover', 'node-1 --force-new-cluster --machine machine.mjs'],
     ['restore', 'backup.synod restored'],
+    ['export', 'tenants.synod'],
     ['config check', '--for cluster --durability memory'],
     ['config print', '--for cluster --durability memory'],
     ['cert', 'certificates --nodes 1'],

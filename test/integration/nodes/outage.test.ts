@@ -46,6 +46,7 @@ async function scrapeAt(voting: number, level: number): Promise<void> {
     const texts = [await (await fetch(`${nodes[1].monitor?.url}/metrics`)).text(), await registry.metrics()];
     scrapes.set(voting, texts as [string, string]);
     const lines = [`cluster_voting ${voting}\n`, `cluster_level ${level}\n`, 'node_behind_slots', 'node_disk_free'];
+    if (voting === 3) lines.push('node_clock_offset');
     return texts.every((text) => lines.every((line) => text.includes(`\nsynod_${line}`)));
   });
 }
@@ -146,6 +147,7 @@ const FAULTS: Record<string, [RegExp, string]> = {
   SynodRefusals: [/^synod_endpoint_refusals_total.*"token"/, '0+100'],
   SynodOverloaded: [/^synod_shard_refused_calls_total/, '0+100'],
   SynodSlow: [/^synod_calls_duration_seconds_bucket.*"(?:10|\+Inf)"/, '100+100'],
+  SynodClockOff: [/^synod_node_clock_offset_seconds/, '4+0'],
 };
 
 (hasPromtool ? effort(test.skip, test) : test.skip)(
