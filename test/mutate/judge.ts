@@ -10,8 +10,8 @@ import { effortOf, hasSlowSuffix, isInScope, isLong } from '../scopes.ts';
 import { type Mutation, SIM } from './mutation.ts';
 import { type Outcome, type Program, trial } from './trial.ts';
 
-/** Some mutations show up in only one of forty seeds. */
-const SEEDS = 300;
+/** Some mutations show up in only one of several hundred seeds. A search ends at its first failure. */
+const SEEDS = 1000;
 const SIM_TICKS = 3000;
 /** A test hangs if it takes this many times as long as the slowest test of the original, and at least `patienceMs`. */
 const HANG_FACTOR = 5;
