@@ -99,11 +99,12 @@ async function startNodes(directory: string) {
   return { ...served, [Symbol.asyncDispose]: () => served.nodes.close() };
 }
 
-/** Starts the nodes of the build in `dist`. Every build is called by this build's client. */
+/** Starts the nodes of the build in `dist`. Its own client calls them, because a later one would refuse them. */
 async function startSynod(directory: string, dist: URL): Promise<Peer> {
+  const build: typeof import('../../../src/client/index.ts') = await import(new URL('src/client/index.js', dist).href);
   const cluster = await CommandNodes.start(directory, 1, {}, dist);
-  const client = openClient({ url: cluster.urls });
-  const store = kv(client);
+  const client = build.openClient({ url: cluster.urls });
+  const store = build.kv(client);
   return {
     put: (key, value) => store.put(key, value),
     get: (key) => store.get(key),
