@@ -1,4 +1,4 @@
-/** These fixtures hold the formats of releases 0.7 to 0.13. They must never be regenerated (stored-formats-main.ts). */
+/** These fixtures hold the formats of releases 0.7 to 0.14. They must never be regenerated (stored-formats-main.ts). */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -16,18 +16,19 @@ const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 
 type Payments = Opened<Cluster | Node, UntypedMachine>;
 
-const test = suite('formats stored by releases 0.7 to 0.13');
+const test = suite('formats stored by releases 0.7 to 0.14');
 const more = effort(test.skip, test);
 
 type Check = (handle: Payments) => Promise<void>;
 
-/** `format` is the number under 0.7. Release 0.8 has added 2 to each, and 0.13 another 4. */
+/** `format` is the number under 0.7. Release 0.8 has added 2 to each, 0.13 another 4, and 0.14 another 2. */
 async function assertWhole(form: string, format: number, shards: number, check?: Check): Promise<void> {
   for (const commit of effort(['fd9428e6'], ['609ccd75', 'fd9428e6']))
     await assertWholeOf(commit, form, format, shards, check);
   for (const commit of effort(['27dd90b7'], ['27dd90b7', '6128d894', '9d2940ec', '39b2e097', '4250dadc']))
     await assertWholeOf(commit, form, format + 2, shards, check);
   await assertWholeOf('afc8f294', form, format + 6, shards, check);
+  await assertWholeOf('343999b9', form, format + 8, shards, check);
 }
 
 async function assertWholeOf(commit: string, form: string, format: number, shards: number, check?: Check) {

@@ -48,8 +48,8 @@ test('after a kill, pending messages and timers have their effect once, and ids 
 
 more('the same holds after a clean close', () => assertWhole('closed'));
 
-more('the same holds for releases 0.7 and 0.9 to 0.13', async () => {
-  for (const commit of ['fd9428e6', '6128d894', '9d2940ec', '39b2e097', '4250dadc', 'afc8f294'])
+more('the same holds for releases 0.7 and 0.9 to 0.14', async () => {
+  for (const commit of ['fd9428e6', '6128d894', '9d2940ec', '39b2e097', '4250dadc', 'afc8f294', '343999b9'])
     for (const form of ['killed', 'closed']) await assertWhole(form, {}, commit);
 });
 

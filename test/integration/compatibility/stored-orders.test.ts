@@ -23,8 +23,8 @@ const optionsFor = (folder: string, kind: Kind) => ({
   spinUs: 0,
 });
 
-/** The commits of the releases 0.4 to 0.7 and 0.9 to 0.13. */
-const RELEASES = '5b3e1354 7886abf8 d1b3956e fd9428e6 6128d894 9d2940ec 39b2e097 4250dadc afc8f294'.split(' ');
+/** The commits of the releases 0.4 to 0.7 and 0.9 to 0.14. */
+const RELEASES = '5b3e1354 7886abf8 d1b3956e fd9428e6 6128d894 9d2940ec 39b2e097 4250dadc afc8f294 343999b9'.split(' ');
 const [RELEASE_04, ...WITH_RESHARDING] = RELEASES;
 /** The releases from 0.9 on, whose stored logs have the date. */
 const DATED = RELEASES.slice(RELEASES.indexOf('6128d894'));

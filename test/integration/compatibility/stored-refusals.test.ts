@@ -1,4 +1,4 @@
-/** Releases 0.8 to 0.13 wrote these fixtures through stored-refusals-main.ts. They must never be regenerated. */
+/** Releases 0.8 to 0.14 wrote these fixtures through stored-refusals-main.ts. They must never be regenerated. */
 import { rejects } from 'node:assert';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,9 +13,10 @@ import { LOTS, ROUNDS, writeAuctions } from './stored-refusals.ts';
 
 const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 const RELEASES_08_TO_12 = ['27dd90b7', '6128d894', '9d2940ec', '39b2e097', '4250dadc'];
-const RELEASE_13 = 'afc8f294';
+const [RELEASE_13, RELEASE_14] = ['afc8f294', '343999b9'];
+const FORMATS = { [RELEASE_13]: 10, [RELEASE_14]: 12 };
 
-const test = suite('terms, refusals and the time of a restore stored by releases 0.8 to 0.13');
+const test = suite('terms, refusals and the time of a restore stored by releases 0.8 to 0.14');
 const more = effort(test.skip, test);
 
 function unpack({ root }: MachineModules, commit: string) {
@@ -36,12 +37,12 @@ async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>, round
   }
 }
 
-for (const commit of effort(['27dd90b7', RELEASE_13], [...RELEASES_08_TO_12, RELEASE_13])) {
+for (const commit of effort(['27dd90b7', RELEASE_14], [...RELEASES_08_TO_12, RELEASE_13, RELEASE_14])) {
   test(`a restored node of ${commit} continues the terms of its snapshots, and keeps its refusals and the time of the restore`, async () => {
     using scratch = new MachineModules();
     const options = { ...unpack(scratch, commit), directory: scratch.data };
     const { format, restoredAt } = JSON.parse(readFileSync(join(scratch.data, 'node.json'), 'utf8'));
-    assert.equal([format, typeof restoredAt], [commit === RELEASE_13 ? 10 : 6, 'number']);
+    assert.equal([format, typeof restoredAt], [FORMATS[commit] ?? 6, 'number']);
     const [port] = await freePorts(1);
     await using node = await openNode<UntypedMachine>({ ...options, id: 1, members: `1@127.0.0.1:${port}` });
     await assertWhole(node, ROUNDS);

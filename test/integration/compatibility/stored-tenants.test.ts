@@ -43,13 +43,14 @@ async function assertWhole(db: any, form: Form, rounds: number): Promise<void> {
 }
 
 const LATEST: [Form, string][] = [
-  ['one-shard', 'afc8f294'],
+  ['one-shard', '343999b9'],
   ['partitioned', '4250dadc'],
 ];
 const EARLIER: [Form, string][] = [
   ['one-shard', '39b2e097'],
   ['partitioned', '0.12'],
   ['one-shard', '4250dadc'],
+  ['one-shard', 'afc8f294'],
 ];
 
 for (const [form, release] of effort(LATEST, [...EARLIER, ...LATEST]))
