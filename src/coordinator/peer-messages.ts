@@ -1,6 +1,6 @@
 /**
  * The messages between the coordinators of different nodes. Each is a JSON object in a note of the link, and is dropped
- * if the link is down. A message has a field with the name of its kind, except for `status`. 0.13 takes
+ * if the link is down. A message has a field with the name of its kind, except for `status`. A node takes
  * any message that it does not know for a status report, so a new kind may go only to members that have announced it.
  */
 import type { ClockMessage } from './clock-comparison.ts';

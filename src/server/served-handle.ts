@@ -16,9 +16,9 @@ export interface ServedHandle {
   status(): ServedStatus;
   /**
    * What the node knows about the running version of its machine. `gate` is set only if the machine was created with
-   * `defineMachine`. `knownRules` has the lowest level of rules under which each shard applies a new command.
+   * `defineMachine`.
    */
-  readonly rollout?: { readonly gate: PayloadGate | undefined; readonly knownRules?: Uint8Array } | undefined;
+  readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
   /** Holds the ids by which clients know a node's cluster (storage/datadir/lineage.ts). */
   readonly peers?: {
     readonly members: { readonly lineage: readonly number[]; readonly restoredAt?: number | undefined };

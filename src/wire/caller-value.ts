@@ -8,9 +8,8 @@ import { JSON_DEPTH_MAX } from '../api/codecs/json-loss.ts';
 import { structured } from '../api/codecs/structured-codec.ts';
 import type { MachineStatus } from '../api/status/status.ts';
 import { findJsonProblem, isNoDouble } from '../base/json-problems.ts';
-import { readUtf8 } from '../base/utf8.ts';
 import { startsWithMark } from './kv/sidecar-mark.ts';
-import { extend, isExtended, KEYED_HEADER_BYTES, keyEnd, typedProtocol, UNCHANGED } from './typed-protocol.ts';
+import { extend, isExtended, typedProtocol, UNCHANGED } from './typed-protocol.ts';
 
 /** The user's machine. `kind` is undefined if a proxy hides whether it is raw or has a plain state. */
 export interface Addressee {
@@ -31,7 +30,6 @@ const ONLY_STRUCTURED = new Set(Buffer.from('oasimeybduT'));
 
 /** @throws {SynodError} `ERR_SYNOD_VALUE` if the machine would misread the value; `ERR_SYNOD_KEY` for an invalid key. */
 export function payloadOfValue({ kind, codec, isPartitioned }: Addressee, key: string, value: Uint8Array): Uint8Array {
-  if (kind === 'store') refuseOwnKey(key, value);
   if (codec === 'json') checkJson(value);
   if (codec === 'structured') checkStructured(value);
   if (kind === 'store') return (isPartitioned === true ? addWholeKey : addKey)(key, value);
@@ -39,13 +37,6 @@ export function payloadOfValue({ kind, codec, isPartitioned }: Addressee, key: s
   // The payload of a raw machine has no envelope.
   if (!startsWithMark(value) && (kind === 'raw' || !isExtended(value, 0, value.length))) return value;
   throw noValue("The command or query begins like one of Synod's own. Use the store's calls or routes for the store.");
-}
-
-/** Callers of 0.13 had to add the key for a custom codec, which might now decode it as a part of the value. */
-export function refuseOwnKey(key: string, value: Uint8Array): void {
-  const end = keyEnd(value, 0, value.length);
-  if (end >= 0 && readUtf8(value, KEYED_HEADER_BYTES, end) === key)
-    throw noValue('The command or query begins with its routing key. Pass only the encoded value.');
 }
 
 function checkJson(value: Uint8Array): void {

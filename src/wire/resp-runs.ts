@@ -69,8 +69,6 @@ export interface NodeHello {
   routing: Routing | null;
   /** The user's machine, if there is one. */
   machine?: MachineStatus | undefined;
-  /** A client of 0.13 reads this, here and in the answer to `GET /routing`. */
-  takesNumbers: true;
   payloadBytesMax: number;
   /** The timeout that the node applies to SYNOD.RUN requests whose `timeoutMs` argument is 0. */
   timeoutMs: number;

@@ -24,11 +24,11 @@ const MEMBERS: Readonly<Record<string, string>> = {
   WorkTimer: 'stride charge',
   HostedIndexes:
     'all isBuilding progress isBusy historyBytes restores reset noteWrites noteKvCommand takeCause follow collect step setSuspended',
-  HostedIndex: 'name state entries count bytes failures unsortable? isIncomplete isCounted lacksRoom',
+  HostedIndex: 'name state entries count bytes failures unsortable isIncomplete isCounted lacksRoom',
   UserMachine:
-    'declared plainState messages indexes usesCalendar latestLevel hasTimers failedCommand timerFailure isCatchingUp? awaitsTimers? readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
+    'declared plainState messages indexes usesCalendar latestLevel hasTimers failedCommand isCatchingUp awaitsTimers readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',
   MessageSource:
-    'outbox sent pending oldestMs targets oldestMsTo firstPending collect failed lost orphaned restores useRules? delaysTimers nextAdmission resumeInSteps',
+    'outbox sent pending oldestMs targets oldestMsTo firstPending collect failed lost orphaned restores useRules delaysTimers nextAdmission resumeInSteps',
   Migration: 'fromVersion version isUnused slot logTimeMs calendarMs rules',
   Migrated: 'digest',
   PlainState: 'mustBeExact keepsOnlyData loss prepareImage fingerprint',

@@ -35,8 +35,8 @@ export const CLOCK_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'machine/environment/determinism',
-    'sources.isZoned === true',
-    'true',
+    '|| sources.isZoned',
+    '|| true',
     'zone: a command of 0.13 changes its result',
     ZONES,
   ),

@@ -30,7 +30,6 @@ export async function serve(
   const target = Object.assign(cluster.process(), {
     status: () => ({ shards: [] }),
     packBytesMax: 1 << 16,
-    rulesIn: () => (typeof shards === 'number' ? LATEST_LEVEL : 0),
   });
   const read = target.read.bind(target);
   target.read = async (...call) => {

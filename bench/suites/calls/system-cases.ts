@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Worker } from 'node:worker_threads';
-import { keysOfShards } from '../../../src/api/routing.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { kv, type Store } from '../../../src/index.ts';
 import type { Measure } from '../../harness/compare.ts';
@@ -30,13 +29,11 @@ export function lanes(bytes?: number, stretch = 1): CallsCase {
     const settings = { ...context.settings, payload: bytes ?? context.settings.payload };
     const { durability, shards, inFlight, payload: payloadBytes } = settings;
     const rates: Measure[] = [];
-    for (const { openCluster, kv: storeOf } of await buildsOf(settings)) {
+    for (const { openCluster } of await buildsOf(settings)) {
       const plan = { settings, directory: context.scratch(), durability, shards, openCluster };
       const engine = new EngineCluster(plan, new Histogram());
       stack.push(() => engine.close());
-      const cluster = await engine.open();
-      // As a base, 0.13 keeps a shard's history only after a write through the store.
-      await Promise.all(keysOfShards({ shards, byTag: false }).map((key) => storeOf(cluster).put(key, '')));
+      await engine.open();
       await engine.openLanes(false);
       rates.push(async (ms) => {
         await engine.drive(Math.min(ms, SETTLE_MS));

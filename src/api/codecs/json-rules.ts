@@ -14,7 +14,7 @@ const globals = globalThis as typeof globalThis & { [key: symbol]: { areOld: boo
 globals[JSON_RULES] ??= Object.seal({ areOld: false });
 globals[TEMPORAL_RULES] ??= Object.seal({ areOld: false });
 export const jsonRules = globals[JSON_RULES];
-/** The same for TEMPORAL_VALUES_FROM. It is an object of its own, because 0.13 may have created and sealed the other. */
+/** The same for TEMPORAL_VALUES_FROM. Machines of another release share both objects, which cannot gain fields. */
 export const temporalRules = globals[TEMPORAL_RULES];
 
 /** Selects the rules of a logged command. Pass the result to `leaveJsonRules` before any other code can run. */

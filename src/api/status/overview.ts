@@ -83,8 +83,8 @@ export interface MemberOverview {
   /** The TLS and access files that the member cannot read or use. It is absent if there are none. */
   unusableFiles?: string[];
   /**
-   * How far the member's wall clock is ahead of that of the reporting node. It is absent for a replica, for a member that
-   * runs 0.13, and without a recent measurement.
+   * How far the member's wall clock is ahead of that of the reporting node. It is absent for a replica, and without a
+   * recent measurement.
    */
   clockOffsetMs?: number;
   /** False if the member has sent no recent status report. Its statistics are then placeholders. */

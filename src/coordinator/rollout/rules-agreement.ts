@@ -44,7 +44,7 @@ export class RulesAgreement {
   }
 
   /**
-   * Returns the rules that all support. A member that is down may be returning to 0.13. One below
+   * Returns the rules that all support. A member that is down may be returning to PREVIOUS_RELEASE. One below
    * OLDEST_PEER_RULES does not count, because it cannot connect.
    */
   supportedBy(members: readonly number[]): number {

@@ -20,8 +20,7 @@ const hashes = new Int32Array(PREFETCH_COMMANDS_MAX);
 
 export class DirectAccess {
   readonly ahead = new LookAhead();
-  /** An engine of 0.13 lacks it. */
-  readonly restores: RestoredPartitions | undefined = new RestoredPartitions(this);
+  readonly restores: RestoredPartitions = new RestoredPartitions(this);
   /** The value that was found last begins at the byte `at` of `region`. It is valid until the next write, and must not be changed. */
   region = NOWHERE;
   at = 0;

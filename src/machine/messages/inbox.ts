@@ -201,7 +201,7 @@ export class Inbox {
   }
 
   #isForUnpacking({ bytes, toAt, extraAt }: RecordReader): boolean {
-    return this.#parts.store.port.direct.restores?.covers(bytes, toAt, extraAt) === true;
+    return this.#parts.store.port.direct.restores.covers(bytes, toAt, extraAt);
   }
 
   /** Returns or discards a message for a dropped partition. Returns undefined for any other message. */

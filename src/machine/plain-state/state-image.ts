@@ -9,7 +9,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Codec } from '../../api/codecs/codecs.ts';
 import { structured } from '../../api/codecs/structured-codec.ts';
-import { TEMPORAL_VALUES_FROM } from '../../base/rules.ts';
 import { finishSteps } from '../../base/steps.ts';
 import { isBuiltinCodec, isJsonCodec } from '../definition/builtin-codecs.ts';
 import { readJsonState } from './state-json-reader.ts';
@@ -18,7 +17,7 @@ import { walkState } from './state-walk.ts';
 import { ACCESSOR, BinaryWriter, CHUNK_BYTES } from './state-writers.ts';
 
 const MARK = new TextEncoder().encode('\0synod.state.1\0');
-/** An image is loaded into one `Buffer`. A member that runs 0.13 refuses a longer one. */
+/** An image is loaded into one `Buffer`. */
 const IMAGE_BYTES_MAX = 2 ** 32 - 1;
 /** A longer JSON image is parsed in steps. */
 const JSON_PARSE_BYTES_MAX = 1 << 24;
@@ -26,10 +25,9 @@ const JSON_PARSE_BYTES_MAX = 1 << 24;
 /**
  * Encodes `state` for a snapshot, yielding periodically so that a large state does not block the thread. Throws if
  * neither the built-in binary format nor the machine's codec can encode it in a form that is restored exactly.
- * `rules` are those under which the state last changed. They are unknown for an initial or restored state.
  */
-export function* encodeState(state: unknown, codec: Codec<unknown>, rules?: number): Generator<void, Uint8Array[]> {
-  const image = yield* chooseImage(state, codec, rules);
+export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[]> {
+  const image = yield* chooseImage(state, codec);
   const bytes = image.reduce((sum, { length }) => sum + length, 0);
   if (bytes <= IMAGE_BYTES_MAX) return image;
   throw new Error(
@@ -37,24 +35,20 @@ export function* encodeState(state: unknown, codec: Codec<unknown>, rules?: numb
   );
 }
 
-function* chooseImage(state: unknown, codec: Codec<unknown>, rules: number | undefined): Generator<void, Uint8Array[]> {
+function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[]> {
   let binary = new BinaryWriter();
   yield* walkState(state, binary);
   if (binary.sharedBuffers.size > 0) {
     binary = new BinaryWriter(binary.sharedBuffers);
     yield* walkState(state, binary);
   }
-  const { unstorable, temporal, hasAccessor } = binary;
-  // A member that runs 0.13 may have to read the image.
-  const what = unstorable ?? ((rules ?? 0) < TEMPORAL_VALUES_FROM ? temporal : undefined);
-  if (what === undefined) return [MARK, ...binary.chunks];
+  const { unstorable, hasAccessor } = binary;
+  if (unstorable === undefined) return [MARK, ...binary.chunks];
   // Only a custom codec may preserve the user's classes.
   const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec, hasAccessor);
   if (exact !== undefined) return exact;
-  // 0.13 can neither begin with such a state nor have restored it.
-  if (unstorable === undefined && rules === undefined) return [MARK, ...binary.chunks];
   throw new Error(
-    `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`,
+    `the state contains ${unstorable}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`,
   );
 }
 

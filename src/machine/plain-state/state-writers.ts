@@ -122,8 +122,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
    * continues until it finds an accessor.
    */
   unstorable: string | undefined;
-  /** Describes the first Temporal value, which 0.13 cannot read. */
-  temporal: string | undefined;
   hasAccessor = false;
   readonly #seen = new SeenObjects();
   readonly #buffers = new Set<object>();
@@ -261,7 +259,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
     const text = writeTemporal(value);
     if (text === undefined) this.#refuse(`an instance of ${value.constructor?.name}`);
     else {
-      this.temporal ??= `an instance of ${value.constructor?.name}`;
       this.#content('T', Buffer.from(text));
     }
   }

@@ -24,7 +24,6 @@ import {
   M_BALLOT,
   M_KIND,
   PRECEDES_CALENDAR,
-  PREPARE,
   STATUS_REPLY,
   TRANSFER,
 } from '../../paxos/message.ts';
@@ -49,8 +48,6 @@ export class LastService {
   #calendarSerial = -1;
   #calendarSlot: Slot = 0;
   #hasNotedCalendar = false;
-  /** The highest ballot of an election that this replica has witnessed. */
-  readonly #electedBallot = Float64Array.of(-1);
   /** The ballot of a leader whose last message preceded its first calendar, or -1. */
   readonly #markedBallot = Float64Array.of(-1);
 
@@ -124,7 +121,6 @@ export class LastService {
     const kind = message[M_KIND];
     if (kind === ACCEPT && message[ACCEPT_FLAGS] < PRECEDES_CALENDAR) this.#noteIteration();
     else if (kind === ACCEPT) this.#markedBallot[0] = message[M_BALLOT];
-    else if (kind === PREPARE) this.#electedBallot[0] = Math.max(this.#electedBallot[0], message[M_BALLOT]);
     else if (kind === HEARTBEAT && !isCommitNotice(message)) this.#onHeartbeat(message);
     else if ((kind === STATUS_REPLY || kind === TRANSFER) && message[LAST_SERVICE_AGE] > 0) {
       this.#clock.read();
@@ -137,9 +133,7 @@ export class LastService {
       this.#markedBallot[0] = message[M_BALLOT];
       return;
     }
-    // A leader of 0.13 marks nothing, so one whose election this replica has witnessed may lack its calendar.
-    const isOfRunningLeader = !this.#isKnown && message[M_BALLOT] > this.#electedBallot[0];
-    if (isOfRunningLeader || message[M_BALLOT] === this.#markedBallot[0]) this.#noteIteration();
+    if (!this.#isKnown || message[M_BALLOT] === this.#markedBallot[0]) this.#noteIteration();
     this.#markedBallot[0] = -1;
   }
 }

@@ -120,7 +120,7 @@ export class IndexMeter {
       hasSuspended ||= index.state === 'suspended';
       entries += index.entries.count;
       failures += index.failures;
-      unsortable += index.unsortable ?? 0;
+      unsortable += index.unsortable;
       bytes += index.entries.bytes;
       const isSized = index.state !== 'building' || !isRunning;
       if (index.isCounted || (isSized && index.entries.bytes < reserved[i])) reserved[i] = index.entries.bytes;

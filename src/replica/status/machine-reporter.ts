@@ -4,8 +4,6 @@
  */
 import { RULES_06 } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
-import { WarningLimit } from '../../base/warning-limit.ts';
-import { BUGS_MAX, kindOfBug } from '../../machine/environment/mistakes.ts';
 import type { StateHash, StateScanner } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { IdleSnapshots } from '../snapshot/idle-snapshots.ts';
@@ -29,7 +27,6 @@ export class MachineReporter {
   #level = RULES_06;
   #wasHashable = true;
   #hadDrifted = false;
-  #timerFailures: WarningLimit | undefined;
   /** The shard's commit watermark when this replica first had a leader. */
   #joinedAt: Slot | undefined;
   readonly #idle: IdleSnapshots | undefined;
@@ -65,7 +62,6 @@ export class MachineReporter {
     const { applier, appliedWatermark, groupId } = this.#driver;
     this.reportVersion();
     if (this.#idle?.isDue(clockMs) === true) this.#snapshots?.requestIdle();
-    this.#reportTimerFailure();
     const { plainState, scanner } = applier;
     if (plainState === undefined || scanner === undefined) return;
     if (applier.isComparable && scanner.hasFallenIdle(appliedWatermark, clockMs)) scanner.hash(appliedWatermark);
@@ -79,14 +75,6 @@ export class MachineReporter {
     this.#wasHashable = scanner.isHashable;
     this.#reportResult(scanner);
     if (scanner.isAsked && !scanner.isBusy) this.#answerWithoutHashing(scanner);
-  }
-
-  /** Only a machine that imports 0.13 leaves this warning to the engine. */
-  #reportTimerFailure(): void {
-    const failure = this.#driver.applier.takeTimerFailure();
-    if (failure === undefined || !(this.#timerFailures ??= new WarningLimit(BUGS_MAX)).admits(kindOfBug(failure)))
-      return;
-    this.#post({ kind: 'warning', message: `In shard ${this.#driver.groupId}, ${failure}` });
   }
 
   /** A hash that lacks the commands which this node has missed would confirm code that applies them wrongly. */

@@ -157,7 +157,7 @@ export class OrderedCalls implements GetHost, SetHost, PlanHost {
     const ttlMs = unit === undefined ? 0 : parseShortTtl(bytes, starts[timeAt], ends[timeAt], unit);
     if (ttlMs === 0) return undefined;
     const shard = this.#shardOf(request);
-    return this.#sets.takesTtl(shard, prefixOf(this.connection.database), request)
+    return this.#sets.takesTtl(prefixOf(this.connection.database), request)
       ? this.#set(shard, request, valueAt, ttlMs)
       : undefined;
   }

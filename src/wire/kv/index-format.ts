@@ -4,7 +4,7 @@
  *   entry   parts │ 0 │ {routing key}name
  *   part    1 (null)   2 (false)   3 (true)   4 │ a double that sorts as bytes   5 │ each byte of UTF-8 plus 1 │ 0
  *   query   OP_INDEX │ limit, flags + offset × OFFSET_UNIT, the lengths of name and from │ name │ from │ to
- *   reply   that of RANGE with the indexed values, or one byte: WAITING, NO_ROOM, FAILING, or ABSENT for an unknown index
+ *   reply   that of RANGE with the indexed values, or one byte: WAITING, NO_ROOM, or ABSENT for an unknown index
  *
  * A bigint is a double if one equals it. Otherwise it is the next lower double │ 5 │ EXACT │ its digits │ 0, which
  * follows all entries with that double, and which a reader can step over as it does over a string. A Temporal moment is its
@@ -28,8 +28,6 @@ export const OP_INDEX = 8;
 /** See machine/indexes/entry-history. */
 export const OP_ENTRY_CHANGES = 9;
 export const NO_ROOM = 37;
-/** Only 0.13 replies so, if a value in the partition could not be sorted. */
-export const FAILING = 38;
 /**
  * The longest entry in a tree or a history. A bound is slightly longer, and must still fit
  * a key.

@@ -18,7 +18,6 @@ import { encodeUtf8 } from '../../base/utf8.ts';
 import {
   AFTER_PARTS,
   ENTRY_BYTES_MAX,
-  FAILING,
   isEntry,
   NO_ROOM,
   PART_TYPES,
@@ -198,17 +197,12 @@ export function entryDecoder(name: string, keys?: 'whole' | 'local'): EntryDecod
   };
 }
 
-/** The error for an index that is ABSENT, has NO_ROOM, is FAILING in 0.13, or is still WAITING when the caller's time is up. */
+/** The error for an index that is ABSENT, has NO_ROOM, or is still WAITING when the caller's time is up. */
 export function indexError(name: string, status: number): SynodError {
   if (status === WAITING)
     return new SynodError(
       'ERR_SYNOD_TIMEOUT',
       `The node is still building or updating the index ${show(name)}. Try again, or pass a longer timeout.`,
-    );
-  if (status === FAILING)
-    return new SynodError(
-      'ERR_SYNOD_MACHINE_FAILED',
-      `The index ${show(name)} cannot be read, because it failed for a stored value. The node's log names the key. Correct that value, or \`by\`.`,
     );
   if (status === NO_ROOM)
     return new SynodError(

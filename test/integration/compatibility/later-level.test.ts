@@ -17,7 +17,7 @@ test('every machine reaches it, and only one with the option can call other keys
     cpSync(join(packageRoot(), path), join(scratch.root, path), { recursive: true, filter });
   symlinkSync(join(packageRoot(), 'node_modules'), join(scratch.root, 'node_modules'), 'junction');
   const rules = join(scratch.root, 'dist/src/base/rules.js');
-  writeFileSync(rules, readFileSync(rules, 'utf8').replace('LATEST_LEVEL = RULES_14', 'LATEST_LEVEL = 9'));
+  writeFileSync(rules, readFileSync(rules, 'utf8').replace('LATEST_LEVEL = RULES_15', 'LATEST_LEVEL = 11'));
   const main = join(scratch.root, 'dist/test/integration/compatibility/later-level-main.js');
   const { stdout } = await promisify(execFile)(process.execPath, [main]);
   assert.equal(JSON.parse(stdout), {

@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_13 } from '../../../src/base/rules.ts';
 import { type Client, openClient } from '../../../src/client/client.ts';
 import { bytes, combineMachines, defineMachine, json, kv, structured } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
@@ -84,20 +83,11 @@ for (const [name, [key, other, fields]] of Object.entries(STATES))
     const values = [one, keyed(other, one), keyed(other, one, true), kv.put('a', 'x'), marked(kv.put('a', 'x'))];
     for (const entrance of node.entrancesOf(key)) {
       for (const value of values) assert.is(latin1(await entrance(value)), `\0bob${latin1(value)}`);
-      if (name !== 'plain') assert.match(latin1(await entrance(keyed(key, one))), 'begins with its routing key');
     }
     assert.is(await kv(db).get('a'), undefined);
     const target = `/propose?key=${encodeURIComponent(key)}`;
     for (const mark of ['&encoded=true', '&shards=1'])
       assert.is(latin1(await node.post(target + mark, keyed(other, one, true))), '\0ann\x01');
-
-    const asOf013 = async (body: Uint8Array) => latin1(await node.post(target, body, { 'synod-level': '5' }));
-    assert.is(await asOf013(keyed(key, one, true)), '\0bob\x01');
-    for (const value of [...values, marked(kv.delete(key)), marked(kv.get(key))])
-      assert.match(await asOf013(value), 'Upgrade the command line');
-    db.inBytes.rollout.knownRules.fill(RULES_13);
-    assert.is(await asOf013(keyed(other, one, true)), '\0ann\x01', 'during the upgrade');
-    assert.not.match(await asOf013(marked(kv.delete(key))), 'Upgrade');
   });
 
 for (const [name, codec] of Object.entries({ json, 'json.of': ANY_JSON }))

@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { mock } from 'node:test';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { PROTOCOL_LEVEL } from '../../../src/base/rules.ts';
 import { openClient } from '../../../src/client/client.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
 import { kv } from '../../../src/store/open.ts';
@@ -31,7 +32,7 @@ async function putAt(change: (hello: NodeHello) => object): Promise<void> {
   }
 }
 
-test('a client and a node announce the level 6', async () => {
+test('a client and a node announce the level 7', async () => {
   const [ofClient, ofNode] = [new Set(), new Set()];
   const note = (message: unknown) =>
     ofClient.add((message as { request: ClientRequest }).request.getHeader('synod-level'));
@@ -39,7 +40,7 @@ test('a client and a node announce the level 6', async () => {
   await putAt((hello) => ofNode.add(hello.level) && hello).finally(() =>
     unsubscribe('http.client.request.start', note),
   );
-  assert.equal([[...ofClient], [...ofNode]], [[6], [6]]);
+  assert.equal([[...ofClient], [...ofNode]], [[7], [7]]);
 });
 
 const OUTDATED = {
@@ -48,34 +49,30 @@ const OUTDATED = {
 };
 
 test('a node of a later release is used, and one of an earlier release is refused with the step', async () => {
-  await putAt((hello) => ({ ...hello, level: 7 }));
-  for (const level of [5, undefined])
+  await putAt((hello) => ({ ...hello, level: 8 }));
+  for (const level of [6, undefined])
     await rejects(
       putAt((hello) => ({ ...hello, level })),
       OUTDATED,
     );
 });
 
-test('over plain HTTP, a node of 0.13 is refused too', async () => {
-  const older = createServer((_, response) => response.end('{"shards":1,"takesNumbers":true}')).listen(0, '127.0.0.1');
+test('over plain HTTP, a node of the previous release is refused too', async () => {
+  const older = createServer((_, response) => response.end(`{"shards":1,"level":${PROTOCOL_LEVEL - 1}}`)).listen(0, '127.0.0.1');
   await once(older, 'listening');
   await using client = openClient({ url: `http://127.0.0.1:${(older.address() as AddressInfo).port}` });
   await rejects(kv(client).put('key', 'value'), OUTDATED).finally(() => older.close());
 });
 
-test('GET /routing tells each client what its release asks for, and other callers only the routing', async () => {
+test('GET /routing tells a client the level of the node, and other callers only the routing', async () => {
   const { url, endpoint } = await serve();
-  const extraFields = async (level?: string): Promise<object> => {
+  const levelFor = async (level?: string): Promise<number | undefined> => {
     const response = await fetch(`${url}/routing`, { headers: level === undefined ? {} : { 'synod-level': level } });
-    const { level: ofNode, takesNumbers } = (await response.json()) as Partial<NodeHello>;
-    return [ofNode, takesNumbers];
+    return ((await response.json()) as Partial<NodeHello>).level;
   };
-  const answers = await Promise.all([undefined, '5', '6'].map(extraFields)).finally(() => endpoint.close(10));
-  assert.equal(answers, [
-    [undefined, undefined],
-    [undefined, true],
-    [6, undefined],
-  ]);
+  const levels = [undefined, `${PROTOCOL_LEVEL - 1}`, `${PROTOCOL_LEVEL}`];
+  const answers = await Promise.all(levels.map(levelFor)).finally(() => endpoint.close(10));
+  assert.equal(answers, [undefined, PROTOCOL_LEVEL, PROTOCOL_LEVEL]);
 });
 
 test.run();

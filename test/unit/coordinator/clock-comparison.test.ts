@@ -65,16 +65,12 @@ test('a clock that is corrected during an exchange gives no offset', () => {
   assert.is(own.offsetMs(PEER), undefined);
 });
 
-test('a member is asked when its link comes up, but not while it runs 0.13', () => {
+test('a member is asked when its link comes up, and at each probe', () => {
   const { own, sent } = pair(0);
-  const counts = [true, false].map((isEarlierRelease) => {
-    sent.length = 0;
-    own.onHello(PEER, isEarlierRelease);
-    own.onLink(PEER, true);
-    own.probe();
-    return sent.length;
-  });
-  assert.equal(counts, [0, 2]);
+  sent.length = 0;
+  own.onLink(PEER, true);
+  own.probe();
+  assert.is(sent.length, 2);
 });
 
 test('a malformed message is ignored', () => {

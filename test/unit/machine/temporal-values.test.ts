@@ -153,7 +153,7 @@ test('under the rules of 0.13, a handler neither gets nor passes a Temporal valu
   }
 });
 
-test('a snapshot has a Temporal value only if no member of 0.13 may have to read it', () => {
+test('a snapshot has a Temporal value whichever rules have made it', () => {
   const fields = {
     init: () => [],
     apply: (state: Any, ms: number) => state.push(at(ms)),
@@ -162,18 +162,11 @@ test('a snapshot has a Temporal value only if no member of 0.13 may have to read
   const machine: Any = defineMachine({ codec: structured, ...fields } as Any);
   const shard = shardOf(fields, RULES_13);
   shard.propose('k', 1);
-  throws(() => [...shard.machine.snapshot()], /an instance of Instant/);
+  shard.restart(machine);
   shard.raiseRules(TEMPORAL_VALUES_FROM);
   shard.propose('k', 2);
   for (let i = 0; i < 2; i++) shard.restart(machine);
   assert.equal((shard.read('k') as object[]).map(describe), [at(1), at(2)].map(describe));
-
-  const custom = {
-    encode: (one: Any) => json.encode(`${one}`),
-    decode: (bytes: Any) => Temporal.Instant.from(json.decode(bytes)),
-  };
-  for (const rules of [undefined, RULES_13])
-    assert.equal(finishSteps(encodeState(at(1), custom, rules)), [custom.encode(at(1))]);
 });
 
 test.run();

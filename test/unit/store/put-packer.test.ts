@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes } from '../../../src/api/codecs/codecs.ts';
-import { PACKED_TTLS_FROM, RULES_13 } from '../../../src/base/rules.ts';
+import { PACKED_TTLS_FROM } from '../../../src/base/rules.ts';
 import { kv } from '../../../src/store/open.ts';
 import { KV_PUTS } from '../../../src/wire/kv/layout.ts';
 import { codeOf } from '../../support/code-of.ts';
@@ -14,12 +14,11 @@ import { KvCluster } from '../../support/kv-cluster.ts';
 const test = suite('store/put-packer');
 
 /** Gives a process the hooks of an embedded handle, and records the length of its longest pack. */
-function packing(host: KvProcess, packBytesMax: number, rulesIn = (_shard: number) => PACKED_TTLS_FROM) {
+function packing(host: KvProcess, packBytesMax: number) {
   const propose = host.propose.bind(host);
   let flush: (() => void) | undefined;
   const packer = Object.assign(host, {
     packBytesMax,
-    rulesIn,
     longest: 0,
     beforeNextCommand: (next: () => void) => {
       flush = next;
@@ -107,19 +106,14 @@ test('a batch takes one command per 256 puts', async () => {
   assert.is(cluster.commands - commands, 3);
 });
 
-test('puts with a time to live are packed only for a shard that has the rules for it', async () => {
+test('puts with a time to live are packed', async () => {
   const entries = Array.from({ length: 100 }, (_, i): [string, string] => [`${i}`, 'x']);
-  for (const [rules, expected] of [
-    [RULES_13, 100],
-    [PACKED_TTLS_FROM, 2],
-  ]) {
-    const cluster = new KvCluster().logRules(rules);
-    const store = kv(packing(cluster.process(), 65_536, () => rules));
-    await store.putMany(entries, { ttlMs: 1e8 });
-    assert.equal([cluster.commands, await store.count('')], [expected, 100]);
-    cluster.advance(1e8);
-    assert.is(await store.count(''), 0);
-  }
+  const cluster = new KvCluster().logRules(PACKED_TTLS_FROM);
+  const store = kv(packing(cluster.process(), 65_536));
+  await store.putMany(entries, { ttlMs: 1e8 });
+  assert.equal([cluster.commands, await store.count('')], [2, 100]);
+  cluster.advance(1e8);
+  assert.is(await store.count(''), 0);
 });
 
 test('the TTLs count in the size of a pack', async () => {

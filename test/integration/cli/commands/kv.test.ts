@@ -89,7 +89,7 @@ test('increment adds to decimal and binary numbers and rejects other values', as
   assert.match((await run(['increment', 'n'])).stderr, /is not a number/);
 });
 
-test('increment writes no binary number to a shard whose store a node of 0.13 has not raised', async () => {
+test('increment writes no binary number to a shard whose store refuses the command', async () => {
   const machine = new MachineCalls(createMachine({ groupId: 0, replicaIndex: 0 }));
   target.answer = async (bytes) => machine.apply(bytes);
   assert.match((await run(['increment', 'n'])).stderr, 'ERR_SYNOD_UPGRADING');

@@ -1,8 +1,6 @@
 /** SETs with a time to live share commands like plain ones, and have the replies and effects of the general path. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_13 } from '../../../../src/base/rules.ts';
-import { KvCluster } from '../../../support/kv-cluster.ts';
 import { closeEndpoints, exchange, pipeline, serve } from '../../../support/redis-endpoint.ts';
 
 const DAY_MS = 86_400_000;
@@ -27,13 +25,18 @@ async function contentOf(port: number): Promise<unknown> {
   return [await exchange(port, pipeline(['MGET', ...KEYS])), days];
 }
 
-const serveBoth = () => Promise.all([serve(), serve(new KvCluster().logRules(RULES_13))]);
+/** The second server has no room for a pack. */
+async function serveBoth() {
+  const servers = await Promise.all([serve(), serve()]);
+  servers[1].target.packBytesMax = 0;
+  return servers;
+}
 
-test('consecutive SETs are one command once the shard has the rules, and each keeps its own time', async () => {
+test('consecutive SETs are one command, and each keeps its own time', async () => {
   const values = `*7\r\n${KEYS.map((_, i) => `$1\r\n${i + 1}\r\n`).join('')}+OK\r\n`;
   for (const [i, { port, cluster }] of (await serveBoth()).entries()) {
     assert.is(await exchange(port, pipeline(...PACKED)), '+OK\r\n'.repeat(8));
-    assert.is(cluster.commands, [1, 7][i]);
+    assert.is(cluster.commands, [1, 8][i]);
     assert.equal(await contentOf(port), [values, [-1, 1, 2, -1, 3, 100, -1]]);
   }
 });

@@ -156,7 +156,6 @@ test('a bug in onTimer is logged once with its stack, however many timers meet i
   }
   assert.is(warnings.length, 1);
   assert.match(warnings[0], /onTimer threw for the timer "t0" of the key "ann": No plan for t0\.\n {4}at /);
-  assert.is(shard.applier.takeTimerFailure(), undefined);
 });
 
 test.run();
