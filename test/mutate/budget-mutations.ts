@@ -47,7 +47,7 @@ export const BUDGET_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'machine/hosting/sidecar',
-    'this.messages?.useRules?.(rules);',
+    'this.messages?.useRules(rules);',
     '',
     'failed timers: a restored replica of 0.13 differs',
     FAILED,

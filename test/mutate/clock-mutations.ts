@@ -12,7 +12,6 @@ export const CLOCK_MUTATIONS: readonly Mutation[] = [
   m(COMPARISON, 'roundTripMs <= ROUND_TRIP_MS_MAX', 'true', 'clocks: a delayed answer counts', MEASURES),
   m(COMPARISON, 'ageMs > AGE_MS_MAX', 'false', 'clocks: a measurement never ages', MEASURES),
   m(COMPARISON, '> STEP_MS', '< 0', "clocks: a measurement outlives a step of the node's clock", MEASURES),
-  m(COMPARISON, '!this.#unable.has(member)', 'true', 'clocks: a member of 0.13 is asked', MEASURES),
   m(
     'server/monitor/clock-health',
     '.length > sorted.length',

@@ -45,7 +45,7 @@ export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
   ),
   m(SERVICE, ' && this.#state.commitWatermark > this.#calendarSlot', '', 'downtime: a lost calendar hides it', KEEPER),
   m(SERVICE, 'this.#markHeartbeat(message);', ';', "downtime: a new leader's heartbeat hides it", KEEPER),
-  m(SERVICE, 'isOfRunningLeader ||', '', 'downtime: a restarted follower trusts its clock', KEEPER),
+  m(SERVICE, '!this.#isKnown ||', '', 'downtime: a restarted follower trusts its clock', KEEPER),
   m(SERVICE, ' && message[ACCEPT_FLAGS] < PRECEDES_CALENDAR', '', 'downtime: a short leadership hides it', KEEPER),
   m(
     'replica/worker/time-keeper',

@@ -8,16 +8,8 @@ const TEMPORAL = ['unit/machine/temporal-values'];
 const ADVICE = ['unit/api/codecs/advice'];
 
 export const EDGE_MUTATIONS: readonly Mutation[] = [
-  m('server/http/routes', 'isEncoded(exchange, target, body)', 'true', 'edges: a body chooses its key', BODIES),
-  m(
-    'server/http/session-routes',
-    'isEncoded(exchange, target, given)',
-    'true',
-    "edges: a session's body chooses its key",
-    BODIES,
-  ),
-  m('server/http/bodies', '!== LEVEL_OF_013', '!== 0', 'edges: the command line of 0.13 stops working', BODIES),
-  m('server/http/bodies', 'isUpgrading ||', 'true ||', "edges: a user's header reaches any key", BODIES),
+  m('server/http/routes', 'isEncoded(exchange)', 'true', 'edges: a body chooses its key', BODIES),
+  m('server/http/session-routes', 'isEncoded(exchange)', 'true', "edges: a session's body chooses its key", BODIES),
   m('client/client', 'bytes = isValue ?', 'bytes = false ?', 'edges: a Buffer chooses its key', BODIES),
   m(VALUE, '!startsWithMark(value)', 'true', "edges: a raw machine's body calls the store", BODIES),
   m(VALUE, "codec === 'json'", 'false', 'edges: a long id is rounded', BODIES),
@@ -27,6 +19,5 @@ export const EDGE_MUTATIONS: readonly Mutation[] = [
   m(CODEC, 'if (temporalRules.areOld)', 'if (false)', 'edges: a Temporal command splits the releases', TEMPORAL),
   m(CODEC, 'temporalRules.areOld ?', 'false ?', 'edges: a handler stores a Temporal value beside 0.13', ADVICE),
   m('machine/definition/call-context', '(isCurrent || types', '(true || types', 'edges: 0.13 lacks a timer', TEMPORAL),
-  m('machine/plain-state/plain-machine', ', this.#rules)', ')', 'edges: 0.13 cannot read a snapshot', TEMPORAL),
   m('api/codecs/json-loss', 'isKept ||', 'true ||', 'edges: an error advises a codec that refuses too', ADVICE),
 ];

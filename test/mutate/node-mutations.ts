@@ -13,13 +13,6 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/requests/forwarder.test'],
   ),
   m(
-    'replica/worker/group-runner',
-    'this.#time.forgetCalendar();',
-    '',
-    'a new shard reads an expiry date before it knows the calendar',
-    ['integration/server/redis', 'unit/replica/requests/kv-upgrade'],
-  ),
-  m(
     'rings/lane-reader',
     'this.awaitsReview = true;',
     '',

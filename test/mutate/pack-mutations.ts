@@ -6,7 +6,6 @@ const PACKS = ['unit/store/put-packer'];
 const APPLYING = ['unit/machine/kv/version-4'];
 
 export const PACK_MUTATIONS: readonly Mutation[] = [
-  m(PACKER, 'this.#host.rulesIn(shard) < PACKED_TTLS_FROM', 'false', 'packs: TTLs are packed for 0.13', PACKS),
   m(PACKER, ' + ttlBytes >', ' >', 'packs: the TTLs make a pack too long', PACKS),
   m(PACKER, ' || this.#host.packBytesMax === 0', '', 'packs: a pack waits through a resharding', PACKS),
   m(PUTS, 'rules < PACKED_TTLS_FROM || ', '', 'packs: TTLs apply beside 0.13, which refuses them', APPLYING),
@@ -35,13 +34,6 @@ export const PACK_MUTATIONS: readonly Mutation[] = [
     'this.#reusesBuffers = true',
     'redis: a kept request is overwritten',
     ['unit/server/resp/parser'],
-  ),
-  m(
-    'server/resp/set-pipeline',
-    ' && backend.rulesIn(shard) >= PACKED_TTLS_FROM',
-    '',
-    'redis: TTLs are packed for 0.13',
-    ['resp/set-pipeline'],
   ),
   m('server/resp/set-pipeline', ' && ttls.length === 0', '', 'redis: a lone SET loses its TTL', ['resp/set-pipeline']),
 ];

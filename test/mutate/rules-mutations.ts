@@ -18,7 +18,7 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
     'transport/connection/machine-block',
     'active >= OLDEST_PEER_RULES',
     'true',
-    'rules: a node joins a cluster whose rules of 0.13 have not begun',
+    'rules: a node joins a cluster whose rules of 0.14 have not begun',
     ROLLOUT,
   ),
   m(
@@ -46,7 +46,7 @@ export const RULES_MUTATIONS: readonly Mutation[] = [
     'storage/datadir/stored-formats',
     'rules >= LATEST_LEVEL ? NODE_FORMAT ',
     'false ? NODE_FORMAT ',
-    'rules: 0.13 opens a directory after the switch',
+    'rules: 0.14 opens a directory after the switch',
     ['unit/storage/datadir/node-directory'],
   ),
   m(

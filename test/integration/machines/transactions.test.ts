@@ -174,8 +174,8 @@ test('a new directory gets one shard, and no data moves to another count until t
   assert.is(await plain.read('bob', 0), 2);
   await rejects(plain.proposeAtomic(PAIR), { code: 'ERR_SYNOD_CONFIG' });
   await plain.close();
-  // Release 0.13 reads up to format 10.
-  assert.is(JSON.parse(readFileSync(join(modules.data, 'cluster.json'), 'utf8')).format, 11);
+  // Release 0.14 reads up to format 12.
+  assert.is(JSON.parse(readFileSync(join(modules.data, 'cluster.json'), 'utf8')).format, 13);
   await rejects(openCluster({ ...config, machine }), /shards: 1 and reshard: 'rolling'/);
 });
 

@@ -36,7 +36,7 @@ test('consecutive SETs are one command, and each keeps its own time', async () =
   const values = `*7\r\n${KEYS.map((_, i) => `$1\r\n${i + 1}\r\n`).join('')}+OK\r\n`;
   for (const [i, { port, cluster }] of (await serveBoth()).entries()) {
     assert.is(await exchange(port, pipeline(...PACKED)), '+OK\r\n'.repeat(8));
-    assert.is(cluster.commands, [1, 8][i]);
+    assert.is(cluster.commands, [1, 7][i]);
     assert.equal(await contentOf(port), [values, [-1, 1, 2, -1, 3, 100, -1]]);
   }
 });

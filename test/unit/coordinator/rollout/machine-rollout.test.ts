@@ -15,6 +15,7 @@ import {
   RULES_07,
   RULES_08,
   RULES_13,
+  RULES_14,
   TRANSACTION_RULES,
 } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
@@ -63,29 +64,29 @@ function refusal(own: AnnouncedMachine, fields: object, isEarlierRelease = false
   return conflict === undefined ? '' : `${REASONS[conflict.reason].text} ${conflict.detail}`;
 }
 
-test('a peer that runs 0.13 is refused with the step until its cluster has begun the rules of 0.13', async () => {
+test('a peer that runs 0.14 is refused with the step until its cluster has begun the rules of 0.14', async () => {
   const { announced } = await rolloutOf();
   const between = (own: number, theirs: number): string =>
-    refusal({ ...announced, activeRules: own }, { rules: RULES_13 + 1, activeRules: theirs }, true);
-  for (const old of [RULES_07, RULES_08, TRANSACTION_RULES])
+    refusal({ ...announced, activeRules: own }, { rules: RULES_14 + 1, activeRules: theirs }, true);
+  for (const old of [RULES_07, RULES_08, TRANSACTION_RULES, RULES_13])
     for (const text of [between(old, old), between(RULES_06, old), between(old, RULES_06)])
-      assert.match(text, /run 0.13 on every member until each logs that they have begun, or stop all members/);
-  const accepted = [between(RULES_13, RULES_13), between(RULES_08, RULES_13 + 1), between(RULES_13, RULES_06)];
+      assert.match(text, /run 0.14 on every member until each logs that they have begun, or stop all members/);
+  const accepted = [between(RULES_14, RULES_14), between(RULES_08, RULES_14 + 1), between(RULES_14, RULES_06)];
   assert.equal([...accepted, between(RULES_06, RULES_06)], ['', '', '', '']);
 });
 
 test('after a full stop, the nodes of this release accept each other on the data of any release', async () => {
   const { announced } = await rolloutOf();
-  for (const activeRules of [RULES_06, RULES_07, RULES_08, TRANSACTION_RULES])
-    for (const rules of [RULES_13 + 1, LATEST_RULES]) assert.is(refusal({ ...announced, rules, activeRules }, {}), '');
+  for (const activeRules of [RULES_06, RULES_07, RULES_08, TRANSACTION_RULES, RULES_13])
+    for (const rules of [RULES_14 + 1, LATEST_RULES]) assert.is(refusal({ ...announced, rules, activeRules }, {}), '');
 });
 
-test('the rules of 0.13 apply from the start, even if a member is down or outdated', async () => {
+test('the rules of 0.14 apply from the start, even if a member is down or outdated', async () => {
   const first = await prepareMachine(validateOptions({ durability: 'memory' }), true);
   const { rollout, setup, announced } = await rolloutOf();
   rollout.onHandshake(3, { ...announced, rules: RULES_07, activeRules: RULES_07 });
   rollout.onLink(1, false);
-  assert.equal([first.setup.agreement.rules, setup.agreement.rules], [RULES_13, RULES_13]);
+  assert.equal([first.setup.agreement.rules, setup.agreement.rules], [RULES_14, RULES_14]);
 });
 
 test('an outdated member does not agree to a version switch, although it has the same machine', async () => {
@@ -102,12 +103,12 @@ test('an upgraded node reports once that the new rules have begun, and a new or 
   const reportsFrom = async (storedRules: number): Promise<number[]> => {
     let reports = 0;
     const { rollout } = await rolloutOf({}, 1, storedRules, () => void reports++);
-    return [RULES_13, RULES_13 + 1, LATEST_LEVEL, LATEST_RULES].map((rules) => {
+    return [RULES_14, RULES_14 + 1, LATEST_LEVEL, LATEST_RULES].map((rules) => {
       rollout.onRules(0, rules);
       return reports;
     });
   };
-  for (const stored of [RULES_08, RULES_13, RULES_13 + 1]) assert.equal(await reportsFrom(stored), [0, 0, 1, 1]);
+  for (const stored of [RULES_08, RULES_14, RULES_14 + 1]) assert.equal(await reportsFrom(stored), [0, 0, 1, 1]);
   for (const stored of [RULES_06, LATEST_LEVEL]) assert.equal(await reportsFrom(stored), [0, 0, 0, 0]);
 });
 
@@ -115,30 +116,30 @@ test('a node that joins during an upgrade reports the new rules too', async () =
   const reportsBeside = async (peerRules: number, storedRules = RULES_06): Promise<number> => {
     let reports = 0;
     const { rollout, announced } = await rolloutOf({}, 1, storedRules, () => void reports++);
-    rollout.onHandshake(1, { ...announced, rules: peerRules, activeRules: RULES_13 });
+    rollout.onHandshake(1, { ...announced, rules: peerRules, activeRules: RULES_14 });
     for (const rules of [LATEST_LEVEL, LATEST_RULES]) rollout.onRules(0, rules);
     return reports;
   };
-  assert.is(await reportsBeside(RULES_13 + 1), 1);
+  assert.is(await reportsBeside(RULES_14 + 1), 1);
   assert.is(await reportsBeside(LATEST_RULES), 0);
-  assert.is(await reportsBeside(RULES_13 + 1, LATEST_LEVEL), 0);
+  assert.is(await reportsBeside(RULES_14 + 1, LATEST_LEVEL), 0);
 });
 
 test('a later release is accepted until it has switched to its own rules', async () => {
   const { rollout, deployment, setup, announced } = await rolloutOf();
-  const later = { rules: 9, activeRules: 9 };
-  assert.is(refusal(announced, { rules: 9 }), '');
+  const later = { rules: LATEST_LEVEL + 2, activeRules: LATEST_LEVEL + 2 };
+  assert.is(refusal(announced, { rules: later.rules }), '');
   assert.match(refusal(announced, later), /upgrade this node/);
   assert.match(
     refusal({ ...announced, ...later }, { rules: TRANSACTION_RULES, activeRules: RULES_08 }),
     /upgrade that node/,
   );
   rollout.onHandshake(1, { ...announced, ...later });
-  assert.equal([setup.agreement.rules, deployment.rulesStore.rules], [RULES_13, RULES_06]);
+  assert.equal([setup.agreement.rules, deployment.rulesStore.rules], [RULES_14, RULES_06]);
 });
 
 test('a later level is agreed only while all members are connected and support it', () => {
-  const latest = RULES_13 + 2;
+  const latest = RULES_14 + 2;
   const rules = new RulesAgreement(1, latest);
   const after = (step: () => void): number => {
     step();
@@ -146,12 +147,12 @@ test('a later level is agreed only while all members are connected and support i
   };
   const levels = [
     after(() => rules.onHandshake(1, latest)),
-    after(() => rules.onHandshake(3, RULES_13)),
+    after(() => rules.onHandshake(3, RULES_14)),
     after(() => rules.onLink(1, false)),
     after(() => rules.onHandshake(3, latest + 2)),
     after(() => rules.onLink(1, true)),
   ];
-  assert.equal(levels, [RULES_13, RULES_13, RULES_13, RULES_13, latest]);
+  assert.equal(levels, [RULES_14, RULES_14, RULES_14, RULES_14, latest]);
 });
 
 test('a start waits for the record of a level only in the shards that wake at once', async () => {
@@ -246,14 +247,14 @@ test('a node whose machine imports a package without the level neither announces
   writeFileSync(
     machine,
     `import machine from '${pathToFileURL(current)}';
-    const createMachine = (options) => Object.assign(machine.createMachine(options), { latestLevel: ${RULES_13} });
+    const createMachine = (options) => Object.assign(machine.createMachine(options), { latestLevel: ${RULES_14} });
     export default { ...machine, createMachine };`,
   );
   const [earlier, peer] = [await rolloutOf({ machine }), await rolloutOf({ machine: current })];
   for (const id of [1, 3]) earlier.rollout.onHandshake(id, peer.announced);
   peer.rollout.onHandshake(1, peer.announced);
   peer.rollout.onHandshake(3, earlier.announced);
-  assert.equal([earlier.setup.agreement.rules, peer.setup.agreement.rules], [RULES_13, RULES_13]);
+  assert.equal([earlier.setup.agreement.rules, peer.setup.agreement.rules], [RULES_14, RULES_14]);
   assert.match(earlier.deployment.warnings.join(), /imports an earlier release/);
   assert.match(refusal(earlier.announced, { rules: LATEST_RULES, activeRules: LATEST_LEVEL }), /machine imports/);
 });

@@ -10,7 +10,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BUILTIN_MACHINES } from '../../../../src/api/state-machine.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
+import { RULES_13, RULES_14 } from '../../../../src/base/rules.ts';
 import { readCode } from '../../../../src/machine/environment/pinned-code.ts';
 import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../../src/machine/hosting/load.ts';
 import { typeScriptRemedy } from '../../../../src/machine/hosting/load-remedies.ts';
@@ -238,7 +238,7 @@ test('a file is scanned once for each content, and not at all by a thread that i
   }
 });
 
-test('a machine that imports a release before 0.13 is refused with the step, and one of 0.13 loads', async () => {
+test('a machine that imports a release before 0.14 is refused with the step, and one of 0.14 loads', async () => {
   const synod = new URL('../../../../src/machine/define-machine.js', import.meta.url).href;
   const pathOf = (latestLevel: number | undefined): string =>
     moduleOf(
@@ -249,11 +249,11 @@ test('a machine that imports a release before 0.13 is refused with the step, and
       export default { ...machine, createMachine };`,
     );
   const load = async (path: string) => (await describeMachine(path)) && (await loadHostedMachine(path))(OPTIONS);
-  for (const path of [undefined, RULES_08].map(pathOf)) {
-    const message = `${path} imports a release of Synod before 0.13. Upgrade that installation.`;
+  for (const path of [undefined, RULES_13].map(pathOf)) {
+    const message = `${path} imports a release of Synod before 0.14. Upgrade that installation.`;
     await rejects(load(path), { code: 'ERR_SYNOD_MACHINE_MODULE', message });
   }
-  assert.is((await load(pathOf(RULES_13))).user?.latestLevel, RULES_13);
+  assert.is((await load(pathOf(RULES_14))).user?.latestLevel, RULES_14);
 });
 
 test.run();

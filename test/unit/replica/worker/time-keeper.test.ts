@@ -3,7 +3,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RULES_07, RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
-import { ACCEPT, HEARTBEAT, M_FROM, M_KIND, MESSAGE_FIELDS, PREPARE } from '../../../../src/paxos/message.ts';
+import { ACCEPT, HEARTBEAT, M_FROM, M_KIND, MESSAGE_FIELDS } from '../../../../src/paxos/message.ts';
 import { LastService } from '../../../../src/replica/group/last-service.ts';
 import { fakeStore } from '../../../support/fake-store.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
@@ -413,7 +413,7 @@ test("a member that has just started believes a heartbeat, but only once its lea
   assert.ok(limitAfterHeartbeat() <= 0 && leader.downMsMax() <= 0);
 });
 
-test('a restarted member believes the first heartbeat of a running leader, unless it has seen that election', () => {
+test('a restarted member believes the first heartbeat of a running leader', () => {
   const limitAfter = (...kinds: number[]): number => {
     const clock = { ms: Float64Array.of(5000), read: () => {} };
     const member = new LastService(clock, { leadershipSerial: 0, commitWatermark: 7 });
@@ -421,7 +421,6 @@ test('a restarted member believes the first heartbeat of a running leader, unles
     return member.downMsMax();
   };
   assert.ok(limitAfter(HEARTBEAT) <= 0);
-  assert.is(limitAfter(PREPARE, HEARTBEAT), NEVER);
 });
 
 test("a leader's first calendar that arrives but is never chosen leaves the downtime to its successor", () => {

@@ -17,8 +17,4 @@ test('unsortable values are summed over the shards, but not over the replicas of
   assert.is(problemOf([replica(0)]), undefined);
 });
 
-test('the index of a machine of 0.13 is named without a count', () => {
-  assert.is(problemOf([replica(0, 'a')]), 'the index a cannot sort some values');
-});
-
 test.run();

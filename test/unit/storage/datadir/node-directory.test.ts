@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { RULES_06, RULES_13, RULES_14 } from '../../../../src/base/rules.ts';
+import { RULES_06, RULES_14, RULES_15 } from '../../../../src/base/rules.ts';
 import {
   clusterIdOf,
   openNodeDirectory,
@@ -210,7 +210,7 @@ test('logs without their identity are refused', () => {
   assert.match(refusal({ bootstrap: true }).message, /is missing/);
 });
 
-test('the format stays that of release 0.13 until the new rules begin, and never returns to it', () => {
+test('the format stays that of release 0.14 until the new rules begin, and never returns to it', () => {
   bootstrap();
   const data = join(root, 'data');
   const format = (): number => JSON.parse(readFileSync(join(data, 'node.json'), 'utf8')).format;
@@ -226,8 +226,8 @@ test('the format stays that of release 0.13 until the new rules begin, and never
     again.release();
     return [before, during, format(), again.rules];
   };
-  for (const rules of [RULES_06, RULES_13 + 1]) assert.equal(formatsAt(rules), [10, [true, 11], 10, rules]);
-  assert.equal(formatsAt(RULES_14), [12, [true, 13], 12, RULES_14]);
+  for (const rules of [RULES_06, RULES_14 + 1]) assert.equal(formatsAt(rules), [12, [true, 13], 12, rules]);
+  assert.equal(formatsAt(RULES_15), [14, [true, 15], 14, RULES_15]);
 });
 
 test('a format of another version is refused', () => {

@@ -3,7 +3,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { RULES_08, RULES_13 } from '../../../../src/base/rules.ts';
+import { RULES_13, RULES_14 } from '../../../../src/base/rules.ts';
 import { Handshake, type HandshakeFailure } from '../../../../src/transport/connection/handshake.ts';
 import { type Expected, encodeHello, HELLO_BYTES, type Self } from '../../../../src/transport/connection/hello.ts';
 import { ownMachine } from '../../../../src/transport/connection/machine-block.ts';
@@ -239,16 +239,16 @@ test('a peer that runs 0.12 is refused, and learns that the versions differ', as
   assert.equal([both.accepting.failure?.reason, both.dialling.failure?.reason], ['oldRelease', 'wireVersion']);
 });
 
-test('a peer that runs 0.13 is refused in either role, unless the rules of 0.13 have begun', async () => {
+test('a peer that runs 0.14 is refused in either role, unless the rules of 0.14 have begun', async () => {
   const kv = { kind: 'kv', version: 0, activeVersion: 0, isInstalled: true, sortedOptionsHash: '' } as const;
-  for (const activeRules of [RULES_08, RULES_13])
+  for (const activeRules of [RULES_13, RULES_14])
     for (const isDialler of [true, false]) {
-      const announced = { machine: ownMachine({ ...kv, rules: RULES_13 + 1, activeRules }, () => {}) };
+      const announced = { machine: ownMachine({ ...kv, rules: RULES_14 + 1, activeRules }, () => {}) };
       const both = shake({ dialler: identity(1, announced), acceptor: identity(2, announced) });
-      hearLevel(isDialler ? both.near : both.far, 5);
+      hearLevel(isDialler ? both.near : both.far, 6);
       const own = isDialler ? both.dialling : both.accepting;
       await until(() => own.done !== '' || own.failure !== undefined);
-      if (activeRules === RULES_13) assert.is(own.failure, undefined);
+      if (activeRules === RULES_14) assert.is(own.failure, undefined);
       else assert.match(own.failure?.detail ?? '', 'has not begun the rules of that release');
     }
 });
