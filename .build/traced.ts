@@ -7,6 +7,9 @@ import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
 /** The generated module, below dist/joined. Nothing ever runs it. */
 export const TRACED = 'traced.js';
 
+/** The module that src/api/temporal-classes.ts loads on demand. */
+const POLYFILL = 'temporal-polyfill/full';
+
 /**
  * `packages` are the dependencies. Each gets a static import, because older tracers do not follow `createRequire`. The
  * `require` of piscina leads the others to the file that Synod loads.
@@ -18,6 +21,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import '${POLYFILL}';
 ${packages.map((name) => `import '${name}';`).join('\n')}
 ${modules.map((module) => `import './${module}.js';`).join('\n')}
 
@@ -38,6 +42,8 @@ ${[
 
 /** Returns the lines with which an entry's stub leads a tracer to the generated module. `joined` is a relative path. */
 export function tracedReference(entry: string, joined: string): string {
+  if (entry === 'src/client/index')
+    return `// Never called: it shows file tracers the polyfill.\n(() => import('${POLYFILL}'));\n`;
   if (!['src/index', 'src/testing/index', COMMAND].includes(entry)) return '';
   return `// Never called: it shows file tracers the threads and the addon.\n(() => import('${joined}/${TRACED}'));\n`;
 }

@@ -111,6 +111,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'runs the package on Windows, under Wine',
     command: ['platforms/installed/windows.js'],
   },
+  'no-temporal': {
+    summary: 'runs tests on a build of Node.js without Temporal; needs micromamba',
+    command: ['platforms/installed/no-temporal.js'],
+  },
   arm64: { summary: 'runs the package on emulated arm64', command: ['platforms/installed/arm64.js'] },
   guest: { summary: 'tests RDMA and persistent memory in an emulated machine', command: ['platforms/guest/main.js'] },
 };

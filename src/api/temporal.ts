@@ -1,5 +1,6 @@
 /** Recognizes the values of `Temporal`, and converts them to text and back without any loss. */
 import { types } from 'node:util';
+import { temporal } from './temporal-classes.ts';
 
 /**
  * A `Temporal.Instant` or a `Temporal.ZonedDateTime`. It is spelled out, so that programs compile without the types of
@@ -43,34 +44,34 @@ const FORMS = new Map<string, Form<object>>(
   Object.entries({
     Instant: {
       write: (value: Temporal.Instant) => `${value.epochNanoseconds}`,
-      read: (text: string) => new Temporal.Instant(BigInt(text)),
+      read: (text: string) => new (temporal().Instant)(BigInt(text)),
     },
     ZonedDateTime: {
       write: (value: Temporal.ZonedDateTime) => `${value.epochNanoseconds} ${value.timeZoneId} ${value.calendarId}`,
       read(text: string) {
         const [nanoseconds, zone, calendar] = text.split(' ', 3);
-        return new Temporal.ZonedDateTime(BigInt(nanoseconds), zone, calendar);
+        return new (temporal().ZonedDateTime)(BigInt(nanoseconds), zone, calendar);
       },
     },
     Duration: {
       write: (value: Temporal.Duration) => DURATION_FIELDS.map((field) => value[field]).join(' '),
-      read: (text: string) => new Temporal.Duration(...text.split(' ', DURATION_FIELDS.length).map(Number)),
+      read: (text: string) => new (temporal().Duration)(...text.split(' ', DURATION_FIELDS.length).map(Number)),
     },
-    PlainDate: { write: inIso, read: (text: string) => Temporal.PlainDate.from(text) },
-    PlainTime: { write: inIso, read: (text: string) => Temporal.PlainTime.from(text) },
-    PlainDateTime: { write: inIso, read: (text: string) => Temporal.PlainDateTime.from(text) },
+    PlainDate: { write: inIso, read: (text: string) => temporal().PlainDate.from(text) },
+    PlainTime: { write: inIso, read: (text: string) => temporal().PlainTime.from(text) },
+    PlainDateTime: { write: inIso, read: (text: string) => temporal().PlainDateTime.from(text) },
     PlainYearMonth: {
       write: withCalendar,
       read(text: string) {
         const [year, month, day, calendar] = partsOfDate(text);
-        return new Temporal.PlainYearMonth(year, month, calendar, day);
+        return new (temporal().PlainYearMonth)(year, month, calendar, day);
       },
     },
     PlainMonthDay: {
       write: withCalendar,
       read(text: string) {
         const [year, month, day, calendar] = partsOfDate(text);
-        return new Temporal.PlainMonthDay(month, day, calendar, year);
+        return new (temporal().PlainMonthDay)(month, day, calendar, year);
       },
     },
   }).map(([name, form]) => [PREFIX + name, form]),

@@ -3,6 +3,7 @@
 import { Console } from 'node:console';
 import type { Writable } from 'node:stream';
 import type { ClusterStatus, NodeStatus, SnapshotStatus } from '../../api/status/status.ts';
+import { temporal } from '../../api/temporal-classes.ts';
 import { backupStopped, type StoppedBackupOptions } from '../../backup/offline-source.ts';
 import { tolerateCallbacks } from '../../backup/replay-process.ts';
 import { writeBackup } from '../../backup/writer.ts';
@@ -130,8 +131,8 @@ function timeOf(text: string): number | undefined {
   if (!/^\d{4}(-|\d{4}T)/i.test(text)) return undefined;
   try {
     const time = text.includes('[')
-      ? Temporal.ZonedDateTime.from(text, { disambiguation: 'reject' })
-      : Temporal.Instant.from(text.replace(/ (UTC|GMT)$/, 'Z'));
+      ? temporal().ZonedDateTime.from(text, { disambiguation: 'reject' })
+      : temporal().Instant.from(text.replace(/ (UTC|GMT)$/, 'Z').replace(/ (?=[+-][\d:]+$)/, ''));
     return time.epochMilliseconds;
   } catch (cause) {
     const reason = (cause as Error).message.replace(/^Temporal error: |\.$/g, '');

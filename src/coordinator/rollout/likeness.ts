@@ -4,6 +4,7 @@
  * machine imports.
  */
 import { createHash } from 'node:crypto';
+import { runInNewContext } from 'node:vm';
 import { type AnnouncedMachine, differInZone, hasSameOptions } from '../../api/machine-identity.ts';
 import type { MachineDescription } from '../../machine/hosting/load.ts';
 import type { Likeness } from '../../replica/worker/protocol.ts';
@@ -19,7 +20,9 @@ export function announcedFingerprint({ code }: MachineDescription): Pick<Announc
   const source = contents.length === 0 ? code.url : [contents, new URL(code.url).search];
   const { locale } = new Intl.NumberFormat().resolvedOptions();
   const { node, icu } = process.versions;
-  const facts = JSON.stringify([source, code.identity, locale, node, icu, process.arch]);
+  // A new realm shows what the workers have, even if the application has given this thread a polyfill.
+  const missing = runInNewContext('typeof Temporal') === 'undefined' ? ['Temporal'] : [];
+  const facts = JSON.stringify([source, code.identity, locale, node, icu, process.arch, ...missing]);
   return { fingerprint: createHash('sha256').update(facts).digest('base64').slice(0, FINGERPRINT_LENGTH) };
 }
 

@@ -2,6 +2,7 @@
  * Gives one thread another time zone than its process. Node.js has one zone per process, so the methods of `Date`,
  * `Temporal` and `Intl.DateTimeFormat` that use it are replaced. A "wall" time is a local time counted as if it were UTC.
  */
+import { temporal } from '../../api/temporal-classes.ts';
 
 const DAY_MS = 86_400_000;
 const TIME_MS_MAX = 8.64e15;
@@ -46,6 +47,12 @@ const ODD_OFFSETS: Readonly<Record<number, string>> = {
   390: 'Asia/Rangoon',
   570: 'Australia/Darwin',
 };
+
+/**
+ * Adds the zone that is emulated at present to the arguments of a format. A library such as the polyfill of `Temporal` keeps
+ * the `Intl.DateTimeFormat` that it finds when it loads, so that replacement must not keep its own zone.
+ */
+const present = { zoned: (args: unknown[]): unknown[] => args };
 
 const reportedZone = (): string | undefined => new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
@@ -190,18 +197,20 @@ export class TimeZone {
       const given = args[1] as Intl.DateTimeFormatOptions | null | undefined;
       // A null throws, and must do so on every host.
       if (!isEmulated() || ((given === null || given?.timeZone === null) && isComplete())) return args;
-      return [args[0], Object.create(Object(given), { timeZone: { value: given?.timeZone ?? this.name } })];
+      // V8 also reads inherited options, and the polyfill only enumerable own ones.
+      return [args[0], { __proto__: Object(given), ...given, timeZone: given?.timeZone ?? this.name }];
     };
     for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString'])
       wrap(this.#Date.prototype, name, (date, args, own) => own.apply(date, zoned(args)));
-    // Node.js can be built without `Temporal`.
-    for (const prototype of LOCAL_TEMPORAL.flatMap((name) => globalThis.Temporal?.[name]?.prototype ?? []))
-      wrap(prototype, 'toLocaleString', (time, args, own) => own.apply(time, isComplete() ? zoned(args) : args));
+    replace(present, 'zoned', zoned);
     const format = new Proxy(Intl.DateTimeFormat, {
-      construct: (target, args, newTarget) => Reflect.construct(target, zoned(args), newTarget),
-      apply: (target, _this, args) => Reflect.construct(target, zoned(args)),
+      construct: (target, args, newTarget) => Reflect.construct(target, present.zoned(args), newTarget),
+      apply: (target, _this, args) => Reflect.construct(target, present.zoned(args)),
     });
     replace(Intl.DateTimeFormat.prototype, 'constructor', format);
     replace(Intl, 'DateTimeFormat', format);
+    // This comes last, so that a polyfill that loads now finds the replaced format.
+    for (const prototype of LOCAL_TEMPORAL.flatMap((name) => temporal()[name]?.prototype ?? []))
+      wrap(prototype, 'toLocaleString', (time, args, own) => own.apply(time, isComplete() ? zoned(args) : args));
   }
 }

@@ -9,7 +9,8 @@ const test = suite('.build/traced');
 
 test('every dependency has a static import', () => {
   const imported = [...read('dist/joined/traced.js').matchAll(/^import '([^.].*)';$/gm)].map(([, name]) => name);
-  assert.equal(imported, Object.keys(JSON.parse(read('package.json')).dependencies));
+  const dependencies = Object.keys(JSON.parse(read('package.json')).dependencies);
+  assert.equal(imported, ['temporal-polyfill/full', ...dependencies]);
 });
 
 test.run();

@@ -16,9 +16,9 @@ import { useYarn } from './yarn.ts';
 /** The oldest release on which a program may still run before its upgrade. */
 const UNSUPPORTED_NODE = '20';
 const SYSTEMS = ['darwin', 'linux', 'linuxmusl', 'win32'];
-/** The only indirect dependency: piscina's optional addon, with its binary for this system. */
-const INDIRECT = '@napi-rs/nice';
-const BYTES_MAX = 13.5e6;
+/** The indirect dependencies: piscina's optional addon, with its binary for this system, and those of the polyfill. */
+const INDIRECT = /^(@napi-rs\/nice|temporal-spec$|temporal-utils$)/;
+const BYTES_MAX = 14.7e6;
 
 const BODY = `
 const cluster = await openCluster({ durability: 'memory', shards: 1, native: process.argv[2] ?? 'auto' });
@@ -44,7 +44,7 @@ function main(): void {
     const [packages, bytes] = [packagesIn(modules), bytesIn(modules)];
     steps.check(`${packages.length} packages, ${(bytes / 1e6).toFixed(1)} MB, in ${seconds} s`, () => {
       const { dependencies } = JSON.parse(readFileSync(join(modules, 'synod', 'package.json'), 'utf8'));
-      const direct = packages.filter((name) => !name.startsWith(INDIRECT));
+      const direct = packages.filter((name) => !INDIRECT.test(name));
       assert.deepEqual(direct.sort(), ['synod', ...Object.keys(dependencies)].sort());
       assert.ok(bytes <= BYTES_MAX);
     });
