@@ -5,7 +5,7 @@ import { encodeImage } from '../capture/snapshot-file.ts';
 import { type Crc, readSnapshot, type SnapshotName, snapshotBytes } from '../storage/snapshot/format.ts';
 import type { OpenImage } from '../storage/snapshot/reader.ts';
 import { DroppedRecords } from './dropped-records.ts';
-import { withoutPast } from './new-directory.ts';
+import { withoutPast } from './rewritten-image.ts';
 
 /** The event loop runs after this many bytes. */
 const PART_BYTES = 1 << 20;

@@ -6,21 +6,20 @@
  */
 
 import { binaryText } from '../base/binary-text.ts';
-import { align, fromWords, highWord, wordAt } from '../base/bits.ts';
+import { align, wordAt } from '../base/bits.ts';
 import { tagOffsetOf } from '../machine/kv/dropped-partitions.ts';
-import { imageRecordBytes, kvImageChunks } from '../machine/kv/image-chunks.ts';
-import { DUMP_VERSION } from '../machine/kv/machine.ts';
+import { imageParts } from '../replica/apply/image-parts.ts';
 import { machineOfImage } from '../replica/apply/machine-version.ts';
 import { revisionOf } from '../resharding/build/record-merge.ts';
+import { encodeKvHead, imageRecordBytes, readKvHead } from '../wire/kv/image-head.ts';
 import { IMAGE_RECORD_BYTES, RESERVED_BYTES } from '../wire/kv/layout.ts';
 import { readNumbers } from '../wire/kv/message-format.ts';
-import { hasPrefix, RESERVED_SWEEP } from '../wire/kv/partition-format.ts';
+import { hasPrefix } from '../wire/kv/partition-format.ts';
 import { reservedKey } from '../wire/kv/reserved-keys.ts';
-import { isMark } from '../wire/kv/sidecar-mark.ts';
+import { RESERVED_SWEEP } from '../wire/kv/reserved-kinds.ts';
 
 const SWEEPS = reservedKey(RESERVED_SWEEP, 0);
 const CLOSING_BRACE = 0x7d;
-const KEY_COUNT_WORD = 8;
 
 export class DroppedRecords {
   /** The revision of each drop, by its tag. */
@@ -78,22 +77,15 @@ function* editKeys(
   omitted: number,
   edit: (chunk: Uint8Array) => Uint8Array,
 ): Generator<Uint8Array> {
-  let isPartitioned: boolean | undefined;
-  for (const chunk of image) {
-    isPartitioned ??= machineOfImage(chunk)?.kind === 'partitioned';
-    const precedesStore = isPartitioned && isMark(chunk);
-    yield chunk;
-    if (!precedesStore) continue;
-    isPartitioned = false;
-    let head: Int32Array | undefined;
-    for (const part of kvImageChunks(image)) {
-      let edited = part;
-      if (head === undefined) {
-        head = new Int32Array((edited = new Uint8Array(part)).buffer);
-        const count = fromWords(head[KEY_COUNT_WORD], head[KEY_COUNT_WORD + 1]) - omitted;
-        if (omitted > 0) head.set([count, highWord(count)], KEY_COUNT_WORD);
-      } else if (head[0] !== DUMP_VERSION) edited = edit(part);
+  let isPartitioned = false;
+  for (const [part, chunk] of imageParts(image, 'user')) {
+    if (part === 'head') isPartitioned = machineOfImage(chunk)?.kind === 'partitioned';
+    if (isPartitioned && part === 'records') {
+      const edited = edit(chunk);
       if (edited.length > 0) yield edited;
-    }
+    } else if (part === 'storeHead' && omitted > 0) {
+      const head = readKvHead(chunk);
+      yield encodeKvHead({ ...head, keys: head.keys - omitted }, head.floor, head.historyBytes);
+    } else yield chunk;
   }
 }

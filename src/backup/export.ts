@@ -1,10 +1,13 @@
 /** Lists the values that callers of the store could read at the moment of a backup. */
+
 import { isStoreBacked } from '../api/machine-identity.ts';
 import { fromWords } from '../base/bits.ts';
 import { RECORD_KEY } from '../resharding/build/record-merge.ts';
-import { CALENDAR_BASE, LEASE_ID_MAX, RESERVED_BYTES, RESERVED_LEASE } from '../wire/kv/layout.ts';
+import { calendar, endDateOf, endsWithLease, leaseOf, NO_EXPIRY } from '../wire/kv/expiry.ts';
+import { RESERVED_BYTES } from '../wire/kv/layout.ts';
 import { hasPrefix } from '../wire/kv/partition-format.ts';
 import { isRecordKey, reservedKey } from '../wire/kv/reserved-keys.ts';
+import { RESERVED_LEASE } from '../wire/kv/reserved-kinds.ts';
 import { AT_DATE, ENTRY_VALUE } from '../wire/kv/restore-format.ts';
 import { PackedEntries } from './packed-entries.ts';
 import type { BackupReader } from './reader.ts';
@@ -34,8 +37,9 @@ export function* exportValues(reader: BackupReader, prefix: Uint8Array, rest: Un
 
 export function* valuesOf(shard: BackupShard, prefix: Uint8Array, rest: Unexported): Generator<ExportedValue> {
   const { logTimeMs, store, records } = shard;
+  const offsetMs = store?.calendarOffset ?? 0;
   const isLive = (expiry: number): boolean =>
-    expiry === 0 || (expiry > 0 ? expiry : expiry - CALENDAR_BASE - (store?.calendarOffset ?? 0)) > logTimeMs;
+    expiry === NO_EXPIRY || endDateOf(expiry, offsetMs) > logTimeMs + offsetMs;
   // The records of leases sort after the values that end with them.
   const leased: (ExportedValue & { lease: number })[] = [];
   const packed = new PackedEntries();
@@ -44,14 +48,13 @@ export function* valuesOf(shard: BackupShard, prefix: Uint8Array, rest: Unexport
     if (hasPrefix(key, RESERVED)) {
       for (const entry of packed.read({ key, value })) {
         const isValue = (entry.kind & ~AT_DATE) === ENTRY_VALUE && hasPrefix(entry.key, prefix);
-        if (isValue && (entry.timeMs === 0 || isLive(CALENDAR_BASE + entry.timeMs))) yield entry;
+        if (isValue && (entry.timeMs === 0 || isLive(calendar(entry.timeMs)))) yield entry;
       }
       const id = RECORD_KEY + RESERVED_BYTES / 4;
       if (hasPrefix(key, LEASES) && isLive(expiry)) leases.add(fromWords(words[id], words[id + 1]));
       else if (!isRecordKey(words, RECORD_KEY, key.length)) rest.recipeKeys += 1;
     } else if (!hasPrefix(key, prefix)) continue;
-    else if (expiry < 0 && expiry >= -LEASE_ID_MAX)
-      leased.push({ key: key.slice(), value: value.slice(), lease: -expiry });
+    else if (endsWithLease(expiry)) leased.push({ key: key.slice(), value: value.slice(), lease: leaseOf(expiry) });
     else if (isLive(expiry)) yield { key, value };
   }
   yield* leased.filter(({ lease }) => leases.has(lease));

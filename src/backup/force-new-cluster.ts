@@ -22,8 +22,9 @@ import { appendAuditLine, lockOfflineDirectory, type OfflineDirectory } from '..
 import { restoredClusterId } from '../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { checkHistories, checkMembership } from './admission.ts';
-import { NewDirectory, rewriteImageForRestore, takeBackMove } from './new-directory.ts';
+import { NewDirectory, takeBackMove } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica, type ShardReach } from './offline-replica.ts';
+import { rewriteImageForRestore } from './rewritten-image.ts';
 import type { BackupProgress } from './take.ts';
 
 const ANSWER_MS = 700;

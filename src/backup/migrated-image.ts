@@ -3,6 +3,7 @@
  * batch is the switch. It has the image's log time and no stamp, so no timer fires and no message is applied.
  */
 import { codecConflict, isSameMachine, type MachineIdentity, machineLabel } from '../api/machine-identity.ts';
+import { wordsOf } from '../base/chunks.ts';
 import { SynodError } from '../base/errors.ts';
 import { BorrowedSources, installEnvironment } from '../machine/environment/determinism.ts';
 import type { PinnedCode } from '../machine/environment/pinned-code.ts';
@@ -13,7 +14,6 @@ import { tagOfTerm, writeBatchHeader } from '../replica/apply/batch-header.ts';
 import { machineOfImage } from '../replica/apply/machine-version.ts';
 import { SessionTable } from '../replica/apply/session-table.ts';
 import { batchBytesOf, writeSwitchBatch } from '../replica/apply/switch-batch.ts';
-import { wordsOf } from '../resharding/build/kv-source.ts';
 import { StepRunner } from '../resharding/build/steps.ts';
 import { NOT_RESTORED, type RestoreTarget } from '../wire/kv/restore-format.ts';
 

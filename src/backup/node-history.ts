@@ -4,10 +4,10 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { fromWords } from '../base/bits.ts';
 import { LOG_SEGMENT_BYTES } from '../base/limits.ts';
 import type { GroupId, Slot } from '../base/types.ts';
 import { loadNative } from '../platform/addon/binding.ts';
+import { readImageFront } from '../replica/apply/image-parts.ts';
 import { IMAGE_HEAD_BYTES, termOfImage } from '../replica/apply/machine-version.ts';
 import { logEndsFile, reportAgeMsMax } from '../storage/datadir/log-ends-file.ts';
 import { voterIdsOf } from '../storage/datadir/node-metadata.ts';
@@ -17,8 +17,7 @@ import { listSnapshots, openSnapshotFile, snapshotPath } from '../storage/snapsh
 import { type Crc, readSnapshot, type SnapshotName, snapshotChecksum } from '../storage/snapshot/format.ts';
 import { FileSegmentReader, ListedSegmentReader } from '../storage/wal/segment-reader.ts';
 import { forEachStretch } from '../storage/wal/stretches.ts';
-import { IMAGE_VERSION } from '../wire/kv/layout.ts';
-import { readImageFront } from './records.ts';
+import { readKvHead } from '../wire/kv/image-head.ts';
 import { type DatedBase, ShardHistory, type Span } from './shard-history.ts';
 import { type Generation, isDamagedSnapshot, type Locate, logChecksum } from './shard-replay.ts';
 
@@ -179,8 +178,7 @@ function readClocks(path: string, name: SnapshotName, crc: Crc): ReturnType<Date
   const chunks = readSnapshot(source, name, crc);
   try {
     const { head, storeHead } = readImageFront(chunks);
-    const words = new Int32Array(storeHead?.slice().buffer ?? new ArrayBuffer(0));
-    const offsetMs = (words[0] > IMAGE_VERSION && fromWords(words[1], words[7])) || Number.NaN;
+    const offsetMs = (storeHead && readKvHead(storeHead).calendarOffset) || Number.NaN;
     const [logTimeMs] = new Float64Array(head.slice(0, IMAGE_HEAD_BYTES).buffer);
     return { logTimeMs, offsetMs, term: termOfImage(head), modifiedMs: statSync(path).mtimeMs };
   } catch (error) {

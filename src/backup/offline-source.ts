@@ -14,8 +14,8 @@ import { COPY_AGAIN } from '../storage/wal/recovery.ts';
 import { type BackupImage, encodeParts } from './backup-image.ts';
 import { DroppedRecords } from './dropped-records.ts';
 import { type StoredState, stateAtEnd, stateAtSlots, stateAtTime } from './earlier-state.ts';
-import { withoutPast } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
+import { withoutPast } from './rewritten-image.ts';
 import { runReplay } from './shard-replay.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 

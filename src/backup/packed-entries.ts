@@ -5,7 +5,8 @@
 
 import { binaryText } from '../base/binary-text.ts';
 import { RESERVED_BYTES } from '../wire/kv/layout.ts';
-import { RESERVED_PIECE, RESERVED_RESTORE, tagOfPartitionKey } from '../wire/kv/partition-format.ts';
+import { tagOfPartitionKey } from '../wire/kv/partition-format.ts';
+import { RESERVED_PIECE, RESERVED_RESTORE } from '../wire/kv/reserved-kinds.ts';
 import {
   ENTRY_TIMER,
   ENTRY_VALUE,

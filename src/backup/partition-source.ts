@@ -2,6 +2,7 @@
  * Reads one partition of a backup as the entries of a restore (wire/kv/restore-format). Log times mean nothing in
  * another shard, so each end becomes a date. Only ids keep the log time that they have left.
  */
+
 import { setImmediate as turn } from 'node:timers/promises';
 import { abortedUnsent } from '../api/deadline.ts';
 import { machineLabel } from '../api/machine-identity.ts';
@@ -10,14 +11,8 @@ import { wordAt } from '../base/bits.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 import { isWithin, ownGeneration } from '../machine/messages/generations.ts';
 import { isIdRecord, routeOfId } from '../resharding/build/record-merge.ts';
-import {
-  CALENDAR_BASE,
-  LEASE_ID_MAX,
-  ONCE_ID_BYTES,
-  PARKED_TIMER,
-  RESERVED_BYTES,
-  RESERVED_DUE,
-} from '../wire/kv/layout.ts';
+import { endDateOf, endsAtDate, endsWithLease, NO_EXPIRY } from '../wire/kv/expiry.ts';
+import { isRequestRecord, ONCE_ID_BYTES, PARKED_TIMER, RESERVED_BYTES } from '../wire/kv/layout.ts';
 import { asOrdinaryKey } from '../wire/kv/logged-ids.ts';
 import {
   channelKey,
@@ -25,25 +20,25 @@ import {
   messageKeyKind,
   numberOfKey,
   type Position,
-  RESERVED_DEFERRED,
-  RESERVED_DELIVERED,
-  RESERVED_FAILED,
-  RESERVED_MESSAGE,
   RecordReader,
   readCursor,
   readMessage,
   readNumbers,
   viewOf,
 } from '../wire/kv/message-format.ts';
+import { hasPrefix, partitionKey } from '../wire/kv/partition-format.ts';
+import { parkedKey, readRoutedKey, reservedKey, timerKey } from '../wire/kv/reserved-keys.ts';
 import {
-  hasPrefix,
-  partitionKey,
+  RESERVED_DEFERRED,
+  RESERVED_DELIVERED,
+  RESERVED_DUE,
+  RESERVED_FAILED,
   RESERVED_GENERATION,
+  RESERVED_MESSAGE,
   RESERVED_PARTITION_ID,
   RESERVED_PIECE,
   RESERVED_RESTORE,
-} from '../wire/kv/partition-format.ts';
-import { parkedKey, readRoutedKey, reservedKey, timerKey } from '../wire/kv/reserved-keys.ts';
+} from '../wire/kv/reserved-kinds.ts';
 import {
   AT_DATE,
   ENTRY_FAILED,
@@ -149,7 +144,7 @@ function* paced(records: Iterable<BackupRecord>): Generator<BackupRecord | undef
 }
 
 /** A key with a lease belongs to a running client, which has lost it since. */
-const hasLease = ({ expiry }: BackupRecord): boolean => expiry < 0 && expiry >= -LEASE_ID_MAX;
+const hasLease = ({ expiry }: BackupRecord): boolean => endsWithLease(expiry);
 
 /** Turns the records of one shard into the entries of a partition. */
 export class PartitionReader {
@@ -212,11 +207,11 @@ export class PartitionReader {
   }
 
   #ending(kind: number, key: Uint8Array, { value, expiry }: BackupRecord): Entry {
-    if (expiry === 0) return { kind, timeMs: 0, key, value };
-    const timeMs = Math.max(1, expiry > 0 ? expiry + this.#offsetMs : expiry - CALENDAR_BASE);
+    if (expiry === NO_EXPIRY) return { kind, timeMs: 0, key, value };
+    const timeMs = Math.max(1, endDateOf(expiry, this.#offsetMs));
     this.#firstEndMs = Math.min(this.#firstEndMs, timeMs);
     // An entry that is held for a timer has the date at which it has ended.
-    const isDate = expiry < 0 && timeMs > this.#shard.logTimeMs + this.#offsetMs;
+    const isDate = endsAtDate(expiry) && timeMs > this.#shard.logTimeMs + this.#offsetMs;
     return { kind: isDate ? kind + AT_DATE : kind, timeMs, key, value };
   }
 
@@ -236,7 +231,7 @@ export class PartitionReader {
   #isEarlierId({ words, value }: BackupRecord): boolean {
     if (!isIdRecord(words, 0) || routeOfId(words, 0) !== this.#route >>> 0) return false;
     // The id of a write to the store has that hash too (machine/hosting/request-records).
-    return (wordAt(value, 8) & 0xffff00fe) === 1 << 16;
+    return isRequestRecord(wordAt(value, 8));
   }
 
   /** The record of a timer's name is derived from the one with its value. */

@@ -1,34 +1,31 @@
 /**
  * Streams the records of a backup's store, one shard after the other, without running a machine. A backup holds no
  * record that a drop has hidden, but it may hold expired ones.
- *
- *   image   head │ session table │ replies of sessions │ [sidecar mark] kv head │ history │ records │ a plain state
  */
 
 import { align } from '../base/bits.ts';
+import { nextChunk, wordsOf } from '../base/chunks.ts';
 import { finishSteps } from '../base/steps.ts';
-import { isKvHead } from '../coordinator/rollout/detect-machine.ts';
-import { AUDIT_CHUNKS } from '../machine/kv/audit.ts';
 import { loadNative } from '../platform/addon/binding.ts';
+import { readImageFront } from '../replica/apply/image-parts.ts';
 import {
   IMAGE_HEAD_BYTES,
   machineOfImage,
   rulesOfImage,
   type StoredMachine,
 } from '../replica/apply/machine-version.ts';
-import { IMAGE_HEADER, IMAGE_SESSION } from '../replica/apply/session-table.ts';
-import { type KvHead, nextChunk, openKvImage, wordsOf } from '../resharding/build/kv-source.ts';
+import { openKvImage } from '../resharding/build/kv-source.ts';
 import { expiryOf, recordWords, revisionOf } from '../resharding/build/record-merge.ts';
 import { readSnapshot, snapshotChecksum } from '../storage/snapshot/format.ts';
+import type { KvHead } from '../wire/kv/image-head.ts';
 import { IMAGE_RECORD_BYTES } from '../wire/kv/layout.ts';
-import { isMark } from '../wire/kv/sidecar-mark.ts';
 import type { BackupReader } from './reader.ts';
 
 /** A key of the store, which may be a reserved one. Its views stay valid, and keep their chunk in memory. */
 export interface BackupRecord {
   key: Uint8Array;
   value: Uint8Array;
-  /** As stored (wire/kv/layout): 0, a log time of its shard, a negated lease id, or CALENDAR_BASE plus a date. */
+  /** As stored (wire/kv/expiry). */
   expiry: number;
   revision: number;
   /** The whole record, for the functions of resharding/build/record-merge.ts, at the offset 0. */
@@ -80,23 +77,6 @@ export function openShard(reader: BackupReader, chunks: Iterator<Uint8Array>): O
     store: store?.head,
     records: readRecords(reader, store?.chunks ?? chunks, store?.head.keys ?? 0),
   };
-}
-
-/**
- * Reads an image up to the first chunk of its store, which is undefined if it has none. `machine` is as in a backup's head.
- */
-export function readImageFront(
-  chunks: Iterator<Uint8Array>,
-  machine = '',
-): { head: Uint8Array; storeHead: Uint8Array | undefined } {
-  const head = nextChunk(chunks);
-  const table = new Float64Array(nextChunk(chunks).slice().buffer);
-  for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextChunk(chunks);
-  if (machine === 'audit') for (let i = 0; i < AUDIT_CHUNKS; i++) nextChunk(chunks);
-  const first: Uint8Array | undefined = chunks.next().value;
-  if (first !== undefined && isMark(first)) return { head, storeHead: nextChunk(chunks) };
-  const isKvOnly = first !== undefined && machineOfImage(head) === undefined && isKvHead(first);
-  return { head, storeHead: isKvOnly ? first : undefined };
 }
 
 function* readRecords(reader: BackupReader, chunks: Iterator<Uint8Array>, count: number): Generator<BackupRecord> {

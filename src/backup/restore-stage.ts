@@ -13,8 +13,8 @@ import { Repartition } from '../resharding/build/repartition.ts';
 import { StepRunner } from '../resharding/build/steps.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../storage/snapshot/format.ts';
 import type { BackupPart } from './format.ts';
-import { rewriteImageForRestore } from './new-directory.ts';
 import { BackupReader, type ReaderPosition } from './reader.ts';
+import { rewriteImageForRestore } from './rewritten-image.ts';
 import type { BackupProgress } from './take.ts';
 
 export interface RestoreTask {

@@ -9,26 +9,21 @@
 import { isStoreBacked } from '../api/machine-identity.ts';
 import { align } from '../base/bits.ts';
 import { GROUPS_MAX } from '../base/limits.ts';
-import { imageRecordBytes, kvImageChunks } from '../machine/kv/image-chunks.ts';
-import { DUMP_VERSION } from '../machine/kv/machine.ts';
+import { imageParts } from '../replica/apply/image-parts.ts';
 import { machineOfImage } from '../replica/apply/machine-version.ts';
-import { IMAGE_HEADER, IMAGE_SESSION } from '../replica/apply/session-table.ts';
+import { imageRecordBytes } from '../wire/kv/image-head.ts';
 import { IMAGE_RECORD_BYTES, ONCE_KEY } from '../wire/kv/layout.ts';
 import {
   type Cursor,
   isAfter,
   messageKeyKind,
-  RESERVED_DELIVERED,
-  RESERVED_MESSAGE,
-  RESERVED_TRIMMED,
   readCursor,
   readNumbers,
   shardOfKey,
   viewOf,
 } from '../wire/kv/message-format.ts';
-import { isMark } from '../wire/kv/sidecar-mark.ts';
+import { RESERVED_DELIVERED, RESERVED_MESSAGE, RESERVED_TRIMMED } from '../wire/kv/reserved-kinds.ts';
 
-const HISTORY_BYTES_AT = 24;
 const CHANNELS_NAMED = 5;
 
 /** What a loss of writes has done to the messages from one shard to another. Each count is a lower bound. */
@@ -70,37 +65,13 @@ export function* visitMessageEntries(
   chunks: Iterator<Uint8Array>,
   visit: (entry: MessageEntry) => void,
 ): Generator<Uint8Array> {
-  function* pass(): Generator<Uint8Array, Uint8Array | undefined> {
-    const { value, done } = chunks.next();
-    if (done !== true) yield value;
-    return done === true ? undefined : value;
-  }
-  // A chunk is valid until the next one is requested.
-  const head = yield* pass();
-  if (head !== undefined && isStoreBacked(machineOfImage(head))) {
-    const table = new Float64Array(new Uint8Array((yield* pass()) ?? []).buffer);
-    for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) yield* pass();
-    const first = yield* pass();
-    if (first !== undefined && isMark(first)) yield* visitKv(kvImageChunks(chunks), visit);
-  }
-  while ((yield* pass()) !== undefined);
-}
-
-function* visitKv(chunks: Iterable<Uint8Array>, visit: (entry: MessageEntry) => void): Generator<Uint8Array> {
-  let beforeKeys: number | undefined;
-  for (const chunk of chunks) {
-    const view = viewOf(chunk);
-    // A store that is still written as a memory dump is older than messages.
-    beforeKeys ??=
-      view.getInt32(0, true) === DUMP_VERSION
-        ? Infinity
-        : chunk.length + align(view.getInt32(HISTORY_BYTES_AT, true), 4);
-    if (beforeKeys > 0) beforeKeys -= chunk.length;
-    else
-      for (let at = 0; at < chunk.length; at += imageRecordBytes(chunk, at)) {
-        const entry = messageEntryAt(chunk, at);
-        if (entry !== undefined) visit(entry);
-      }
+  let hasMessages = false;
+  for (const [part, chunk] of imageParts(chunks, 'user')) {
+    if (part === 'head') hasMessages = isStoreBacked(machineOfImage(chunk));
+    for (let at = 0; hasMessages && part === 'records' && at < chunk.length; at += imageRecordBytes(chunk, at)) {
+      const entry = messageEntryAt(chunk, at);
+      if (entry !== undefined) visit(entry);
+    }
     yield chunk;
   }
 }

@@ -1,4 +1,5 @@
 /** `describe`, embedded or remote. It collects a routing key's records from the store of its shard, in several reads. */
+
 import { BYTES_RECEIVER, callQuery, senderOf } from '../api/calls.ts';
 import type { Codec } from '../api/codecs/codecs.ts';
 import { checkOptionNames } from '../api/option-names.ts';
@@ -23,10 +24,6 @@ import {
   messageKey,
   messageKeyKind,
   numberOfKey,
-  RESERVED_DEFERRED,
-  RESERVED_FAILED,
-  RESERVED_MESSAGE,
-  RESERVED_TRIMMED,
   rangeOfKind,
   readDeferredKey,
   readMessage,
@@ -35,6 +32,7 @@ import {
 } from '../wire/kv/message-format.ts';
 import { afterPrefix, OP_MEASURE } from '../wire/kv/partition-format.ts';
 import { dueKey, parkedKey, timerKey } from '../wire/kv/reserved-keys.ts';
+import { RESERVED_DEFERRED, RESERVED_FAILED, RESERVED_MESSAGE, RESERVED_TRIMMED } from '../wire/kv/reserved-kinds.ts';
 import { KV_OK } from '../wire/kv/single-key.ts';
 import {
   decodeTimerValue,

@@ -1,4 +1,5 @@
 /** `dropPartition`, embedded or remote. One command drops the partition, and the call then waits for its sweep. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { show } from '../api/invalid.ts';
 import { checkOptionNames } from '../api/option-names.ts';
@@ -13,7 +14,8 @@ import { readAtomic } from '../wire/kv/decode.ts';
 import { encodeAtomic, item } from '../wire/kv/encode.ts';
 import { DONE, encodeOperation, OPERATION_BYTES } from '../wire/kv/message-commands.ts';
 import { readNumbers } from '../wire/kv/message-format.ts';
-import { OP_DROP, partitionKey, RESERVED_RESTORE, RESERVED_SWEEP, TAG_BYTES_MAX } from '../wire/kv/partition-format.ts';
+import { OP_DROP, partitionKey, TAG_BYTES_MAX } from '../wire/kv/partition-format.ts';
+import { RESERVED_RESTORE, RESERVED_SWEEP } from '../wire/kv/reserved-kinds.ts';
 import { PHASE_LOADING, readState } from '../wire/kv/restore-format.ts';
 import { KV_OK } from '../wire/kv/single-key.ts';
 

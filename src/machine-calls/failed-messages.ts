@@ -1,4 +1,5 @@
 /** Lists, retries and removes the messages and timers that a store-backed machine keeps as failed (machine/messages/failed). */
+
 import { BYTES_RECEIVER, callCommand, senderOf } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs/codecs.ts';
 import { SynodError } from '../base/errors.ts';
@@ -14,10 +15,10 @@ import {
   type KeyRange,
   keyWithId,
   type Message,
-  RESERVED_FAILED,
   rangeOfKind,
   readMessage,
 } from '../wire/kv/message-format.ts';
+import { RESERVED_FAILED } from '../wire/kv/reserved-kinds.ts';
 
 /** A message that its receiver refused, and that `onReturn` did not take back. */
 export interface FailedMessage<Command> {

@@ -2,8 +2,10 @@
  * Recognizes the kv machine's internal keys: the records of idempotency ids, leases and client batches (runs), and
  * parked keys, which hold queue jobs while they are claimed or delayed.
  */
-import { RESERVED_BYTES, RESERVED_RUN } from '../wire/kv/layout.ts';
+
+import { RESERVED_BYTES } from '../wire/kv/layout.ts';
 import { parkedKey } from '../wire/kv/reserved-keys.ts';
+import { RESERVED_RUN } from '../wire/kv/reserved-kinds.ts';
 import { RECIPES } from './keyspace.ts';
 
 /**

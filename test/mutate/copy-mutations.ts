@@ -24,7 +24,7 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     'copies: a backup succeeds although its hold has expired (B1)',
     HOLD,
   ),
-  m('backup/new-directory', 'kind === RESERVED_HOLD', 'false', 'copies: a restore keeps the hold (B1)', SIM),
+  m('backup/rewritten-image', 'kind === RESERVED_HOLD', 'false', 'copies: a restore keeps the hold (B1)', SIM),
   m('open/open-cluster', 'void made.relay.stop();', ';', 'copies: a cluster relays while it is captured (B2)', RELAY),
   m('open/start-node', 'void coordinator.relay.stop();', ';', 'copies: a node relays while it is captured (B2)', RELAY),
   m(

@@ -1,33 +1,10 @@
 /**
- * Mutations of snapshots: the kv machine's copy-on-write view, the format, taking, sending, receiving and log
+ * Mutations of snapshots: the format, taking, sending, receiving and log
  * truncation.
  */
 import { type Mutation, m } from './mutation.ts';
 
-const MACHINES = ['property/machine-snapshots', 'unit/machine/'];
-
 export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
-  m(
-    'machine/kv/arena',
-    'this.keep(released, size);',
-    '',
-    'a memory block is reused without being copied for the snapshot in progress (S16)',
-    MACHINES,
-  ),
-  m(
-    'machine/kv/arena',
-    'this.keep(block, FIRST_BLOCK);',
-    '',
-    'a memory block is freed without being copied for the snapshot in progress (S16)',
-    MACHINES,
-  ),
-  m(
-    'machine/kv/slot-table',
-    'this.frozen.keep(table, at, 2);',
-    '{ }',
-    'a hash table slot changes without being copied for the snapshot in progress (S16)',
-    MACHINES,
-  ),
   m(
     'replica/snapshot/manager',
     ' || this.#isNearlyFull(position, first)',
@@ -38,13 +15,6 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
   m('replica/snapshot/writer', 'this.releasable = 0;', '', 'the log is truncated up to a damaged snapshot (S16)', [
     'unit/replica/snapshot/manager',
   ]),
-  m(
-    'machine/kv/copy-on-write',
-    'this.#restore(from);',
-    '',
-    'a snapshot contains the current memory instead of the saved copies (S16)',
-    MACHINES,
-  ),
   m(
     'replica/apply/session-table',
     'if (this.#frozen !== undefined)\n            this.#keep(index);\n        this.replies(index).append(',

@@ -58,11 +58,11 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/apply/machine-version'],
   ),
   m(
-    'machine/kv/bump-revisions',
-    '[sidecarPrefix(), emptyImage(least)]',
+    'backup/rewritten-image',
+    'emptyStore(leastRevision)',
     '[]',
     'story: fencing tokens repeat after a restore of a shard without kv state',
-    ['unit/machine/kv/bump-revisions'],
+    ['unit/backup/rewritten-image'],
   ),
   m(
     'coordinator/availability',

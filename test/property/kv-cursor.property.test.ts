@@ -18,8 +18,9 @@ import {
   item,
   mayGrow,
 } from '../../src/wire/kv/encode.ts';
-import { PARKED_TAKEN, RESERVED_TIMER } from '../../src/wire/kv/layout.ts';
+import { PARKED_TAKEN } from '../../src/wire/kv/layout.ts';
 import { leaseKey, parkedKey, reservedKey } from '../../src/wire/kv/reserved-keys.ts';
+import { RESERVED_TIMER } from '../../src/wire/kv/reserved-kinds.ts';
 import { encodeRun } from '../../src/wire/kv/run.ts';
 import { kv } from '../../src/wire/kv/single-key.ts';
 import { nameOfKvCall } from '../../src/wire/kv/trace-names.ts';

@@ -1,4 +1,5 @@
 /** A build from earlier snapshots, plus the changes since then, must equal a build of the final state. */
+
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -24,9 +25,9 @@ import {
   encodeMessage,
   MESSAGE_COMMAND,
   messageKey,
-  RESERVED_DELIVERED,
 } from '../../src/wire/kv/message-format.ts';
 import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/wire/kv/reserved-keys.ts';
+import { RESERVED_DELIVERED } from '../../src/wire/kv/reserved-kinds.ts';
 import { effort } from '../support/effort.ts';
 import { addId } from '../support/logged-ids.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';

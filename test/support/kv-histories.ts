@@ -51,6 +51,9 @@ export interface Notes {
   bytes: number[];
 }
 
+/** `firstVersionSteps` lists the steps that have taken an image at kv version 1, when the recorded machine wrote a dump. */
+export type Played = Notes & { firstVersionSteps: number[] };
+
 export interface Recording {
   scripts: (Notes & { steps: Step[] })[];
   streams: Record<string, Notes>;
@@ -83,7 +86,7 @@ const [gathered, replies] = [new GatheredCommands(), new ReplyRun()];
  * yields the replies.
  */
 class Player {
-  readonly notes: Notes = { lines: [], bytes: [] };
+  readonly notes: Played = { lines: [], bytes: [], firstVersionSteps: [] };
   readonly #machines: HostedMachine[];
   readonly #calls: MachineCalls;
   readonly #applier: Applier;
@@ -98,7 +101,7 @@ class Player {
     this.#machines = [engine.createMachine(), engine.createMachine()];
     this.#calls = new MachineCalls(this.#machines[0]);
     this.#applier = new engine.Applier(this.#machines[0], sessions);
-    // An image from before the first upgrade contains the padding of the commands.
+    // The recorded images from before the first upgrade contain the padding of the commands.
     this.#value.bytes = memory.fill(0);
     this.#value.words = new Int32Array(memory.buffer);
     this.#value.begin(0).openSession(1, 0);
@@ -108,11 +111,17 @@ class Player {
 
   play(step: Step): string {
     if (step.kind === 'apply') return this.#apply(step.commands, step.elapsedMs);
+    if ((step.kind === 'restore' || step.kind === 'observe') && this.#isFirstVersion)
+      this.notes.firstVersionSteps.push(this.notes.lines.length);
     if (step.kind === 'restore') return this.#restore(step.commands);
     if (step.kind === 'observe') return this.#observe();
     if (step.kind === 'rules') this.#applier.version.rules = step.rules;
     else for (const machine of this.#machines) machine.setCalendar?.(step.unixMs, this.#nowMs);
     return step.kind;
+  }
+
+  get #isFirstVersion(): boolean {
+    return readInfo(this.#calls.query(encodeInfo(), this.#nowMs)).version === 1;
   }
 
   #send(): void {
@@ -156,7 +165,7 @@ class Player {
 
   #observe(): string {
     // At version 1, the recorded machine rejected every query but a get. Queries are not logged, so that could change.
-    const isFirst = readInfo(this.#calls.query(encodeInfo(), this.#nowMs)).version === 1;
+    const isFirst = this.#isFirstVersion;
     const query = (bytes: Uint8Array): Uint8Array =>
       this.#calls.query(isFirst && bytes[0] !== KV_GET ? MALFORMED : bytes, this.#nowMs);
     const info = query(encodeInfo());
@@ -168,7 +177,7 @@ class Player {
   }
 }
 
-export function play(engine: Engine, steps: Iterable<Step>): Notes {
+export function play(engine: Engine, steps: Iterable<Step>): Played {
   const player = new Player(engine);
   for (const step of steps) player.notes.lines.push(player.play(step));
   return player.notes;

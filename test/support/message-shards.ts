@@ -1,4 +1,5 @@
 /** The shards of a store-backed machine, between which a test carries the messages by hand. */
+
 import { groupOfKey } from '../../src/api/routing.ts';
 import type { MachineOptions } from '../../src/api/state-machine.ts';
 import { LATEST_RULES } from '../../src/base/rules.ts';
@@ -7,13 +8,8 @@ import { readRange } from '../../src/wire/kv/decode.ts';
 import { encodeRange } from '../../src/wire/kv/encode.ts';
 import { RANGE_COUNT, RESERVED_BYTES, sidecarPrefix } from '../../src/wire/kv/layout.ts';
 import { encodeTrim, readOutcome } from '../../src/wire/kv/message-commands.ts';
-import {
-  type KeyRange,
-  type Message,
-  RESERVED_FAILED,
-  rangeOfKind,
-  readMessage,
-} from '../../src/wire/kv/message-format.ts';
+import { type KeyRange, type Message, rangeOfKind, readMessage } from '../../src/wire/kv/message-format.ts';
+import { RESERVED_FAILED } from '../../src/wire/kv/reserved-kinds.ts';
 import { AppliedMachine } from './applied-machine.ts';
 
 export const SHARDS = 2;

@@ -5,10 +5,12 @@
  *   key     the prefix of ids │ the sender, which is shorter than an id
  *   value   the highest number │ the longest time for which an id was to be kept
  */
+
 import { ITEM_PUT, RESERVED_BYTES } from '../../wire/kv/layout.ts';
-import { partitionKey, RESERVED_GENERATION } from '../../wire/kv/partition-format.ts';
+import { partitionKey } from '../../wire/kv/partition-format.ts';
 import { SENDER_AT, SENDER_BYTES } from '../../wire/kv/request-numbers.ts';
 import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_GENERATION, RESERVED_ID } from '../../wire/kv/reserved-kinds.ts';
 import { KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
@@ -17,7 +19,7 @@ import { GENERATION_KEPT_MS } from '../messages/generations.ts';
 const VALUE_BYTES = 8;
 const FOUND_WORD = KV_REPLY_BYTES / 4;
 
-const senderKey = new KeyBuffer(reservedKey(0, SENDER_BYTES));
+const senderKey = new KeyBuffer(reservedKey(RESERVED_ID, SENDER_BYTES));
 const generationKey = new KeyBuffer(reservedKey(RESERVED_GENERATION, 0));
 
 /** Records the request's number. Returns false if the shard has already seen that number or a higher one. */

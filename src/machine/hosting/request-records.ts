@@ -37,10 +37,11 @@ import {
   ROUTED_ID,
 } from '../../wire/kv/layout.ts';
 import { LOGGED_ID_AT, LOGGED_TAG_AT, LOGGED_TAG_BYTES_MAX } from '../../wire/kv/logged-ids.ts';
-import { RESERVED_PARTITION_ID, TAG_BYTES_MAX } from '../../wire/kv/partition-format.ts';
+import { TAG_BYTES_MAX } from '../../wire/kv/partition-format.ts';
 import { ID_UNUSED_AT, KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../wire/kv/request.ts';
 import { keptBitsIn, NUMBER_WORD, numberIn } from '../../wire/kv/request-numbers.ts';
 import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_PARTITION_ID } from '../../wire/kv/reserved-kinds.ts';
 import { KV_OK } from '../../wire/kv/single-key.ts';
 import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../wire/typed-protocol.ts';
 import { isLength } from '../command-batch.ts';

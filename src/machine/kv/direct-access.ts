@@ -72,7 +72,7 @@ export class DirectAccess {
    */
   applyWrites(words: Int32Array, logTimeMs: number, cells: Int32Array = NO_CELLS): boolean {
     const { records, ahead } = this;
-    if (records.history === undefined || records.dueMs() <= logTimeMs) return false;
+    if (records.history === undefined || records.isDue(logTimeMs)) return false;
     const source = regionOf(words);
     let hasChanged = false;
     for (let i = 0, count = words[2], at = ATOMIC_HEADER_BYTES / 4; i < count; i++) {

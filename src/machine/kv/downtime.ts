@@ -7,7 +7,8 @@
  */
 
 import { heartbeat } from '../../base/heartbeat.ts';
-import { CALENDAR_BASE, CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_DELAYED, PARKED_TIMER } from '../../wire/kv/layout.ts';
+import { calendar, dateOf, endsByTtl } from '../../wire/kv/expiry.ts';
+import { CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_DELAYED, PARKED_TIMER } from '../../wire/kv/layout.ts';
 import { hasPrefix } from '../../wire/kv/partition-format.ts';
 import { CATCH_UP_KEY, parkedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import { copyWords } from './block.ts';
@@ -15,7 +16,7 @@ import { DECIMAL_WORDS, readDecimal, writeDecimal } from './decimal.ts';
 import { LATER } from './job-scan.ts';
 import { blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
 import type { KvRecords } from './records.ts';
-import { datedUpTo, expiryAt, JITTER_MS } from './timer-order.ts';
+import { datedUpTo, JITTER_MS } from './timer-order.ts';
 
 /** Two leaders' wall clocks may differ by this much without ending a TTL early. It must not change without a new level. */
 const CLOCK_ERROR_MS = 1000;
@@ -98,7 +99,7 @@ function* eachWithTtl({ store }: KvRecords, prefix: Uint8Array, visit: (block: n
       .toArray();
     const isLast = blocks.length <= EXPIRIES_MAX;
     if (!isLast) from = keyOfBlock(store, blocks.pop() as number);
-    for (const block of blocks.filter((one) => store.expiry(one) > 0)) visit(block);
+    for (const block of blocks.filter((one) => endsByTtl(store.expiry(one)))) visit(block);
     if (isLast) return;
   }
 }
@@ -120,7 +121,7 @@ export function beginCatchUp(records: KvRecords, untilMs: number): void {
   const key = wordsOfKey(CATCH_UP_KEY);
   const hash = records.store.hash(key, 0, length);
   records.revision[0] += 1;
-  records.store.setExpiry(records.prepare(key, 0, length, hash, 0, true), hash, expiryAt(untilMs));
+  records.store.setExpiry(records.prepare(key, 0, length, hash, 0, true), hash, calendar(untilMs));
 }
 
 /** Moves the dates up to `passedMs` back with the calendar, so that no value returns and no timer waits again. */
@@ -129,6 +130,6 @@ function* keepDatesPassed(records: KvRecords, passedMs: number, ms: number): Gen
   for (const [count, block] of datedUpTo(store, passedMs).entries()) {
     if (count % EXPIRIES_MAX === 0) yield;
     heartbeat.beat();
-    store.setExpiry(block, records.hashOf(block), expiryAt(store.expiry(block) - CALENDAR_BASE - ms));
+    store.setExpiry(block, records.hashOf(block), calendar(dateOf(store.expiry(block)) - ms));
   }
 }

@@ -5,28 +5,25 @@
  *
  *   begin ─▶ hidden ─ sweep, before each batch: logged ids ─▶ values ─▶ earlier ids ─▶ timers ─▶ ids ─▶ the record is removed
  */
+
 import { routeHashOf } from '../../api/routing.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { readUtf8 } from '../../base/utf8.ts';
-import {
-  CHANGE_DELETE,
-  PARKED_TIMER,
-  RESERVED_BYTES,
-  RESERVED_DUE,
-  RESERVED_LEASE,
-  RESERVED_PARKED,
-  RESERVED_TIMER,
-} from '../../wire/kv/layout.ts';
-import { LOGGED_TAG_AT, RESERVED_LOGGED_ID } from '../../wire/kv/logged-ids.ts';
+import { CHANGE_DELETE, PARKED_TIMER, RESERVED_BYTES } from '../../wire/kv/layout.ts';
+import { LOGGED_TAG_AT } from '../../wire/kv/logged-ids.ts';
 import { writeNumbers } from '../../wire/kv/message-format.ts';
+import { hasPrefix, partitionKey, TAG_BYTES_MAX } from '../../wire/kv/partition-format.ts';
+import { dueKey, isRecordKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import {
-  hasPrefix,
-  partitionKey,
+  RESERVED_DUE,
+  RESERVED_ID,
+  RESERVED_LEASE,
+  RESERVED_LOGGED_ID,
+  RESERVED_PARKED,
   RESERVED_PARTITION_ID,
   RESERVED_SWEEP,
-  TAG_BYTES_MAX,
-} from '../../wire/kv/partition-format.ts';
-import { dueKey, isRecordKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
+  RESERVED_TIMER,
+} from '../../wire/kv/reserved-kinds.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
 import type { KvHistory } from './history.ts';
 import { blockHasPrefix, blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
@@ -39,7 +36,7 @@ const DOUBLE_BYTES = 8;
 const NOTHING = new Uint8Array(0);
 const SWEEPS = reservedKey(RESERVED_SWEEP, 0);
 /** Before DROPS_FROM, the record of an id has only the hash of its partition. */
-const EARLIER_IDS = reservedKey(0, 0);
+const EARLIER_IDS = reservedKey(RESERVED_ID, 0);
 const TIMERS = reservedKey(RESERVED_TIMER, 0);
 const PARKED_TIMERS = parkedKey(PARKED_TIMER, NOTHING);
 /** The offsets of the routing key in the keys of a timer (wire/kv/reserved-keys). */

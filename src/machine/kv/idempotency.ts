@@ -24,12 +24,12 @@ import {
   ONCE_ID_BYTES,
   ONCE_REPLY_BYTES_MAX,
   RESERVED_BYTES,
-  RESERVED_RUN,
   ROUTED_ID,
   RUN_CHAINED,
 } from '../../wire/kv/layout.ts';
 import { LOGGED_ID_AT, LOGGED_TAG_AT } from '../../wire/kv/logged-ids.ts';
 import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_ID, RESERVED_RUN } from '../../wire/kv/reserved-kinds.ts';
 import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { copyWords } from './block.ts';
@@ -75,7 +75,7 @@ export class IdempotencyTable {
 
   constructor(records: KvRecords) {
     this.#records = records;
-    this.#key = new Int32Array(reservedKey(0, ONCE_ID_BYTES).buffer);
+    this.#key = new Int32Array(reservedKey(RESERVED_ID, ONCE_ID_BYTES).buffer);
     this.#runKey = new Int32Array(reservedKey(RESERVED_RUN, ONCE_ID_BYTES + 4).buffer);
   }
 

@@ -3,8 +3,9 @@
 import { nameBraceOf } from '../../api/partitions.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
-import { CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_TIMER, RESERVED_TIMER } from '../../wire/kv/layout.ts';
+import { CHANGE_EXPIRY, EXPIRIES_MAX, PARKED_TIMER } from '../../wire/kv/layout.ts';
 import { CATCH_UP_KEY, dueKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_TIMER } from '../../wire/kv/reserved-kinds.ts';
 import type { KvHashTable } from './hash-table.ts';
 import { blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
 import type { KvRecords } from './records.ts';

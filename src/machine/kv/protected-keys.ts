@@ -13,13 +13,12 @@ import {
   ITEM_COPY,
   ITEM_MOVE,
   RESERVED_BYTES,
-  RESERVED_LEASE,
-  RESERVED_PARKED,
   SIDECAR_PREFIX_BYTES,
   sidecarPrefix,
 } from '../../wire/kv/layout.ts';
 import { KV_REQUEST } from '../../wire/kv/request.ts';
 import { reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_LEASE, RESERVED_PARKED } from '../../wire/kv/reserved-kinds.ts';
 import { KV_OPCODES_END } from '../../wire/kv/sidecar-mark.ts';
 import { KV_GET, kvCommandBytes } from '../../wire/kv/single-key.ts';
 

@@ -12,24 +12,24 @@
 
 import { heartbeat } from '../../base/heartbeat.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
+import { calendar } from '../../wire/kv/expiry.ts';
 import {
   CHANGE_DELETE,
   IMAGE_RECORD_BYTES,
   ONCE_ID_BYTES,
   PARKED_TIMER,
   RESERVED_BYTES,
-  RESERVED_TIMER,
 } from '../../wire/kv/layout.ts';
 import { encodeNumbers } from '../../wire/kv/message-format.ts';
+import { hasPrefix, partitionKey } from '../../wire/kv/partition-format.ts';
+import { dueKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import {
-  hasPrefix,
-  partitionKey,
   RESERVED_LOADING,
   RESERVED_PARTITION_ID,
   RESERVED_PIECE,
   RESERVED_RESTORE,
-} from '../../wire/kv/partition-format.ts';
-import { dueKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
+  RESERVED_TIMER,
+} from '../../wire/kv/reserved-kinds.ts';
 import {
   AT_DATE,
   ENTRY_ID,
@@ -54,7 +54,7 @@ import { SWEPT_PER_STEP } from './dropped-partitions.ts';
 import { blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
 import type { KvRecords } from './records.ts';
 import { Region } from './region.ts';
-import { expiryAt, JITTER_MS } from './timer-order.ts';
+import { JITTER_MS } from './timer-order.ts';
 
 /** An entry counts as one more key of a step for each this many bytes. A replayed log must take the same steps. */
 const BYTES_PER_KEY = 1024;
@@ -237,7 +237,7 @@ export class RestoredPartitions {
     const deadlineMs = endMs - this.#owner.records.calendarOffset;
     const hasEnded = timeMs !== 0 && deadlineMs <= logTimeMs;
     // No log time can name a moment before the log began, so whatever has ended gets its date.
-    const expiry = timeMs === 0 ? 0 : isDate || hasEnded ? expiryAt(endMs) : deadlineMs;
+    const expiry = timeMs === 0 ? 0 : isDate || hasEnded ? calendar(endMs) : deadlineMs;
     if ((kind & ~AT_DATE) === ENTRY_VALUE) {
       const isNeeded = !hasEnded || restore.firstTimerMs !== 0;
       if (isNeeded && hasPrefix(key, restore.tag)) this.#put(key, value, expiry);

@@ -13,8 +13,11 @@
  * entries, so snapshots and resharding keep it.
  * @hot
  */
-import { CALENDAR_BASE, LEASE_ID_MAX, PARKED_TIMER, RESERVED_TIMER } from '../../wire/kv/layout.ts';
+
+import { calendar } from '../../wire/kv/expiry.ts';
+import { PARKED_TIMER } from '../../wire/kv/layout.ts';
 import { CATCH_UP_KEY, DUE_RANGE, parkedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_TIMER } from '../../wire/kv/reserved-kinds.ts';
 import { areEqual, compareKeys, hashKey } from './block.ts';
 import type { DroppedPartitions } from './dropped-partitions.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
@@ -94,13 +97,10 @@ export class TimerOrder {
   }
 }
 
-/** Returns the expiry field for a date. */
-export const expiryAt = (dateMs: number): number => CALENDAR_BASE + Math.max(1, dateMs);
-
 /** Returns the addresses of the entries with a date up to this one, in order. */
 export function datedUpTo(store: KvHashTable, dateMs: number): number[] {
   const { bound } = store;
-  const last = Math.min(expiryAt(dateMs), -LEASE_ID_MAX - 1);
+  const last = calendar(dateMs);
   const blocks: number[] = []; // reason: only for a migration, or a step of the wall clock
   for (bound.first(); bound.block !== 0 && store.expiry(bound.block) <= last; bound.next()) blocks.push(bound.block);
   return blocks;

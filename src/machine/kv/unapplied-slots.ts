@@ -26,14 +26,8 @@ import {
   TIMELESS_AT,
 } from '../../rings/key-marks.ts';
 import { encodeAtomic, item } from '../../wire/kv/encode.ts';
-import {
-  ATOMIC_HEADER_BYTES,
-  CALENDAR_BASE,
-  ITEM_HEADER_BYTES,
-  ITEM_INSPECT,
-  ITEM_RESULT_BYTES,
-  LEASE_ID_MAX,
-} from '../../wire/kv/layout.ts';
+import { CALENDAR_BASE, LEASE_ID_MAX } from '../../wire/kv/expiry.ts';
+import { ATOMIC_HEADER_BYTES, ITEM_HEADER_BYTES, ITEM_INSPECT, ITEM_RESULT_BYTES } from '../../wire/kv/layout.ts';
 import { leaseKey } from '../../wire/kv/reserved-keys.ts';
 import { KV_GET, KV_HEADER_BYTES, KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import { RESERVED_KEY_BYTE } from './written-keys.ts';

@@ -15,8 +15,6 @@ import {
   deferredRange,
   encodeNumbers,
   type Position,
-  RESERVED_DEFERRED,
-  RESERVED_DEFERRED_ORDER,
   RecordReader,
   rangeOfKind,
   rankOf,
@@ -24,6 +22,7 @@ import {
   readNumbers,
   shardOfKey,
 } from '../../wire/kv/message-format.ts';
+import { RESERVED_DEFERRED, RESERVED_DEFERRED_ORDER } from '../../wire/kv/reserved-kinds.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

@@ -2,17 +2,12 @@
  * The refused messages that their senders did not take back, and the failed timers (machine/messages/failed-timers). They
  * stay until an operator retries or removes them.
  */
+
 import { item } from '../../wire/kv/encode.ts';
 import { RESERVED_BYTES } from '../../wire/kv/layout.ts';
-import {
-  FAILED_TIMER,
-  KIND_AT,
-  keyWithId,
-  RESERVED_FAILED,
-  rangeOfKind,
-  readMessage,
-} from '../../wire/kv/message-format.ts';
+import { FAILED_TIMER, KIND_AT, keyWithId, rangeOfKind, readMessage } from '../../wire/kv/message-format.ts';
 import { hasPrefix } from '../../wire/kv/partition-format.ts';
+import { RESERVED_FAILED } from '../../wire/kv/reserved-kinds.ts';
 import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

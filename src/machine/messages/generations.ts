@@ -7,6 +7,7 @@
  *
  *   extra │ the sender's generation [ │ newline │ the receiver's generation ]
  */
+
 import { item } from '../../wire/kv/encode.ts';
 import {
   encodeNumbers,
@@ -18,7 +19,8 @@ import {
   rangeOfKind,
   readNumbers,
 } from '../../wire/kv/message-format.ts';
-import { hasPrefix, partitionKey, RESERVED_GENERATION, TAG_BYTES_MAX } from '../../wire/kv/partition-format.ts';
+import { hasPrefix, partitionKey, TAG_BYTES_MAX } from '../../wire/kv/partition-format.ts';
+import { RESERVED_GENERATION } from '../../wire/kv/reserved-kinds.ts';
 import type { ReservedStore } from './reserved-store.ts';
 
 /** The log time for which a drop is remembered. A message that waits even longer reaches the new partition. */

@@ -34,7 +34,6 @@ import {
   MESSAGE_JOB,
   MESSAGE_RETURN,
   type Position,
-  RESERVED_DELIVERED,
   RecordReader,
   rangeOfKind,
   rankOf,
@@ -42,6 +41,7 @@ import {
   readNumbers,
 } from '../../wire/kv/message-format.ts';
 import { addJob } from '../../wire/kv/queue-jobs.ts';
+import { RESERVED_DELIVERED } from '../../wire/kv/reserved-kinds.ts';
 import { decodeAt } from '../../wire/typed-protocol.ts';
 import { emptyCommand } from '../command-batch.ts';
 import type { HostedCommand, SendPermit } from '../hosted-machine.ts';

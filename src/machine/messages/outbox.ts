@@ -26,8 +26,6 @@ import {
   isAfter,
   messageKey,
   type Position,
-  RESERVED_MESSAGE,
-  RESERVED_TRIMMED,
   rangeOfKind,
   rankOf,
   readCursor,
@@ -35,6 +33,7 @@ import {
   rewriteMessageKey,
   shardOfKey,
 } from '../../wire/kv/message-format.ts';
+import { RESERVED_MESSAGE, RESERVED_TRIMMED } from '../../wire/kv/reserved-kinds.ts';
 import { KeyBuffer } from '../kv-port.ts';
 import type { ReservedStore } from './reserved-store.ts';
 

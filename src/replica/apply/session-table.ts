@@ -8,6 +8,7 @@
  */
 import { assert, CONTRACTS, ensures, requires } from '../../base/assert.ts';
 import { doubled } from '../../base/bits.ts';
+import { nextChunk } from '../../base/chunks.ts';
 import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../base/limits.ts';
 import { SESSION_INDEX_BITS } from '../../rings/layout.ts';
 import { RecentIds } from './recent-ids.ts';
@@ -453,10 +454,4 @@ export class SessionTable {
   copyRun(index: number, first: number, target: Uint8Array, words: Int32Array, offset: number, bytes: number): number {
     return this.replies(index).copy(first, target, words, offset, bytes);
   }
-}
-
-function nextChunk(chunks: Iterator<Uint8Array>): Uint8Array {
-  const { value, done } = chunks.next();
-  assert(done !== true, 'a snapshot image must have all its chunks');
-  return value as Uint8Array;
 }

@@ -35,8 +35,9 @@ import {
   TYPE_RESUME_SESSION,
 } from '../../rings/layout.ts';
 import { encodeAtomic, item } from '../../wire/kv/encode.ts';
-import { PARKED_DELAYED, PARKED_TAKEN, RESERVED_PARKED } from '../../wire/kv/layout.ts';
+import { PARKED_DELAYED, PARKED_TAKEN } from '../../wire/kv/layout.ts';
 import { parkedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_PARKED } from '../../wire/kv/reserved-kinds.ts';
 import { KV_OK } from '../../wire/kv/single-key.ts';
 import type { Applier } from '../apply/applier.ts';
 import { readDowntime, readStamp } from '../apply/calendar-stamp.ts';

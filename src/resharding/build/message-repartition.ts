@@ -20,13 +20,15 @@ import {
   type Message,
   messageKey,
   numberOfKey,
+  readMessage,
+  shardOfKey,
+} from '../../wire/kv/message-format.ts';
+import {
   RESERVED_DEFERRED,
   RESERVED_DELIVERED,
   RESERVED_FAILED,
   RESERVED_MESSAGE,
-  readMessage,
-  shardOfKey,
-} from '../../wire/kv/message-format.ts';
+} from '../../wire/kv/reserved-kinds.ts';
 import { cannotReshard } from '../refusals.ts';
 import { textOfKey } from './placement.ts';
 import { RECORD_REVISION } from './record-merge.ts';

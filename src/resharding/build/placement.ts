@@ -3,15 +3,16 @@
  * in new shard h mod M. These two shard numbers are equal modulo gcd(N, M). So even if a record's hash is unknown, the
  * record only has to be copied to the new shards that match its old shard modulo gcd(N, M).
  */
+
 import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 import { routeOfStoredKey } from '../../store/keyspace.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from '../../store/reserved-kind.ts';
-import { RESERVED_PARKED } from '../../wire/kv/layout.ts';
 import { tagOfLoggedId } from '../../wire/kv/logged-ids.ts';
 import { tagOfPartitionKey } from '../../wire/kv/partition-format.ts';
 import { CATCH_UP_KEY, readRoutedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_PARKED } from '../../wire/kv/reserved-kinds.ts';
 import { StrayKeys } from '../refusals.ts';
 
 export interface ReshardPlan {

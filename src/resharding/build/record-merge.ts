@@ -9,8 +9,8 @@ import { doubled, fromWords } from '../../base/bits.ts';
 import { compareKeys } from '../../machine/kv/block.ts';
 import { IMAGE_RECORD_BYTES, ONCE_KEY, ROUTED_ID } from '../../wire/kv/layout.ts';
 import { isLoggedId, LOGGED_TAG_AT } from '../../wire/kv/logged-ids.ts';
-import { RESERVED_PARTITION_ID } from '../../wire/kv/partition-format.ts';
 import { isIdKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
+import { RESERVED_PARTITION_ID } from '../../wire/kv/reserved-kinds.ts';
 
 export const RECORD_EXPIRY = 2;
 export const RECORD_REVISION = 4;

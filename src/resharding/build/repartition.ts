@@ -11,6 +11,7 @@ import { codecConflict, isSameMachine, machineLabel, partitionConflict } from '.
 import { crc32c, crc32cPair } from '../../base/crc32c.ts';
 import { formatBytes } from '../../base/format-bytes.ts';
 import { uniteRules } from '../../base/rules.ts';
+import { readImageFront } from '../../replica/apply/image-parts.ts';
 import {
   encodeHead,
   IMAGE_HEAD_BYTES,
@@ -18,16 +19,14 @@ import {
   rulesOfImage,
   type StoredMachine,
 } from '../../replica/apply/machine-version.ts';
-import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import { IMAGE_HEADER } from '../../replica/apply/session-table.ts';
 import type { ShardChanges } from '../../replica/apply/shard-changes.ts';
 import { encodeEdits } from '../../storage/snapshot/edits.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import { sidecarPrefix } from '../../wire/kv/layout.ts';
-import { isMark } from '../../wire/kv/sidecar-mark.ts';
 import { cannotReshard } from '../refusals.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import { type KvPatch, KvRepartition, type Purpose } from './kv-repartition.ts';
-import { nextChunk } from './kv-source.ts';
 import { type BuiltState, MachineRepartition } from './machine-repartition.ts';
 import { Placement, type ReshardPlan } from './placement.ts';
 import type { Clocks } from './time-shift.ts';
@@ -112,20 +111,15 @@ export class Repartition {
    * once the next is requested.
    */
   *read(shard: number, chunks: Iterator<Uint8Array>): Generator<void> {
-    const logTimeMs = this.#readHead(nextChunk(chunks));
-    const table = new Float64Array(nextChunk(chunks).slice().buffer);
-    this.#sessionSerial = Math.max(this.#sessionSerial, table[0]);
-    for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextChunk(chunks);
-    const first: Uint8Array | undefined = chunks.next().value;
-    const isKvOnly = this.#owner.kind === 'kv';
-    const isMarked = !isKvOnly && first !== undefined && isMark(first);
+    const { head, sessions, storeHead, own: first } = readImageFront(chunks, this.#owner.kind === 'kv' ? 'kv' : 'user');
+    const logTimeMs = this.#readHead(head);
+    this.#sessionSerial = Math.max(this.#sessionSerial, new Float64Array(sessions.buffer)[0]);
     const own: Uint8Array[] = [];
     const keep = (chunk: Uint8Array): void => {
       if (this.#purpose === 'check') this.#skippedBytes += chunk.length;
       else own.push(new Uint8Array(chunk));
     };
-    if (isMarked || isKvOnly)
-      yield* this.#kv.read(shard, logTimeMs, isMarked ? nextChunk(chunks) : (first as Uint8Array), chunks);
+    if (storeHead !== undefined) yield* this.#kv.read(shard, logTimeMs, storeHead, chunks);
     else if (first !== undefined) keep(first);
     for (let next = chunks.next(); next.done !== true; next = chunks.next()) keep(next.value);
     if (this.#own === undefined && own.length > 0) {

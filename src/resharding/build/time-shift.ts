@@ -9,7 +9,9 @@
 import { fromWords } from '../../base/bits.ts';
 import { parseRecipeKey } from '../../store/keyspace.ts';
 import { reservedKind } from '../../store/reserved-kind.ts';
-import { LEASE_ID_MAX, ONCE_KEY, RESERVED_BYTES, RESERVED_LEASE } from '../../wire/kv/layout.ts';
+import { endsByTtl, endsWithLease, LOWEST_LEASE, leaseOf, NO_EXPIRY } from '../../wire/kv/expiry.ts';
+import { ONCE_KEY, RESERVED_BYTES } from '../../wire/kv/layout.ts';
+import { RESERVED_LEASE } from '../../wire/kv/reserved-kinds.ts';
 import { expiryOf, keepsReply, keyOfRecord, RECORD_KEY } from './record-merge.ts';
 
 /** Up to this many records with an expiry are all shifted exactly. */
@@ -53,13 +55,13 @@ export class TimeShift {
   noteLease(words: Int32Array, at: number): void {
     const expiry = expiryOf(words, at);
     const id = at + RECORD_KEY + RESERVED_BYTES / 4;
-    if (expiry > 0 && expiry <= this.#fromMs) this.#expiredLeases.add(fromWords(words[id], words[id + 1]));
+    if (endsByTtl(expiry) && expiry <= this.#fromMs) this.#expiredLeases.add(fromWords(words[id], words[id + 1]));
   }
 
   /** Returns the indexes of the expiries for which an earlier shift had another result. It skips most of them quickly. */
   differences(earlier: TimeShift, expiries: Float64Array): number[] {
     const highest = this.#plannedMs === earlier.#plannedMs ? this.#fromMs + SOON_MS : Number.POSITIVE_INFINITY;
-    const lowest = this.#expiredLeases.size + earlier.#expiredLeases.size === 0 ? 0 : -LEASE_ID_MAX;
+    const lowest = this.#expiredLeases.size + earlier.#expiredLeases.size === 0 ? NO_EXPIRY : LOWEST_LEASE;
     const indexes: number[] = [];
     for (let i = 0; i < expiries.length; i++) {
       const expiry = expiries[i];
@@ -71,9 +73,10 @@ export class TimeShift {
 
   /** Returns what a stored expiry becomes. */
   expiry(expiry: number, isExact: boolean): number {
-    if (expiry > 0) return expiry + (isExact || expiry <= this.#fromMs + SOON_MS ? this.#exactMs : this.#plannedMs);
+    if (endsByTtl(expiry))
+      return expiry + (isExact || expiry <= this.#fromMs + SOON_MS ? this.#exactMs : this.#plannedMs);
     // The key of an expired lease expires at once. Otherwise the lease's record from another shard could revive it.
-    return expiry >= -LEASE_ID_MAX && this.#expiredLeases.has(-expiry) ? this.#fromMs + this.#exactMs : expiry;
+    return endsWithLease(expiry) && this.#expiredLeases.has(leaseOf(expiry)) ? this.#fromMs + this.#exactMs : expiry;
   }
 
   /** Returns a shifted copy of a rate limiter's record, whose value is a log time in decimal microseconds. */

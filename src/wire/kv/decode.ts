@@ -6,7 +6,8 @@
 import { copyBytes } from '../../api/calls.ts';
 import { align, fromWords, wordAt } from '../../base/bits.ts';
 import { copyRange } from '../../base/copy-range.ts';
-import { CALENDAR_BASE, ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, LEASE_ID_MAX, PAGE_HEADER_BYTES } from './layout.ts';
+import { dateOf, endsAtDate, endsWithLease, leaseOf } from './expiry.ts';
+import { ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, PAGE_HEADER_BYTES } from './layout.ts';
 import { KV_CONFLICT, KV_OK, KV_REPLY_BYTES } from './single-key.ts';
 
 /** The result of one operation. `status` is one of the KV_ statuses. */
@@ -403,10 +404,8 @@ export interface Inspection {
 export function readInspection({ value }: ItemResult): Inspection {
   const words = new Words(value);
   const found = { expiry: words.number(), remainingMs: words.number(), length: words.word() };
-  if (found.expiry >= 0) return found;
-  return found.expiry < -LEASE_ID_MAX
-    ? { ...found, expiresAt: found.expiry - CALENDAR_BASE }
-    : { ...found, lease: -found.expiry };
+  if (endsAtDate(found.expiry)) return { ...found, expiresAt: dateOf(found.expiry) };
+  return endsWithLease(found.expiry) ? { ...found, lease: leaseOf(found.expiry) } : found;
 }
 
 /** Reads a successful result of `splice`: the new length of the value. */

@@ -7,7 +7,6 @@ import { align, highWord } from '../../base/bits.ts';
 import { CommandWriter } from './command-writer.ts';
 import { type CommandCursor, commandCursor } from './cursor.ts';
 import {
-  CALENDAR_BASE,
   CHANGES_FROM_KEYS,
   CHECK_EMPTY,
   CHECK_EQUALS,
@@ -52,13 +51,12 @@ import {
   ONCE_HEADER_BYTES,
   ONCE_KEY,
   RANGE_KEYS,
-  RESERVED_LEASE,
-  RESERVED_PARKED,
   SIDECAR_PREFIX_BYTES,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
 } from './layout.ts';
 import { reservedKey } from './reserved-keys.ts';
+import { RESERVED_LEASE, RESERVED_PARKED } from './reserved-kinds.ts';
 import { sha256Prefix } from './sha256.ts';
 import { KV_DELETE, KV_GET } from './single-key.ts';
 
@@ -171,13 +169,8 @@ export const item = {
   clock: (unixMs: number): Item => ({ kind: ITEM_CLOCK, key: new Uint8Array(), operand: unixMs }),
 };
 
-/**
- * Returns the special `ttl` value that attaches a key to the lease `id`, so that the key is removed when the lease
- * ends.
- */
-export const leased = (id: number): number => -id;
-/** Returns the special `ttl` value that makes a key expire at a wall-clock time, given in Unix milliseconds. */
-export const calendar = (unixMs: number): number => CALENDAR_BASE + Math.min(Math.max(unixMs, 1), 2 ** 52);
+// An item's `ttl` may be one of these too.
+export { calendar, leased } from './expiry.ts';
 
 /**
  * Returns true if a transaction item of this kind (a check or an operation) never writes, so that a read-only query may

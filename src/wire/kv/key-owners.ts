@@ -4,10 +4,12 @@
  *
  *   session:7 ─▶ ksession:7      {ann}balance ─▶ mann      {acme}{order:1}total ─▶ pacme      a job ─▶ rqueue\0mail
  */
+
 import { binaryText } from '../../base/binary-text.ts';
 import { textOrHex } from '../../base/valid-utf8.ts';
-import { ONCE_KEY, RESERVED_BYTES, RESERVED_PARKED } from './layout.ts';
+import { ONCE_KEY, RESERVED_BYTES } from './layout.ts';
 import { REDIS_RECIPE } from './reserved-keys.ts';
+import { RESERVED_PARKED } from './reserved-kinds.ts';
 import type { KeyForm } from './usage-protocol.ts';
 
 const OPENING_BRACE = 0x7b;

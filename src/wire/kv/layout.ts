@@ -83,7 +83,7 @@
  * expired key removes it at once. Each removal takes its own revision. Before the upgrade, keys are removed only when
  * log time advances without a command or when a command names them, and they take no revision.
  *
- * IMAGE version 3 is written by an upgraded machine, and depends only on the state. Other machines write version 2. A
+ * IMAGE version 3 depends only on the state. Before the upgrade, its history has the size -1 (wire/kv/image-head). A
  * chunk ends with the change or key that brings it to IMAGE_CHUNK_BYTES.
  *
  *   first chunk    3 | 0 | last revision ×2 | last revision dropped from history ×2 | history bytes | 0 | key count ×2
@@ -93,7 +93,7 @@
  * VERSION 3 starts with an UPGRADE that names version 3 and is not nested in another command. Before it, the commands
  * below are malformed and change nothing. Every version answers every query.
  *
- *   TTL_MS      May also be the negated id of a lease, or CALENDAR_BASE plus a Unix time. Both are stored as the expiry.
+ *   TTL_MS      May also be a lease or a date, and is then stored as the expiry (wire/kv/expiry).
  *   items       The kinds from CHECK_EMPTY on; `item` in wire/kv/encode describes each. CHECK_NOT in KIND
  *               negates a check. ITEM_GUARD makes it an operation that skips TTL_MS items if the check fails.
  *   ATOMIC      Is also a query, if it does not write.
@@ -269,13 +269,6 @@ export const CHANGES_FROM_KEYS = 16;
 export const CHANGES_WITH_HELD = 32;
 
 /**
- * The largest lease id. A key attached to a lease stores the negated id, from -2 down to -LEASE_ID_MAX, in its expiry
- * field. An even lower value in that field encodes a date, as CALENDAR_BASE plus the Unix time in ms.
- */
-export const LEASE_ID_MAX = 2 ** 52 - 1;
-export const CALENDAR_BASE = -(2 ** 53);
-
-/**
  * The number of hexadecimal digits with which a revision is written into a key (by the APPEND operation) or into a
  * value (by STAMP).
  */
@@ -293,23 +286,17 @@ export const SPLICE_BYTES_MAX = (1 << 20) - 4096;
 
 /** The first word of the record of an id whose second word is the hash of its routing key. No reply starts with it. */
 export const ROUTED_ID = 0x81;
+/**
+ * Tests the third word of such a record. It is true for the reply to a machine's request (machine/hosting/request-records),
+ * and false for the reply to a write of the store.
+ */
+export const isRequestRecord = (third: number): boolean => (third & 0xffff00fe) === 1 << 16;
 export const FINGERPRINT_BYTES = 8;
 export const IDEMPOTENT_HEADER_BYTES = 40;
 export const RUN_HEADER_BYTES = 40;
 export const RUN_COMMANDS_MAX = 256;
 
-/**
- * Keys that the kv machine reserves for internal use start with 0xff, "synod", a zero byte and then a byte that gives
- * their kind: one of the following, or 0 for idempotency records.
- */
-export const RESERVED_LEASE = 1;
-export const RESERVED_PARKED = 2;
-export const RESERVED_RUN = 3;
-/** The timers of a user's machine: by name, and by time once they are due. */
-export const RESERVED_TIMER = 4;
-export const RESERVED_DUE = 5;
-/** Exists until the timers that fell due in an outage have fired (machine/kv/timer-order). */
-export const RESERVED_CATCH_UP = 13;
+/** The length of a reserved key's prefix, whose last byte is its kind (wire/kv/reserved-kinds). */
 export const RESERVED_BYTES = 8;
 
 /**

@@ -4,12 +4,12 @@
  *
  *   prefix │ LANE, 1 byte │ STAMP, 7 bytes, big-endian │ id, 16 bytes │ the partition's name in braces, if it has one
  */
+
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { ONCE_ID_BYTES, RESERVED_BYTES } from './layout.ts';
-import { RESERVED_PARTITION_ID } from './partition-format.ts';
 import { reservedKey } from './reserved-keys.ts';
+import { RESERVED_ID, RESERVED_LOGGED_ID, RESERVED_PARTITION_ID } from './reserved-kinds.ts';
 
-export const RESERVED_LOGGED_ID = 15;
 export const LOGGED_ID_AT = RESERVED_BYTES + 8;
 export const LOGGED_TAG_AT = LOGGED_ID_AT + ONCE_ID_BYTES;
 /** The ids of a partition with a longer tag remain ordinary entries. */
@@ -33,7 +33,7 @@ export function tagOfLoggedId(key: Uint8Array): Uint8Array | undefined {
 export function asOrdinaryKey(key: Uint8Array): Uint8Array {
   const tag = tagOfLoggedId(key);
   if (tag === undefined) return key;
-  const ordinary = reservedKey(tag.length === 0 ? 0 : RESERVED_PARTITION_ID, tag.length + ONCE_ID_BYTES);
+  const ordinary = reservedKey(tag.length === 0 ? RESERVED_ID : RESERVED_PARTITION_ID, tag.length + ONCE_ID_BYTES);
   ordinary.set(tag, RESERVED_BYTES);
   ordinary.set(key.subarray(LOGGED_ID_AT, LOGGED_TAG_AT), RESERVED_BYTES + tag.length);
   return ordinary;

@@ -15,17 +15,19 @@
  *   record   0 AT_MS, a double   8 VERSION, a double   16 KIND   17 DEPTH   18, 20, 22 the next three lengths
  *            24 from │ to │ extra │ body
  */
+
 import { highWord } from '../../base/bits.ts';
 import { ONCE_KEY, RESERVED_BYTES } from './layout.ts';
 import { reservedKey } from './reserved-keys.ts';
-
-export const RESERVED_MESSAGE = 6;
-export const RESERVED_TRIMMED = 7;
-export const RESERVED_DELIVERED = 8;
-export const RESERVED_FAILED = 9;
-export const RESERVED_HOLD = 10;
-export const RESERVED_DEFERRED = 11;
-export const RESERVED_DEFERRED_ORDER = 12;
+import {
+  type RESERVED_DEFERRED,
+  RESERVED_DEFERRED_ORDER,
+  type RESERVED_DELIVERED,
+  type RESERVED_FAILED,
+  type RESERVED_HOLD,
+  RESERVED_MESSAGE,
+  type RESERVED_TRIMMED,
+} from './reserved-kinds.ts';
 
 /** A command for the routing key `to`. */
 export const MESSAGE_COMMAND = 1;

@@ -9,17 +9,11 @@
  *   DROP      a command: tag                                     reply: DONE, or MALFORMED under earlier rules
  *   MEASURE   a query: the prefix's length │ prefix │ first key    reply: DONE │ keys, bytes │ the next key, if any
  */
+
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { ONCE_ID_BYTES, ONCE_KEY, RESERVED_BYTES } from './layout.ts';
 import { reservedKey } from './reserved-keys.ts';
-
-export const RESERVED_PARTITION_ID = 16;
-export const RESERVED_SWEEP = 17;
-export const RESERVED_GENERATION = 18;
-/** The records of a restore (wire/kv/restore-format). */
-export const RESERVED_RESTORE = 20;
-export const RESERVED_LOADING = 21;
-export const RESERVED_PIECE = 22;
+import { RESERVED_PARTITION_ID, RESERVED_PIECE } from './reserved-kinds.ts';
 
 // Operations as in wire/kv/message-commands.
 /** Answers with 1 if the partition had any value, and otherwise with 0. */

@@ -2,17 +2,11 @@
  * Builds the reserved keys that the kv machine treats specially from kv protocol version 3 on, such as the keys that
  * represent leases.
  */
+
 import { randomInt } from 'node:crypto';
 import { highWord } from '../../base/bits.ts';
-import {
-  ONCE_KEY,
-  RESERVED_BYTES,
-  RESERVED_CATCH_UP,
-  RESERVED_DUE,
-  RESERVED_LEASE,
-  RESERVED_PARKED,
-  RESERVED_TIMER,
-} from './layout.ts';
+import { ONCE_KEY, RESERVED_BYTES } from './layout.ts';
+import { RESERVED_CATCH_UP, RESERVED_DUE, RESERVED_LEASE, RESERVED_PARKED, RESERVED_TIMER } from './reserved-kinds.ts';
 
 /**
  * Returns a reserved key of the given kind (a RESERVED_* constant). The prefix is followed by `length` zero bytes for

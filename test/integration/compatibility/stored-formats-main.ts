@@ -2,6 +2,7 @@
  * `stored-formats-main.js CHECKOUT FOLDER SUFFIX` writes the fixtures of stored-formats.test with the release that is
  * built in CHECKOUT. Each holds a data directory, and the number of acknowledged increments in the file `count`.
  */
+
 import { deepEqual, equal, ok } from 'node:assert';
 import { spawnSync } from 'node:child_process';
 import fs, { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +12,8 @@ import { basename, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Synod from '../../../src/index.ts';
 import { KvCalls } from '../../../src/store/kv-calls.ts';
-import { RESERVED_DEFERRED, rangeOfKind } from '../../../src/wire/kv/message-format.ts';
+import { rangeOfKind } from '../../../src/wire/kv/message-format.ts';
+import { RESERVED_DEFERRED } from '../../../src/wire/kv/reserved-kinds.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { packDirectory } from '../../support/stored-directory.ts';

@@ -51,7 +51,7 @@ test('a file that is not a backup, has another format or is truncated is rejecte
     [new Uint8Array(100_000), /is not a Synod backup/],
     [backup.subarray(0, 50), /is not a Synod backup/],
     [backup.subarray(0, -1), /is truncated/],
-    [backup.subarray(0, 1000), /is truncated/],
+    [backup.subarray(0, -100), /is truncated/],
     [Buffer.concat([backup, backup]), /is truncated/],
   ];
   for (const [bytes, message] of cases) {

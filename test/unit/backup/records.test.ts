@@ -1,4 +1,5 @@
 /** The records of a backup are read without a machine. */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +8,8 @@ import * as assert from 'uvu/assert';
 import { valuesOf } from '../../../src/backup/export.ts';
 import { BackupReader } from '../../../src/backup/reader.ts';
 import { type BackupRecord, type BackupShard, readShards } from '../../../src/backup/records.ts';
-import { CALENDAR_BASE, IMAGE_RECORD_BYTES } from '../../../src/wire/kv/layout.ts';
+import { CALENDAR_BASE } from '../../../src/wire/kv/expiry.ts';
+import { IMAGE_RECORD_BYTES } from '../../../src/wire/kv/layout.ts';
 import { leaseKey } from '../../../src/wire/kv/reserved-keys.ts';
 import { backupOf, KvShard } from '../../support/backup-kit.ts';
 

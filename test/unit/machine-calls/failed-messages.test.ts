@@ -1,16 +1,12 @@
 /** Tests the listing of failed messages. integration/machines/messages has the cases with a real machine. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../src/api/codecs/codecs.ts';
 import { failedMessages } from '../../../src/machine-calls/failed-messages.ts';
 import { encodeAtomic, item } from '../../../src/wire/kv/encode.ts';
-import {
-  encodeMessage,
-  failedId,
-  keyWithId,
-  MESSAGE_RETURN,
-  RESERVED_FAILED,
-} from '../../../src/wire/kv/message-format.ts';
+import { encodeMessage, failedId, keyWithId, MESSAGE_RETURN } from '../../../src/wire/kv/message-format.ts';
+import { RESERVED_FAILED } from '../../../src/wire/kv/reserved-kinds.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 
 const SENDERS = Array.from({ length: 20 }, (_, number) => `sender-${number}`).sort();

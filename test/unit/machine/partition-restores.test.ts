@@ -1,4 +1,5 @@
 /** The steps of a partition's restore in one replica, with a restart from a snapshot between any two batches. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PartitionReader } from '../../../src/backup/partition-source.ts';
@@ -14,8 +15,9 @@ import { REPLY_OK, REPLY_UNPACKING } from '../../../src/rings/layout.ts';
 import { encodeAtomic, encodeRange, item } from '../../../src/wire/kv/encode.ts';
 import { sidecarPrefix } from '../../../src/wire/kv/layout.ts';
 import { ABSENT, DONE, encodeOperation, MALFORMED, WAITING } from '../../../src/wire/kv/message-commands.ts';
-import { OP_DROP, RESERVED_LOADING, RESERVED_PIECE, RESERVED_RESTORE } from '../../../src/wire/kv/partition-format.ts';
+import { OP_DROP } from '../../../src/wire/kv/partition-format.ts';
 import { reservedKey, timerKey } from '../../../src/wire/kv/reserved-keys.ts';
+import { RESERVED_LOADING, RESERVED_PIECE, RESERVED_RESTORE } from '../../../src/wire/kv/reserved-kinds.ts';
 import {
   ENTRY_TIMER,
   ENTRY_VALUE,

@@ -7,8 +7,8 @@ import { highWord } from '../../../base/bits.ts';
 import { isMachineKey } from '../../../store/machine-values.ts';
 import type { ItemResult } from '../../../wire/kv/decode.ts';
 import type { Item } from '../../../wire/kv/encode.ts';
+import { dateOf, endsAtDate, endsByTtl } from '../../../wire/kv/expiry.ts';
 import {
-  CALENDAR_BASE,
   CHECK_EQUALS,
   CHECK_EXPIRES_WITHIN,
   CHECK_EXPIRY,
@@ -27,7 +27,6 @@ import {
   KV_OVERFLOW,
   KV_SKIPPED,
   KV_TOO_LARGE,
-  LEASE_ID_MAX,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
 } from '../../../wire/kv/layout.ts';
@@ -196,7 +195,7 @@ export class View {
     this.#useClock(from);
     const { value, expiry, remainingMs } = from;
     if (isMove) this.#put(from, undefined, 0);
-    this.#put(to, value, expiry > 0 ? Math.max(1, remainingMs) : expiry);
+    this.#put(to, value, endsByTtl(expiry) ? Math.max(1, remainingMs) : expiry);
     to.remainingMs = remainingMs;
     return result(KV_OK);
   }
@@ -227,6 +226,6 @@ export class View {
 function setExpiry(slot: Slot, ttl: number): void {
   slot.ttl = ttl;
   slot.expiry = ttl;
-  if (ttl < -LEASE_ID_MAX) slot.remainingMs = Math.max(1, ttl - CALENDAR_BASE - Date.now());
+  if (endsAtDate(ttl)) slot.remainingMs = Math.max(1, dateOf(ttl) - Date.now());
   else slot.remainingMs = ttl === 0 ? -1 : ttl;
 }

@@ -2,13 +2,14 @@
  * A story in which a tenant is taken back to a backup while a fault strikes. Every read must show a state that the tenant
  * once had, and it may go back only once. In the end, each timer, message and id of the backup has counted exactly once.
  */
+
 import { deepStrictEqual, ok } from 'node:assert';
 import { renameSync } from 'node:fs';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { dropPartition } from '../../../../src/machine-calls/drop-partition.ts';
 import { restorePartition } from '../../../../src/machine-calls/restore-partition.ts';
-import { RESERVED_PIECE, RESERVED_RESTORE } from '../../../../src/wire/kv/partition-format.ts';
 import { reservedKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { RESERVED_PIECE, RESERVED_RESTORE } from '../../../../src/wire/kv/reserved-kinds.ts';
 import { PHASE_LOADING, PHASE_UNPACKING, readState } from '../../../../src/wire/kv/restore-format.ts';
 import '../../../../src/backup/partition-source.ts';
 import { restore } from '../../../../src/backup/restore.ts';

@@ -41,7 +41,7 @@ test('the rest of a page that a large block does not fit is used by smaller ones
   const { end } = arena;
   for (let i = 0; i < 1000; i++) arena.allocate(4);
   for (const sizeClass of [18, 17, 16]) arena.allocate(sizeClass);
-  assert.is(arena.end, end + 1000 * 16);
+  assert.is(arena.end, end);
   assert.ok(arena.allocate(18) > ARENA_PAGE_WORDS);
 });
 
@@ -53,17 +53,6 @@ test('pages do not move when the arena grows beyond the first', () => {
   pages.forEach((page, i) => {
     assert.is(arena.pages[i], page);
   });
-});
-
-test('a cleared arena has capacity for the image that is loaded into it', () => {
-  const arena = new KvArena();
-  arena.clear(arena.freeBlocks());
-  const page = new Int32Array(ARENA_PAGE_WORDS).fill(6);
-  for (let n = 0; n < 3; n++) arena.fill(n * ARENA_PAGE_WORDS, page);
-  assert.throws(() => arena.fill(0, page), /in order/);
-  arena.fill(3 * ARENA_PAGE_WORDS, new Int32Array(32).fill(7));
-  assert.equal([arena.pages.length, arena.pages[2]?.[ARENA_PAGE_WORDS - 1], arena.pages[3]?.[31]], [4, 6, 7]);
-  assert.is(arena.allocate(4), 3 * ARENA_PAGE_WORDS + 32);
 });
 
 test('a merge follows no list, and links only a page that has room', () => {
@@ -82,9 +71,9 @@ test('a merge follows no list, and links only a page that has room', () => {
     link.call(arena, address, size, next);
   };
   const { end } = arena;
-  assert.is(arena.allocate(5, true), blocks[blocks.length - 6]);
+  assert.is(arena.allocate(5), blocks[blocks.length - 6]);
   assert.ok(touched < blocks.length / 10, `${touched}`);
-  for (let n = 0; n < blocks.length / 2 - 1; n++) arena.allocate(4, true);
+  for (let n = 0; n < blocks.length / 2 - 1; n++) arena.allocate(4);
   assert.is(arena.end, end, 'all other free blocks are still found');
 });
 
@@ -100,7 +89,7 @@ test('merged blocks never overlap, and no memory is lost, also if the arena pass
     const some = [prng.pick(classes), prng.pick(classes), prng.pick(classes)];
     while (words < 2 * ARENA_PAGE_WORDS) {
       const sizeClass = prng.pick(some);
-      live.push([arena.allocate(sizeClass, true), sizeClass]);
+      live.push([arena.allocate(sizeClass), sizeClass]);
       words += classWords(sizeClass);
     }
     live.sort(([one], [other]) => one - other);
@@ -118,7 +107,7 @@ test('merged blocks never overlap, and no memory is lost, also if the arena pass
     most = arena.end;
   }
   // The last round has released everything. Only the first words of the arena and the ends of pages are unusable.
-  for (let page = 1; page < Math.floor(most / ARENA_PAGE_WORDS); page++) arena.allocate(ARENA_PAGE_BITS - 1, true);
+  for (let page = 1; page < Math.floor(most / ARENA_PAGE_WORDS); page++) arena.allocate(ARENA_PAGE_BITS - 1);
   assert.is(arena.end, most);
   assert.ok(most < 6 * ARENA_PAGE_WORDS, `${most / ARENA_PAGE_WORDS} pages`);
 });
@@ -136,7 +125,7 @@ test('blocks of up to a page never overlap through merges and the ends of pages'
       arena.release(...live.splice(prng.range(0, live.length), 1)[0]);
     else {
       const sizeClass = prng.pick(classes);
-      const block = arena.allocate(sizeClass, true);
+      const block = arena.allocate(sizeClass);
       const end = block + classWords(sizeClass);
       assert.is(block >>> ARENA_PAGE_BITS, (end - 1) >>> ARENA_PAGE_BITS);
       assert.ok(live.every(([other, otherClass]) => end <= other || other + classWords(otherClass) <= block));

@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CLASSES, classOf, classWords, compareKeys, lastWord } from '../../../../src/machine/kv/block.ts';
+import { classOf, classWords, compareKeys, lastWord } from '../../../../src/machine/kv/block.ts';
 
 const wordsOf = (key: Uint8Array, filler: number): Int32Array => {
   const bytes = new Uint8Array((key.length + 7) & ~3).fill(filler);
@@ -12,13 +12,10 @@ const wordsOf = (key: Uint8Array, filler: number): Int32Array => {
 
 const test = suite('machine/kv/block');
 
-test('a size class fits its block and wastes at most half, or a fifth with fine classes', () => {
+test('a size class fits its block and wastes at most a fifth', () => {
   for (const words of [1, 16, 17, 33, 48, 49, 65, 80, 81, 97, 129, 1000, 2 ** 18 + 4096]) {
-    const plain = classWords(classOf(words, false));
-    const fine = classWords(classOf(words, true));
-    assert.ok(plain >= words && plain < Math.max(17, 2 * words), `${words} in ${plain}`);
+    const fine = classWords(classOf(words));
     assert.ok(fine >= words && fine <= Math.max(16, 1.25 * words + 1) && fine % 4 === 0, `${words} in ${fine}`);
-    assert.ok(classOf(words, false) < CLASSES, 'images of version 2 know powers of two');
   }
 });
 

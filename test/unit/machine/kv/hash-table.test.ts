@@ -2,8 +2,7 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { UNIT_WORDS } from '../../../../src/machine/kv/copy-on-write.ts';
-import { KvHashTable, type KvView } from '../../../../src/machine/kv/hash-table.ts';
+import { KvHashTable } from '../../../../src/machine/kv/hash-table.ts';
 
 const keyWords = (key: string): { words: Int32Array; length: number } => {
   const bytes = new TextEncoder().encode(key);
@@ -30,14 +29,6 @@ function get(store: KvHashTable, key: string): { values: number[]; expiry: numbe
   const at = store.valueAt(block);
   const values = Array.from(store.page(block).slice(at, at + store.valueLength(block) / 4));
   return { values, expiry: store.expiry(block), revision: store.revision(block) };
-}
-
-/** Loads a view into an empty store. */
-function load(store: KvHashTable, view: KvView): void {
-  store.clear(view.header, view.free);
-  for (let at = 0; !view.table.isRead; at += UNIT_WORDS) store.fillTable(at, view.unit.subarray(0, view.table.read()));
-  for (let at = 0; !view.arena.isRead; at += UNIT_WORDS) store.fillArena(at, view.unit.subarray(0, view.arena.read()));
-  for (let slot = 0; store.sort(slot, 1000); slot += 1000);
 }
 
 function remove(store: KvHashTable, key: string): void {
@@ -95,53 +86,6 @@ test('keys with the same hash are distinguished by length and content', () => {
   keys.forEach(({ words, length }, i) => {
     assert.is(store.find(words, 0, length, 1), blocks[i]);
   });
-});
-
-test('a restored table reuses the slots of removed keys', () => {
-  const store = new KvHashTable();
-  for (let i = 0; i < 6000; i++) put(store, `key-${i}`, i, 4, 0);
-  for (let i = 0; i < 6000; i++) remove(store, `key-${i}`);
-  const loaded = new KvHashTable();
-  load(loaded, store.freeze());
-  const [, , before] = loaded.freeze().header;
-  for (let i = 0; i < 6000; i++) put(loaded, `other-${i}`, i, 4, 0);
-  assert.is(loaded.freeze().header[2], before);
-});
-
-test('a view stays consistent while keys change and the table doubles, and its copies are freed', () => {
-  const store = new KvHashTable();
-  for (let i = 0; i < 20_000; i++) put(store, `key-${i}`, i, 1 + (i % 20), i % 5);
-  const view = store.freeze();
-  const loaded = new KvHashTable();
-  store.thaw(store.freeze());
-  const late = store.freeze();
-  loaded.clear(late.header, late.free);
-  let turn = 0;
-  const disturb = (): void => {
-    for (let i = 0; i < 3000; i++) {
-      const key = (turn * 7919 + i * 13) % 40_000;
-      if (i % 3 === 0) remove(store, `key-${key}`);
-      else put(store, `key-${key}`, 1_000_000 + i, 1 + ((key + i) % 60), (i + 1) % 3);
-    }
-    turn += 1;
-  };
-  for (let at = 0; !late.table.isRead; at += UNIT_WORDS) {
-    loaded.fillTable(at, late.unit.subarray(0, late.table.read()));
-    disturb();
-  }
-  assert.ok(store.linesKept > 0);
-  for (let at = 0; !late.arena.isRead; at += UNIT_WORDS) {
-    loaded.fillArena(at, late.unit.subarray(0, late.arena.read()));
-    disturb();
-  }
-  assert.is(store.linesKept, 0);
-  store.thaw(view);
-  store.thaw(late);
-  assert.is(loaded.count, 20_000);
-  for (let i = 0; i < 20_000; i++) {
-    const found = get(loaded, `key-${i}`);
-    assert.equal(found, { values: new Array<number>(1 + (i % 20)).fill(i), expiry: i % 5, revision: i });
-  }
 });
 
 test('padding bytes after a key are ignored', () => {

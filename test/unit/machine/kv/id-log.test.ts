@@ -4,9 +4,9 @@ import { SWEPT_PER_STEP } from '../../../../src/machine/kv/dropped-partitions.ts
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { item } from '../../../../src/wire/kv/encode.ts';
 import { EXPIRIES_MAX } from '../../../../src/wire/kv/layout.ts';
-import { asOrdinaryKey, RESERVED_LOGGED_ID } from '../../../../src/wire/kv/logged-ids.ts';
-import { RESERVED_PARTITION_ID } from '../../../../src/wire/kv/partition-format.ts';
+import { asOrdinaryKey } from '../../../../src/wire/kv/logged-ids.ts';
 import { reservedKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { RESERVED_LOGGED_ID, RESERVED_PARTITION_ID } from '../../../../src/wire/kv/reserved-kinds.ts';
 import { addId, hasId } from '../../../support/logged-ids.ts';
 import { copyChunks, finish, ShardSet } from '../../../support/shard-set.ts';
 

@@ -23,7 +23,6 @@ function open(version = 4): { machine: KvMachine; calls: MachineCalls } {
 /** Adds the keys with the numbers from `from` up to `to`, of which every other one has a TTL. */
 function fill(store: KvHashTable, from: number, to: number): void {
   const key = new Int32Array(1);
-  store.isFine = true;
   for (let n = from; n < to; n++) {
     key[0] = Math.imul(n, 0x9e3779b1);
     const hash = store.hash(key, 0, 4);

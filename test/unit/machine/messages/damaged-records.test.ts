@@ -7,14 +7,9 @@ import { createStatusBlock, StatusWriter } from '../../../../src/rings/status-bl
 import { encodeAtomic, item } from '../../../../src/wire/kv/encode.ts';
 import { sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
 import { encodeOperation, OP_RETRY } from '../../../../src/wire/kv/message-commands.ts';
-import {
-  encodeMessage,
-  encodeNumbers,
-  MESSAGE_JOB,
-  messageKey,
-  RESERVED_FAILED,
-} from '../../../../src/wire/kv/message-format.ts';
+import { encodeMessage, encodeNumbers, MESSAGE_JOB, messageKey } from '../../../../src/wire/kv/message-format.ts';
 import { dueKey, reservedKey, timerKey } from '../../../../src/wire/kv/reserved-keys.ts';
+import { RESERVED_FAILED } from '../../../../src/wire/kv/reserved-kinds.ts';
 import { ABE, ANN, MessageShard } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/damaged-records');

@@ -1,4 +1,5 @@
 /** Messages between the shards of a store-backed machine, with the test in the place of the relay. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Schema } from '../../../../src/api/codecs/codecs.ts';
@@ -23,8 +24,9 @@ import {
   UNSUPPORTED,
   WAITING,
 } from '../../../../src/wire/kv/message-commands.ts';
-import { RESERVED_FAILED, rangeOfKind } from '../../../../src/wire/kv/message-format.ts';
+import { rangeOfKind } from '../../../../src/wire/kv/message-format.ts';
 import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/wire/kv/request.ts';
+import { RESERVED_FAILED } from '../../../../src/wire/kv/reserved-kinds.ts';
 import { ABE, ANN, BOB, MessageShard, SHARDS } from '../../../support/message-shards.ts';
 
 const test = suite('machine/messages/messaging');

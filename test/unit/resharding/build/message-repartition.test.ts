@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../../src/api/routing.ts';
-import { rewriteImageForRestore } from '../../../../src/backup/new-directory.ts';
+import { rewriteImageForRestore } from '../../../../src/backup/rewritten-image.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import {
   describeMessageLosses,
@@ -22,16 +22,18 @@ import {
   type Message,
   messageKey,
   numberOfKey,
-  RESERVED_DELIVERED,
-  RESERVED_FAILED,
-  RESERVED_HOLD,
-  RESERVED_MESSAGE,
-  RESERVED_TRIMMED,
   readCursor,
   readMessage,
   shardOfKey,
   viewOf,
 } from '../../../../src/wire/kv/message-format.ts';
+import {
+  RESERVED_DELIVERED,
+  RESERVED_FAILED,
+  RESERVED_HOLD,
+  RESERVED_MESSAGE,
+  RESERVED_TRIMMED,
+} from '../../../../src/wire/kv/reserved-kinds.ts';
 import { copyChunks, finish, imageOf, lent, ShardSet, TestShard } from '../../../support/shard-set.ts';
 
 const test = suite('resharding/build/message-repartition');

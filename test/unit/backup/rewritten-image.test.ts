@@ -4,22 +4,30 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { StateMachine } from '../../../../src/api/state-machine.ts';
-import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
-import { AUDIT_HEADER_BYTES, AuditMachine } from '../../../../src/machine/kv/audit.ts';
-import { bumpRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
-import { KvMachine } from '../../../../src/machine/kv/machine.ts';
-import { readHistory } from '../../../../src/wire/kv/decode.ts';
-import { encodeHistory, encodeUpgrade } from '../../../../src/wire/kv/encode.ts';
-import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
-import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/wire/kv/single-key.ts';
-import { CounterMachine } from '../../../support/counter.ts';
-import { COUNTER_MACHINE } from '../../../support/counter-path.ts';
-import { MachineCalls } from '../../../support/machine-calls.ts';
-import { runSteps } from '../../../support/run-steps.ts';
+import type { StateMachine } from '../../../src/api/state-machine.ts';
+import { withoutPast } from '../../../src/backup/rewritten-image.ts';
+import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
+import { AUDIT_HEADER_BYTES, AuditMachine } from '../../../src/machine/kv/audit.ts';
+import { KvMachine } from '../../../src/machine/kv/machine.ts';
+import { Applier } from '../../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../../src/replica/apply/session-table.ts';
+import { readHistory } from '../../../src/wire/kv/decode.ts';
+import { encodeHistory, encodeUpgrade } from '../../../src/wire/kv/encode.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../../src/wire/kv/layout.ts';
+import { KV_NOT_FOUND, KV_OK, kv } from '../../../src/wire/kv/single-key.ts';
+import { CounterMachine } from '../../support/counter.ts';
+import { COUNTER_MACHINE } from '../../support/counter-path.ts';
+import { MachineCalls } from '../../support/machine-calls.ts';
+import { runSteps } from '../../support/run-steps.ts';
 
 const CLOCK = 2 ** 50;
 const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snapshot(), (chunk) => chunk.slice());
+
+/** Rewrites a machine's chunks as the end of a shard's image without sessions. */
+function bumpRevisions(name: string, chunks: Uint8Array[], least?: number): Uint8Array[] {
+  const [head, sessions] = { [Symbol.iterator]: () => new Applier(new KvMachine(), new SessionTable()).image() };
+  return Array.from(withoutPast([head, sessions, ...chunks].values(), name, least), (chunk) => chunk.slice()).slice(2);
+}
 
 /** Each entry has a name, a machine, and the prefix of its kv commands and queries. */
 const MACHINES: [name: string, make: () => StateMachine, before: Uint8Array, beforeQuery: Uint8Array][] = [
@@ -28,7 +36,7 @@ const MACHINES: [name: string, make: () => StateMachine, before: Uint8Array, bef
   ['./own.js', () => new KvSidecar(new CounterMachine()), sidecarPrefix(), sidecarPrefix()],
 ];
 
-const test = suite('machine/kv/bump-revisions');
+const test = suite('backup/rewritten-image');
 
 for (const [name, make, before, beforeQuery] of MACHINES) {
   for (let version = 1; version <= KV_VERSION_LATEST; version++) {
@@ -41,7 +49,7 @@ for (const [name, make, before, beforeQuery] of MACHINES) {
       if (isUpgraded) apply(calls, encodeUpgrade(version));
       for (let n = 0; n < 300; n++) apply(calls, kv.put(`key-${n}`, new Uint8Array(1000).fill(n)));
       const restored = make();
-      runSteps(restored.restore(Array.from(bumpRevisions(name, imageOf(old), CLOCK), (chunk) => chunk.slice())));
+      runSteps(restored.restore(bumpRevisions(name, imageOf(old), CLOCK)));
       const late = new MachineCalls(restored);
       assert.equal(query(late, kv.get('key-7')), query(calls, kv.get('key-7')));
       assert.is(kv.decodeReply(apply(late, kv.put('key-7', 'x'))).revision, CLOCK + 1);
@@ -52,6 +60,17 @@ for (const [name, make, before, beforeQuery] of MACHINES) {
     });
   }
 }
+
+test('a store keeps its kv version, so that a log can be replayed on a backup', () => {
+  for (const least of [undefined, CLOCK]) {
+    for (let version = 1; version <= KV_VERSION_LATEST; version++) {
+      const [old, restored] = [new KvMachine(), new KvMachine()];
+      if (version > 1) new MachineCalls(old).apply(encodeUpgrade(version));
+      runSteps(restored.restore(bumpRevisions('kv', imageOf(old), least)));
+      assert.equal([restored.records.version, restored.records.history !== undefined], [version, version > 1]);
+    }
+  }
+});
 
 test('a requested revision is a lower bound', () => {
   const restored = new KvMachine();
@@ -72,7 +91,7 @@ test('repeated restores do not push the revision ahead of the clock', () => {
 test('a clock that is behind the stored revision is rejected, because the next restore could repeat tokens', () => {
   const machine = new KvMachine();
   runSteps(machine.restore(bumpRevisions('kv', imageOf(new KvMachine()), CLOCK)));
-  assert.throws(() => [...bumpRevisions('kv', imageOf(machine), CLOCK)], /revision 1125899906842624.*--min-revision/);
+  assert.throws(() => bumpRevisions('kv', imageOf(machine), CLOCK), /revision 1125899906842624.*--min-revision/);
 });
 
 test('a machine without kv state keeps its own state, and its first revision is raised too', () => {
