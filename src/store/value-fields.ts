@@ -37,14 +37,14 @@ export function encodeChanged(
   stored: Field | undefined,
   change: (value: unknown) => unknown,
 ): Field {
-  if (stored === undefined) return encodeField(codec, change(undefined));
-  const given = decodeField(codec, stored);
+  const given = stored === undefined ? undefined : decodeField(codec, stored);
   const value = change(given);
-  // A codec that can hold `undefined` would replace the value with it.
-  if (value === undefined && given !== undefined)
+  // A codec that can hold `undefined` would replace the value with it, or create the key. Only `put` may store it.
+  if (value === undefined)
     throw noValue(
       'The update function returned undefined. Return the new value, or call delete or put. Nothing was written.',
     );
+  if (stored === undefined) return encodeField(codec, value);
   // `change` may have modified an object in place.
   const before = typeof given === 'object' && given !== null ? decodeField(codec, stored) : given;
   return isUnchanged(codec, before, value) ? stored : encodeField(codec, value);

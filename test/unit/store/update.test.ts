@@ -275,8 +275,15 @@ test('a function that forgets its result does not replace the value with undefin
     'ERR_SYNOD_VALUE',
   );
   assert.equal((await store.get('cart'))?.value, { items: 1 });
-  await store.put('cart', undefined);
-  for (const key of ['cart', 'missing']) assert.is((await store.update(key, (same) => same)).value, undefined);
+});
+
+test('update stores no undefined, also for a missing key, but put does', async () => {
+  const store = kv<unknown>(new KvCluster().process(), { codec: structured });
+  await store.put('empty', undefined);
+  for (const key of ['empty', 'missing']) assert.is(await codeOf(store.update(key, (same) => same)), 'ERR_SYNOD_VALUE');
+  assert.is(await store.get('missing'), undefined);
+  assert.ok(await store.get('empty'));
+  for (const key of ['empty', 'missing']) assert.is((await store.update(key, (same) => same ?? null)).value, null);
 });
 
 test.run();
