@@ -4,9 +4,7 @@
  *
  *   worker ─▶ hash at a watermark ─▶ stored here and sent to the other nodes ─▶ two hashes differ ─▶ report
  *
- * If the machine declares a version, a replica whose hash differs from that of most voters is stopped. Without a
- * version the difference is only reported, because the machine may have been written before Synod compared states, or the
- * operator may be deploying new code node by node. A difference that stops no replica is shown in the status.
+ * A replica whose hash differs from that of most voters is stopped. A difference that stops no replica is shown in the status.
  *
  * A difference shows nondeterminism only between members that applied the same commands, so each hash names its log.
  * A replica without a hash confirms no other: it may merely be empty, or hold a value that only its code creates.
@@ -50,7 +48,6 @@ const RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
 export class StateComparison {
   listener: ComparisonListener | undefined;
   readonly #ports: ComparisonPorts;
-  readonly #version: number;
   readonly #readsNotes: (nodeId: number) => boolean;
   /** By shard and node id, the newest report first. */
   readonly #reports = new Map<number, Map<number, StateReport[]>>();
@@ -62,9 +59,8 @@ export class StateComparison {
   /** By shard, the watermark of the latest difference that no majority has settled. */
   readonly #unsettled = new Map<number, number>();
 
-  constructor(ports: ComparisonPorts, version: number, readsNotes: (nodeId: number) => boolean) {
+  constructor(ports: ComparisonPorts, readsNotes: (nodeId: number) => boolean) {
     this.#ports = ports;
-    this.#version = version;
     this.#readsNotes = readsNotes;
   }
 
@@ -96,8 +92,7 @@ export class StateComparison {
   /** Describes a difference between the replicas of a shard that all keep serving, if there is one. */
   describe(shard: number): string | undefined {
     if (!this.#unsettled.has(shard)) return undefined;
-    const reason = this.#version > 0 ? 'no majority agrees' : 'the machine has no version';
-    return `The replicas of shard ${shard} have different states. None has stopped, because ${reason}. ${RUNBOOK}`;
+    return `The replicas of shard ${shard} have different states. None has stopped, because no majority agrees. ${RUNBOOK}`;
   }
 
   /** A malformed message is ignored, as if it had been lost. */
@@ -154,9 +149,8 @@ export class StateComparison {
     for (const [id, other] of reports) if (!haveOtherLogs(own, other)) hashes.set(id, other.hash as number);
     const right = this.#majorityHash(hashes);
     const isDifferent = new Set(hashes.values()).size > 1;
-    const isSettled = this.#version > 0 ? right !== undefined : !isDifferent && hashes.size === members.length;
     if (watermark >= (this.#unsettled.get(shard) ?? 0)) {
-      if (isSettled) this.#unsettled.delete(shard);
+      if (right !== undefined) this.#unsettled.delete(shard);
       else if (isDifferent) this.#unsettled.set(shard, watermark);
     }
     if (isDifferent) this.#onDifference(shard, watermark, hashes, right);
@@ -182,7 +176,7 @@ export class StateComparison {
     right: number | undefined,
   ): void {
     const { localIds } = this.#ports;
-    if (right !== undefined && this.#version > 0) {
+    if (right !== undefined) {
       for (const [replica, id] of localIds.entries())
         if ((hashes.get(id) ?? right) !== right) this.#ports.stop(shard, replica, watermark);
     }

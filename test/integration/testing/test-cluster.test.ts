@@ -58,24 +58,13 @@ test('advancing time also works with a user machine', async () => {
 const JOBS = `init: () => ({ jobs: [2, 1] }), apply() {},
   query: (state, query) => (query === 'top' ? state : structuredClone(state)).jobs.sort()[0]`;
 
-test('a query that changes the state of a versioned machine fails, and is named', async () => {
-  using modules = new MachineModules();
-  await using cluster = await openTestCluster<UntypedMachine>({ machine: modules.define(`version: 1, ${JOBS}`) });
-  assert.is(await cluster.read('jobs', 'copy'), 1);
-  const outcome = await cluster.read('jobs', 'top').catch((error: Error) => error.message);
-  assert.match(String(outcome), "query changed the state when it answered 'top'");
-});
-
-test('without a version, such a query is answered, with a warning', async () => {
-  using modules = new MachineModules();
-  let warn = (_fields: unknown, _text: string): void => {};
-  const warned = new Promise<void>((resolve) => {
-    warn = (_fields, text) => void (text.includes("changed the state when it answered 'top'") && resolve());
+for (const version of ['version: 1,', ''])
+  test(`a query that changes the state fails, and is named, ${version ? 'with' : 'without'} a version`, async () => {
+    using modules = new MachineModules();
+    await using cluster = await openTestCluster<UntypedMachine>({ machine: modules.define(`${version} ${JOBS}`) });
+    assert.is(await cluster.read('jobs', 'copy'), 1);
+    const outcome = await cluster.read('jobs', 'top').catch((error: Error) => error.message);
+    assert.match(String(outcome), "query changed the state when it answered 'top'");
   });
-  const logger = { debug() {}, info() {}, warn, error() {} };
-  await using cluster = await openTestCluster<UntypedMachine>({ machine: modules.define(JOBS), logger });
-  assert.is(await cluster.read('jobs', 'top'), 1);
-  await warned;
-});
 
 test.run();

@@ -11,13 +11,14 @@ const test = suite('sim state checks');
 
 const GOOD = sum('kind=plain&factor=1&version=1&large');
 const UNVERSIONED = sum('kind=plain&factor=1&large');
+const EDITED = sum('kind=plain&factor=2&large');
 const CHANGED = sum('kind=plain&factor=2&version=1&large');
 
 /** Returns three nodes, of which the first has a wrong state that no comparison has found yet. */
-async function forkQuietly(operator: Operator): Promise<Host[]> {
+async function forkQuietly(operator: Operator, changed = CHANGED): Promise<Host[]> {
   const hosts = await startVoters(operator, 3);
   await propose(hosts[1], 5);
-  await deploy(operator, hosts[0], CHANGED);
+  await deploy(operator, hosts[0], changed);
   await propose(hosts[1], 7);
   assert.is(await read(hosts[0]), 19);
   return hosts;
@@ -28,6 +29,14 @@ test('a node with a wrong state gives no backup, and the others do', () =>
     const [bad, good] = await forkQuietly(operator);
     assert.is(await codeOf(bad, (node) => node.backup(bad.paths.backup)), 'ERR_SYNOD_NONDETERMINISTIC');
     assert.is(await codeOf(good, (node) => node.backup(good.paths.backup)), 'answered');
+  }));
+
+test('without a version too, such a node gives no backup and stops, and the others serve', () =>
+  scripted([UNVERSIONED, EDITED], async (operator) => {
+    const [bad, ...good] = await forkQuietly(operator, EDITED);
+    assert.is(await codeOf(bad, (node) => node.backup(bad.paths.backup)), 'ERR_SYNOD_NONDETERMINISTIC');
+    assert.ok(hasStopped(bad));
+    await expectSum(operator, good, 12);
   }));
 
 test('closing does not save a wrong state, so a prompt rollback repairs the node', () =>

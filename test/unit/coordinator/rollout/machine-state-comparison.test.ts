@@ -9,7 +9,7 @@ const OWN = { groupId: 0, watermark: 60, hash: 7, log: { origin: 0, hash: 70 } }
 const FORKED = { hash: 8, log: { origin: 0, hash: 80 } };
 
 /** Node 1 of three. `hear` takes the fields in which a peer's report differs from `OWN`. */
-function comparison(version = 1, standbys: number[] = []) {
+function comparison(standbys: number[] = []) {
   const events: string[] = [];
   const others = [2, 3];
   const sent: number[] = [];
@@ -18,7 +18,7 @@ function comparison(version = 1, standbys: number[] = []) {
     ...{ stop: () => events.push('stop'), reportDivergence: () => events.push('report') },
     warn: () => events.push('warn'),
   };
-  const states = new StateComparison(ports, version, () => true);
+  const states = new StateComparison(ports, () => true);
   const compared: number[] = [];
   states.listener = { onCompared: (_shard, watermark) => compared.push(watermark), onRequest() {} };
   const hear = (id: number, fields: Partial<StateReport>) =>
@@ -62,27 +62,23 @@ test('the reports of a member that is far ahead do not displace those of the oth
 });
 
 test('standbys form no majority, and one that differs from the only voter stops', () => {
-  const voter = comparison(1, [2, 3]);
+  const voter = comparison([2, 3]);
   voter.hashOwnState();
   for (const id of [2, 3]) voter.hear(id, { hash: 8 });
   assert.equal(voter.events, ['report']);
-  const standby = comparison(1, [1, 3]);
+  const standby = comparison([1, 3]);
   standby.hashOwnState();
   standby.hear(2, { hash: 8 });
   assert.equal(standby.events, ['stop', 'report']);
 });
 
-test('a difference is described until a majority settles it, or without a version until all members agree', () => {
-  for (const version of [0, 1]) {
-    const { states, hear, hashOwnState } = comparison(version);
-    hashOwnState();
-    hear(2, { hash: 8 });
-    assert.match(String(states.describe(0)), version === 0 ? /no version/ : /no majority/);
-    hear(3, {});
-    assert.is(states.describe(0) === undefined, version > 0);
-    hear(2, {});
-    assert.is(states.describe(0), undefined);
-  }
+test('a difference is described until a majority settles it', () => {
+  const { states, hear, hashOwnState } = comparison();
+  hashOwnState();
+  hear(2, { hash: 8 });
+  assert.match(String(states.describe(0)), /no majority/);
+  hear(3, {});
+  assert.is(states.describe(0), undefined);
 });
 
 test('a node that connects gets the latest hash again', () => {
