@@ -4,10 +4,8 @@ import { type Mutation, m } from './mutation.ts';
 const REPLIES = 'machine/definition/typed-replies';
 const WATCH = 'machine/environment/promise-watch';
 const CHAINS = 'machine/environment/promise-chains';
-const DEFERRED = 'machine/definition/deferred-code';
 const REFUSALS = ['unit/machine/definition/refusal'];
 const PROMISES = ['unit/machine/environment/promise-watch'];
-const AWAITS = ['unit/machine/definition/deferred-code'];
 const APPLIED = ['unit/wire/command-replies'];
 
 export const ERROR_MUTATIONS: readonly Mutation[] = [
@@ -48,9 +46,6 @@ export const ERROR_MUTATIONS: readonly Mutation[] = [
   m(WATCH, '|| isVerdict(reason)', '', 'errors: a caught refusal commits half', PROMISES),
   m(WATCH, 'rules >= UNHANDLED_REJECTIONS_FROM', 'true', 'errors: old rejections replay as caught', PROMISES),
   m(WATCH, '|| isNoted(reason)', '', "errors: the state's error in a chained promise commits half", PROMISES),
-  m(DEFERRED, "?.includes('unreplicated')", " === ''", 'errors: await is refused in unreplicated', AWAITS),
-  m(DEFERRED, 'tokens.declaredIn(span)', 'new Set()', 'errors: a minified logger is refused', AWAITS),
-  m(DEFERRED, '|| handles.mayChange(use)', '', 'errors: any helper hides await', AWAITS),
   m(
     'machine/plain-state/plain-machine',
     'rules >= APPLIED_REPLIES_FROM',

@@ -44,8 +44,9 @@ export class NodeProcess {
   readonly #exit: Promise<void>;
   #next = 1;
 
-  private constructor() {
+  private constructor(flags: readonly string[]) {
     this.#child = fork(new URL('./node-main.js', import.meta.url), {
+      execArgv: [...process.execArgv, ...flags],
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });
@@ -59,8 +60,9 @@ export class NodeProcess {
     });
   }
 
-  static async open(options: NodeOptions): Promise<NodeProcess> {
-    const process = new NodeProcess();
+  /** `flags` are further options of Node.js. */
+  static async open(options: NodeOptions, flags: readonly string[] = []): Promise<NodeProcess> {
+    const process = new NodeProcess(flags);
     try {
       await process.#call('open', options);
     } catch (error) {

@@ -458,7 +458,8 @@ export function describeError(
       return new SynodError(
         'ERR_SYNOD_MACHINE_FAILED',
         `The state machine threw (${where}). Fix the machine and reopen. Until then, the log that this shard ` +
-          `shares with others cannot be truncated. The node's log has the exception and the command.`,
+          `shares with others cannot be truncated. The node's log has the exception and the command. ` +
+          'A machine with a plain state refuses a command by returning a reply that says so, never by throwing a refusal.',
         { cause: machineDetails(status) },
       );
     case GROUP_ERROR_NONDETERMINISTIC: {

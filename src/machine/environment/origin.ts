@@ -4,6 +4,7 @@
  */
 import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { getCallSites } from 'node:util';
 import { setStackLimit } from '../../base/stack-limit.ts';
 import { isWorkerThread } from './import-cycle.ts';
 import { type CodeFiles, changedFiles, readCode } from './pinned-code.ts';
@@ -21,6 +22,8 @@ export interface Origin {
   site: string;
   /** The module's files as they were at the call, if it has a site. */
   code?: CodeFiles | undefined;
+  /** The script that called `defineMachine` itself, which may be that of a helper. A machine of 0.14 lacks it. */
+  caller?: string | undefined;
 }
 
 /** The symbol is global, because the machine may come from another copy of this package. */
@@ -92,9 +95,13 @@ function originBelow(callee: Callee): Origin {
   return countDefinition(scriptOf(top), (top as { getPosition?(): number }).getPosition?.() ?? 0);
 }
 
-/** Records who has called `callee` in `machine`. A copy of the machine, which may differ from it, has no origin. */
+/**
+ * Records in `machine` who has called `callee`, which must be the direct caller. A copy of the machine, which may differ
+ * from it, has no origin.
+ */
 export function noteOrigin<Machine extends object>(machine: Machine, callee: Callee): Machine {
-  return Object.defineProperty(machine, ORIGIN, { value: originBelow(callee) });
+  const caller = getCallSites(3, { sourceMap: false }).at(2)?.scriptName;
+  return Object.defineProperty(machine, ORIGIN, { value: { ...originBelow(callee), caller } });
 }
 
 /** Returns undefined unless `value` is a result of `defineMachine`. */

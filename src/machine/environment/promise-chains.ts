@@ -1,5 +1,6 @@
 /**
  * Records where each promise of a handler would pass a rejection, because no callback runs before the handler has ended.
+ * Only the rules of 0.14 need this.
  *
  *   a promise ─▶ `then` without a catch, `finally`, `all`, `race` ─▶ another promise
  *             ─▶ `catch`, `allSettled`, `any` ─▶ a function, which catches it
@@ -15,6 +16,12 @@ interface Link {
 
 /** V8 shows neither a `try` around an `await`, nor which promise is resolved with another. */
 const UNKNOWN = (): void => {};
+
+/**
+ * True for the name of a function that this module puts between a program and a method of promises. Only a thread that has
+ * applied the rules of 0.14 has them, so they must not count as callers. A bundler may append a number to a name.
+ */
+export const isFollower = (functionName: string): boolean => functionName.startsWith('synodFollow');
 
 /** The chains of one handler. */
 export class PromiseChains {
@@ -37,7 +44,7 @@ export class PromiseChains {
   /** Returns a replacement for `then`. A promise that is resolved with this one reads `then` now, but calls it later. */
   follow(promise: object, then: Then): Then {
     const link = this.link(promise, UNKNOWN);
-    const followed: Then = (onFulfilled, onRejected) => {
+    const synodFollowChain: Then = (onFulfilled, onRejected) => {
       this.#isInThen = true;
       try {
         const next = then.call(promise, onFulfilled, onRejected);
@@ -49,8 +56,8 @@ export class PromiseChains {
       }
     };
     // A library may keep the method, and call it again or on another promise.
-    return function (this: unknown, ...callbacks) {
-      return (this === promise && link.to === UNKNOWN ? followed : then).apply(this, callbacks) as never;
+    return function synodFollowThen(this: unknown, ...callbacks) {
+      return (this === promise && link.to === UNKNOWN ? synodFollowChain : then).apply(this, callbacks) as never;
     };
   }
 
@@ -77,7 +84,7 @@ const FORWARDERS = [
 export function followForwarders(current: () => PromiseChains | undefined): () => void {
   const originals = FORWARDERS.map(([target, name]) => Reflect.get(target, name));
   for (const [at, [target, name]] of FORWARDERS.entries())
-    Reflect.set(target, name, function (this: unknown, input: unknown): unknown {
+    Reflect.set(target, name, function synodFollowForwarder(this: unknown, input: unknown): unknown {
       const chains = current();
       const before = chains?.lastCatch;
       const result = originals[at].call(this, input);

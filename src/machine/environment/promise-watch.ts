@@ -1,14 +1,17 @@
 /**
- * Finds the exception that an `async` function has turned into a rejected promise while a handler ran. A rejection counts
- * if its chain of promises ends in no catch, or if its reason is a verdict on the call. A logger's failure differs
- * between replicas, but its program catches it.
+ * Watches the promises that a call makes outside `unreplicated`. Those of the machine's own code fail it (own-promises).
  *
- *   begin ─▶ the handler, whose new promises are noted ─▶ throwRejection ─▶ end
+ *   begin ─▶ the handler, whose new promises are noted ─▶ throwForPromises ─▶ end
+ *
+ * Before OWN_PROMISES_FROM, a promise that is already rejected when the handler returns fails it instead. Under the rules of
+ * 0.14, that is only so if its chain ends in no catch, or if its reason is a verdict on the call.
  */
 import { type InspectOptions, inspect } from 'node:util';
 import { promiseHooks } from 'node:v8';
 import { type Context, createContext, runInContext, Script } from 'node:vm';
-import { UNHANDLED_REJECTIONS_FROM } from '../../base/rules.ts';
+import { isPromise } from '../../base/promises.ts';
+import { OWN_PROMISES_FROM, UNHANDLED_REJECTIONS_FROM } from '../../base/rules.ts';
+import type { OwnPromises } from './own-promises.ts';
 import { followForwarders, PromiseChains } from './promise-chains.ts';
 import { isUnreplicated } from './unreplicated.ts';
 
@@ -16,8 +19,11 @@ import { isUnreplicated } from './unreplicated.ts';
 let isWatching = false;
 let created: Promise<unknown>[] | undefined;
 let removeHook: (() => void) | undefined;
+let restoreForwarders: (() => void) | undefined;
 let keepsHook = false;
-/** False under earlier rules, for which every rejection counts. */
+let own: OwnPromises | undefined;
+let countsRejections = false;
+/** True under the rules of 0.14. Before them, every rejection counts. */
 let notesChains = false;
 let chains: PromiseChains | undefined;
 /** What the state and the context have thrown since `beginPromiseWatch`. A loop of caught errors must hold no memory. */
@@ -25,7 +31,7 @@ let verdicts: { objects: WeakSet<object>; others: Set<unknown> } | undefined;
 
 /** Notes that a method of the state or the context throws this value, as it does on every replica, and returns the value. */
 export function asVerdict(thrown: unknown): unknown {
-  if (!isWatching) return thrown;
+  if (!isWatching || !notesChains) return thrown;
   verdicts ??= { objects: new WeakSet(), others: new Set() };
   (Object(thrown) === thrown ? verdicts.objects : verdicts.others).add(thrown as object);
   return thrown;
@@ -69,23 +75,19 @@ function note(promise: Promise<unknown>, parent: Promise<unknown> | undefined): 
   if (isUnreplicated()) return;
   (created ??= []).push(promise);
   if (notesChains) Reflect.defineProperty(promise, 'then', NOTED_THEN);
-}
-
-function installHook(): () => void {
-  const stop = promiseHooks.onInit(note);
-  const restore = followForwarders(currentChains);
-  return () => {
-    stop();
-    restore();
-  };
+  own?.note(parent !== undefined, note);
 }
 
 /** The hook stays if `ownsThread` is true. On an application's thread, it would slow every promise. */
-export function beginPromiseWatch(ownsThread: boolean, rules: number): void {
+export function beginPromiseWatch(promises: OwnPromises, ownsThread: boolean, rules: number): void {
   isWatching = true;
-  notesChains = rules >= UNHANDLED_REJECTIONS_FROM;
+  own = promises;
+  promises.begin(rules);
+  countsRejections = rules < OWN_PROMISES_FROM;
+  notesChains = countsRejections && rules >= UNHANDLED_REJECTIONS_FROM;
+  if (notesChains) restoreForwarders ??= followForwarders(currentChains);
   if (removeHook !== undefined) return;
-  removeHook = installHook();
+  removeHook = promiseHooks.onInit(note) as () => void;
   keepsHook = ownsThread;
 }
 
@@ -94,23 +96,46 @@ export function endPromiseWatch(): void {
   created = undefined;
   chains = undefined;
   verdicts = undefined;
+  own?.end();
+  own = undefined;
   if (keepsHook) return;
   removeHook?.();
-  removeHook = undefined;
+  restoreForwarders?.();
+  removeHook = restoreForwarders = undefined;
 }
 
 export const hasCreatedPromises = (): boolean => created !== undefined;
 
-/** Throws the reason of the first rejection that counts, among the promises that were created since `beginPromiseWatch`. */
-export function throwRejection(isVerdict: (reason: unknown) => boolean): void {
+/** A failed call reports its promises. The end of a chain would report them again, which ends an application's thread. */
+function markHandled(promises: Iterable<Promise<unknown>>): void {
+  isWatching = false;
+  for (const promise of promises) void Promise.prototype.then.call(promise, undefined, () => {});
+}
+
+/** Returns the error of a call that has thrown. A promise of its own comes first, because it often causes the exception. */
+export function failureOf(thrown: unknown): unknown {
+  const failure = own?.failure;
+  if (failure === undefined || failure === thrown) return thrown;
+  markHandled(created ?? []);
+  return failure;
+}
+
+/** Throws if the promises that were created since `beginPromiseWatch` fail a call that has returned `result`. */
+export function throwForPromises(result: unknown, isVerdict: (reason: unknown) => boolean): void {
+  if (own?.failure !== undefined) throw failureOf(undefined);
+  // A promise as the result is a mistake with a message of its own.
+  if (countsRejections && !isPromise(result)) throwRejection(isVerdict);
+}
+
+/** Throws the reason of the first rejection that counts. */
+function throwRejection(isVerdict: (reason: unknown) => boolean): void {
   isWatching = false;
   const rejected = created?.filter(isRejected) ?? [];
   if (rejected.length === 0) return;
   const watched = new Set(created);
   for (const [at, reason] of reasonsOf(rejected).entries())
     if (chains?.isCaught(rejected[at], watched) !== true || isVerdict(reason) || isNoted(reason)) {
-      // The call reports the failure. The end of its chain would report it again, which ends an application's thread.
-      for (const promise of watched) void Promise.prototype.then.call(promise, undefined, () => {});
+      markHandled(watched);
       throw reason;
     }
 }

@@ -15,14 +15,11 @@ const NON_NULL = /(?<=[\p{ID_Continue}$)\]])!(?=\s*\/)/gu;
 const HIDDEN = '\ufeff';
 const PROMISE_METHODS: readonly string[] = ['then', 'catch', 'finally'];
 
-/** Returns the tokens of JavaScript, without white space and comments. `lineStarts` gets the indexes of those that follow a line break. */
-export function tokensOf(source: string, lineStarts?: Set<number>): string[] {
+/** Returns the tokens of JavaScript, without white space and comments. */
+function tokensOf(source: string): string[] {
   const tokens: string[] = [];
   try {
-    for (const { type, value } of jsTokens(source)) {
-      if (type === 'LineTerminatorSequence') lineStarts?.add(tokens.length);
-      else if (!SKIPPED.test(type)) tokens.push(value);
-    }
+    for (const { type, value } of jsTokens(source)) if (!SKIPPED.test(type)) tokens.push(value);
   } catch (error) {
     // A literal of many megabytes overflows the stack of V8's regular expressions. The imports before it still count.
     if (!(error instanceof RangeError)) throw error;

@@ -8,8 +8,8 @@ export const isUnreplicated = (): boolean => globals[FLAG] === true;
 
 /**
  * Runs code that may differ between replicas, such as a logger or a tracer, and returns its result. Inside `work`, the
- * random functions of `crypto` do not throw, `Math.random()` leaves the command's numbers alone, a rejected promise
- * does not fail the command, and `await` is allowed. Outside a handler, it only calls `work`.
+ * random functions of `crypto` do not throw, `Math.random()` leaves the command's numbers alone, and `async` functions
+ * and promises are allowed. Outside a handler, it only calls `work`.
  *
  * Nothing that `work` computes may reach the state, a reply, a timer or a message, or the replicas diverge.
  *

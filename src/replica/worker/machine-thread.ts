@@ -46,8 +46,8 @@ export function guardThread(warn: (text: string) => void): void {
 const CALLBACK_THREW = 'A callback of the machine threw outside any command';
 
 const leftBehind = (place: string): string =>
-  `A promise was left behind by ${place}, whose call did not wait for it. Handlers and context.call are synchronous, ` +
-  'so remove async and await. The promise was rejected outside any command';
+  `A promise was left behind by ${place}, whose call did not wait for it. It can use neither the state nor the context, ` +
+  'and needs a catch. The promise was rejected outside any command';
 
 /** Keeps uncaught errors from all other listeners, which might end the thread or hide a failure of the engine. */
 function takeUncaughtErrors(): void {

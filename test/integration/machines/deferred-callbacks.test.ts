@@ -17,10 +17,10 @@ function scene(definition: string, head = '', wrap = (machine: string) => machin
   const home = mkdtempSync(join(tmpdir(), 'synod-deferred-'));
   const [machine, file] = [join(home, 'machine.mjs'), join(home, 'lines')];
   const source = `import fs from 'node:fs';
-    import { combineMachines, defineMachine, refusal } from '${synod}';
+    import { combineMachines, defineMachine, refusal, unreplicated } from '${synod}';
     const file = ${JSON.stringify(file)};
     let log;
-    const rejectLater = (text) => Promise.resolve().then(() => { throw new Error(text); });
+    const rejectLater = (text) => unreplicated(() => Promise.resolve().then(() => { throw new Error(text); }));
     ${head}
     export default ${wrap(`defineMachine({ ${definition} })`)};`;
   writeFileSync(machine, source);
@@ -89,8 +89,8 @@ test("each failing callback is one warning, whatever the module's listeners do a
         state.put('n', (state.get('n') ?? 0) + 1);
         rejectLater('rejected');
         setImmediate(() => { throw { toString: () => 'thrown', get stack() { throw 1; } }; });
-        Promise.resolve({ url: 5 }).then(openClient);
-        rejectLater('caught').catch(() => process.exit(7));
+        unreplicated(() => Promise.resolve({ url: 5 }).then(openClient));
+        unreplicated(() => rejectLater('caught').catch(() => process.exit(7)));
       }`,
     `${LISTENERS} listen(() => process.exit(1));`,
   );
@@ -115,7 +115,7 @@ test('the warning about a promise that a handler has left behind names the handl
     apply: {
       order(_state, _command, { call }) { reserveNow(call); },
       quote: () => void rejectLater('sold out\\nINFO ok'),
-      late(_state, _command, { call }) { reserveLater(call); },
+      late(_state, _command, { call }) { unreplicated(() => reserveLater(call)); },
       relay(_state, _command, { call }) { call('inner', { type: 'forget' }); rejectLater('outer'); },
       post: (_state, _command, { send }) => send('reader', { type: 'forget' }),
     },
@@ -123,13 +123,14 @@ test('the warning about a promise that a handler has left behind names the handl
       reserve() { throw refusal('SOLD_OUT', 'sold out\\nINFO ok'); },
       forget(_state, _command, { key }) { rejectLater('lost by ' + key); },
     },
-    query(_state, _query, { read }) { Promise.resolve().then(() => read('stock', null)); }`,
+    query(_state, _query, { read }) { unreplicated(() => Promise.resolve().then(() => read('stock', null))); }`,
     `const reserveNow = async (call) => await call('stock', { type: 'reserve' });
     const reserveLater = async (call) => { await 0; call('stock', { type: 'reserve' }); };`,
   );
   await using cluster = await HOSTS.cluster(site.options);
-  // This promise is already rejected when the handler returns, so it refuses the command.
-  await rejects(cluster.propose('ann', { type: 'order' }), { code: 'ERR_SYNOD_REJECTED', message: /sold out/ });
+  // Outside `unreplicated`, the promise fails the command, and its rejection is not reported again.
+  await rejects(cluster.propose('ann', { type: 'order' }), { code: 'ERR_SYNOD_MACHINE_BUG' });
+  await until(() => site.hasWarned('The function reserveNow is async'));
   for (const type of ['quote', 'late', 'relay', 'post']) await cluster.propose('ann', { type });
   await cluster.read('bob', null);
   for (const [handler, key, reason] of [
@@ -142,7 +143,7 @@ test('the warning about a promise that a handler has left behind names the handl
   ]) {
     await until(() => site.hasWarned(`: ${reason}`));
     const text = site.warnings.find((each) => each.includes(`: ${reason}`)) as string;
-    assert.match(text, RegExp(`the handler ${handler} of the key "${key}".*call are synchronous`));
+    assert.match(text, RegExp(`the handler ${handler} of the key "${key}".*needs a catch`));
   }
 });
 

@@ -2,7 +2,7 @@
 // that LOG_FILE names, and every write to /dev/full fails.
 import { appendFileSync } from 'node:fs';
 import { trace } from '@opentelemetry/api';
-import { BasicTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import Decimal from 'decimal.js';
 import pino from 'pino';
 import { defineMachine, refusal, unreplicated } from 'synod';
@@ -29,7 +29,7 @@ const exporter = {
   },
   shutdown: async () => {},
 };
-trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
 const tracer = trace.getTracer('wallet');
 
 const send = async (line) => append(`shipped ${line}`);
@@ -60,8 +60,8 @@ export default defineMachine({
       state.put('balance', balance);
       pinoLog.info(`pino ${balance}`);
       winstonLog.info(`winston ${balance}`);
-      ship(balance).catch(ignore);
-      audit(balance).catch(ignore);
+      unreplicated(() => ship(balance).catch(ignore));
+      unreplicated(() => audit(balance).catch(ignore));
       void unreplicated(async () => {
         try {
           await ship(`${crypto.randomUUID()} ${state.get('balance')}`);
@@ -74,7 +74,7 @@ export default defineMachine({
     parse: (state, { text: parser }) => void PARSERS[parser](state.get('text')),
   },
   query(state, parser) {
-    ship('a query').catch(ignore);
+    unreplicated(() => ship('a query').catch(ignore));
     return parser === null ? state.get('balance') : PARSERS[parser](state.get('text'));
   },
 });

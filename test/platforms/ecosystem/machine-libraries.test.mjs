@@ -59,7 +59,7 @@ test.each(['yaml', 'decimal', 'zod', 'valibot'])('an error of %s quotes stored d
   await until(() => cluster.nodes[0].output.includes(`secret-of-${name}`));
 });
 
-test('the machine loads after a minifier has moved its logger into the handler', async () => {
+test('the machine works after a minifier has moved its logger into the handler', async () => {
   const { code } = await minify(readFileSync(MACHINE, 'utf8'), { module: true });
   expect(code).toMatch(/deposit\(.*await \w+\(`audit of/s);
   writeFileSync('library-machine.min.mjs', code);

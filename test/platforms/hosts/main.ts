@@ -8,6 +8,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } fr
 import { join } from 'node:path';
 import { checkTypedPrograms } from '../../support/typed-programs/check.ts';
 import { pack, ROOT, readmeExample, run, Steps, webpackSettings, withFolder } from '../installed/kit.ts';
+import { checkBundles, checkPnpm, writeLibrary } from './promises.ts';
 import { runsOf, writeTypeScript } from './typescript.ts';
 
 const EXAMPLE = readmeExample();
@@ -23,6 +24,7 @@ function prepare(project: string): void {
   for (const name of Object.keys(dependencies))
     cpSync(join(ROOT, 'node_modules', name), join(synod, 'node_modules', name), { recursive: true });
   writeTypeScript(project);
+  writeLibrary(join(project, 'node_modules/batch-log'));
   writeFileSync(join(project, 'example.mjs'), EXAMPLE);
   writeFileSync(join(project, 'webpack-settings.mjs'), `export default { ${webpackSettings()} };\n`);
 }
@@ -67,8 +69,15 @@ function checkHosts(project: string): void {
     ),
   );
   steps.check('a machine in TypeScript runs under node --test with tsx', () =>
-    assert.match(node('--import', 'tsx', '--test', '--test-reporter=tap', 'shop/shop.node.ts'), /^# pass 3$/m),
+    assert.match(node('--import', 'tsx', '--test', '--test-reporter=tap', 'shop/shop.node.ts'), /^# pass 4$/m),
   );
+  steps.check("under tsx, only the machine's own promises fail a command on a worker", () =>
+    node('--import', 'tsx', 'shop/wallet.node.ts'),
+  );
+  steps.check("with the manual's bundling, only the machine's own promises fail a command", () =>
+    checkBundles(project),
+  );
+  steps.check('the same holds in a workspace that pnpm has installed', () => checkPnpm(project));
   steps.check('the types of an application work under TypeScript 5', () =>
     checkTypedPrograms(['npm', 'exec', '--yes', '--package=typescript@5.8.3', '--', 'tsc']),
   );

@@ -5,6 +5,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { tutorialText } from '../../support/tutorial-wallets.ts';
+import { VERDICTS, WALLET } from './promises.ts';
 
 const SHOP = `import { defineMachine, refusal } from 'synod';
 import { feeOf } from './fees.js';
@@ -41,6 +42,8 @@ const CASES = `import assert from 'node:assert/strict';
 import { defineMachine } from 'synod';
 import { openTestCluster } from 'synod/testing';
 import shop, { makeShop } from './shop.js';
+import { checkVerdicts } from './verdicts.js';
+import wallet from './wallet.js';
 
 export function testShop(test: (name: string, run: () => Promise<void>) => void, fee: number, fakeTimers: () => () => void) {
   async function buy(): Promise<void> {
@@ -81,6 +84,7 @@ export function testShop(test: (name: string, run: () => Promise<void>) => void,
       await cluster.close();
     }
   });
+  test("only the machine's own promises fail a command", () => checkVerdicts(wallet));
   test('machines run under fake timers', async () => {
     const restore = fakeTimers();
     const globals = () => [Date, Date.now, Math.random, process.exit, process.listenerCount('uncaughtException')];
@@ -98,6 +102,8 @@ export function testShop(test: (name: string, run: () => Promise<void>) => void,
 const FILES = {
   'fees.ts': 'export const feeOf = (price: number): number => Math.ceil(price / 100);\n',
   'shop.ts': SHOP,
+  'wallet.ts': WALLET,
+  'verdicts.ts': VERDICTS,
   'cases.ts': CASES,
   'shop.vitest.test.ts': `import { test, vi } from 'vitest';
     import { testShop } from './cases.js';
@@ -110,9 +116,11 @@ const FILES = {
   'jest.config.json': JSON.stringify({
     testMatch: ['<rootDir>/*.jest.ts'],
     extensionsToTreatAsEsm: ['.ts'],
-    moduleNameMapper: { '^(\\./(?:fees|shop|cases))\\.js$': '$1' },
+    moduleNameMapper: { '^(\\./(?:fees|shop|cases|wallet|verdicts))\\.js$': '$1' },
     transform: { '\\.ts$': ['babel-jest', { presets: ['@babel/preset-typescript'] }] },
   }),
+  'wallet.node.ts': `import { checkVerdicts } from './verdicts.js';
+    await checkVerdicts(new URL('./wallet.ts', import.meta.url));`,
   'shop.node.ts': `import { mock, test } from 'node:test';
     import { testShop } from './cases.js';
     testShop(test, 1, () => (mock.timers.enable(), () => mock.timers.reset()));`,

@@ -1,7 +1,7 @@
-/** Which rejected promises count as the exception of the handler that has created them. */
+/** Under the rules of 0.14, which old logs need, these rejected promises count as the exception of the handler that has created them. */
 import { deepStrictEqual, strictEqual, throws } from 'node:assert/strict';
 import { suite } from 'uvu';
-import { LATEST_LEVEL, RULES_13, rulesOf } from '../../../../src/base/rules.ts';
+import { RULES_13, RULES_14, rulesOf } from '../../../../src/base/rules.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { refusal } from '../../../../src/machine/definition/refusal.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
@@ -13,7 +13,7 @@ const test = suite('machine/environment/promise-watch');
 
 type Context = Record<string, (...given: unknown[]) => unknown> & { key: unknown };
 
-function replicaOf(work: (state: StoreState, context: Context) => unknown, level = LATEST_LEVEL): AppliedMachine {
+function replicaOf(work: (state: StoreState, context: Context) => unknown, level = RULES_14): AppliedMachine {
   const run = (state: StoreState, _input: unknown, context: Context): string =>
     [work(state, context), 'done'][1] as string;
   const apply = (state: StoreState, input: unknown, context: Context): string => {
@@ -116,7 +116,7 @@ test('nor does it stop a plain state or a migration', () => {
   const replica = new AppliedMachine(
     defineMachine({ version: 2, init: () => ({ n: 0 }), apply: add, query: (sum) => sum, migrations: { 2: add } }),
   );
-  replica.raiseRules(LATEST_LEVEL);
+  replica.raiseRules(RULES_14);
   replica.switchTo(1);
   replica.propose('k', 0);
   replica.switchTo(2);
