@@ -309,7 +309,7 @@ test('mistakes are explained: an async apply, a command against the schema, a th
   assert.match((await failure(cluster.propose('k', null))).message, /schema: required/);
   assert.is(await cluster.read('k', 0), undefined);
   const { message, cause } = await failure(cluster.propose('k', { from: 'ann' }));
-  assert.match(message, /slot \d+/);
+  assert.match(message, /slot \d+.*plain state refuses a command by returning a reply/);
   assert.match(String(cause), /no such account\nCommand: \{ from: 'ann' \}\n {4}at .*machine-\d+\.mjs/s);
 });
 
@@ -397,20 +397,19 @@ test('a store-backed machine rejects a value that JSON would change', async () =
   assert.equal(await cluster.read('t', 0), []);
 });
 
-for (const version of effort([1], [0, 1])) {
-  test(`a state that differs while replies agree is reported, and stops that replica only with a version (${version})`, async () => {
+for (const version of effort([0], [0, 1])) {
+  test(`a state that differs while replies agree is reported, and stops that replica (version ${version})`, async () => {
     // The first worker that applies the command creates the file, and so gets another state than the others.
     const machine = define(`version: ${version}, init: () => ({}), query: () => 0, apply(s) {
-      try { process.getBuiltinModule('fs').mkdirSync(${JSON.stringify(join(root, 'first'))}); s.isFirst = true; } catch {}
+      try { process.getBuiltinModule('fs').mkdirSync(${JSON.stringify(join(root, `first-${version}`))}); s.isFirst = true; } catch {}
     }`);
     await using cluster = await open(machine, { replicas: 3, durability: 'memory' });
     const warnings: string[] = [];
     const stopped: string[] = [];
     cluster.on('warning', (text) => warnings.push(text)).on('stopped', ({ error }) => stopped.push(error.code));
     await cluster.propose('k', 0).catch(() => {});
-    await until(() => /replicas of shard 0 have different states/.test(warnings.join()) && stopped.length === version);
-    if (version === 0) await cluster.propose('k', 0);
-    assert.equal(stopped, version === 0 ? [] : ['ERR_SYNOD_NONDETERMINISTIC']);
+    await until(() => /replicas of shard 0 have different states/.test(warnings.join()) && stopped.length === 1);
+    assert.equal(stopped, ['ERR_SYNOD_NONDETERMINISTIC']);
   });
 }
 
