@@ -228,8 +228,8 @@ export const TRANSFER = 15;
  */
 export const TRANSFER_APPOINTS = M_AUX;
 /**
- * In STATUS_REPLY and TRANSFER, the milliseconds since the shard last ran, plus 1, or 0 if the sender does not know. The
- * driver fills it in (replica/group/last-service.ts).
+ * In STATUS_REPLY, TRANSFER and STALL, the milliseconds since the shard last ran, plus 1, or 0 if the sender does not
+ * know. The driver fills it in (replica/group/last-service.ts).
  */
 export const LAST_SERVICE_AGE = M_VALUE_LENGTH;
 
@@ -328,7 +328,18 @@ export const HISTORY_DIFFERS = 1;
 export const HISTORY_DIGEST_QUERY = 2;
 export const HISTORY_DIGEST_ANSWER = 3;
 
-export const MESSAGE_KINDS = 24;
+/**
+ * Tells how far the log has fallen behind real time while no slot is chosen. It is not part of Paxos, and is sent from
+ * RULES_15 on (replica/group/stalled-time.ts).
+ */
+export const STALL = 24;
+/** The log time that the shard would have now, or 0 if the sender does not know, and the slots that this accounts for. */
+export const STALL_LOG_TIME = M_AUX;
+export const STALL_WATERMARK = M_SLOT;
+/** Set to 1 if that time holds only until the next slot that is no opening. */
+export const STALL_IS_FINAL = M_AUX2;
+
+export const MESSAGE_KINDS = 25;
 
 /**
  * A flag that is added to a value's length to mark the value as a stop-sign. A stop-sign is the last value of an epoch
@@ -397,4 +408,5 @@ const KIND_NAMES: readonly string[] = [
   'READ_INDEX_REPLY',
   'CHANGE',
   'HISTORY',
+  'STALL',
 ];

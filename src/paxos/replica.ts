@@ -551,10 +551,11 @@ export class Replica {
   }
 
   /**
-   * Raises the read index, so that later reads under this leadership wait until every slot proposed so far is applied.
+   * Raises the read index, so that later reads under this leadership wait until every slot proposed so far is applied,
+   * and `further` more, which the caller must then propose.
    */
-  holdReads(): void {
-    this.#proposer.readFloor = this.#state.window.nextSlot;
+  holdReads(further = 0): void {
+    this.#proposer.readFloor = this.#state.window.nextSlot + further;
   }
 
   /** Requests a read index from the leader for the reads that are waiting. Returns the request's serial number. */

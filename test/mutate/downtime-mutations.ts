@@ -7,6 +7,9 @@ const SIDECAR = 'machine/hosting/sidecar';
 const KV = ['unit/machine/kv/downtime.test'];
 const SERVICE = 'replica/group/last-service';
 const KEEPER = ['unit/replica/worker/time-keeper.test'];
+const STALLED = 'replica/group/stalled-time';
+const STALLS = ['sim/nodes/handlers/stalls.test'];
+const READINGS = ['unit/replica/group/stalled-time.test'];
 const LATE = ['unit/machine/late-timers.test'];
 
 export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
@@ -54,7 +57,15 @@ export const DOWNTIME_MUTATIONS: readonly Mutation[] = [
     'downtime: it precedes a new level',
     KEEPER,
   ),
-  m('replica/worker/open-wal', 'data.hasServed === true', 'false', 'downtime: a resharding trusts a clock', [
+  m('replica/worker/open-wal', 'data.servedAtMs !== undefined', 'false', 'downtime: a resharding trusts a clock', [
     'sim/nodes/handlers/unequal-clocks.test',
   ]),
+  m('replica/worker/open-wal', 'performance.now() - data.servedAtMs', '0', 'stall: a pause is no downtime', STALLS),
+  m('replica/group/driver', 'this.stalledTime.onFrame(message);', '', 'stall: full disks are no downtime', STALLS),
+  m('replica/worker/time-keeper', 'openingMs > STALL_MS', 'false', 'stall: a slow opening is no downtime', STALLS),
+  m('replica/worker/time-keeper', 'downMs < CHECKPOINT_MS ||', 'true ||', 'stall: recovered slots count twice', STALLS),
+  m(STALLED, ' -= readDowntime(words, offset, length)', ' -= 0', 'stall: an opening counts twice', READINGS),
+  m(STALLED, 'this.#isFinal || ', '', 'stall: an earlier outage shortens a new TTL', READINGS),
+  m(STALLED, ' || isOutdated', '', 'stall: a late frame counts an outage again', READINGS),
+  m(STALLED, 'applier.version.rules < RULES_15', 'false', 'stall: a node of 0.14 gets the frame', READINGS),
 ];

@@ -41,7 +41,7 @@ export class WorkerDataFactory {
   readonly #saturation: SaturationMonitor;
   machine: MachineDeployment | undefined;
   spares: SpareThreads | undefined;
-  hasServed = false;
+  servedAtMs: number | undefined;
 
   constructor(config: CommonConfig, topology: Topology, directories: WorkerDirectories) {
     this.config = config;
@@ -61,7 +61,7 @@ export class WorkerDataFactory {
     return {
       memberIndex: hosted[replica],
       laneReplica: replica,
-      hasServed: this.hasServed,
+      servedAtMs: this.servedAtMs,
       forwards: !isWhole(this.topology),
       memberNodeIds: [...(this.directories.firstMembers ?? nodeIds)],
       memberCount: voters.length,

@@ -10,6 +10,8 @@
  * What a leader sends does not count until its first calendar is chosen. It might fail before that, and the next leader
  * must then log the downtime. The heartbeat that follows counts once, as does the first one that a restarted replica
  * gets, because the leader may fail before its next proposal.
+ *
+ * A leader also sends while nothing can be chosen. The measurement of stalled-time.ts then takes precedence.
  * @hot
  */
 import type { Slot } from '../../base/types.ts';
@@ -24,15 +26,18 @@ import {
   M_BALLOT,
   M_KIND,
   PRECEDES_CALENDAR,
+  STALL,
   STATUS_REPLY,
   TRANSFER,
 } from '../../paxos/message.ts';
 import type { DriverClock } from './ports.ts';
 
 /** The usual distance between two proposals, which is no downtime. */
-const CHECKPOINT_MS = 1000;
+export const CHECKPOINT_MS = 1000;
 /** An older age is sent as this one. It exceeds what a calendar can name as a limit, and stays below STOP_SIGN. */
 const AGE_MS_MAX = 2 ** 29;
+
+const carriesAge = (kind: number): boolean => kind === STATUS_REPLY || kind === TRANSFER || kind === STALL;
 
 interface LeaderState {
   readonly leadershipSerial: number;
@@ -56,10 +61,15 @@ export class LastService {
     this.#state = state;
   }
 
-  /** Records that the shard is running now. */
-  note(): void {
+  /** Records that the shard last ran this long ago. */
+  note(ageMs: number): void {
     this.#clock.read();
-    this.#noteIteration();
+    this.#atMs[0] = Math.max(this.#atMs[0], this.#clock.ms[0] - ageMs);
+  }
+
+  /** The time since the shard last ran, by the last reading of the clock. It is Infinity if that is unknown. */
+  get ageMs(): number {
+    return this.#clock.ms[0] - this.#atMs[0];
   }
 
   /** The clock is as old as the worker's iteration, which is exact enough on the hot path. */
@@ -70,7 +80,7 @@ export class LastService {
   /** Returns how long the shard can have been down, or Infinity if only the wall clocks can tell. */
   downMsMax(): number {
     this.#clock.read();
-    return this.#clock.ms[0] - this.#atMs[0] - CHECKPOINT_MS;
+    return this.ageMs - CHECKPOINT_MS;
   }
 
   /** Announces the slot with which this leader settles the downtime. */
@@ -98,10 +108,10 @@ export class LastService {
     const kind = message[M_KIND];
     if (kind === ACCEPT) message[ACCEPT_FLAGS] = this.#hasChosenCalendar ? 0 : PRECEDES_CALENDAR;
     else if (kind === HEARTBEAT) this.#markHeartbeat(message);
-    else if (kind === STATUS_REPLY || kind === TRANSFER) {
+    else if (carriesAge(kind)) {
       if (kind === TRANSFER) this.#noteCalendar();
       const ageMs = Math.min(Math.floor(this.#clock.ms[0] - this.#atMs[0]), AGE_MS_MAX);
-      if (this.#isKnown) message[LAST_SERVICE_AGE] = 1 + ageMs;
+      message[LAST_SERVICE_AGE] = this.#isKnown ? 1 + ageMs : 0;
     }
   }
 
@@ -122,10 +132,7 @@ export class LastService {
     if (kind === ACCEPT && message[ACCEPT_FLAGS] < PRECEDES_CALENDAR) this.#noteIteration();
     else if (kind === ACCEPT) this.#markedBallot[0] = message[M_BALLOT];
     else if (kind === HEARTBEAT && !isCommitNotice(message)) this.#onHeartbeat(message);
-    else if ((kind === STATUS_REPLY || kind === TRANSFER) && message[LAST_SERVICE_AGE] > 0) {
-      this.#clock.read();
-      this.#atMs[0] = Math.max(this.#atMs[0], this.#clock.ms[0] - (message[LAST_SERVICE_AGE] - 1));
-    }
+    else if (carriesAge(kind) && message[LAST_SERVICE_AGE] > 0) this.note(message[LAST_SERVICE_AGE] - 1);
   }
 
   #onHeartbeat(message: Float64Array): void {

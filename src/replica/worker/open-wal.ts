@@ -82,8 +82,8 @@ export function* openHostedLog(
   if (binding !== undefined) useHugePages(binding, chunks);
   const drivers = new Map<GroupId, GroupDriver>();
   for (const group of hosted.groups) drivers.set(group.groupId, builder.makeDriver(group));
-  if (data.hasServed === true && data.ownerEpoch === 1)
-    for (const driver of drivers.values()) driver.lastService.note();
+  if (data.servedAtMs !== undefined && data.ownerEpoch === 1)
+    for (const driver of drivers.values()) driver.lastService.note(performance.now() - data.servedAtMs);
   let groups: GroupRunner[] = [];
   const rewind = builder.makeRewind(hosted.log, {
     reachMs: () => groups.reduce((latest, { snapshots }) => Math.max(latest, snapshots?.reachMs ?? 0), 0),

@@ -117,6 +117,8 @@ export class NodeResharding {
   givenUp: Failure | undefined;
   /** True if another member has refused. That member announces its refusal itself. */
   isRefusedByPeer = false;
+  /** When the old shards last applied a slot, by `performance.now()`. The time since then is downtime. */
+  servedAtMs = performance.now();
 
   constructor(config: DurableConfig, ports: AttemptPorts, held: HeldDirectory, run: number, from: number) {
     this.#config = config;
@@ -181,6 +183,7 @@ export class NodeResharding {
     const finishing = node.early && build();
     finishing?.catch(() => {});
     await node.close();
+    this.servedAtMs = node.servedAtMs;
     const isCommitted = await this.#serve(about, async () => {
       try {
         if (captured.status === 'rejected') throw captured.reason;

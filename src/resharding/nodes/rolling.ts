@@ -57,7 +57,9 @@ export interface RollingHost {
 export interface RollingPorts {
   material: TlsCertificates | undefined;
   /** Opens the directory again with the layout that it now has. */
-  reopen(start: Pick<Pause, 'floors'> | Pick<Preparation, 'spares'>): Promise<NodeCoordinator>;
+  reopen(
+    start: { servedAtMs: number } & (Pick<Pause, 'floors'> | Pick<Preparation, 'spares'>),
+  ): Promise<NodeCoordinator>;
 }
 
 export class RollingResharding {
@@ -334,7 +336,8 @@ export class RollingResharding {
     if (outcome !== true) await early?.discard();
     // Without room for two copies, the old shards must be gone from memory before the workers load the new ones.
     if (early?.inPause !== undefined) freeDeadBuffers();
-    const start = outcome === true ? { spares: preparation.spares } : { floors: pause.floors };
+    const { servedAtMs } = attempt;
+    const start = outcome === true ? { servedAtMs, spares: preparation.spares } : { servedAtMs, floors: pause.floors };
     const next = await awaitSpace(() => this.#ports.reopen(start), old.reporter.warn, signal);
     if (outcome === true) this.#verdict = undefined;
     this.#hasNewLink = true;

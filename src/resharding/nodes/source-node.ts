@@ -42,6 +42,9 @@ export class SourceNode {
   early: EarlyBuild | undefined;
   #changes: Promise<Slot[] | undefined> | undefined;
   #isFrozen = false;
+  /** When the shards were first seen with `#appliedSlots` in all, by `performance.now()`. None has run since. */
+  servedAtMs = 0;
+  #appliedSlots = -1;
 
   constructor(coordinator: NodeCoordinator, early?: EarlyBuild) {
     this.early = early;
@@ -95,6 +98,7 @@ export class SourceNode {
   /** Stops the timers, and resolves within `waitMs` with the slots of the shards whose present state is captured. */
   async capture(waitMs: number): Promise<Slot[]> {
     this.#isFrozen = true;
+    this.#noteService();
     if (this.early !== undefined) {
       this.#changes ??= this.early.capture();
       const slots = await Promise.race([this.#changes, delay(waitMs).then(() => 'late' as const)]);
@@ -142,7 +146,16 @@ export class SourceNode {
    * A transfer of leadership or another snapshot would only move the shards away from the agreed slots, or keep paused
    * callers waiting.
    */
-  close(): Promise<void> {
-    return this.#coordinator.close({ keepsSlots: this.isCaptured || this.#coordinator.calls.isRetired });
+  async close(): Promise<void> {
+    this.#noteService();
+    await this.#coordinator.close({ keepsSlots: this.isCaptured || this.#coordinator.calls.isRetired });
+    this.#noteService();
+  }
+
+  #noteService(): void {
+    const { config, calls } = this.#coordinator;
+    let slots = 0;
+    for (let shard = 0; shard < config.shards; shard++) slots += calls.router.statusOf(shard, 0).applied;
+    if (slots !== this.#appliedSlots) [this.#appliedSlots, this.servedAtMs] = [slots, performance.now()];
   }
 }

@@ -43,6 +43,7 @@ function make() {
     replica,
     history,
     lastService: { onSend: () => {} },
+    stalledTime: { precedes: () => false },
     appliedWatermark: 9,
     applier: { knowsDigestAt: () => false, digest: -5 },
   } as unknown as Applied;
