@@ -16,7 +16,7 @@ const mutation = (file: string, find: string, replace: string, why: string, kill
 export const ID_MUTATIONS: readonly Mutation[] = [
   mutation(LOG, 'logTimeMs + keptMs', 'logTimeMs + keptMs - 1', 'an id ends early'),
   mutation(LOG, 'block) <= logTimeMs', 'block) < logTimeMs', 'an id answers until it is freed'),
-  mutation(LOG, 'lane = laneFor(keptMs)', 'lane = 0', 'a long-lived id keeps others in memory'),
+  mutation(LOG, 'list = listFor(keptMs)', 'list = 0', 'a long-lived id keeps others in memory'),
   mutation(LOG, 'this.#stampOf(newest) + 1', '0', 'the keys of an image are out of order', EARLY_BUILD),
   mutation(LOG, 'store.watcher?.beforeChange(block);', '', 'a snapshot loses what is freed meanwhile'),
   mutation(LOG, 'this.#store.noteChange(block);', '', 'an early build misses new ids', EARLY_BUILD),

@@ -140,7 +140,7 @@ class World {
         new CommandWriter().idempotent(new Uint8Array(16).fill(n), bytes('checksum'), keptMs, put, 0, hash),
         rules,
       );
-    // Most of these times share a lane of the log of ids.
+    // Most of these times share a list of the log of ids.
     const keptMs = ms % 5 === 0 ? ms : 8192 + (ms % 2048);
     const tag = TAGS[n % TAGS.length];
     const owner = this.shards[this.indexOf(tag)];

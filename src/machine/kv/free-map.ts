@@ -8,6 +8,7 @@
  *   release ─▶ free, in a list ── loosen ──▶ free, loose ── link, page by page ──▶ free, in an extent ─▶ allocate
  * @hot
  */
+import { CONTRACTS, ensures, requires } from '../../base/assert.ts';
 import { BLOCK_ALIGNMENT } from './block.ts';
 import type { FreeExtents } from './free-extents.ts';
 import { allocateWords } from './region.ts';
@@ -58,7 +59,11 @@ export class FreeMap {
     for (let at = 0; at < marks.length; at += perPage) this.#free.push(marks.subarray(at, at + perPage));
   }
 
-  /** Marks the `size` words at `address`, which lie in one page, as free or as used. */
+  /**
+   * Marks the `size` words at `address`, which lie in one page, as free or as used.
+   *
+   * requires W23: each of them has the other mark, or else two blocks would share memory
+   */
   set(address: number, size: number, isFree: boolean): void {
     const marks = this.#free[address >>> this.#pageBits];
     const first = (address & ((1 << this.#pageBits) - 1)) / BLOCK_ALIGNMENT;
@@ -66,6 +71,7 @@ export class FreeMap {
     let mask = -1 << first;
     for (let at = first >> 5; at <= last >> 5; at++) {
       if (at === last >> 5) mask &= -1 >>> (31 - (last & 31));
+      if (CONTRACTS) requires((marks[at] & mask) === (isFree ? 0 : mask), 'W23: memory must be freed and used in turn');
       marks[at] = isFree ? marks[at] | mask : marks[at] & ~mask;
       mask = -1;
     }
@@ -100,13 +106,18 @@ export class FreeMap {
     return false;
   }
 
-  /** Returns the length of a page's longest loose range, and adds all of them to `extents`, if given. */
+  /**
+   * Returns the length of a page's longest loose range, and adds all of them to `extents`, if given.
+   *
+   * ensures  W24: a loose range holds only free words
+   */
   #visit(page: number, extents: FreeExtents | undefined): number {
     const marks = this.#loose[page] as Int32Array;
     let longest = 0;
     for (let start = findBit(marks, 0, 0); start < 32 * marks.length;) {
       const end = findBit(marks, start, -1);
       const size = (end - start) * BLOCK_ALIGNMENT;
+      if (CONTRACTS) ensures(findBit(this.#free[page], start, -1) >= end, 'W24: a loose range must be free');
       extents?.add((page << this.#pageBits) + start * BLOCK_ALIGNMENT, size);
       if (size > longest) longest = size;
       start = findBit(marks, end, 0);

@@ -10,6 +10,7 @@
  * timers before it just as after an outage (timer-order.ts).
  */
 
+import { CONTRACTS, ensures } from '../../base/assert.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { calendar } from '../../wire/kv/expiry.ts';
@@ -184,15 +185,27 @@ export class RestoredPartitions {
     this.#save(restore);
   }
 
+  /** ensures  W26: the record counts the stored pieces, or the unpacking would leave some behind or never end */
   #save(restore: Restore): void {
+    if (CONTRACTS) ensures(this.#countPieces(restore.tag) === restore.pieces, 'W26: a restore must count its pieces');
     const value = encodeState(restore);
     this.#valueOf(this.#reserve(partitionKey(RESERVED_RESTORE, restore.tag), value.length)).set(value);
     this.rebuild();
   }
 
+  /** ensures  W27: an ended restore leaves no key of its own */
   #end({ tag }: Restore): void {
+    if (CONTRACTS)
+      ensures(
+        this.#countPieces(tag) === 0 && this.#find(partitionKey(RESERVED_LOADING, tag)) === 0,
+        'W27: an ended restore must leave nothing behind',
+      );
     this.#remove(this.#find(partitionKey(RESERVED_RESTORE, tag)));
     this.rebuild();
+  }
+
+  #countPieces(tag: Uint8Array): number {
+    return blocksWith(this.#owner.records.store, partitionKey(RESERVED_PIECE, tag)).toArray().length;
   }
 
   #removePieces(restore: Restore): void {

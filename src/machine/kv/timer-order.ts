@@ -14,6 +14,7 @@
  * @hot
  */
 
+import { CONTRACTS, ensures } from '../../base/assert.ts';
 import { calendar } from '../../wire/kv/expiry.ts';
 import { PARKED_TIMER } from '../../wire/kv/layout.ts';
 import { CATCH_UP_KEY, DUE_RANGE, parkedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
@@ -66,12 +67,27 @@ export class TimerOrder {
     return this.hasValues && (this.#store.page(block)[keyAt(block)] & 0xff) === OPENING_BRACE;
   }
 
-  /** Decides about the entry that expires next. `followsHeld` is true if an earlier one is held. */
+  /**
+   * Decides about the entry that expires next. `followsHeld` is true if an earlier one is held.
+   *
+   * ensures  W25: unless it follows a held entry, a value is held exactly if a timer is due, and a timer exactly if it
+   *          would overtake a due one
+   */
   holds(block: number, followsHeld: boolean): boolean {
     if (!this.hasTimers) return false;
     const isTimer = this.#beginsWith(block, PARKED_TIMERS);
     if (!isTimer && !this.isValue(block) && !this.#beginsWith(block, CATCH_UP)) return false;
     if (followsHeld) return true;
+    const isHeld = this.#awaitsTimer(block, isTimer);
+    if (CONTRACTS)
+      ensures(
+        isHeld === this.#hasDueAfter(isTimer ? block : 0),
+        'W25: an entry must be held exactly if a due timer needs it',
+      );
+    return isHeld;
+  }
+
+  #awaitsTimer(block: number, isTimer: boolean): boolean {
     const last = this.#lastDue();
     if (last === 0 || !isTimer) return last !== 0;
     // Due keys sort by the log time for which they were set, which an outage or a resharding does not correct.
@@ -88,6 +104,20 @@ export class TimerOrder {
     for (let block = keys.previous(); block !== 0 && this.#beginsWith(block, DUE_FROM); block = keys.previous())
       if (this.#drops.count === 0 || !this.#drops.hides(block)) return block;
     return 0;
+  }
+
+  /** Searches forward for a due timer that sorts after the parked timer at the address `parked`, or for any if that is 0. */
+  #hasDueAfter(parked: number): boolean {
+    const store = this.#store;
+    const { keys } = store;
+    const at = keyAt(parked) + PARKED_TIMERS.length;
+    const length = parked === 0 ? 0 : store.keyLength(parked) - PARKED_TIMERS.byteLength;
+    if (compareKeys(store.page(parked), at, length, DUE_FROM, 0, DUE_FROM.byteLength) < 0)
+      store.seekKey(DUE_FROM, 0, DUE_FROM.byteLength);
+    else if (store.seekKey(store.page(parked), at, length)) keys.next();
+    for (; keys.block !== 0 && this.#beginsWith(keys.block, DUE_FROM); keys.next())
+      if (!this.#drops.hides(keys.block)) return true;
+    return false;
   }
 
   #beginsWith(block: number, prefix: Int32Array): boolean {

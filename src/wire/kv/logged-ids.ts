@@ -2,7 +2,7 @@
  * The key under which a record of the log of ids (machine/kv/id-log) appears in an image. These keys sort in the order of
  * the log. The value, the expiry and the revision are as for an id that is an ordinary entry.
  *
- *   prefix │ LANE, 1 byte │ STAMP, 7 bytes, big-endian │ id, 16 bytes │ the partition's name in braces, if it has one
+ *   prefix │ LIST, 1 byte │ STAMP, 7 bytes, big-endian │ id, 16 bytes │ the partition's name in braces, if it has one
  */
 
 import { KEY_BYTES_MAX } from '../../base/limits.ts';

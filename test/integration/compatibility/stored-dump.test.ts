@@ -20,7 +20,15 @@ function withFixture(name: string, body: (at: (name: string) => string) => Promi
 }
 
 async function check(directory: string, rounds: number, options: { shards: number; reshard?: true }): Promise<void> {
-  await using db = await openCluster({ directory, replicas: 1, workers: 1, spinUs: 0, timeoutMs: 120_000, logger, ...options });
+  await using db = await openCluster({
+    directory,
+    replicas: 1,
+    workers: 1,
+    spinUs: 0,
+    timeoutMs: 120_000,
+    logger,
+    ...options,
+  });
   const store = kv(db, { codec: text });
   const expected = keysAfter(rounds);
   const entries = await store.list('').toArray();
