@@ -109,7 +109,7 @@ export interface SubscribeCall<Query, Answer> {
    * Follows the answer to a query. It yields the current answer, and a new one whenever the data of `key` changes. It
    * skips equal answers, gives a slow consumer only the newest, and continues through failovers and resharding.
    *
-   * @throws {SynodError} From the loop: `ERR_SYNOD_MACHINE_FAILED` if `query` throws, `ERR_SYNOD_CLOSED` if the handle
+   * @throws {SynodError} From the loop: `ERR_SYNOD_REJECTED` if `query` refuses, `ERR_SYNOD_CLOSED` if the handle
    * closes, and `ERR_SYNOD_CONFIG` if the machine is not store-backed.
    * @example
    * for await (const balance of wallets.subscribe('ann', null, { signal })) console.log(balance);

@@ -97,7 +97,7 @@ export const ERROR_CODES = {
   ERR_SYNOD_LOST: FINAL,
   /** A value could not be encoded or decoded, or `increment` found a value that is not a number. */
   ERR_SYNOD_VALUE: FINAL,
-  /** A state machine that keeps its state in the key-value store refused the command, which was rolled back. */
+  /** The machine refused the command or query, and nothing has changed. */
   ERR_SYNOD_REJECTED: FINAL,
   /** An earlier, different command has used the call's `id`, and may have succeeded. This call changed nothing. */
   ERR_SYNOD_ID_USED: FINAL,

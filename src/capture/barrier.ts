@@ -5,6 +5,7 @@ import { SynodError } from '../base/errors.ts';
 import type { GroupId, Slot } from '../base/types.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { StatusReader } from '../rings/status-block.ts';
+import { isQueryError } from '../wire/refusals.ts';
 
 /**
  * A dummy query that is safe to send to any state machine. It is sent as a linearizable read to wait for earlier
@@ -53,6 +54,7 @@ export async function awaitApplied(port: BarrierPort, shard: GroupId, key: strin
  * the query.
  */
 function ignoreMachineError(error: unknown): void {
-  const passedBarrier = ['ERR_SYNOD_MACHINE_FAILED', 'ERR_SYNOD_PAYLOAD_TOO_LARGE'];
-  if (!(error instanceof SynodError) || !passedBarrier.includes(error.code)) throw error;
+  const hasPassed =
+    error instanceof SynodError && (isQueryError(error) || error.code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+  if (!hasPassed) throw error;
 }

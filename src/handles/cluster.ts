@@ -7,6 +7,7 @@ import type { Config } from '../config/index.ts';
 import { closed } from '../coordinator/calls/errors.ts';
 import { checkBytes } from '../coordinator/calls/validate.ts';
 import type { Inspection } from '../coordinator/workers/inspections.ts';
+import { isQueryError } from '../wire/refusals.ts';
 import { Engine } from './engine.ts';
 
 /** The handle that `openCluster` returns. All replicas of all shards run in this process. */
@@ -106,7 +107,7 @@ export class Cluster extends Engine {
     // Send a dummy query to wait until the leader's worker has handled the 'advance' message. A worker handles messages
     // in order, so any answer, even an error, shows that the shard's clock has advanced.
     await this.coordinator.inspect(shard, leader, new Uint8Array(8)).catch((error: SynodError) => {
-      if (error.code !== 'ERR_SYNOD_MACHINE_FAILED') throw error;
+      if (!isQueryError(error)) throw error;
     });
   }
 

@@ -24,7 +24,7 @@ import {
   REFUSAL_HEADER_BYTES,
 } from '../wire/atomic-protocol.ts';
 import { commandReceiver } from '../wire/command-replies.ts';
-import { readRefusal } from '../wire/refusals.ts';
+import { readQueryError } from '../wire/refusals.ts';
 import { TYPED_INDEX_DROPPED, TYPED_INDEX_PENDING, type TypedProtocol, TypedReceiver } from '../wire/typed-protocol.ts';
 import { proposeValue } from './machine-call.ts';
 
@@ -121,12 +121,9 @@ export function atomicProtocol(single: TypedProtocol): TypedProtocol {
   };
 }
 
-const queryFailure = (message: string): SynodError =>
-  new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${message}`);
-
 function refusalOf(single: TypedProtocol, bytes: Uint8Array, offset: number, end: number): unknown {
   const [status, entry, from] = [bytes[offset], bytes[offset + 1], offset + REFUSAL_HEADER_BYTES];
-  if (status === ATOMIC_FAILED) return atEntry(readRefusal(bytes, from, end, queryFailure), entry);
+  if (status === ATOMIC_FAILED) return atEntry(readQueryError(bytes, from, end), entry);
   if (status === TYPED_INDEX_PENDING || status === TYPED_INDEX_DROPPED) single.decodeReply(bytes, offset, end - offset);
   if (status === ATOMIC_SHARDED)
     return new SynodError(

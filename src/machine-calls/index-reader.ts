@@ -13,9 +13,10 @@ import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
 import { type AskedPage, countKeys, MergedListing, type RangeSource, type ShardReader } from '../store/listing.ts';
 import { isRerouted } from '../store/rerouting.ts';
 import { copyPage, type PageEntry, RangePage, readRange } from '../wire/kv/decode.ts';
-import { ABSENT_TYPES_WORD, encodeIndexQuery, SKIPPED_WORD } from '../wire/kv/index-format.ts';
+import { ABSENT_TYPES_WORD, encodeIndexQuery, SKIPPED_WORD, UNSORTABLE_WORD } from '../wire/kv/index-format.ts';
 import {
   checkCursorPartition,
+  checkOrder,
   checkPartTypes,
   entryDecoder,
   type IndexRequest,
@@ -50,17 +51,20 @@ class IndexSource implements RangeSource<PageEntry> {
     if (isOnePartition) checkCursorPartition(this.#request);
     const routes = isOnePartition ? [routeOfPartition(first.value)] : keysOfShards(routing);
     let unanswered = routes.length;
-    let absentTypes = -1;
-    const check = (reply: Uint8Array): Uint8Array => {
-      absentTypes &= wordAt(reply, 4 * ABSENT_TYPES_WORD);
-      if (--unanswered === 0 && !isRerouted(this.calls.host, routing)) checkPartTypes(this.#request, absentTypes);
+    const found = { absentTypes: -1, unsortable: 0 };
+    const check = (reply: Uint8Array, isCount: boolean): Uint8Array => {
+      found.absentTypes &= wordAt(reply, 4 * ABSENT_TYPES_WORD);
+      found.unsortable += wordAt(reply, 4 * UNSORTABLE_WORD);
+      if (--unanswered !== 0 || isRerouted(this.calls.host, routing)) return reply;
+      checkPartTypes(this.#request, found.absentTypes);
+      checkOrder(this.#request, isCount, found);
       return reply;
     };
-    const readCount = (reply: Uint8Array): number => readRange(check(reply)).count;
+    const readCount = (reply: Uint8Array): number => readRange(check(reply, true)).count;
     return routes.map((route) => {
       const readPage = (reply: Uint8Array): RangePage => {
         reader.skipped += wordAt(reply, 4 * SKIPPED_WORD);
-        return new RangePage(check(reply));
+        return new RangePage(check(reply, false));
       };
       const reader: ShardReader = {
         skipped: 0,

@@ -48,9 +48,11 @@ export function collectBugsWith(collectPending: () => void): void {
   collect = collectPending;
 }
 
+export const standsForBug = (text: string): boolean => text.startsWith(BUG_WORDS);
+
 /** Creates the error for a machine's text. If that stands for a bug which this process has seen, it gets its `cause`. */
 export function machineError(code: ErrorCode, text: string, prefix = ''): SynodError {
-  if (!text.startsWith(BUG_WORDS)) return new SynodError(code, prefix + text);
+  if (!standsForBug(text)) return new SynodError(code, prefix + text);
   collect();
   const bug = kept.get(text);
   if (bug === undefined) return new SynodError(code, text);

@@ -8,8 +8,9 @@
  */
 
 import type { Codec } from '../api/codecs/codecs.ts';
-import type { SchemaIssue, SynodError } from '../base/errors.ts';
+import { type SchemaIssue, SynodError } from '../base/errors.ts';
 import { encodeUtf8, readUtf8 } from '../base/utf8.ts';
+import { machineError, standsForBug } from './bug-replies.ts';
 
 export const REFUSAL_DATA_BYTES_MAX = 4096;
 /** The byte never occurs in UTF-8. */
@@ -21,6 +22,7 @@ const DIGITS = Uint8Array.of(0x20, 0x09, 0x0a, 0x0d);
 const DIGITS_PER_BYTE = 4;
 /** A node sends a schema's first issues, up to this length of JSON. */
 const ISSUES_LENGTH_MAX = 16_384;
+const QUERY_THREW = 'The query threw: ';
 
 /** The property of an error that holds its data until a caller that knows the machine's codec decodes it. */
 const ENCODED_DATA = Symbol.for('synod.encodedData');
@@ -60,6 +62,23 @@ export function readRefusal(
     data[i >> 2] = (data[i >> 2] << 2) | DIGITS.indexOf(bytes[codeEnd + 1 + i]);
   return withEncodedData(error, data);
 }
+
+/**
+ * Reads what a query has thrown. A refusal has a code, which Synod's own failures lack. The bug of a raw machine may have
+ * one too.
+ */
+export function readQueryError(bytes: Uint8Array, from: number, to: number): SynodError {
+  const hasCode = find(bytes, CODE_SEPARATOR, from, to) < to;
+  return readRefusal(bytes, from, to, (message) =>
+    hasCode && !standsForBug(message)
+      ? new SynodError('ERR_SYNOD_REJECTED', message)
+      : machineError('ERR_SYNOD_MACHINE_FAILED', message, QUERY_THREW),
+  );
+}
+
+/** True for the codes of `readQueryError`. A machine may answer one of Synod's own queries with either. */
+export const isQueryError = ({ code }: SynodError): boolean =>
+  code === 'ERR_SYNOD_REJECTED' || code === 'ERR_SYNOD_MACHINE_FAILED';
 
 function find(bytes: Uint8Array, byte: number, from: number, to: number): number {
   let at = from;
@@ -107,9 +126,16 @@ export function wireDetailsOf({ machineCode, issues, entry, overloaded, [ENCODED
   };
 }
 
-/** Adds the details that a node has sent to the error that stands for its answer. */
-export function withWireDetails(error: SynodError, details: WireDetails | null): SynodError {
+/** A node of 0.14 reports a query's refusal as a failure. */
+const asRefusal = (error: SynodError): SynodError =>
+  error.code === 'ERR_SYNOD_MACHINE_FAILED' && error.message.startsWith(QUERY_THREW)
+    ? new SynodError('ERR_SYNOD_REJECTED', error.message.slice(QUERY_THREW.length))
+    : error;
+
+/** Returns the error that stands for a node's answer, with the details that the node has sent. */
+export function withWireDetails(reported: SynodError, details: WireDetails | null): SynodError {
   const { machineCode, encodedData, issues, entry, overloaded } = details ?? {};
+  const error = machineCode === undefined ? reported : asRefusal(reported);
   if (typeof machineCode === 'string' || typeof machineCode === 'number') error.machineCode = machineCode;
   if (Array.isArray(issues)) error.issues = issues;
   if (typeof entry === 'number') error.entry = entry;

@@ -23,7 +23,7 @@ const MEMBERS: Readonly<Record<string, string>> = {
     'storeBytes storeHeldBytes storeHistoryBytes storeKeys storeRecords takeEarliestDate extraPuts writtenBytes imageBytesMax trackChanges changes ageHistory historyDueMs',
   WorkTimer: 'stride charge',
   HostedIndexes:
-    'all isBuilding progress isBusy historyBytes restores reset noteWrites noteKvCommand takeCause follow collect step setSuspended',
+    'all isBuilding progress isBusy historyBytes restores reset checkReads? noteWrites noteKvCommand takeCause follow collect step setSuspended',
   HostedIndex: 'name state entries count bytes failures unsortable isIncomplete isCounted lacksRoom',
   UserMachine:
     'declared plainState messages indexes usesCalendar latestLevel hasTimers failedCommand isCatchingUp awaitsTimers readsTime setOrigin beginBatch migrateInSteps beforeFinalSnapshot',

@@ -20,8 +20,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     'machine/store-backed/message-results',
     'send(sender, result)',
     'result',
-    'kinds: the reply of onMessage is dropped',
-    KINDS,
+    'kinds: an old log loses the reply of onMessage',
+    ['unit/machine/messages/scopes'],
   ),
   m(
     MACHINE,

@@ -91,9 +91,9 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m(SHARD, ', this.#onBadPart)', ')', 'index: one bad part hides the others', UNIT),
   m(
     SHARD,
-    'return this.#writeDraft(partition, NULL_PARTS);',
-    'return 0;',
-    'index: a by that throws loses the value',
+    'this.#faultEnd = 0;',
+    'this.#faultEnd = 0; return this.#writeDraft(partition, [null]);',
+    'index: a by that throws lists the value',
     UNIT,
   ),
   m(SHARD, '|| this.isIncomplete', '', 'index: a repaired value still counts', UNIT),

@@ -27,7 +27,13 @@ export const PROMISE_MUTATIONS: readonly Mutation[] = [
     'model: failed timers fill the backlog',
     MODEL,
   ),
-  m('machine/store-backed/message-results', 'rules >= TYPED_RESULTS_FROM', 'false', 'model: a reply is dropped', MODEL),
+  m(
+    'machine/store-backed/message-results',
+    'rules >= DROPPED_RESULTS_FROM',
+    'false',
+    'model: a result is sent back',
+    MODEL,
+  ),
   m(
     'machine/environment/command-budget',
     'rules >= COMMAND_BUDGET_FROM',

@@ -112,7 +112,8 @@ test('every type of part, missing fields and bounds of other types, under both c
       const matches = ([, own]: [string, Part[]]): boolean =>
         parts.every((part, i) => compare(own[i], part) === 0) &&
         (from === null || compare(own[parts.length], from) >= 0) &&
-        (to === null || compare(own[parts.length], to) < 0);
+        (to === null || compare(own[parts.length], to) < 0) &&
+        ((from === null) === (to === null) || typeOf(own[parts.length]) === typeOf(from ?? to));
       const [prefix, bounds] = [sent.slice(0, -2), { from: sent.at(-2), to: sent.at(-1) }];
       same(await index.count(prefix, bounds), sorted.filter(matches).length);
       const after = pick % 2 === 0 ? cursors[pick / 2] : undefined;

@@ -56,7 +56,7 @@ function entriesOf({ of, by = () => [] }: IndexDefinition, rows: Row[]): { row: 
       const parts = by(Array.isArray(row[1]) ? [...row[1]] : row[1], { key, name });
       return parts === undefined ? [] : [{ row, parts: parts as IndexPart[] }];
     } catch {
-      return [{ row, parts: [null] }];
+      return [];
     }
   });
   return entries.sort((one, other) => compareParts(one.parts, other.parts));
@@ -104,7 +104,7 @@ function compare(replica: IndexedReplica, pick: number): void {
     if (replica.indexes.isBusy && replica.count(name) < 0) continue;
     if (name === 'unruly' && !replica.indexes.isBusy) {
       const unsortable = rows.filter(([key, value]) => /^\{[^}]*\}v/.test(key) && !Array.isArray(value));
-      same(replica.count(name, [null]), unsortable.length);
+      same(replica.count(name, [null]), 0);
       // A value that has expired counts until it is removed.
       same((replica.indexes.all.find((index) => index.name === name)?.unsortable ?? 0) >= unsortable.length, true);
     }

@@ -14,8 +14,7 @@ import {
   REPLY_TOO_LARGE,
   REPLY_UNPACKING,
 } from '../../rings/layout.ts';
-import { machineError } from '../../wire/bug-replies.ts';
-import { readRefusal } from '../../wire/refusals.ts';
+import { readQueryError } from '../../wire/refusals.ts';
 
 export function forged(): SynodError {
   return new SynodError(
@@ -112,8 +111,7 @@ export function expired(): SynodError {
 
 /** The error for a query that threw. The reply has its message, and its `code` and `data` if it had them. */
 export function queryFailure(bytes: Uint8Array, offset = 0, length = bytes.length): SynodError {
-  const create = (message: string) => machineError('ERR_SYNOD_MACHINE_FAILED', message, 'The query threw: ');
-  return readRefusal(bytes, offset, offset + length, create);
+  return readQueryError(bytes, offset, offset + length);
 }
 
 /**

@@ -10,7 +10,7 @@ export function explain({ code, message, cause }: TRPCError) {
   if (cause instanceof SynodError) {
     // List your own codes, because a library's error can have a code too, and its message can quote stored data.
     if (['TAKEN', 'NOT_YOURS'].includes(`${cause.machineCode}`))
-      return { reason: cause.machineCode, message: cause.message.replace(/^The query threw: /, '') };
+      return { reason: cause.machineCode, message: cause.message };
     if (cause.code === 'ERR_SYNOD_ID_USED') return { reason: 'CONFLICT', message: 'Another command has this id.' };
     if (cause.retryable || cause.code === 'ERR_SYNOD_OUTCOME_UNKNOWN' || cause.code === 'ERR_SYNOD_CLOSED')
       return { reason: 'UNAVAILABLE', message: 'The service does not answer.' };

@@ -15,9 +15,9 @@ export interface Refusal extends Error {
 }
 
 /**
- * Creates the error that a handler throws in order to refuse a command or query. In a machine with `state: 'store'`, a
- * refused command is rolled back, and its call rejects with `ERR_SYNOD_REJECTED`. A refused query rejects with
- * `ERR_SYNOD_MACHINE_FAILED`. Every other exception is a bug, whose details only the log gets.
+ * Creates the error that a handler throws in order to refuse a command or query. The call rejects with
+ * `ERR_SYNOD_REJECTED`, and in a machine with `state: 'store'`, a refused command is rolled back.
+ * Every other exception is a bug, whose details only the log gets.
  *
  * Do not use it in the `apply` of a machine with plain state, where an exception stops the shard. Return an ordinary
  * reply there, such as `{ ok: false }`.

@@ -9,6 +9,7 @@ import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import {
   AFTER_PARTS,
   ENTRY_BYTES_MAX,
+  NULL,
   PART_TYPES,
   partEnd,
   TYPE_BOUNDS,
@@ -49,6 +50,10 @@ const longWords = new Int32Array(ENTRY_BYTES_MAX / 4 + 1);
 const longEntry: EntryBuffer = { bytes: new Uint8Array(longWords.buffer), words: longWords, length: 0 };
 const longKey = new KeyBuffer(new Uint8Array(0));
 const NO_ENTRIES: readonly LongEntry[] = [];
+/** Entries without parts precede this. */
+const FIRST_PART = Uint8Array.of(NULL);
+/** After the same parts, the entries that end with one null lie between these. */
+const [AT_NULL, AFTER_NULL] = [Uint8Array.of(NULL, 0), Uint8Array.of(NULL, 1)];
 /** How the visit of some entries has ended, unless with EXPIRING. */
 const [STOPPED, VISITED] = [0, 1];
 
@@ -57,8 +62,11 @@ export class RangeReader {
   readonly #entries: EntryTree;
   readonly #long: readonly LongEntry[];
   readonly #store: KvPort;
+  readonly #unsortables: EntryTree | undefined;
 
-  constructor(entries: EntryTree, store: KvPort) {
+  /** `unsortables` is the tree of unsortable-values.ts. */
+  constructor(entries: EntryTree, store: KvPort, unsortables?: EntryTree) {
+    this.#unsortables = unsortables;
     this.#entries = entries;
     this.#long = entries.long?.all ?? NO_ENTRIES;
     this.#store = store;
@@ -66,21 +74,39 @@ export class RangeReader {
 
   /**
    * Returns the argument of `checkPartTypes` for this shard. The query's parts are those with which both ends of its range
-   * begin, and its bounds follow them. `total` is the number of entries in the range.
+   * begin, and its bounds follow them. With `isOrdered`, the result covers that position even without a bound. `total` is the
+   * number of entries in the range.
    */
-  absentTypes({ from, to }: KeyRange, total = this.#rank(to) - this.#rank(from)): number {
+  absentTypes({ from, to }: KeyRange, isOrdered: boolean, total = this.#rank(to) - this.#rank(from)): number {
     let absent = 0;
     for (let position = 0, at = 0; position < TYPED_PARTS_MAX && at <= ENTRY_BYTES_MAX; position++) {
       const end = sharedPartEnd(from, to, at);
       if (end < 0) {
         const hasBound = from.length > at || to.length !== at + AFTER_PARTS.length || to[at + 1] !== AFTER_PARTS[1];
-        return hasBound ? absent | this.#absentAfter(from, at, position) : absent;
+        return hasBound || isOrdered ? absent | this.#absentAfter(from, at, position) : absent;
       }
       // An entry in the range has all of the query's parts.
       if (total <= 0) absent |= this.#absentAfter(from, at, position);
       at = end;
     }
     return absent;
+  }
+
+  /** Counts the entries in which the first unsortable part is the one that follows the query's parts. */
+  countUnsortable({ from, to }: KeyRange): number {
+    if (this.#unsortables === undefined) return 0;
+    let at = 0;
+    for (let end = 0; end >= 0; end = sharedPartEnd(from, to, at)) at = end;
+    return new RangeReader(this.#unsortables, this.#store).#countBetween(from, at, AT_NULL, AFTER_NULL);
+  }
+
+  /** Counts the values that the index has left out for a fault. */
+  countLeftOut(): number {
+    return this.#unsortables === undefined ? 0 : new RangeReader(this.#unsortables, this.#store).#rank(FIRST_PART);
+  }
+
+  #countBetween(parts: Uint8Array, length: number, from: Uint8Array, to: Uint8Array): number {
+    return this.#rank(parts, length, to) - this.#rank(parts, length, from);
   }
 
   /** Returns the number of entries in a range, or EXPIRING. */

@@ -1,6 +1,7 @@
 /**
  * The stored values that one index cannot sort. It names them in the log, and keeps their keys, so that their count falls
- * with each repair. The keys are entries without parts, whose memory can be counted.
+ * with each repair. The keys are entries, whose memory can be counted, and whose ranks tell where the faults are. Each has
+ * the parts of its value up to the first unsortable one, or none if the value is left out.
  */
 import { nameBraceOf } from '../../api/partitions.ts';
 import { printable } from '../../base/printable.ts';
@@ -18,6 +19,8 @@ const WARNINGS_MAX = 10;
 export class UnsortableValues {
   /** Describes the first such value. */
   first: string | undefined = undefined;
+  /** Describes the last value that was left out and logged. */
+  lastLeftOut: string | undefined = undefined;
   readonly #name: string;
   readonly #warn: Warn;
   readonly #limit = new WarningLimit(WARNINGS_MAX);
@@ -27,6 +30,10 @@ export class UnsortableValues {
   constructor(name: string, warn: Warn) {
     this.#name = name;
     this.#warn = warn;
+  }
+
+  get keys(): EntryTree | undefined {
+    return this.#keys;
   }
 
   get count(): number {
@@ -41,25 +48,27 @@ export class UnsortableValues {
     this.#keys = undefined;
   }
 
-  /** Adds or removes a stored key. Returns true if the key is new. */
-  update(stored: KeyBuffer, isUnsortable: boolean): boolean {
+  /** Adds a stored key with its parts, or for undefined removes it. Returns true if it is new. */
+  update(stored: KeyBuffer, parts: Uint8Array | undefined): boolean {
     const keys = (this.#keys ??= new EntryTree());
     const before = keys.count;
-    draft[0] = 0;
-    placeEntry(keys, stored, isUnsortable ? 1 : 0, Number.POSITIVE_INFINITY, undefined, false);
+    if (parts !== undefined) draft.set([...parts, 0]);
+    placeEntry(keys, stored, parts === undefined ? 0 : parts.length + 1, Number.POSITIVE_INFINITY, undefined, false);
     if (keys.count === 0) this.clear();
     return keys.count > before;
   }
 
-  /** `effect` says what the index has done with the value. `describeCause` is called only for a warning. */
-  report({ bytes, length }: KeyBuffer, isPartitioned: boolean, effect: string, describeCause: () => string): void {
+  /** `describeCause` is called only for a warning. */
+  report({ bytes, length }: KeyBuffer, isPartitioned: boolean, isLeftOut: boolean, describeCause: () => string): void {
     const stored = Buffer.from(bytes.subarray(0, length));
     if (!this.#limit.admits(stored.toString('latin1'))) return;
     const brace = nameBraceOf(stored, 0, length, isPartitioned);
     const key = stored.toString('utf8', 1, brace);
     const value = `the value ${quote(stored.toString('utf8', brace + 1))} of ${quote(isPartitioned ? `{${key.replace('}{', '}')}` : key)}`;
+    const effect = isLeftOut ? 'leaves it out' : 'takes null for that part';
     const text = `the index ${quote(this.#name)} cannot sort ${value}, and ${effect}: ${quote(describeCause())}`;
     this.first ??= text;
+    if (isLeftOut) this.lastLeftOut = text;
     this.#warn(`index ${this.#name} ${this.#warnings++}`, () => text);
   }
 }

@@ -1,14 +1,21 @@
 /**
- * Runs a handler of `onMessage` for a message, and decides whether its result goes back to the sender as a command. A
- * result with a `type` is a reply, which is kept as failed if the sender has no handler for it. Any other result is meant
- * for `call`, and is dropped.
+ * Runs a handler of `onMessage` for a message. Its result goes nowhere, because only `call` has a use for it. A result that
+ * the sender could take for a command is a bug, so that a handler which answers by returning does not lose its reply.
+ *
+ * Earlier rules send such a result back, and keep any other one with a `type` as failed. Their logs replay here, and those
+ * failed replies can still be retried.
  */
 import type { Codec } from '../../api/codecs/codecs.ts';
 import { kindOf, kindsOf, messageHandlerOf } from '../../api/kinds.ts';
 import { isPartitioned, localKeyOf } from '../../api/partitions.ts';
 import { hasTransactions } from '../../api/transactions-option.ts';
 import { isPromise } from '../../base/promises.ts';
-import { allowsTransactions, HANDLED_RESULTS_FROM, TYPED_RESULTS_FROM } from '../../base/rules.ts';
+import {
+  allowsTransactions,
+  DROPPED_RESULTS_FROM,
+  HANDLED_RESULTS_FROM,
+  TYPED_RESULTS_FROM,
+} from '../../base/rules.ts';
 import type { CallContext } from '../definition/call-context.ts';
 import { type AnyDefinition, type ApplyContext, isTable, type StoreContext } from '../definition/machine-definition.ts';
 import { NewCommands } from '../definition/new-commands.ts';
@@ -16,8 +23,12 @@ import type { HostedCommand } from '../hosted-machine.ts';
 import type { MessageWriter } from '../messages/message-writer.ts';
 
 const AMBIGUOUS_RESULT =
-  "A handler in onMessage returned a result without a type, and the sender's apply is a single function. To send the " +
-  "result back, give it a type. To drop it, make the sender's apply a table.";
+  "A handler in onMessage returned a result without a type, and the sender's apply is a single function. To answer, " +
+  'call send(sender, reply). Otherwise return nothing.';
+
+const RETURNED_REPLY =
+  'A handler in onMessage returned a result that its sender would take for a command. To answer, call ' +
+  'send(sender, reply). Otherwise return nothing, or, for call, wrap the result, as in { entry }.';
 
 export class MessageResults {
   readonly #machine: AnyDefinition;
@@ -41,7 +52,9 @@ export class MessageResults {
     if (result === undefined || isPromise(result)) return result;
     // An arrow function returns the id from `enqueue` by accident.
     if (rules >= HANDLED_RESULTS_FROM && result === writer.jobId) return undefined;
-    if (rules < HANDLED_RESULTS_FROM || this.#isHandled(result, sender, version, rules)) send(sender, result);
+    if (rules >= DROPPED_RESULTS_FROM) {
+      if (this.#isHandled(result, sender, version, rules)) throw new TypeError(RETURNED_REPLY);
+    } else if (rules < HANDLED_RESULTS_FROM || this.#isHandled(result, sender, version, rules)) send(sender, result);
     else if (rules >= TYPED_RESULTS_FROM && typeof typeOf(result) === 'string') writer.failReply(sender, result);
     return undefined;
   };
@@ -80,8 +93,9 @@ export class MessageResults {
   /** A single function as `apply` takes any value. Where `call` exists, nothing tells whether the value is meant for it. */
   #takesUntyped(kind: AnyDefinition | undefined, rules: number): boolean {
     if (kind === undefined || isTable(kind.apply)) return false;
-    if (allowsTransactions(rules) || isPartitioned(this.#machine)) throw new TypeError(AMBIGUOUS_RESULT);
-    return true;
+    if (!allowsTransactions(rules) && !isPartitioned(this.#machine)) return true;
+    if (rules < DROPPED_RESULTS_FROM) throw new TypeError(AMBIGUOUS_RESULT);
+    return false;
   }
 
   #kindAt(key: string, version: number): AnyDefinition | undefined {

@@ -200,6 +200,7 @@ export const OPENAPI = {
     }),
     '/read': post('read', 'Run a query', [ROUTED, CONSISTENCY, TIMEOUT, ENCODED], {
       200: bytes("The machine's reply."),
+      422: failure('The machine refused the query.'),
     }),
     '/transfer': post(
       'transferLeadership',

@@ -8,7 +8,7 @@
  *
  * A bigint is a double if one equals it. Otherwise it is the next lower double │ 5 │ EXACT │ its digits │ 0, which
  * follows all entries with that double, and which a reader can step over as it does over a string. A Temporal moment is its
- * milliseconds, followed in the same way by any further nanoseconds.
+ * milliseconds, followed in the same way by any further nanoseconds. A plain date or time is a string.
  *
  * The parts of an entry are cut after PARTS_BYTES_MAX, so that a cursor and a reply can hold it. No query's parts are that
  * long, so every range is exact.
@@ -18,6 +18,7 @@
 import { types } from 'node:util';
 import { readShortUtf8 } from '../../api/codecs/small-json.ts';
 import { show } from '../../api/invalid.ts';
+import { isPlainTemporal, sortedTextOf } from '../../api/plain-temporal.ts';
 import { isMoment, splitMoment, type TemporalMoment } from '../../api/temporal.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8, isShortAscii } from '../../base/utf8.ts';
@@ -36,7 +37,8 @@ export const SHORT_ENTRY_BYTES = KEY_BYTES_MAX - 4;
 export const PARTS_BYTES_MAX = 1 << 13;
 /** It has room for the end of a part that is cut, and for a bound after the entry. */
 export const ENTRY_BYTES_MAX = PARTS_BYTES_MAX + 256 + KEY_BYTES_MAX;
-const [NULL, FALSE, TRUE, NUMBER, STRING] = [1, 2, 3, 4, 5];
+export const NULL = 1;
+const [FALSE, TRUE, NUMBER, STRING] = [2, 3, 4, 5];
 const OPENING_BRACE = 0x7b;
 export const CLOSING_BRACE = 0x7d;
 const double = new DataView(new ArrayBuffer(8));
@@ -59,6 +61,8 @@ export const SKIPPED_WORD = 2;
  * parts has that type there. All bits of a position may stay 0 if the query's own type is present.
  */
 export const ABSENT_TYPES_WORD = 5;
+/** The word of a reply's header that counts the entries whose part after the query's parts could not be sorted. */
+export const UNSORTABLE_WORD = 3;
 
 /** Dates and bigints count as numbers. */
 export const PART_TYPES = ['boolean', 'number', 'string'] as const;
@@ -118,7 +122,7 @@ export function readIndexQuery(bytes: Uint8Array, at = 0, end = bytes.length): I
 }
 
 export const describeBadPart = (part: unknown): string =>
-  `Invalid part: expected a string, number, bigint, Date, Instant, ZonedDateTime, boolean or null, got ${show(part)}.`;
+  `Invalid part: expected a string, number, bigint, Date, Temporal date or time, boolean or null, got ${show(part)}.`;
 
 function refusePart(part: unknown): never {
   throw new TypeError(describeBadPart(part));
@@ -126,19 +130,20 @@ function refusePart(part: unknown): never {
 
 /**
  * Writes the parts at `bytes[from]`, and returns the offset after them. If that exceeds PARTS_BYTES_MAX, they may have been
- * cut there. Undefined and NaN become null, and so does a part without an order, unless `onBadPart` throws.
+ * cut there. Undefined and NaN become null, and so does a part without an order, unless `onBadPart` throws. That
+ * function also gets the offset after the part.
  */
 export function writeParts(
   bytes: Uint8Array,
   from: number,
   parts: readonly unknown[],
-  onBadPart: (part: unknown) => void = refusePart,
+  onBadPart: (part: unknown, end: number) => void = refusePart,
 ): number {
   if (!Array.isArray(parts)) throw new TypeError(`Invalid parts: expected an array, got ${show(parts)}.`);
   let at = from;
   for (const given of parts) {
     if (at > PARTS_BYTES_MAX) break;
-    const part = typeof given === 'object' && types.isDate(given) ? given.getTime() : given;
+    const part = typeof given === 'object' ? primitiveOf(given) : given;
     if (typeof part === 'string') {
       bytes[at++] = STRING;
       if (isShortAscii(part)) for (let i = 0; i < part.length; i++) bytes[at++] = part.charCodeAt(i) + 1;
@@ -152,11 +157,23 @@ export function writeParts(
     else if (typeof part === 'bigint') at = writeBigint(bytes, at, part);
     else if (isMoment(part)) at = writeMoment(bytes, at, part);
     else {
-      if (part !== null && part !== undefined && !Number.isNaN(part)) onBadPart(part);
+      if (part !== null && part !== undefined && !Number.isNaN(part)) onBadPart(part, at + 1);
       bytes[at++] = NULL;
     }
   }
   return at;
+}
+
+/** Returns the number or string as which an object sorts, or else the object. */
+function primitiveOf(part: object | null): unknown {
+  if (types.isDate(part)) return part.getTime();
+  return isPlainTemporal(part) ? sortedTextOf(part) : part;
+}
+
+/** Returns the position in PART_TYPES of a valid part that is not null. */
+export function typeOfPart(part: unknown): number {
+  if (typeof part === 'string' || isPlainTemporal(part)) return PART_TYPES.indexOf('string');
+  return PART_TYPES.indexOf(typeof part === 'boolean' ? 'boolean' : 'number');
 }
 
 function writeNumber(bytes: Uint8Array, from: number, part: number): number {

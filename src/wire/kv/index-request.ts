@@ -10,6 +10,7 @@ import { copyBytes } from '../../api/calls.ts';
 import { readShortUtf8, SHORT_STRING_LENGTH } from '../../api/codecs/small-json.ts';
 import { checkInteger, invalid, show } from '../../api/invalid.ts';
 import { nameBraceOf } from '../../api/partitions.ts';
+import { isPlainTemporal } from '../../api/plain-temporal.ts';
 import { isMoment } from '../../api/temporal.ts';
 import type { IndexEntry } from '../../api/typed-kinds.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -23,8 +24,10 @@ import {
   PART_TYPES,
   PARTS_BYTES_MAX,
   storedKeyAt,
+  TYPE_BOUNDS,
   TYPED_PARTS_MAX,
   typeBit,
+  typeOfPart,
   writeParts,
 } from './index-format.ts';
 import { WAITING } from './message-commands.ts';
@@ -84,8 +87,12 @@ export function readRequest(name: string, parts: unknown, options: IndexOptions)
     given.push({ label, position: parts.length, value });
     return encodeParts([...parts, value]);
   };
-  let from = bound('from') ?? prefix;
-  let to = bound('to') ?? concat(prefix, AFTER_PARTS);
+  let from = bound('from');
+  let to = bound('to');
+  // A missing bound is the end of the other one's type. Otherwise `{ to: now }` would hold the entries without a date.
+  const type = given.length > parts.length ? typeOfPart(given[parts.length].value) : undefined;
+  from ??= type === undefined ? prefix : concat(prefix, TYPE_BOUNDS[type]);
+  to ??= concat(prefix, type === undefined ? AFTER_PARTS : TYPE_BOUNDS[type + 1]);
   const isReverse = reverse === true;
   if (last !== undefined && isReverse && Buffer.compare(last, to) < 0) to = last;
   if (last !== undefined && !isReverse && Buffer.compare(last, from) >= 0) from = concat(last, LOWEST_BYTE);
@@ -124,23 +131,51 @@ function encodeParts(parts: readonly unknown[]): Uint8Array {
 export function checkPartTypes({ name, given }: IndexRequest, absentTypes: number, hiddenParts = 0): void {
   for (const { label, position, value } of given) {
     if (value === null || position >= TYPED_PARTS_MAX) continue;
-    const type = typeof value === 'string' ? 'string' : typeof value === 'boolean' ? 'boolean' : 'number';
-    if ((absentTypes & typeBit(position, PART_TYPES.indexOf(type))) === 0) continue;
-    const present = PART_TYPES.filter((_, i) => (absentTypes & typeBit(position, i)) === 0);
+    if ((absentTypes & typeBit(position, typeOfPart(value))) === 0) continue;
+    const present = typesAt(position, absentTypes);
     if (present.length === 0) continue;
     const isDate = types.isDate(value) || isMoment(value);
     const byText = isMoment(value) ? 'Temporal.Instant.from(text)' : 'new Date(text), or pass date.toISOString()';
+    const shown =
+      isMoment(value) || isPlainTemporal(value)
+        ? `${isDate ? '' : 'plain '}date ${String(value)}`
+        : `${isDate ? 'date' : typeof value} ${show(value)}`;
     const remedy =
       isDate && present.includes('string')
-        ? `JSON stores a date as a string. Let by return ${byText}.`
+        ? `JSON stores a date as a string. Let by return ${byText}. If the parts are plain dates, pass one too.`
         : 'Convert the value, or let by return one type there, with null for a missing value.';
     throw new SynodError(
       'ERR_SYNOD_KEY',
       `Invalid ${label}: the index ${show(name)} has ${present.map((one) => `${one}s`).join(' and ')} as part ` +
-        `${position + 1 - hiddenParts}, but got the ${isDate ? 'date' : typeof value} ${isMoment(value) ? String(value) : show(value)}. ${remedy} ` +
+        `${position + 1 - hiddenParts}, but got the ${shown}. ${remedy} ` +
         'If the stored values are at fault, a list with only the earlier parts finds them.',
     );
   }
+}
+
+const typesAt = (position: number, absentTypes: number): string[] =>
+  PART_TYPES.filter((_, type) => (absentTypes & typeBit(position, type)) === 0);
+
+/**
+ * Throws ERR_SYNOD_KEY if the part that follows the given ones is sortable in no entry, and unsortable in several, as when
+ * `by` returns a `Duration`. A list would be in the order of the keys, and a range would be empty. A single bad value fails
+ * nothing, and neither does a count without bounds. The arguments are as for `checkPartTypes`.
+ */
+export function checkOrder(
+  { name, given }: IndexRequest,
+  isCount: boolean,
+  { absentTypes, unsortable }: { absentTypes: number; unsortable: number },
+  hiddenParts = 0,
+): void {
+  if (unsortable < 2) return;
+  const position = given.filter(({ label }) => label === 'part').length;
+  if (isCount && position === given.length) return;
+  if (position >= TYPED_PARTS_MAX || typesAt(position, absentTypes).length > 0) return;
+  throw new SynodError(
+    'ERR_SYNOD_KEY',
+    `The index ${show(name)} cannot sort part ${position + 1 - hiddenParts} of any of these entries. Let by return a ` +
+      "string, number, date or boolean there. The node's log names the values, and a list with null as that part finds them.",
+  );
 }
 
 /** Throws if the cursor comes from another partition than the first part names. The machine must have partitions. */

@@ -40,17 +40,13 @@ async function assertNewOutcomes({ db }: Stage, form: Form): Promise<void> {
 
 async function errors(stage: Stage, form: Form): Promise<void> {
   const { api, db } = stage;
-  // The array and the missing title sort as null.
-  assert.equal([await db.index('byStatus').count([]), await db.index('byStatus').count([null])], [6, 4]);
+  // The array sorts as null, and the order without a title is left out.
+  assert.equal([await db.index('byStatus').count([]), await db.index('byStatus').count([null])], [4, 2]);
   await assertNewOutcomes(stage, form);
   assert.equal((await db.read('gus', null)).local, [[9, '09']]);
   assert.is(await db.propose('ann', { type: 'count' }), 3);
   await rejects(db.propose('ann😀'.slice(0, 4), { type: 'count' }), { code: 'ERR_SYNOD_KEY' });
   const codec = form === 'structured' ? api.structured : api.json;
-  await until(async () => {
-    const failed = await Array.fromAsync<{ to: string }>(api.failedMessages(db, codec).list());
-    return failed.some(({ to }) => to === 'gus');
-  });
   // The timers that a caught rejection has failed now run.
   const timers = api.failedTimers(db, codec);
   for await (const { id, key, name } of timers.list())

@@ -168,7 +168,7 @@ test('the fast wallets keep their rules and balances, and allocate nothing per p
     balances.map((reply) => Buffer.from(reply).readDoubleLE()),
     [10, 0, 20],
   );
-  assert.is(await codeOf(wallets.read('wallets', query(-1))), 'ERR_SYNOD_MACHINE_FAILED');
+  assert.is(await codeOf(wallets.read('wallets', query(-1))), 'ERR_SYNOD_REJECTED');
 });
 
 test('every example in the manual is covered', () => assert.equal([...manual.unused], []));

@@ -91,7 +91,7 @@ for (const name of ['cluster', 'port', 'byValue', 'byType', 'http'] as const) {
     await bid(`refusing ${name}`, 20);
     assert.equal(fields(await errorOf(caller.propose(`refusing ${name}`, low, { id: 'first' }))), refused);
 
-    const hidden = ['ERR_SYNOD_MACHINE_FAILED', 'HIDDEN', new Set([20])];
+    const hidden = ['ERR_SYNOD_REJECTED', 'HIDDEN', new Set([20])];
     assert.equal(fields(await errorOf(caller.read(`refusing ${name}`, { unless: 20 }))), hidden);
     const answers = caller.subscribe(`refusing ${name}`, { unless: 20 });
     assert.equal([fields(await errorOf(answers.next())), await answers.next()], [hidden, OVER]);

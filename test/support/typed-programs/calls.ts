@@ -58,7 +58,6 @@ export const site = defineMachine({ state: 'store', apply: {}, query: {
 } });
 const kinds = { 'claim:': claim, 'user:': user, 'article:': article, 'counter:': counter, 'total:': total, site };
 export const app = combineMachines({ name: 'app', version: 1, transactions: true, kinds });
-combineMachines({ name: 'app', version: 1, kinds: { 'counter:': counter } }); // error: no kind accepts this reply
 const db = await openTestCluster({ machine: app });
 exactly<{ total: number; rows: { title: string | undefined }[] }>()(await db.read('site', { type: 'page', tag: 'a', offset: 0 }));
 exactly<string[]>()(await db.read('site', { type: 'titles' }));

@@ -51,6 +51,6 @@ export const tell = <M,>({ send }: StoreContext, ...message: MessageTo<M>) => se
 export const toKinds: MessageTo<unknown, { 'a:': typeof table }> = ['a:1', { type: 'add', n: 1 }];
 context.send<typeof table>('ann', { type: 'add', n: 1 });
 context.send<typeof table>('ann', 1); // error: 'number' is not assignable
-export const named: Machine<{ type: 'add'; n: number }, null, RepliesByType<{ add: void }>, StoreView, string, Declared<never, never, {}>> = table;
+export const named: Machine<{ type: 'add'; n: number }, null, RepliesByType<{ add: void }>, StoreView, string, Declared<never, {}>> = table;
 export const combination: Combination<{ 'a:': typeof table }> = { name: 'a', version: 1, transactions: true, kinds: { 'a:': table } };
 `;

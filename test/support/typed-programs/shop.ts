@@ -5,7 +5,7 @@ import { openTestCluster, simulate } from 'synod/testing';
 type Order = { status: 'open' | 'paid'; at: number };
 declare const command: Schema<{ type: 'place'; sku: string } | { type: 'pay' }>;
 export const article = defineMachine({ state: 'store', apply: { restock: (_, { units }: { units: number }) => units }, query: () => 0,
-  onMessage: { reserve: (_, { units }: { units: number }, { sender }) => ({ type: 'reserved', total: units * sender.length }) } });
+  onMessage: { reserve: (_, { units }: { units: number }, { sender, send }) => send(sender, { type: 'reserved', total: units * sender.length }) } });
 export const order = defineMachine({ state: 'store', command, query: (state) => state.get<Order>('order'),
   apply: { pay: () => 'receipt', place(_, { sku }, { send }) {
     send<typeof shop>(\`article:\${sku}\`, { type: 'reserve', units: 1 });
@@ -16,7 +16,6 @@ export const order = defineMachine({ state: 'store', command, query: (state) => 
   onReturn(state, { command }: ReturnedMessage<{ units: number }>) { state.put('missing', command.units); },
   indexes: { byStatus: { of: 'order', by: (order: Order) => [order.status, order.at] } } });
 export const shop = combineMachines({ name: 'shop', version: 1, kinds: { 'order:': order, 'article:': article } });
-combineMachines({ name: 'shop', version: 1, kinds: { 'article:': article } }); // error: no kind accepts this reply
 declare const id: string;
 const handle: MachineHandle<typeof shop> = await openTestCluster({ machine: shop });
 const receipt: string = await handle.propose(\`order:\${id}\`, { type: 'pay' });
@@ -46,6 +45,12 @@ optional.index('all').count([], { from: -Infinity, to: new Date() });
 optional.index('all').count([new Date()], { from: -Infinity, to: 5n });
 optional.index('all').count([null, null], { from: '' });
 optional.index('all').count([], { from: '' }); // error: not assignable
+declare const day: import('synod').PlainTemporal;
+const dated = await openTestCluster({ machine: defineMachine({ state: 'store', apply: {}, query() {},
+  indexes: { all: { of: 'v', by: (v: { due: typeof day; text: string }) => [v.due, v.text] } } }) });
+dated.index('all').count([], { from: '2027-03', to: day });
+dated.index('all').count([day], { to: day });
+dated.index('all').count([], { to: new Date() }); // error: not assignable
 optional.index('all').count([null, null], { from: 0 }); // error: not assignable
 const sortedBy = <P extends import('synod').IndexPart>(by: (value: unknown) => [P]) =>
   defineMachine({ state: 'store', apply: () => 1, query: () => 1, indexes: { all: { of: 'v', by } } });

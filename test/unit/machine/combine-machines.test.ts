@@ -193,7 +193,7 @@ test('replicas with and without the code of a removed kind drop its timers alike
 });
 
 const onMessage = {
-  ask: () => ({ type: 'answer' }),
+  ask: (_state: StoreState, _: unknown, { send, sender }: StoreContext) => send(`${sender}`, { type: 'answer' }),
   answer: (state: StoreState, _: unknown, { sender }: StoreContext) => note(state, `answer of ${sender}`),
   babble: () => ({ type: 'unknown' }),
 };

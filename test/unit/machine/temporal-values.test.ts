@@ -92,7 +92,7 @@ test('moments sort among dates and numbers, to the nanosecond', () => {
   const entries = parts.map(entryOf);
   assert.ok(entries.every((entry, i) => i === 0 || Buffer.compare(entries[i - 1], entry) < 0));
   assert.ok(entryOf(at(5)).equals(entryOf(new Date(5))));
-  throws(() => entryOf(Temporal.PlainDate.from('2027-03-01')), /Invalid part/);
+  throws(() => entryOf(Temporal.Duration.from('PT1H')), /Invalid part/);
 });
 
 const TIMERS = {

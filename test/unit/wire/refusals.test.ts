@@ -47,10 +47,9 @@ function errorsOf(replica: AppliedMachine): SynodError[] {
 }
 
 function expectRefusals(replica: AppliedMachine, fields: object): void {
-  const ofQuery = { code: 'ERR_SYNOD_MACHINE_FAILED', message: 'The query threw: too low', ...fields };
   assert.equal(
     errorsOf(replica).map(({ name: _name, retryable: _retryable, message, ...rest }) => ({ ...rest, message })),
-    [{ code: 'ERR_SYNOD_REJECTED', message: 'too low', ...fields }, ofQuery, ofQuery],
+    Array(3).fill({ code: 'ERR_SYNOD_REJECTED', message: 'too low', ...fields }),
   );
 }
 

@@ -11,9 +11,9 @@ import { isExplained } from '../harness/calls.ts';
 import { Killed } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import { warnings } from '../machines/generated-machine.ts';
-import { type Generator, HOUR_MS, KEYS } from './generator.ts';
+import { BOUNDS, type Generator, HOUR_MS, KEYS } from './generator.ts';
 import { type Input, type Job, MAIL, OWN, QUEUE, SECRET, type Step } from './handlers.ts';
-import { Model, type Outcome } from './model.ts';
+import { type IndexRead, Model, type Outcome } from './model.ts';
 import { difference, LATE_MS, type Span } from './tolerance.ts';
 
 /** How long messages may take, including a change of leader. */
@@ -30,7 +30,10 @@ interface Options {
 interface Handle {
   propose(key: string, command: unknown, options: object): Promise<unknown>;
   read(key: string, query: unknown): Promise<unknown>;
-  index(name: string): { list(parts: []): AsyncIterable<{ cursor: string }>; count(parts: []): Promise<number> };
+  index(name: string): {
+    list(parts: unknown[], bounds: object): AsyncIterable<{ cursor: string }>;
+    count(parts: unknown[], bounds: object): Promise<number>;
+  };
 }
 
 type Call = (node: Node & Handle) => Promise<unknown>;
@@ -314,31 +317,43 @@ export class Callers {
     }
   }
 
+  #indexRead(): IndexRead {
+    const { prng } = this.#operator;
+    const name = prng.pick(['pairs', 'pairs', 'tags'] as const);
+    const parts = name === 'pairs' && prng.chance(0.6) ? [prng.pick(['a', 'B', 'c'])] : [];
+    const ends = prng.pick([[], [], ['from'], ['to'], ['to'], ['from', 'to']]);
+    // The first part is mostly a string.
+    const bound = () => prng.pick(parts.length === 0 && prng.chance(0.8) ? ['', 'B', 'b'] : BOUNDS);
+    return { name, parts, bounds: Object.fromEntries(ends.map((end) => [end, bound()])) };
+  }
+
   /** The reads of the values, the store's keys and an index, and what they must return. */
   #stateReads(hasRightClocks: boolean): [what: string, call: Call, expect: (model: Model) => unknown] {
     // The time that is left of a date follows the wall clocks.
     const usesStore = this.usesStore && (hasRightClocks || !this.#generator.has('dates'));
-    const name = this.#generator.has('indexes') ? this.#operator.prng.pick(['pairs', 'tags'] as const) : undefined;
+    const ranges = this.#generator.has('indexes') ? [this.#indexRead(), this.#indexRead()] : [];
     const read: Call = async (node) => {
       const ofStore = async (key: string) => {
         const [entry, ttlMs] = await Promise.all([kv(node).get(key), kv(node).ttl(key)]);
         return { value: entry?.value, ttlMs };
       };
-      const [values, store, entries, count] = await Promise.all([
+      const ofIndex = ({ name, parts, bounds }: IndexRead) => {
+        const listed = Array.fromAsync(node.index(name).list(parts, bounds), ({ cursor: _cursor, ...entry }) => entry);
+        return Promise.all([listed, node.index(name).count(parts, bounds)].map(outcomeOf));
+      };
+      const [values, store, indexes] = await Promise.all([
         Promise.all(KEYS.map((key) => outcomeOf(node.read(key, { prefix: OWN })))),
         usesStore && Promise.all(KEYS.map(ofStore)),
-        name && outcomeOf(Array.fromAsync(node.index(name).list([]), ({ cursor: _cursor, ...entry }) => entry)),
-        name && outcomeOf(node.index(name).count([])),
+        Promise.all(ranges.map(ofIndex)),
       ]);
-      return { values, store, entries, count };
+      return { values, store, indexes };
     };
     const expect = (model: Model): unknown => ({
       values: KEYS.map((key) => model.read(key, { prefix: OWN })),
       store: usesStore && KEYS.map((key) => model.get(key)),
-      entries: name && { reply: model.index(name).entries },
-      count: name && { reply: model.index(name).entries.length },
+      indexes: ranges.map((range) => [model.index(range, 'list'), model.index(range, 'count')]),
     });
-    return [`the state${name ? ` and the index ${name}` : ''}`, read, expect];
+    return [`the state and the ranges ${JSON.stringify(ranges)}`, read, expect];
   }
 
   /** Compares everything that depends on time. */
@@ -386,7 +401,7 @@ export class Callers {
 
   /** The status counts the values that an index cannot sort, and the log names one. */
   async auditUnsortable(): Promise<void> {
-    const count = (model: Model): number => model.index('pairs').unsortable + model.index('tags').unsortable;
+    const count = (model: Model): number => model.countUnsortable('pairs') + model.countUnsortable('tags');
     const read: Call = async (node) =>
       node.status().shards.reduce((sum, { indexes }) => sum + (indexes?.unsortable ?? 0), 0);
     await this.#read('the number of unsortable values', read, count, DELIVERY_MS);

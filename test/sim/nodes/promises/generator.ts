@@ -8,6 +8,8 @@ export const HOUR_MS = 3_600_000;
 const VALUES = ['x', 'y', 'z'];
 const TIMERS = ['t', 'u', 'v'];
 const PARTS = [undefined, null, false, true, -1.5, 0, 2, 10, '', '10', 'B', 'a'];
+/** Each type of part has a bound here, and some of them equal a part. */
+export const BOUNDS = [false, true, 0.5, 2, '', 'B', 'b'];
 const UNSORTABLE = [['paid'], { amount: 1 }];
 
 /** The kinds of steps, calls and clusters. A seed draws the ones that its run uses. */
@@ -63,7 +65,7 @@ export class Generator {
     if (prng.chance(0.6)) handler.onReturn = this.handler(place, 0);
     if (this.has('replies') && prng.chance(0.5)) {
       const type = prng.pick(['receive', undefined, this.has('unhandled replies') ? 'unknown' : 'receive'] as const);
-      handler.result = { ...(type && { type }), handler: this.handler(place, depth - 1) };
+      handler.result = { ...(type && { type }), handler: this.handler(place, depth - 1), isSent: prng.chance(0.5) };
     }
     return handler;
   }

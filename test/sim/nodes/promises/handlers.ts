@@ -16,8 +16,8 @@ export interface Handler {
   /** Is unique in a run. */
   label: number;
   steps: Step[];
-  /** What a message's handler returns. The sender has no handler of the type `unknown`. */
-  result?: { type?: 'receive' | 'unknown'; handler: Handler };
+  /** What a message's handler sends to its sender, or else returns. The sender has no handler of the type `unknown`. */
+  result?: { type?: 'receive' | 'unknown'; handler: Handler; isSent: boolean };
   /** Runs at the sender if this handler, as a message, throws. */
   onReturn?: Handler;
 }
@@ -58,6 +58,7 @@ export interface State extends View {
 
 export interface Context {
   key: string;
+  sender?: string | undefined;
   setTimer(name: string, when: number | Date, value: unknown): void;
   cancelTimer(name: string): void;
   send(to: string, command: Input): void;
@@ -124,7 +125,9 @@ export function createHandlers(refusal: (code: string, message: string, data: un
     onMessage: {
       receive(state: State, input: Input, context: Context) {
         run(state, input, context);
-        return input.handler.result && { ...input.handler.result, scope: `${input.scope}=${context.key}` };
+        const { result } = input.handler;
+        const reply = result && { ...result, scope: `${input.scope}=${context.key}` };
+        return reply?.isSent ? context.send(`${context.sender}`, reply as Input) : reply;
       },
     },
     onReturn(state: State, { to, command: { scope, handler }, error }: Returned, context: Context): void {

@@ -37,6 +37,12 @@ test('callers see what the model promises, through all episodes', () =>
   expectAgreement(effort(12, 200), { without: COSTLY }, [
     ...['runs with the store', 'runs with only the machine', 'full stop', 'restore', 'watched deadlines'],
     ...['expired values', 'close deadlines', 'repeated ids', 'messages', 'refusals', 'bugs'],
+    ...[
+      'returned replies',
+      'dropped results',
+      'ranges that end with their type',
+      'reads that leave out a throwing value',
+    ],
   ]));
 
 test('time passes in a stop', () =>

@@ -30,6 +30,13 @@ interface Message {
 /** What a caller gets. The text of a bug is fixed, and so is no part of it. */
 export type Outcome = { reply: unknown } | { code: string; machineCode?: unknown; machineData?: unknown };
 
+/** A read of an index. A bound limits the part that follows `parts`. */
+export interface IndexRead {
+  name: keyof typeof machine.indexes;
+  parts: unknown[];
+  bounds: { from?: unknown; to?: unknown };
+}
+
 /** All that a backup holds. The keys of the maps are made by `slot`. */
 class Data {
   readonly values = new Map<string, Entry>();
@@ -58,8 +65,11 @@ const copy = <Value>(value: Value): Value => (typeof value === 'object' ? JSON.p
 const compare = <Value>(one: Value, other: Value): number => Number(one > other) - Number(one < other);
 
 /** Null comes first, and stands for every part that cannot be sorted. Booleans, numbers and strings follow. */
+const rankOf = (part: unknown): number => ['boolean', 'number', 'string'].indexOf(typeof part);
+const isUnsortable = (part: unknown): boolean => typeof part === 'object' && part !== null;
+
 function compareParts(one: unknown, other: unknown): number {
-  const [rank, otherRank] = [one, other].map((part) => ['boolean', 'number', 'string'].indexOf(typeof part));
+  const [rank, otherRank] = [one, other].map(rankOf);
   return rank - otherRank || (rank < 0 ? 0 : compare(one, other));
 }
 
@@ -228,14 +238,14 @@ export class Model {
   }
 
   /** Only `refusal` refuses. Anything else that is thrown is a bug, of which the caller learns only the code. */
-  #failure(thrown: unknown, refusalCode: string): Extract<Outcome, { code: string }> {
+  #failure(thrown: unknown): Extract<Outcome, { code: string }> {
     const {
       code: machineCode,
       data,
       message = thrown,
     } = thrown as { code?: unknown; data?: unknown; message?: string };
     this.#count(thrown instanceof Refusal ? 'refusals' : 'bugs');
-    if (thrown instanceof Refusal) return { code: refusalCode, machineCode, machineData: data };
+    if (thrown instanceof Refusal) return { code: 'ERR_SYNOD_REJECTED', machineCode, machineData: data };
     if (message !== '') this.#data.bugs.add(String(message));
     return { code: 'ERR_SYNOD_MACHINE_BUG', machineCode };
   }
@@ -246,7 +256,7 @@ export class Model {
       this.#run(key, handler);
       return undefined;
     } catch (thrown) {
-      const { machineCode } = this.#failure(thrown, '');
+      const { machineCode } = this.#failure(thrown);
       return thrown instanceof Refusal ? machineCode : 'ERR_SYNOD_MACHINE_FAILED';
     }
   }
@@ -258,10 +268,11 @@ export class Model {
       const { from, to, command } = message;
       this.#count('messages');
       const receive = (state: State, context: Context): void => {
-        const result = machine.onMessage.receive(state, command, context) as Input | undefined;
-        if (result?.type === 'receive') context.send(from, result);
-        else if (result?.type !== undefined)
-          failedMessages.push({ from: to, to: from, command: result, code: 'ERR_SYNOD_VALUE' });
+        const result = machine.onMessage.receive(state, command, { ...context, sender: from }) as Input | undefined;
+        if (result === undefined) return;
+        // A result goes nowhere. One that the sender has a handler for is a bug, whose text names the remedy.
+        this.#count(result.type === 'receive' ? 'returned replies' : 'dropped results');
+        if (result.type === 'receive') throw new TypeError('send(sender');
       };
       const code = command.type === 'receive' ? this.#attempt(to, receive) : 'ERR_SYNOD_VALUE';
       if (code === undefined) continue;
@@ -285,7 +296,7 @@ export class Model {
     try {
       outcome = { reply: this.#run(key, (state, context) => machine.apply.run(state, command, context)) };
     } catch (thrown) {
-      outcome = this.#failure(thrown, 'ERR_SYNOD_REJECTED');
+      outcome = this.#failure(thrown);
     }
     if (id !== undefined) this.#data.ids.set(slot(key, id), { text, outcome, ends: this.#deadline(idsKeptMs) });
     this.#deliver();
@@ -302,29 +313,61 @@ export class Model {
     try {
       return { reply: machine.query(this.#state(key, this.#data.values, STALE_MS), query) };
     } catch (thrown) {
-      return this.#failure(thrown, 'ERR_SYNOD_MACHINE_FAILED');
+      return this.#failure(thrown);
     }
   }
 
-  /** Every value is listed unless `by` returns undefined. One for which `by` throws sorts as null. */
-  index(indexName: keyof typeof machine.indexes): { entries: Omit<Entry, 'ends'>[]; unsortable: number } {
+  /** Every value has an entry unless `by` returns undefined or throws. */
+  #entries(indexName: IndexRead['name']) {
     const { of, by } = machine.indexes[indexName];
+    let throwing = 0;
     const found = [...this.#data.values].flatMap(([stored, { key, name, value }]) => {
       if (!name.startsWith(of.slice(0, -1))) return [];
-      let parts: unknown[] | undefined;
       try {
-        parts = by(value as never);
-      } catch (error) {
-        parts = [error];
+        const parts: unknown[] | undefined = by(value as never);
+        return parts === undefined ? [] : [{ parts, stored, entry: { key, name, value } }];
+      } catch {
+        throwing += 1;
+        return [];
       }
-      return parts === undefined ? [] : [{ parts: [...parts, stored], entry: { key, name, value } }];
     });
     const order = (one: unknown[], other: unknown[]): number =>
       one.map((part, at) => compareParts(part, other[at])).find((result) => result !== 0) ?? 0;
     return {
-      entries: found.sort((one, other) => order(one.parts, other.parts)).map(({ entry }) => entry),
-      unsortable: found.filter(({ parts }) => parts.some((part) => typeof part === 'object' && part !== null)).length,
+      throwing,
+      found: found.sort((one, other) => order(one.parts, other.parts) || compare(one.stored, other.stored)),
     };
+  }
+
+  countUnsortable(name: IndexRead['name']): number {
+    const { throwing, found } = this.#entries(name);
+    return throwing + found.filter(({ parts }) => parts.some(isUnsortable)).length;
+  }
+
+  /** A range with one bound stays within that bound's type. A read that could not mean what it says is refused. */
+  index({ name, parts, bounds: { from, to } }: IndexRead, method: 'list' | 'count'): Outcome {
+    const refused = { code: 'ERR_SYNOD_KEY' };
+    let { found, throwing } = this.#entries(name);
+    const lacksType = (given: unknown, at: number): boolean => {
+      const ranks = found.map(({ parts }) => rankOf(parts[at])).filter((rank) => rank >= 0);
+      return ranks.length > 0 && !ranks.includes(rankOf(given));
+    };
+    for (const [at, part] of parts.entries()) {
+      if (lacksType(part, at)) return refused;
+      found = found.filter(({ parts }) => compareParts(parts[at], part) === 0);
+    }
+    const bounds = [from, to].filter((bound) => bound !== undefined);
+    if (bounds.some((bound) => lacksType(bound, parts.length))) return refused;
+    const next = found.map((entry) => entry.parts[parts.length]);
+    const hasNoOrder = next.filter(isUnsortable).length > 1 && next.every((part) => rankOf(part) < 0);
+    if (hasNoOrder && (method === 'list' || bounds.length > 0)) return refused;
+    const isWithin = (part: unknown): boolean =>
+      (from === undefined || compareParts(part, from) >= 0) && (to === undefined || compareParts(part, to) < 0);
+    const isOtherType = (part: unknown): boolean => bounds.length === 1 && rankOf(part) !== rankOf(bounds[0]);
+    if (next.some((part) => isWithin(part) && isOtherType(part))) this.#count('ranges that end with their type');
+    if (throwing > 0) this.#count('reads that leave out a throwing value');
+    const entries = found.filter((_, at) => isWithin(next[at]) && !isOtherType(next[at])).map(({ entry }) => entry);
+    return { reply: method === 'list' ? entries : entries.length };
   }
 
   // Failures

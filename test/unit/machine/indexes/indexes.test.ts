@@ -271,12 +271,12 @@ function checkExpiring(replica: IndexedReplica): void {
   assert.is(replica.count('all'), 1);
 }
 
-test('a value whose by fails sorts as null, and the log names it', () => {
+test('a bad part sorts as null, a value whose by fails is left out, and the log names both', () => {
   const unprintable = Object.defineProperty(new Error(), 'message', { get: () => assert.unreachable() });
   const mistakes: [() => unknown, RegExp][] = [
     [() => [{}], /takes null for that part: "Invalid part: .* {}/],
     [() => [Symbol('s')], /Invalid part: .* Symbol/],
-    [() => null, /gives it the parts \[null\]: .*expected an array/],
+    [() => null, /leaves it out: .*expected an array/],
     [() => assert.unreachable('a\n\x1b[2J\x9b\u2028'), /: "a\\n\\u001b\[2J\\u009b\\u2028"$/],
     [() => 'open', /expected an array/],
     [() => Promise.reject(new Error('late')), /must be synchronous/],
@@ -287,7 +287,8 @@ test('a value whose by fails sorts as null, and the log names it', () => {
       /cannot be shown/,
     ],
   ];
-  for (const [mistake, why] of mistakes) {
+  for (const [at, [mistake, why]] of mistakes.entries()) {
+    const isListed = at < 2;
     const warnings: string[] = [];
     const odd = { of: 'v*', by: (value: number) => (value < 0 ? (mistake() as never) : [value]) };
     const replica = new BorrowedSources(undefined, (text) => warnings.push(text)).lendTo(
@@ -296,17 +297,17 @@ test('a value whose by fails sorts as null, and the log names it', () => {
     replica.build().fill('a', 3).fill('a', 2, { value: -1 });
     const [index] = replica.indexes.all;
     const counts = () => [replica.count('odd'), replica.count('odd', [null]), index.unsortable];
-    assert.equal([counts(), index.failures, warnings.length], [[3, 2, 2], 2, 2]);
+    assert.equal([counts(), index.failures, warnings.length], [isListed ? [3, 2, 2] : [1, 0, 2], 2, 2]);
     assert.match(warnings[0], 'the index "odd" cannot sort the value "v0" of "a"');
     assert.match(warnings[0], why);
     assert.match(warnings[1], 'the value "v1" of "a"');
     replica.fill('a', 1);
     assert.equal(replica.list('odd'), [
-      ['{a}v1', -1],
+      ...(isListed ? [['{a}v1', -1]] : []),
       ['{a}v0', 0],
       ['{a}v2', 2],
     ]);
-    assert.equal(counts(), [3, 1, 1]);
+    assert.equal(counts(), isListed ? [3, 1, 1] : [2, 0, 1]);
     replica.fill('a', 2);
     assert.equal(counts(), [3, 0, 0]);
   }
@@ -317,7 +318,7 @@ test('a part that cannot be sorted leaves the other parts alone, and a missing o
   const orders = [{ status: ['paid'], total: 8 }, { status: 'open', total: {} }, { total: 9 }, null];
   for (const [key, value] of orders.entries()) replica.fill(`${key}`, 1, { value });
   const keysOf = (...parts: unknown[]) => (replica.list('pairs', parts) as Row[]).map(([key]) => key[1]).join('');
-  assert.equal([keysOf(), keysOf(null, 8), keysOf('open', null)], ['3021', '0', '1']);
+  assert.equal([keysOf(), keysOf(null, 8), keysOf('open', null)], ['021', '0', '1']);
   assert.is(replica.indexes.all[0].unsortable, 3);
 });
 

@@ -1,9 +1,16 @@
-/** Which keys a handler can reach, and which of its results become commands, under the latest rules and those of 0.12. */
+/** Which keys a handler can reach, and which of its results become commands, under the latest rules and earlier ones. */
 import { throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LATEST_LEVEL, LATEST_RULES, RULES_13, rulesOf, TRANSACTION_RULES } from '../../../../src/base/rules.ts';
+import {
+  LATEST_LEVEL,
+  LATEST_RULES,
+  RULES_13,
+  RULES_14,
+  rulesOf,
+  TRANSACTION_RULES,
+} from '../../../../src/base/rules.ts';
 import { combineMachines } from '../../../../src/machine/combine-machines.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { Handlers } from '../../../../src/machine/definition/machine-definition.ts';
@@ -19,6 +26,7 @@ type Any = any;
 
 const test = suite('machine/messages/scopes');
 const KEY = 'ERR_SYNOD_KEY';
+const RULES_OF_014 = rulesOf(RULES_14, true);
 /** Encodes any key as it is. */
 const UNCHECKED = typedProtocol({});
 
@@ -43,6 +51,7 @@ function machineWith(transactions: boolean | 'partitioned', version = 1, more: A
   const onMessage: Handlers<Any, Any> = {
     note: (state, _message, { sender }) => note(state, sender),
     answer: (_state, { result }) => result,
+    reply: (_state, { result }, { send, sender }) => send(sender, result),
     forward(state, { to }, { send, sender }) {
       const outcome = attempt(() => send(to ?? sender, { type: 'note' }));
       note(state, outcome);
@@ -98,13 +107,13 @@ test('no key with a brace is taken from a caller, a payload or a handler', async
   );
 });
 
-test('earlier rules reduce a key to its tag, and what they have sent arrives under the latest', () => {
+test('earlier rules reduce a key to its tag, and what they have sent arrives under later ones', () => {
   const shard = open(true, TRANSACTION_RULES);
   for (const type of ['call', 'send']) assert.is(shard.propose('bob', { type, to: 'x{ann}', options: 7 }), 'done');
   assert.is(shard.propose('bob', { type: 'send', to: 'x}' }), KEY);
   const ask = { type: 'send', to: 'ann', message: { type: 'answer', result: { type: 'forward', to: 'cy' } } };
   assert.is(UNCHECKED.decodeReply(shard.apply(UNCHECKED.encodeCommand('a{b', ask))[0]), 'done');
-  shard.raiseRules(LATEST_RULES);
+  shard.raiseRules(RULES_OF_014);
   deliver(shard);
   assert.equal([shard.read('ann'), shard.read('cy')], [['bob', 'bob'], ['a{b']]);
 });
@@ -136,7 +145,7 @@ test('a handler reaches the key that its message or return came from, and no oth
   const shard = open('partitioned');
   const toB = (message: object) => send(shard, '{a}ann', 'k', message, { partition: 'b' });
   toB({ type: 'forward' });
-  toB({ type: 'answer', result: { type: 'note' } });
+  toB({ type: 'reply', result: { type: 'note' } });
   toB({ type: 'forward', to: '{a}bob' });
   toB({ type: 'refuse' });
   assert.equal(shard.read('{a}ann'), ['{b}k', '{b}k']);
@@ -144,8 +153,8 @@ test('a handler reaches the key that its message or return came from, and no oth
   assert.is(send(shard, '{b}k', '{a}ann'), KEY, 'the permission ends with the message');
 });
 
-test("a result becomes a command only if the sender's kind has a handler for its type", () => {
-  for (const rules of [LATEST_RULES, rulesOf(RULES_13, true), TRANSACTION_RULES]) {
+test("under earlier rules, a result becomes a command only if the sender's kind has a handler for its type", () => {
+  for (const rules of [RULES_OF_014, rulesOf(RULES_13, true), TRANSACTION_RULES]) {
     const shard = open(true, rules);
     const results = [5, null, 'note', { balance: 1 }, { type: 'gold' }, { type: 'toString' }, { type: 'rare' }];
     for (const result of results) send(shard, 'ann', 'bob', { type: 'answer', result });
@@ -157,17 +166,18 @@ test("a result becomes a command only if the sender's kind has a handler for its
     assert.equal(
       shard.failed().map(({ id: _id, ...failed }) => failed),
       results
-        .slice(rules === LATEST_RULES ? 4 : 7)
+        .slice(rules === RULES_OF_014 ? 4 : 7)
         .map((command) => ({ from: 'bob', to: 'ann', command, code: 'ERR_SYNOD_VALUE' })),
     );
   }
 });
 
-test('a reply without a handler passes no schema, and stays with the key that has returned it, also after a retry', () => {
+test('a reply of 0.14 without a handler passes no schema, and stays with the key that has returned it, also after a retry', () => {
   const validate = (value: Any) => (value.type === 'send' ? { value } : { issues: [{ message: 'unknown' }] });
   const command = { '~standard': { version: 1, vendor: 'test', validate } };
   const [shard, warnings] = withWarnings(() => new MessageShard(machineWith('partitioned', 1, { command }), 0, 1));
-  shard.withLatestRules().switchTo(1);
+  shard.raiseRules(RULES_OF_014);
+  shard.switchTo(1);
   for (const options of [undefined, { partition: 'b' }])
     send(shard, '{a}ann', 'bob', { type: 'answer', result: { type: 'gold' } }, options);
   assert.equal(
@@ -175,13 +185,14 @@ test('a reply without a handler passes no schema, and stays with the key that ha
     ['{a}bob {a}ann', '{b}bob {a}ann'],
   );
   const failed = shard.failed();
+  shard.raiseRules(LATEST_RULES);
   for (const { id } of failed) shard.run(encodeOperation(OP_RETRY, [], id));
   deliver(shard);
   assert.equal([shard.failed(), shard.read('{a}ann'), warnings.length], [failed, [], 1]);
   assert.match(warnings[0], /no handler for this reply, whose type is "gold"/);
 });
 
-test('a single function as apply gets a result without a type, unless that may be meant for call', () => {
+test('a single function as apply takes a result without a type, unless that may be meant for call', () => {
   const asker = defineMachine({
     state: 'store',
     apply: (state: Any, command: Any, { send, sender }: Any) =>
@@ -194,10 +205,14 @@ test('a single function as apply gets a result without a type, unless that may b
   const results = [5, null, { units: 2 }, { type: 'done' }];
   const refused = [...Array(3).fill('ERR_SYNOD_MACHINE_FAILED'), { type: 'done' }];
   for (const [transactions, rules, expected] of [
-    [false, LATEST_LEVEL, results],
+    [false, RULES_14, results],
     [true, TRANSACTION_RULES, results],
-    [true, LATEST_RULES, refused],
-    ['partitioned', LATEST_LEVEL, refused],
+    [true, RULES_OF_014, refused],
+    ['partitioned', RULES_14, refused],
+    // What 0.14 has delivered is now a bug, and the rest is dropped.
+    [false, LATEST_LEVEL, Array(4).fill(refused[0])],
+    [true, LATEST_RULES, [refused[0]]],
+    ['partitioned', LATEST_LEVEL, [refused[0]]],
   ] as const) {
     const shard = new MessageShard(combineMachines({ name: 'asking', version: 1, transactions, kinds } as Any), 0, 1);
     shard.raiseRules(rules);
@@ -229,12 +244,12 @@ test("the id that a message's handler returns from enqueue is not sent back, and
   }
 });
 
-test('until the switch, new code keeps a reply for which only it has a handler as failed, and a retry delivers it', () => {
+test('under the rules of 0.14, new code keeps a reply for which only it has a handler as failed, and a retry delivers it', () => {
   const next = machineWith(true, 2, {
     onMessage: { gold: (state: Any) => note(state, 'gold') },
     requiredVersion: ({ type }: Any) => (type === 'gold' ? 2 : 1),
   });
-  const shard = open(true);
+  const shard = open(true, RULES_OF_014);
   shard.restart(next);
   const ask = (type: string) => send(shard, 'ann', 'bob', { type: 'answer', result: { type } });
   ask('gold');
@@ -245,6 +260,7 @@ test('until the switch, new code keeps a reply for which only it has a handler a
   shard.switchTo(2);
   ask('gold');
   assert.equal(shard.read('ann'), ['bob', 'gold']);
+  shard.raiseRules(LATEST_RULES);
   shard.run(encodeOperation(OP_RETRY, [], shard.failed()[0].id));
   deliver(shard);
   assert.equal([shard.read('ann'), shard.messages.failed], [['bob', 'gold', 'gold'], 0]);

@@ -50,7 +50,7 @@ test('all entries take effect or none, and a refusal names its entry', async () 
       ],
       {},
     ),
-    { code: 'ERR_SYNOD_MACHINE_FAILED', machineCode: 'QUERY', machineData: 7, entry: 1 },
+    { code: 'ERR_SYNOD_REJECTED', machineCode: 'QUERY', machineData: 7, entry: 1 },
   );
 });
 
