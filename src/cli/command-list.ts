@@ -41,7 +41,7 @@ export const COMMANDS: CommandTable = {
     load: async () => (await import('./commands/entities.ts')).SHOW,
   },
   failed: {
-    summary: 'list, retry or remove failed timers and messages',
+    summary: 'list, retry or remove failed timers, messages and jobs',
     load: async () => (await import('./commands/failed.ts')).FAILED,
   },
   partition: {

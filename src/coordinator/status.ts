@@ -159,6 +159,7 @@ function describeReplica(parts: StatusParts, shard: number, replica: number): Re
     error: status.error,
     keys: status.keys,
     stateBytes: status.storeBytes,
+    stuckGroups: status.stuckGroups,
     snapshot: describeSnapshot(status),
     ...describeMessages(status),
     ...(indexes !== undefined && { indexes: { ...indexes, ...(incomplete.length > 0 && { incomplete }) } }),

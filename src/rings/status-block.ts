@@ -73,6 +73,7 @@ import {
   STATUS_STATE_FULL_WORD,
   STATUS_STORE_BYTES_WORD,
   STATUS_STORED_WORD,
+  STATUS_STUCK_GROUPS_WORD,
   STATUS_VOTES_END_WORD,
   STATUS_WATCHED_WORD,
   STATUS_WORDS,
@@ -417,6 +418,10 @@ export class StatusReader {
 
   get keys(): number {
     return Atomics.load(this.words, STATUS_KEYS_WORD);
+  }
+
+  get stuckGroups(): number {
+    return Atomics.load(this.words, STATUS_STUCK_GROUPS_WORD);
   }
 
   get storeBytes(): number {

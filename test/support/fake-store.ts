@@ -7,6 +7,7 @@ export function fakeStore(members: Partial<HostedStore>): HostedStore {
     ...{ storeBytes: zero, storeHeldBytes: zero, storeHistoryBytes: zero, storeKeys: zero, extraPuts: zero },
     ...{ takeEarliestDate: zero, trackChanges: () => {}, imageBytesMax: Infinity, changes: () => undefined },
     ...{ storeRecords: zero, ageHistory: () => {}, historyDueMs: () => Infinity, writtenBytes: new Float64Array(1) },
+    countStuckGroups: zero,
     ...members,
   };
 }

@@ -113,6 +113,16 @@ export const ALERTS: readonly Alert[] = [
     },
   },
   {
+    name: 'SynodJobsStuck',
+    expression: 'max(synod_shard_stuck_groups or synod_replica_stuck_groups) > 0',
+    ...{
+      for: '5m',
+      severity: 'ticket',
+      meaning: 'a job that keeps failing holds up its group',
+      command: 'synod failed list --only jobs',
+    },
+  },
+  {
     name: 'SynodRefusals',
     expression: 'sum by (reason) (increase(synod_endpoint_refusals_total[5m])) > 50',
     ...{

@@ -9,13 +9,15 @@ import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { CHANGE_DELETE, SEQUENCE_BYTES } from '../../wire/kv/layout.ts';
 import { LOG_ORDER } from '../../wire/kv/queue-jobs.ts';
 import { areEqual, byteAt, copyWords, setByte } from './block.ts';
-import { keyAt } from './hash-table.ts';
+import { type KvHashTable, keyAt } from './hash-table.ts';
 import type { KvRecords } from './records.ts';
 
 /** The keys of every queue begin with these bytes, which are followed by a zero byte, the name and another. */
-const QUEUES = new Int32Array(Uint8Array.from('\xffsynod\0queue', (character) => character.charCodeAt(0)).buffer);
-const QUEUES_BYTES = 4 * QUEUES.length;
-const PLACE_BYTES = LOG_ORDER.length + SEQUENCE_BYTES;
+export const QUEUES = new Int32Array(
+  Uint8Array.from('\xffsynod\0queue', (character) => character.charCodeAt(0)).buffer,
+);
+export const QUEUES_BYTES = 4 * QUEUES.length;
+export const PLACE_BYTES = LOG_ORDER.length + SEQUENCE_BYTES;
 const JOB = 'job/';
 const GROUP = 'group/';
 const LINE = 'line/';
@@ -33,14 +35,14 @@ export function leaveGroup(records: KvRecords, words: Int32Array, at: number, le
   for (let i = 0; i < JOB.length; i++) if (byteAt(words, at, prefix + i) !== JOB.charCodeAt(i)) return;
   const { store } = records;
   copyWords(words, at, (prefix + 3) >> 2, sibling, 0);
-  const member = find(records, sibling, writeSibling(prefix, GROUP, words, at, length));
+  const member = find(records.store, sibling, writeSibling(prefix, GROUP, words, at, length));
   const groupBytes = member === 0 ? 0 : groupBytesOf(records, member);
   const placeAt = prefix + LINE.length + groupBytes;
   if (groupBytes === 0 || placeAt + PLACE_BYTES > KEY_BYTES_MAX) return;
   copyWords(words, at, (prefix + 3) >> 2, line, 0);
   copyBytes(store.page(member), store.valueAt(member), 0, groupBytes, line, writeText(LINE, line, prefix));
   copyBytes(words, at, length - PLACE_BYTES, PLACE_BYTES, line, placeAt);
-  const own = find(records, line, placeAt + PLACE_BYTES);
+  const own = find(records.store, line, placeAt + PLACE_BYTES);
   const isFirst = own !== 0 && own === firstInLine(records, placeAt);
   records.forget(member, records.hashOf(member), CHANGE_DELETE);
   if (own !== 0) records.forget(own, records.hashOf(own), CHANGE_DELETE);
@@ -52,7 +54,7 @@ export function leaveGroup(records: KvRecords, words: Int32Array, at: number, le
 function release(records: KvRecords, prefix: number, block: number): void {
   const { store } = records;
   const page = store.page(block);
-  const member = find(records, sibling, writeSibling(prefix, GROUP, page, keyAt(block), store.keyLength(block)));
+  const member = find(records.store, sibling, writeSibling(prefix, GROUP, page, keyAt(block), store.keyLength(block)));
   if (member === 0) return;
   const length = writeSibling(prefix, WAIT, page, keyAt(block), store.keyLength(block));
   const from = groupBytesOf(records, member);
@@ -88,16 +90,23 @@ function writeSibling(prefix: number, kind: string, words: Int32Array, at: numbe
   return copyBytes(words, at, length - PLACE_BYTES, PLACE_BYTES, sibling, writeText(kind, sibling, prefix));
 }
 
-function find({ store }: KvRecords, key: Int32Array, length: number): number {
+export function find(store: KvHashTable, key: Int32Array, length: number): number {
   return store.find(key, 0, length, store.hash(key, 0, length));
 }
 
-function writeText(text: string, key: Int32Array, to: number): number {
+export function writeText(text: string, key: Int32Array, to: number): number {
   for (let i = 0; i < text.length; i++) setByte(key, 0, to + i, text.charCodeAt(i));
   return to + text.length;
 }
 
-function copyBytes(words: Int32Array, at: number, from: number, count: number, key: Int32Array, to: number): number {
+export function copyBytes(
+  words: Int32Array,
+  at: number,
+  from: number,
+  count: number,
+  key: Int32Array,
+  to: number,
+): number {
   for (let i = 0; i < count; i++) setByte(key, 0, to + i, byteAt(words, at, from + i));
   return to + count;
 }

@@ -216,6 +216,7 @@ export class GroupReporter {
     }
     const store = this.storeOf(groupId);
     for (let n = 0; n < turn.unreported; n++) if (store.tick()) snapshots?.request();
+    if (isRunning && driver.applier.isObservable) store.countStuckGroups(turn.unreported);
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
     if (isRunning) status.setVotesEnd(driver.votesEnd);

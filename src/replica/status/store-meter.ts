@@ -18,6 +18,7 @@ import {
   STATUS_SHRUNK_WORD,
   STATUS_STORE_BYTES_WORD,
   STATUS_STORE_SHARE_WORD,
+  STATUS_STUCK_GROUPS_WORD,
 } from '../../rings/layout.ts';
 import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../rings/memory-gauge.ts';
 
@@ -40,6 +41,9 @@ const LANE_BYTES_MAX = 1 << 22;
 const MERGED_SHARE = 1 / 8;
 /** A store's larger buffers are shared (machine/kv/region). */
 const PRIVATE_BYTES_MAX = 1 << 20;
+/** The groups of jobs that are examined for each tick. A report makes up for at most GROUP_TICKS_MAX ticks. */
+const GROUPS_PER_TICK = 64;
+const GROUP_TICKS_MAX = 16;
 const BYTES = 0;
 const PEAK = 1;
 const SETTLING = 2;
@@ -128,6 +132,12 @@ export class StoreMeter {
     if (sizes[BYTES] >= (1 - SETTLED_SHARE) * sizes[SETTLING]) return --this.#waitTicks === 0;
     this.requestSnapshot();
     return false;
+  }
+
+  /** Continues the count of the stuck groups of jobs. The state must be observable. */
+  countStuckGroups(ticks: number): void {
+    const limit = Math.min(ticks, GROUP_TICKS_MAX) * GROUPS_PER_TICK;
+    this.#words[STATUS_STUCK_GROUPS_WORD] = this.#machine.store?.countStuckGroups(limit) ?? 0;
   }
 
   get bytes(): number {

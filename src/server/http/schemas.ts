@@ -32,6 +32,7 @@ const MESSAGES = each('pending oldestMs failed', INTEGER);
 const INDEXES = { ...each('isBuilding isFull', BOOLEAN), progress: NUMBER };
 const INDEXES_OPTIONAL = { incomplete: arrayOf(STRING), unsortable: INTEGER };
 const REPLICA_OPTIONAL = {
+  stuckGroups: INTEGER,
   indexes: object({ ...INDEXES, isAwaited: BOOLEAN, ...each('entries bytes failures', INTEGER) }, INDEXES_OPTIONAL),
   messages: object({ ...MESSAGES, ...each('lost orphaned', INTEGER) }),
   readGrants: object({ isHeld: BOOLEAN, ...each('localReads holders stalls', INTEGER) }),

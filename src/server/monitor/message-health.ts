@@ -1,6 +1,7 @@
 /** Adds a machine's messages to the health summary. All members hold the same ones, so they concern the whole cluster. */
 import type { MessagesOverview, Verdict } from '../../api/status/overview.ts';
 import type { MessagesStatus } from '../../api/status/status.ts';
+import { withWarning } from './warning.ts';
 
 /** The age of a pending message from which the summary warns. Failovers and backups delay messages by less. */
 const LATE_MS = 30_000;
@@ -28,9 +29,5 @@ export function withMessages(verdict: Verdict, messages: MessagesOverview | unde
           'A handler threw or was missing, and no caller got the error. Retry or remove them with synod failed.',
           'synod failed list',
         ];
-  const problem = { level: 'warn', since, what, why, where: 'on any member', command } as const;
-  const problems = [...verdict.problems, problem];
-  return verdict.level === 'ok'
-    ? { ...verdict, level: 'warn', title: `Serving, ${what}`, problems }
-    : { ...verdict, problems };
+  return withWarning(verdict, { since, what, why, where: 'on any member', command });
 }

@@ -17,14 +17,16 @@ import type {
   MessagesOverview,
   Overview,
   PastOverview,
+  Verdict,
 } from '../../api/status/overview.ts';
 import { withClocks } from './clock-health.ts';
 import { changesBetween } from './events.ts';
 import { joined } from './faults.ts';
 import { assessHealth, isCutOff } from './health.ts';
 import { addToHistory, emptyHistory } from './history.ts';
-import { indexProblem, withIndexes } from './index-health.ts';
+import { withIndexes } from './index-health.ts';
 import { withInstall } from './install-health.ts';
+import { withJobs } from './job-health.ts';
 import { withLoad } from './load-health.ts';
 import { withMemory } from './memory-health.ts';
 import { withMessages } from './message-health.ts';
@@ -42,6 +44,7 @@ export interface Observation {
   memory?: MemoryOverview;
   messages?: MessagesOverview;
   indexes?: IndexesOverview;
+  stuckGroups?: number;
   refusedCalls?: number;
   /** The calls of an in-process cluster. Those of nodes are in their rows. */
   calls?: CallRates;
@@ -99,18 +102,8 @@ export class Monitor {
   #sample: { at: number; observation: Observation; logRates: Map<string, number>; refusedRate: number } | undefined;
   /** True once all shards have had a leader while a majority was known to vote. */
   #hasServed = false;
-  /** Since when the state is near its memory limit. */
-  #memorySince: number | undefined;
-  /** Since when messages are delayed or have failed. */
-  #messagesSince: number | undefined;
-  /** Since when an index does not fit or has unsortable values. */
-  #indexesSince: number | undefined;
-  /** Since when keys of the store keep the machine from being installed. */
-  #installSince: number | undefined;
-  /** Since when a voter lags or calls are refused. */
-  #loadSince: number | undefined;
-  /** Since when the clocks differ. */
-  #clocksSince: number | undefined;
+  /** Since when each subject of `#withWarnings` has had a problem. */
+  readonly #warnedSince = new Map<string, number>();
   #startedAt: number | undefined;
   /** When each member was added that has not reported since, by name. */
   readonly #addedAt = new Map<string, number>();
@@ -217,18 +210,8 @@ export class Monitor {
     if (isRecent && abandonedReshards > this.#abandonedReshards)
       this.#note([{ at, level: 'warn', text: 'an attempt to reshard was abandoned' }]);
     this.#abandonedReshards = abandonedReshards;
-    this.#indexesSince = indexProblem(indexes) !== undefined ? (this.#indexesSince ?? at) : undefined;
-    this.#installSince = observation.isInstallRefused === true ? (this.#installSince ?? at) : undefined;
-    const ofIndexes = withIndexes(withInstall(health, this.#installSince), indexes, this.#indexesSince ?? at);
-    const ofState = withMemory(ofIndexes, memory, this.#memorySince ?? at);
-    this.#memorySince = ofState === ofIndexes ? undefined : (this.#memorySince ?? at);
-    const ofMessages = withMessages(ofState, messages, this.#messagesSince ?? at);
-    this.#messagesSince = ofMessages === ofState ? undefined : (this.#messagesSince ?? at);
     const { refusedCalls = 0 } = observation;
-    const ofLoad = withLoad(ofMessages, nodes, refusedRate, this.#loadSince ?? at);
-    this.#loadSince = ofLoad === ofMessages ? undefined : (this.#loadSince ?? at);
-    const verdict = withClocks(ofLoad, nodes, this.#clocksSince ?? at);
-    this.#clocksSince = verdict === ofLoad ? undefined : (this.#clocksSince ?? at);
+    const verdict = this.#withWarnings(health, observation, nodes, refusedRate, at);
     const isSame = before?.title === verdict.title;
     return {
       ...verdict,
@@ -247,6 +230,24 @@ export class Monitor {
       acknowledged: commands,
       events: [...this.#events],
     };
+  }
+
+  /** Adds the problems that do not keep the cluster from serving, the most urgent first. */
+  #withWarnings(health: Verdict, seen: Observation, nodes: MemberOverview[], refusedRate: number, at: number): Verdict {
+    const subjects: Record<string, (verdict: Verdict, since: number) => Verdict> = {
+      install: (verdict, since) => withInstall(verdict, seen.isInstallRefused === true ? since : undefined),
+      indexes: (verdict, since) => withIndexes(verdict, seen.indexes, since),
+      memory: (verdict, since) => withMemory(verdict, seen.memory, since),
+      messages: (verdict, since) => withMessages(verdict, seen.messages, since),
+      jobs: (verdict, since) => withJobs(verdict, seen.stuckGroups, since),
+      load: (verdict, since) => withLoad(verdict, nodes, refusedRate, since),
+      clocks: (verdict, since) => withClocks(verdict, nodes, since),
+    };
+    return Object.entries(subjects).reduce((before, [subject, add]) => {
+      const after = add(before, this.#warnedSince.getOrInsert(subject, at));
+      if (after.problems.length === before.problems.length) this.#warnedSince.delete(subject);
+      return after;
+    }, health);
   }
 
   #note(events: readonly HappenedEvent[]): void {

@@ -16,6 +16,7 @@ import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { type Item, item } from '../../wire/kv/encode.ts';
 import { PARKED_DELAYED } from '../../wire/kv/layout.ts';
+import { ATTEMPTS_DEFAULT } from '../../wire/kv/queue-jobs.ts';
 import { parkedKey } from '../../wire/kv/reserved-keys.ts';
 import { show } from '../check-options.ts';
 import { TTL_MS_MAX } from '../operations.ts';
@@ -40,7 +41,7 @@ export interface TakenJob<Job> {
 }
 
 interface Settings<Job> {
-  attemptsMax: number;
+  attemptsMax: number | undefined;
   idsKeptMs: number;
   decode(value: Uint8Array): Job;
   report(error: unknown, job: Pick<TakenJob<Job>, 'id' | 'attempt'>): void;
@@ -54,6 +55,8 @@ const BACKOFF_MS_MAX = 600_000;
  * limit.
  */
 const ERROR_CHARACTERS_MAX = 1000;
+/** The error of a stuck group is shorter, because even a full state stores it. */
+const REPEATED_ERROR_CHARACTERS_MAX = 100;
 /**
  * How long stopped workers wait for a claim that is in flight. The jobs of an abandoned claim lose an attempt and wait
  * for it to expire, which should happen only during an outage.
@@ -195,6 +198,8 @@ export class QueueWorkers<Job> {
     try {
       const claim = () => this.#claims.claim(count, this.#giveUp.signal, reserved?.place);
       const taken = await retry(this.#recipe.calls, claim, { signal: this.#stop.signal });
+      const late = taken.claims.filter(({ attempt }) => attempt >= ATTEMPTS_DEFAULT);
+      if (late.length > 0 && this.#settings.attemptsMax === undefined) await this.#findEndless(late, taken.claims);
       // A claim that has waited behind other calls would count as lost at the next timer, although it has just begun.
       if (taken.claims[0]?.hold.isFresh === false) await this.#confirm(taken.claims);
       return taken;
@@ -204,9 +209,28 @@ export class QueueWorkers<Job> {
     }
   }
 
+  /** Looks up which of the `late` jobs have a group. If that fails, all `claims` are left to expire. */
+  async #findEndless(late: Claim[], claims: Claim[]): Promise<void> {
+    const { calls, store } = this.#recipe;
+    const { signal } = this.#giveUp;
+    const lookUp = async (claim: Claim): Promise<void> => {
+      const read = () => store.get(`group/${claim.place}`, { signal });
+      claim.isEndless = (await retry(calls, read, { signal })) !== undefined;
+    };
+    await Promise.all(late.map(lookUp)).catch((error) => {
+      for (const { hold } of claims) hold.settle();
+      throw error;
+    });
+  }
+
+  /** Returns the job's last attempt. For an endless job, only the claims that it has lost in a row count. */
+  #lastAttempt({ isEndless, reported = 0 }: Claim): number {
+    return this.#settings.attemptsMax ?? ATTEMPTS_DEFAULT + (isEndless === true ? reported : 0);
+  }
+
   /** True if the job's earlier attempts were stored without `reported`, and so may be lost claims or failures. */
-  #lacksCount({ attempt, reported }: Claim): boolean {
-    return reported === undefined && attempt > 1 && attempt < this.#settings.attemptsMax;
+  #lacksCount(claim: Claim): boolean {
+    return claim.reported === undefined && claim.attempt > 1 && claim.attempt < this.#lastAttempt(claim);
   }
 
   /** Records that such jobs have lost one claim. The others go back with them, which keeps the order. */
@@ -224,9 +248,10 @@ export class QueueWorkers<Job> {
   }
 
   /** Before its last attempt, one lost claim makes a job a suspect. A job without attempts does not run at all. */
-  #isSuspect({ attempt, reported = 0 }: Claim): boolean {
-    const { attemptsMax } = this.#settings;
-    return attempt <= attemptsMax && attempt - 1 - reported >= (attempt === attemptsMax ? 1 : SUSPECT_LOSSES);
+  #isSuspect(claim: Claim): boolean {
+    const { attempt, reported = 0 } = claim;
+    const last = this.#lastAttempt(claim);
+    return attempt <= last && attempt - 1 - reported >= (attempt === last ? 1 : SUSPECT_LOSSES);
   }
 
   /** Starts the jobs among `claims` that are not suspects. The suspects go back, and get a turn if one is due. */
@@ -349,7 +374,7 @@ export class QueueWorkers<Job> {
    */
   async #attempt(claim: Claim): Promise<string | undefined> {
     const { id, attempt } = claim;
-    if (attempt > this.#settings.attemptsMax) {
+    if (attempt > this.#lastAttempt(claim)) {
       this.#settings.report(new SynodError('ERR_SYNOD_LOST', `The job ${show(id)} has failed: ${VANISHED}.`), {
         id,
         attempt,
@@ -405,14 +430,17 @@ export class QueueWorkers<Job> {
   }
 
   async #recordFailure(claim: Claim, error: string): Promise<void> {
-    const { place, id, isAuto, attempt, hold } = claim;
+    const { place, id, isAuto, isEndless = false, attempt, hold } = claim;
     const held = hold.heldKey.key;
-    const isLast = attempt >= this.#settings.attemptsMax;
+    const isLast = isEndless ? attempt > this.#lastAttempt(claim) : attempt >= this.#lastAttempt(claim);
     const delayMs = isLast ? 0 : Math.min(BACKOFF_MS * 2 ** (attempt - 1), BACKOFF_MS_MAX);
     const key = isLast ? this.#recipe.handle.keys.encode(`failed/${place}`) : this.#waitKey(place, delayMs);
     const operations = isLast
       ? [item.delete(held), item.put(key, json.encode({ id, isAuto, error }))]
-      : this.#requeue({ ...claim, reported: attempt }, delayMs);
+      : this.#requeue(
+          { ...claim, reported: attempt, error: isEndless ? error.slice(0, REPEATED_ERROR_CHARACTERS_MAX) : undefined },
+          delayMs,
+        );
     await this.#record(claim, operations).catch((refusal: SynodError) => {
       if (refusal.code !== 'ERR_SYNOD_STATE_FULL') throw refusal;
       // A full state has no space for a new value, but it still moves keys.
@@ -425,8 +453,8 @@ export class QueueWorkers<Job> {
     return delayMs === 0 ? key : parkedKey(PARKED_DELAYED, key);
   }
 
-  #requeue({ place, id, isAuto, reported, attempt, hold }: Claim, delayMs: number): Item[] {
-    const waiting = json.encode({ id, isAuto, reported, attempt } satisfies Waiting);
+  #requeue({ place, id, isAuto, reported, error, attempt, hold }: Claim, delayMs: number): Item[] {
+    const waiting = json.encode({ id, isAuto, reported, error, attempt } satisfies Waiting);
     return [item.delete(hold.heldKey.key), item.put(this.#waitKey(place, delayMs), waiting, delayMs)];
   }
 

@@ -50,12 +50,13 @@ import {
   KV_VERSION_LATEST,
   ONCE_HEADER_BYTES,
   ONCE_KEY,
+  PARKED_DELAYED,
   RANGE_KEYS,
   SIDECAR_PREFIX_BYTES,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
 } from './layout.ts';
-import { reservedKey } from './reserved-keys.ts';
+import { parkedKey, reservedKey } from './reserved-keys.ts';
 import { RESERVED_LEASE, RESERVED_PARKED } from './reserved-kinds.ts';
 import { sha256Prefix } from './sha256.ts';
 import { KV_DELETE, KV_GET } from './single-key.ts';
@@ -316,15 +317,19 @@ function mayItemGrow({ bytes, kind, isCheck, keyAt }: CommandCursor): boolean {
 const NOT_GROWING: readonly number[] = [ITEM_DELETE, ITEM_CLEAR, ITEM_TOUCH, ITEM_CLOCK, ITEM_CLAIM];
 /**
  * The records of leases, and the keys of locks, elections and schedules (`recipeKeys` in store/keyspace.ts).
- * There is only one per holder, waiter or schedule, and the job that frees memory may need them.
+ * There is only one per holder, waiter or schedule, and the job that frees memory may need them. A delayed job is put
+ * only in place of its claim, and a failure that is not recorded would count as a lost claim.
  */
 const EXEMPT_PREFIXES = [
   reservedKey(RESERVED_LEASE, 0),
-  ...['lock', 'election', 'schedule', 'schedule-done'].map((recipe) =>
-    Uint8Array.of(...ONCE_KEY.slice(0, -1), ...encoder.encode(`${recipe}\0`)),
-  ),
+  parkedKey(PARKED_DELAYED, recipePrefix('queue')),
+  ...['lock', 'election', 'schedule', 'schedule-done'].map(recipePrefix),
 ];
 const PARKED_PREFIX = reservedKey(RESERVED_PARKED, 0);
+
+function recipePrefix(recipe: string): Uint8Array {
+  return Uint8Array.of(...ONCE_KEY.slice(0, -1), ...encoder.encode(`${recipe}\0`));
+}
 
 function startsWith(bytes: Uint8Array, at: number, prefix: Uint8Array): boolean {
   for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false;

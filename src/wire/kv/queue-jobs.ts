@@ -9,6 +9,9 @@ import { parkedKey } from './reserved-keys.ts';
 /** The longest name of a queue or of another recipe. */
 export const NAME_CHARACTERS_MAX = 200;
 
+/** The default of `attemptsMax`. A job of a group is repeated beyond it, but its group then counts as stuck. */
+export const ATTEMPTS_DEFAULT = 10;
+
 /**
  * The first character of a job's key suffix if that suffix is derived from the shard's revision. Suffixes in the older
  * format begin with a timestamp. This letter sorts after all digits, so jobs in the older format run first.

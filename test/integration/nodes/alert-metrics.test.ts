@@ -28,6 +28,7 @@ const FAULTS: Record<string, [RegExp, string]> = {
   SynodMemoryFills: [/^synod_memory_used_bytes/, '1e15+0'],
   SynodMemoryFull: [/^synod_memory_full/, '1+0'],
   SynodSnapshotFails: [/^synod_\w+_snapshot_failed/, '1+0'],
+  SynodJobsStuck: [/^synod_\w+_stuck_groups/, '1+0'],
   SynodOverloaded: [/^synod_shard_refused_calls_total/, '0+100'],
   SynodSlow: [/^synod_calls_duration_seconds_bucket.*"(?:10|\+Inf)"/, '100+100'],
 };

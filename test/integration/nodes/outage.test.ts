@@ -145,6 +145,7 @@ const FAULTS: Record<string, [RegExp, string]> = {
   SynodSnapshotFails: [/^synod_shard_snapshot_failed/, '1+0'],
   SynodCertificateEnds: [/^synod_node_certificate_end_seconds/, '86400+0'],
   SynodRefusals: [/^synod_endpoint_refusals_total.*"token"/, '0+100'],
+  SynodJobsStuck: [/^synod_shard_stuck_groups/, '1+0'],
   SynodOverloaded: [/^synod_shard_refused_calls_total/, '0+100'],
   SynodSlow: [/^synod_calls_duration_seconds_bucket.*"(?:10|\+Inf)"/, '100+100'],
   SynodClockOff: [/^synod_node_clock_offset_seconds/, '4+0'],

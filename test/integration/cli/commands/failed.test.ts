@@ -4,8 +4,10 @@ import * as assert from 'uvu/assert';
 import { defineMachine, refusal } from '../../../../src/index.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
+import { queue } from '../../../../src/store/recipes/queue.ts';
 import { openTestCluster } from '../../../../src/testing/index.ts';
 import { runCli } from '../../../support/run-cli.ts';
+import { until } from '../../../support/until.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the machine has no types
 type Any = any;
@@ -86,13 +88,13 @@ test("a reader lists them with users' text escaped, and a writer retries or remo
   await db.propose('a\nn', { type: 'open' });
   assert.equal(await run('write', 'retry', rows[0][0]), {
     code: 0,
-    stdout: 'retried 1 timer and 0 messages\n',
+    stdout: 'retried 1 timer, 0 messages and 0 jobs\n',
     stderr: '',
   });
   await db.advance(1);
   assert.equal(await db.read('a\nn', null), [0]);
   assert.equal(JSON.parse((await run('write', 'remove', message.id, '--json')).stdout), {
-    removed: { timers: 0, messages: 1 },
+    removed: { timers: 0, messages: 1, jobs: 0 },
   });
   for (const id of [rows[0][0], message.id]) assert.is((await run('write', 'retry', id)).code, 5);
   assert.equal(await run('read', 'list'), { code: 0, stdout: '', stderr: '' });
@@ -107,29 +109,80 @@ test('--all covers every shard once, although they fail again, and keeps the ord
   await db.propose('bob', { type: 'open' });
   assert.equal(
     await run('write', 'retry', '--all', '--only', 'messages'),
-    success('retried 0 timers and 300 messages\n'),
+    success('retried 0 timers, 300 messages and 0 jobs\n'),
   );
   await db.delivered();
   assert.equal(await db.read('bob', null), [...Array(300).keys()]);
   for (const key of others) await fail(key, { count: 1 });
-  assert.equal(await run('write', 'retry', '--all'), success('retried 303 timers and 0 messages\n'));
+  assert.equal(await run('write', 'retry', '--all'), success('retried 303 timers, 0 messages and 0 jobs\n'));
   await db.advance(1);
-  assert.equal(await run('write', 'remove', '--all'), success('removed 303 timers and 0 messages\n'));
+  assert.equal(await run('write', 'remove', '--all'), success('removed 303 timers, 0 messages and 0 jobs\n'));
   assert.equal(await run('read', 'list'), success(''));
 });
 
-test('it needs exactly one of an id and --all, and a store-backed machine', async () => {
+test('it needs exactly one of an id and --all, and timers need a store-backed machine', async () => {
   await using served = await serve({});
   const cases: [string[], RegExp][] = [
     [['retry'], /either an id .* or --all/],
     [['remove', 'f'.repeat(32), '--all'], /either an id .* or --all/],
     [['retry', 'x\x1b'], /expected an id from synod failed list, got 'x\\u001b'/],
-    [['list'], /Only a machine with state: 'store'/],
+    [['list', '--only', 'timers'], /Only a machine with state: 'store'/],
   ];
   for (const [args, text] of cases) {
     const { code, stderr } = await served.run('write', ...args);
     assert.equal([code, text.test(stderr)], [2, true], stderr);
   }
+});
+
+test('jobs are listed, retried and removed without a machine, and only a stuck group is reported', async () => {
+  await using served = await serve({});
+  const { db, run } = served;
+  const stop = new AbortController();
+  const done: string[] = [];
+  const broken = new Set(['head', "it's", 'lone']);
+  function work({ value }: Any): void {
+    if (broken.has(value)) throw new Error('the archive\tis away');
+    done.push(value);
+  }
+  const [archive, mails] = [queue(db, 'archive: 1'), queue(db, 'mails', { attemptsMax: 1 })];
+  for (const id of ['head', 'next']) await archive.add(id, { id, group: 'ann' });
+  for (const id of ["it's", 'after']) await archive.add(id, { id, group: 'bob' });
+  await mails.add('lone', { id: 'lone' });
+  const workers = [archive, mails].map((jobs) => jobs.process(work, { signal: stop.signal, onError() {} }));
+  const stuck = (): number =>
+    db.status().shards.reduce((sum: number, { replicas }: Any) => sum + replicas[0].stuckGroups, 0);
+  const list = async (): Promise<string[]> => (await run('read', 'list')).stdout.trimEnd().split('\n').sort();
+  await until(async () => (await mails.status()).failed === 1);
+  assert.is(stuck(), 0);
+  await until(async () => {
+    await until(async () => (await archive.delayed()) === 2);
+    if (stuck() === 2) return true;
+    await db.advance(600_000);
+    return false;
+  });
+  assert.match(db.metrics(), /^synod_replica_stuck_groups\{.*\} 2$/m);
+  await until(async () => !(await list()).join().includes('not recorded'));
+  const rows = (await list()).map((line) => line.split('\t'));
+  assert.equal(
+    rows.map((row) => row.slice(0, 5)),
+    [
+      ['job:archive%3A%201:head', 'job', 'repeating', 'archive: 1', 'ann'],
+      ['job:archive%3A%201:it%27s', 'job', 'repeating', 'archive: 1', 'bob'],
+      ['job:mails:lone', 'job', 'failed', 'mails', ''],
+    ],
+  );
+  for (const row of rows) assert.equal([row.length, /the archive.+is away/.test(row[5])], [7, true], row.join());
+  assert.match((await run('write', 'remove', '--all')).stderr, 'Add --only jobs');
+  assert.is((await run('write', 'remove', 'job:archive%3A%201:next')).code, 5, 'it only waits for its group');
+  assert.is((await list()).length, 3);
+  await until(async () => (await archive.delayed()) === 2);
+  assert.equal(await run('write', 'remove', rows[1][0]), success('removed 0 timers, 0 messages and 1 job\n'));
+  broken.clear();
+  assert.equal(await run('write', 'retry', '--all'), success('retried 0 timers, 0 messages and 2 jobs\n'));
+  await until(() => done.length === 4 && stuck() === 0);
+  assert.equal(done.toSorted(), ['after', 'head', 'lone', 'next']);
+  stop.abort();
+  await Promise.all(workers);
 });
 
 test.run();

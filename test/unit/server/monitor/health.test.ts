@@ -212,7 +212,7 @@ test('every refusal in a handshake has a remedy, and an outdated member is told 
       reason,
     );
   }
-  assert.match(adviceFor('oldRelease'), /before 0\.13; upgrade every member to 0\.13 .* Upgrade the older node/);
+  assert.match(adviceFor('oldRelease'), /before 0\.14; upgrade every member to 0\.14 .* Upgrade the older node/);
   assert.match(adviceFor('shards'), 'the same shards setting');
 });
 

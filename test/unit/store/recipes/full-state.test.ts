@@ -3,17 +3,19 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KeyvSynod } from '../../../../src/adapters/keyv.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { LATEST_LEVEL } from '../../../../src/base/rules.ts';
 import { election, lock, queue, schedule } from '../../../../src/client/recipes/index.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
 import { mayGrow } from '../../../../src/wire/kv/encode.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
 
 const FULL = 'ERR_SYNOD_STATE_FULL';
 
-function fillable() {
-  const host = Object.assign(new KvCluster().process(), { isFull: false });
+function fillable(cluster = new KvCluster()) {
+  const host = Object.assign(cluster.process(), { isFull: false });
   const propose = host.propose.bind(host);
   host.propose = (key, command, options) =>
     host.isFull && mayGrow(command) ? Promise.reject(new SynodError(FULL, 'Full.')) : propose(key, command, options);
@@ -96,6 +98,27 @@ test('a job that fails while the state is full gives up its claim', async () => 
   };
   await jobs.process(work, { ttlMs: 600_000, signal: stop.signal });
   assert.equal(await jobs.status(), { waiting: 1, taken: 0, failed: 0 });
+});
+
+test('a job of a group is repeated beyond ten attempts while the state is full', async () => {
+  const cluster = new KvCluster().logRules(LATEST_LEVEL);
+  const host = fillable(cluster);
+  const [jobs, stop] = [queue<number>(host, 'jobs'), new AbortController()];
+  await jobs.add(1, { group: 'ann' });
+  host.isFull = true;
+  assert.is(await codeOf(jobs.add(2, { delayMs: 5 })), FULL);
+  function work({ attempt }: { attempt: number }): void {
+    if (attempt <= 25) throw new Error('away');
+    stop.abort();
+  }
+  const working = jobs.process(work, { ttlMs: 1e9, signal: stop.signal, onError() {} });
+  await until(async () => {
+    if ((await jobs.delayed()) > 0) cluster.advance(600_000);
+    return stop.signal.aborted || (await jobs.status()).failed > 0;
+  });
+  stop.abort();
+  await working;
+  assert.equal(await jobs.status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
 test.run();
