@@ -1,6 +1,5 @@
 /** Lists the values that callers of the store could read at the moment of a backup. */
-
-import { isStoreBacked } from '../api/machine-identity.ts';
+import { isStoreBacked, type MachineIdentity } from '../api/machine-identity.ts';
 import { fromWords } from '../base/bits.ts';
 import { RECORD_KEY } from '../resharding/build/record-merge.ts';
 import { calendar, endDateOf, endsWithLease, leaseOf, NO_EXPIRY } from '../wire/kv/expiry.ts';
@@ -17,7 +16,12 @@ import { type BackupRecord, type BackupShard, readShards } from './records.ts';
 const RESERVED = reservedKey(0, 0).subarray(0, -1);
 const LEASES = reservedKey(RESERVED_LEASE, 0);
 
-export type ExportedValue = Pick<BackupRecord, 'key' | 'value'>;
+type StoredValue = Pick<BackupRecord, 'key' | 'value'>;
+
+export interface ExportedValue extends StoredValue {
+  /** The machine that the value's shard runs, if it has one. */
+  machine: MachineIdentity | undefined;
+}
 
 /** What a backup holds beside the values of its store. */
 export interface Unexported {
@@ -31,17 +35,17 @@ export function* exportValues(reader: BackupReader, prefix: Uint8Array, rest: Un
   for (const shard of readShards(reader)) {
     const hasOwnState = shard.machine === undefined ? shard.store === undefined : !isStoreBacked(shard.machine);
     rest.hasMachineState ||= hasOwnState;
-    yield* valuesOf(shard, prefix, rest);
+    for (const { key, value } of valuesOf(shard, prefix, rest)) yield { key, value, machine: shard.machine };
   }
 }
 
-export function* valuesOf(shard: BackupShard, prefix: Uint8Array, rest: Unexported): Generator<ExportedValue> {
+export function* valuesOf(shard: BackupShard, prefix: Uint8Array, rest: Unexported): Generator<StoredValue> {
   const { logTimeMs, store, records } = shard;
   const offsetMs = store?.calendarOffset ?? 0;
   const isLive = (expiry: number): boolean =>
     expiry === NO_EXPIRY || endDateOf(expiry, offsetMs) > logTimeMs + offsetMs;
   // The records of leases sort after the values that end with them.
-  const leased: (ExportedValue & { lease: number })[] = [];
+  const leased: (StoredValue & { lease: number })[] = [];
   const packed = new PackedEntries();
   const leases = new Set<number>();
   for (const { key, value, expiry, words } of records) {

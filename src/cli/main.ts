@@ -5,8 +5,10 @@ import { collectGarbage } from '../platform/memory/gc-pressure.ts';
 import { dispatch } from './args/dispatch.ts';
 import { describeError, exitCodeOf } from './args/exit-codes.ts';
 import { COMMANDS } from './command-list.ts';
+import { requireWholeWrites } from './output/whole-writes.ts';
 
 const args = process.argv.slice(2);
+if (args[0] !== 'node') requireWholeWrites(process.stdout);
 
 // Ignore errors from a closed pipe or terminal, so that commands still clean up. A node's output is only its log, so
 // it keeps running after any error, such as a full disk.

@@ -1,15 +1,15 @@
 /** `synod export <file>` prints the values of a backup as lines of JSON. */
 import { isPartitionName } from '../../api/partitions.ts';
-import { type ExportedValue, exportValues, type Unexported } from '../../backup/export.ts';
+import { exportValues, type Unexported } from '../../backup/export.ts';
 import { describeMoment } from '../../backup/format.ts';
 import { BackupReader } from '../../backup/reader.ts';
 import { plural } from '../../base/plural.ts';
 import { printable } from '../../base/printable.ts';
-import { textOf } from '../args/bytes-input.ts';
 import { JSON_FLAG } from '../args/client-flags.ts';
 import type { Command } from '../args/dispatch.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, type Call, FlagError } from '../args/flags.ts';
+import { exportLineOf } from '../output/export-line.ts';
 import { printAll } from '../output/lines.ts';
 
 export const EXPORT: Command = {
@@ -17,6 +17,7 @@ export const EXPORT: Command = {
   summary: 'Prints the values of a backup as lines of JSON. If the file is -, reads the standard input.',
   details: [
     '- A line is {"key":…,"value":…}, with both as text. Bytes that are not UTF-8 go into keyBase64 or valueBase64 instead.',
+    "- A machine's value also has partition, routingKey and name, and decoded under the codecs json and structured. Except under json, its bytes are always in valueBase64.",
     "- It runs no machine, so the values are those of the backup's moment, which it prints to the standard error.",
     '- The values of a store-backed machine are included. Recipes, Redis databases, timers and a plain state are not.',
   ],
@@ -35,22 +36,25 @@ async function runExport({ values, words }: Call): Promise<number> {
   const prefix = prefixOf(partition, given);
   const reader = new BackupReader(words[0] ?? '');
   const rest: Unexported = { recipeKeys: 0, hasMachineState: false };
-  let count = 0;
-  async function* lines(): AsyncGenerator<string> {
-    for (const exported of exportValues(reader, Buffer.from(prefix), rest)) {
-      count += 1;
-      yield lineOf(exported);
-    }
-    console.error(`${plural(count, 'value')} from ${describeMoment(reader.head)}.`);
-    if (rest.hasMachineState) console.error("warning: The machine's own state is not in the store, and is left out.");
-    if (rest.recipeKeys > 0 && prefix === '')
-      console.error(`warning: The export leaves out ${plural(rest.recipeKeys, 'key')} of recipes and Redis databases.`);
-  }
+  let [count, undecoded] = [0, 0];
   try {
-    await printAll(lines(), (line) => line);
+    const isWhole = await printAll(exportValues(reader, Buffer.from(prefix), rest), (exported) => {
+      count += 1;
+      return exportLineOf(exported, () => undecoded++);
+    });
+    // main.ts tells a full disk from a reader that has seen enough.
+    if (!isWhole) return EXIT_OK;
   } finally {
     reader.close();
   }
+  console.error(`${plural(count, 'value')} from ${describeMoment(reader.head)}.`);
+  if (rest.hasMachineState) console.error("warning: The machine's own state is not in the store, and is left out.");
+  if (rest.recipeKeys > 0 && prefix === '')
+    console.error(`warning: The export leaves out ${plural(rest.recipeKeys, 'key')} of recipes and Redis databases.`);
+  if (undecoded > 0)
+    console.error(
+      `warning: The machine's codec cannot read ${plural(undecoded, 'value')}. Look for lines without "decoded".`,
+    );
   if (count > 0 || partition === undefined) return EXIT_OK;
   console.error(
     `synod: the backup has no values of the partition ${printable(partition)}. Check its spelling and its encoding.`,
@@ -68,12 +72,3 @@ function prefixOf(partition: string | undefined, prefix: string | undefined): st
   if (isPartitionName(partition)) return `{${partition}}`;
   throw new FlagError('--partition', "expected a partition's name without braces, as in acme");
 }
-
-function fieldOf(name: string, bytes: Uint8Array): object {
-  const text = textOf(bytes);
-  return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
-}
-
-/** The escapes of `printable` are those of JSON. */
-const lineOf = ({ key, value }: ExportedValue): string =>
-  `${printable(JSON.stringify({ ...fieldOf('key', key), ...fieldOf('value', value) }))}\n`;

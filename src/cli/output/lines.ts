@@ -28,18 +28,23 @@ const write = (text: string): Promise<boolean> =>
 export const print = (values: FlagValues, record: object, columns: Columns): Promise<boolean> =>
   write(lineOf(values, () => record, columns));
 
-/** Prints a line for each item, until they end or stdout is closed. */
-export async function printAll<Item>(items: AsyncIterable<Item>, toLine: (item: Item) => string): Promise<void> {
+/** Prints a line for each item, until they end or a write fails. Resolves with true if all were written. */
+export async function printAll<Item>(
+  items: AsyncIterable<Item> | Iterable<Item>,
+  toLine: (item: Item) => string,
+): Promise<boolean> {
   let piece = '';
+  let isWritten = true;
   try {
     for await (const item of items) {
       piece += toLine(item);
       if (piece.length < PIECE_LENGTH) continue;
-      const isWritten = await write(piece);
+      isWritten = await write(piece);
       piece = '';
       if (!isWritten) break;
     }
   } finally {
-    if (piece !== '') await write(piece);
+    if (piece !== '') isWritten = await write(piece);
   }
+  return isWritten;
 }

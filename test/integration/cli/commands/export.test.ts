@@ -1,11 +1,14 @@
 /** `synod export` as an operator meets it. */
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { queue } from '../../../../src/client/recipes/index.ts';
 import { bytes, kv, openCluster } from '../../../../src/index.ts';
+import { MachineModules } from '../../../support/machine-modules.ts';
 import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/commands/export');
@@ -70,6 +73,42 @@ test('a partition that the backup lacks is reported, but a prefix may select not
   assert.is((await run('file', '--partition', 'acme2')).code, 0);
   assert.is((await run('file', '--prefix', '{Acme}')).code, 0);
 });
+
+test("a machine's values are decoded with the codec that the backup names", async () => {
+  using modules = new MachineModules();
+  const machine = join(modules.root, 'machine.mjs');
+  writeFileSync(
+    machine,
+    `import { defineMachine, structured } from '${new URL('../../../../src/index.js', import.meta.url)}';
+    export default defineMachine({ state: 'store', codec: structured, apply: (state) => state.put('v', 1n), query() {} });`,
+  );
+  await using cluster = await modules.open(machine, { durability: 'memory' });
+  await cluster.propose('ann', null as never);
+  await cluster.backup(join(directory, 'machine'));
+  assert.equal(linesOf((await run('machine')).stdout), [
+    {
+      key: '{ann}v',
+      partition: null,
+      routingKey: 'ann',
+      name: 'v',
+      valueBase64: 'YgEAAAAx',
+      decoded: { $bigint: '1' },
+    },
+  ]);
+});
+
+if (process.platform === 'linux')
+  test('output that a full disk cuts short fails, and claims no count', () => {
+    const main = fileURLToPath(new URL('../../../../src/cli/main.js', import.meta.url));
+    // As on a full disk, the write that crosses the limit of 1 KiB is short.
+    const script = 'trap "" XFSZ; ulimit -f 1; exec "$@" export file >> out';
+    const [roomy, full] = [0, 1000].map((used) => {
+      writeFileSync(join(directory, 'out'), 'x'.repeat(used));
+      return spawnSync('bash', ['-c', script, '-', process.execPath, main], { cwd: directory, encoding: 'utf8' });
+    });
+    assert.equal([roomy.status, full.status], [0, 1]);
+    assert.match(full.stderr, /^synod: the output is incomplete: EFBIG.*\n$/);
+  });
 
 test('a damaged backup fails, and claims no count', async () => {
   const damaged = readFileSync(join(directory, 'file'));
