@@ -7,8 +7,9 @@ import { isTemporal } from '../../api/temporal.ts';
 import { SynodError } from '../../base/errors.ts';
 import { findJsonProblem } from '../../base/json-problems.ts';
 import { printableJson, printableLines } from '../../base/printable.ts';
+import { decodeText, NOT_TEXT } from '../../config/decode-text.ts';
 import { type TypedProtocol, typedProtocol, UNCHANGED } from '../../wire/typed-protocol.ts';
-import { jsonBytes, textOf } from './bytes-input.ts';
+import { jsonBytes } from './bytes-input.ts';
 
 const CODECS: Readonly<Record<'json' | 'structured', Codec<unknown>>> = { json, structured };
 const IN_FULL = { depth: null, maxArrayLength: null, maxStringLength: null };
@@ -27,8 +28,9 @@ export function protocolOf({ kind, isPartitioned }: MachineStatus): TypedProtoco
 }
 
 /** Encodes JSON text with a built-in codec. Throws ERR_SYNOD_VALUE, which calls the input `subject`. */
-export function encodeText(codec: keyof typeof CODECS, subject: string, input: Uint8Array): Uint8Array {
-  const text = textOf(input)?.trim() ?? '';
+export async function encodeText(codec: keyof typeof CODECS, subject: string, input: Uint8Array): Promise<Uint8Array> {
+  const text = (await decodeText(input))?.trim();
+  if (text === undefined) throw new SynodError('ERR_SYNOD_VALUE', `The ${subject} ${NOT_TEXT}.`);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -36,7 +38,7 @@ export function encodeText(codec: keyof typeof CODECS, subject: string, input: U
     const remedy = 'Put names and strings in double quotes, and the whole argument in single quotes.';
     throw new SynodError('ERR_SYNOD_VALUE', `The ${subject} is not JSON (${(cause as Error).message}). ${remedy}`);
   }
-  const problem = findJsonProblem(input, Number.POSITIVE_INFINITY);
+  const problem = findJsonProblem(Buffer.from(text), Number.POSITIVE_INFINITY);
   if (problem !== undefined) throw new SynodError('ERR_SYNOD_VALUE', `The ${subject} is invalid: ${problem}.`);
   return CODECS[codec].encode(value);
 }

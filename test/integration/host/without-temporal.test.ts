@@ -52,7 +52,14 @@ test('a bundled client needs the polyfill only for a Temporal value, and then na
   const contents = `import { structured } from '../../../src/client/index.js';
     console.log(structured.decode(structured.encode(1n)));
     structured.decode(Buffer.from('T\\x09\\0\\0\\0Instant 0'));`;
-  buildSync({ stdin: { contents, resolveDir: pathOf('.') }, outfile, bundle: true, platform: 'node', format: 'esm' });
+  buildSync({
+    stdin: { contents, resolveDir: pathOf('.') },
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    logLevel: 'error',
+  });
   const { stdout, stderr } = spawnSync(process.execPath, [LACKING, outfile], { encoding: 'utf8' });
   assert.is(stdout, '1n\n');
   assert.match(stderr, /SynodError.*Keep synod out of your bundle/);

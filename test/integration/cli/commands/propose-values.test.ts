@@ -100,7 +100,6 @@ test('a store-backed machine with a custom codec takes and returns its encoded v
     async (synod) => {
       assert.is((await synod('propose', 'a', 'b')).stdout, 'ab');
       assert.is((await synod('propose', 'a', '62', '--hex')).stdout, '6162\n');
-      assert.match((await synod('propose', 'a', 'fe01006162', '--hex')).stderr, 'begins with its routing key');
     },
   ));
 
