@@ -7,6 +7,7 @@ import { request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../api/cluster-identity.ts';
 import { socketLookup } from '../api/net/name-lookup.ts';
+import { ENCODED } from '../api/net/paths.ts';
 import { REFUSED_CERTIFICATE_HEADER } from '../api/net/refused-certificate.ts';
 import { ANSWERED, FAILED, RUNNING_TYPE, STILL_RUNNING } from '../api/running-query.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../base/errors.ts';
@@ -222,7 +223,7 @@ export class HttpClient {
         [CLUSTER_HEADER]: this.guard.header,
         [LEVEL_HEADER]: PROTOCOL_LEVEL,
         ...(method === 'POST' ? { 'content-type': BINARY, 'content-length': body?.length ?? 0 } : {}),
-        ...(path === '/read' && { accept: `${BINARY}, ${RUNNING_TYPE}` }),
+        ...(path === `${ENCODED}/read` && { accept: `${BINARY}, ${RUNNING_TYPE}` }),
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
         ...(upgrade && { connection: 'upgrade', upgrade: upgrade.protocol }),
       };
@@ -368,4 +369,11 @@ function noNodeAt(url: URL, why: string): SynodError {
     'ERR_SYNOD_UNREACHABLE',
     `No node answers at ${url.origin} (${why}). Check that the node is running and that this is its client.listen.`,
   );
+}
+
+/** Throws ERR_SYNOD_CONFIG if the node, which `name` describes, lacks this release's protocol. */
+export function checkLevel(level: number | undefined, name: string): void {
+  if (level !== undefined && level >= PROTOCOL_LEVEL) return;
+  const text = `${name} runs an earlier release of Synod than this client. Upgrade the nodes first.`;
+  throw new SynodError('ERR_SYNOD_CONFIG', text);
 }

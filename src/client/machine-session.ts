@@ -3,6 +3,7 @@
  * any process with the token can repeat a request at any node.
  */
 
+import { ENCODED } from '../api/net/paths.ts';
 import { checkOptionNames } from '../api/option-names.ts';
 import type { CallOptions, SessionOptions } from '../api/options.ts';
 import { OPTION_NAMES } from '../api/options.ts';
@@ -72,7 +73,9 @@ export async function openMachineSession(
     async propose(number, command, callOptions) {
       checkOptionNames('session.propose', callOptions, OPTION_NAMES.call);
       return call(command, callOptions, (bytes, rest, isEncoded) =>
-        post('/session/propose', { token, number, ...(isEncoded ? { encoded: 'true' } : keyOfValues) }, bytes, rest),
+        isEncoded
+          ? post(`${ENCODED}/session/propose`, { token, number }, bytes, rest)
+          : post('/session/propose', { token, number, ...keyOfValues }, bytes, rest),
       );
     },
     async close(callOptions) {

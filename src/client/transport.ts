@@ -8,11 +8,11 @@ import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClusterIdentity } from '../api/cluster-identity.ts';
 import type { Limits } from '../api/deadline.ts';
+import { ENCODED } from '../api/net/paths.ts';
 import type { Routing } from '../api/routing.ts';
 import type { MachineStatus } from '../api/status/status.ts';
 import { SynodError } from '../base/errors.ts';
 import { plural } from '../base/plural.ts';
-import { PROTOCOL_LEVEL } from '../base/rules.ts';
 import { refuseTooLarge } from '../wire/command-size.ts';
 import { OP_INDEX } from '../wire/kv/index-format.ts';
 import { KV_RUN, SIDECAR_PREFIX_BYTES } from '../wire/kv/layout.ts';
@@ -20,7 +20,7 @@ import { operationOf, WAITING } from '../wire/kv/message-commands.ts';
 import { startsWithMark } from '../wire/kv/sidecar-mark.ts';
 import { RUN_RECORDS_MAX, type RunMode, readRunReplies, UPGRADE_PROTOCOL } from '../wire/resp-runs.ts';
 import { TYPED_INDEX_PENDING } from '../wire/typed-protocol.ts';
-import { type HttpClient, NODE_SHARE } from './http-client.ts';
+import { checkLevel, type HttpClient, NODE_SHARE } from './http-client.ts';
 import { asNodeFailure, RespLink } from './link.ts';
 import { type Cancellation, DuplicateConnection, type PoolNode, type PoolRequest } from './node-pool.ts';
 import { type Outcome, RepeatableBatch, type RepeatableOptions, type Result } from './repeatable-batch.ts';
@@ -327,7 +327,8 @@ export class Transport {
   ): Promise<Result[]> {
     const isWrite = mode === 'write';
     const parameters = { key: target.key, shards: target.routing.shards, consistency: isWrite ? undefined : mode };
-    const request = { method: 'POST', kind: isWrite ? 'write' : 'read', path: isWrite ? '/propose' : '/read' } as const;
+    const path = ENCODED + (isWrite ? '/propose' : '/read');
+    const request = { method: 'POST', kind: isWrite ? 'write' : 'read', path } as const;
     const send = (body: Uint8Array, position: number): Promise<Result> =>
       this.#http
         .attempt(route.node, { ...request, parameters, body, timeoutMs, passesTimeout: true, position }, signal)
@@ -440,12 +441,12 @@ export class Transport {
       let cluster: ClusterIdentity | undefined;
       if (answer instanceof Uint8Array) {
         const { level, ...reported } = parseRouting(answer, node.url);
-        checkLevel(level, node.url);
+        checkLevel(level, node.url.origin);
         routing = reported;
       } else {
         link = new RespLink(answer, node.url.origin, () => this.#tryNewConnection(node));
         const hello = await link.hello(controller.signal);
-        checkLevel(hello.level, node.url);
+        checkLevel(hello.level, node.url.origin);
         ({ routing, machine, cluster, payloadBytesMax, node: id } = hello);
         await this.#refuseDuplicate(node, id);
       }
@@ -552,10 +553,4 @@ function reshardedError({ shards }: Routing): SynodError {
     'ERR_SYNOD_CROSS_SHARD',
     `The cluster now has ${plural(shards, 'shard')}. Nothing was done; call again.`,
   );
-}
-
-function checkLevel(level: number | undefined, { origin }: URL): void {
-  if (level !== undefined && level >= PROTOCOL_LEVEL) return;
-  const text = `${origin} runs an earlier release of Synod than this client. Upgrade the nodes first.`;
-  throw new SynodError('ERR_SYNOD_CONFIG', text);
 }

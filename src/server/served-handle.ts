@@ -16,9 +16,9 @@ export interface ServedHandle {
   status(): ServedStatus;
   /**
    * What the node knows about the running version of its machine. `gate` is set only if the machine was created with
-   * `defineMachine`.
+   * `defineMachine`. `isUpgrading` is true until the rules of this release begin in a cluster that had earlier ones.
    */
-  readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
+  readonly rollout?: { readonly gate: PayloadGate | undefined; readonly isUpgrading?: boolean } | undefined;
   /** Holds the ids by which clients know a node's cluster (storage/datadir/lineage.ts). */
   readonly peers?: {
     readonly members: { readonly lineage: readonly number[]; readonly restoredAt?: number | undefined };

@@ -38,7 +38,7 @@ export const BAD_QUERY_MUTATIONS: readonly Mutation[] = [
     'bad query: a remote subscription repeats it',
     REMOTE,
   ),
-  m('client/http-client', "path === '/read'", 'false', 'bad query: plain HTTP has no notices', THREADS),
+  m('client/http-client', '/read` && {', '/none` && {', 'bad query: plain HTTP has no notices', THREADS),
   m(BATCH, 'throw new NotReady(node.url);', 'throw stillRunning(node.url, 0);', 'a build demotes its node', REMOTE),
   m('client/transport', ', lacksIndex: this.#lacksIndex', '', 'a read stays at a building node', REMOTE),
   m('client/transport', " && this.machine?.kind !== 'raw'", '', 'a raw reply is taken for a build', REMOTE),

@@ -23,6 +23,7 @@ import type { ServedHandle } from '../served-handle.ts';
 import type { RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { matches, readPreconditions } from './preconditions.ts';
+import { idOf } from './request-id.ts';
 
 export const KV_PATH = '/kv/';
 
@@ -117,7 +118,7 @@ async function conditionsOf(
   call: CallOptions,
 ): Promise<{ if?: Expected<Uint8Array>; id?: string }[]> {
   const { match, noneMatch } = readPreconditions(request);
-  const id = String(request.headers['idempotency-key'] ?? '');
+  const id = idOf(request);
   const named = (attempt: number) => (id === '' ? {} : { id: attempt === 0 ? id : `${id}\n${attempt}` });
   if (noneMatch === '*') return match === undefined ? [{ if: 'absent', ...named(0) }] : [];
   // The checks have ids too, so that a repeat of a refused request is refused again.

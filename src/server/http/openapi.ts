@@ -22,11 +22,15 @@ const CONSISTENCY = {
   schema: { type: 'string', enum: ['linearizable', 'lease', 'session', 'stale'], default: 'linearizable' },
 };
 const MACHINE_VALUES = { ...text('machineValues', 'Include the values of a store-backed machine.'), schema: BOOLEAN };
-const REPEATED = header('Idempotency-Key', 'A unique name. For a day, a repeated request gets the first response.');
+const REPEATED = header(
+  'Idempotency-Key',
+  'A unique name in ASCII. For a day, a repeated request gets the first response.',
+);
 const TOKEN = text('token', 'The token of the session.', true);
-const ENCODED = {
-  ...text('encoded', "The body is in Synod's own format, and may name any key. Never set it for a user's body."),
-  schema: BOOLEAN,
+const SHARDS = number('shards', 'The shard count by which the caller has grouped its keys. Another count is refused.');
+const NUMBERED = {
+  ...text('number', 'The sequence number of the command, without gaps. A retry uses the same number.', true),
+  schema: { ...INTEGER, minimum: 1 },
 };
 const MATCH = header('If-Match', 'Entity tags of which the key must have one, or * if it must exist.');
 const NONE_MATCH = header('If-None-Match', 'Entity tags that the key must not have, or * if it must not exist.');
@@ -47,6 +51,11 @@ const GONE = failure('The session was closed or has expired. Unanswered commands
 const NOT_FOUND = failure('The key does not exist.');
 const PRECONDITION = failure('If-Match or If-None-Match does not hold.');
 const REUSED = failure('The Idempotency-Key was used for a different request. Nothing was changed.');
+const SESSION_REPLIES = {
+  200: bytes("The machine's reply."),
+  409: failure('It was applied, but this node lacks the reply.'),
+  410: GONE,
+};
 const etag = { headers: { ETag: { description: 'The revision, in quotes.', schema: STRING } } };
 const BODY = { required: true, content: { 'application/octet-stream': { schema: BINARY } } };
 const FAILED = {
@@ -166,7 +175,7 @@ export const OPENAPI = {
       ),
     }),
     '/openapi.json': get('getOpenApi', 'Read this description', [], { 200: json('The description.', ANY_OBJECT) }),
-    '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT, ENCODED, REPEATED], {
+    '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT, REPEATED], {
       200: bytes("The machine's reply."),
       422: REUSED,
     }),
@@ -185,23 +194,42 @@ export const OPENAPI = {
       'Apply a command once, even if it is retried at other nodes',
       [
         TOKEN,
-        {
-          ...text('number', 'The sequence number of the command, without gaps. A retry uses the same number.', true),
-          schema: { ...INTEGER, minimum: 1 },
-        },
+        NUMBERED,
         TIMEOUT,
         text('key', 'The routing key, in the shard of the session. A store-backed machine requires it.'),
-        ENCODED,
       ],
-      { 200: bytes("The machine's reply."), 409: failure('It was applied, but this node lacks the reply.'), 410: GONE },
+      SESSION_REPLIES,
     ),
     '/session/close': post('closeSession', 'Close a session', [TOKEN, TIMEOUT], {
       202: json('The session is closing or already closed.', object({ closing: BOOLEAN })),
     }),
-    '/read': post('read', 'Run a query', [ROUTED, CONSISTENCY, TIMEOUT, ENCODED], {
+    '/read': post('read', 'Run a query', [ROUTED, CONSISTENCY, TIMEOUT], {
       200: bytes("The machine's reply."),
       422: failure('The machine refused the query.'),
     }),
+    '/encoded/propose': post(
+      'proposeEncoded',
+      "Apply a command in Synod's own format, which may name any key",
+      [ROUTED, SHARDS, TIMEOUT, REPEATED],
+      {
+        200: bytes("The machine's reply."),
+        422: REUSED,
+      },
+    ),
+    '/encoded/session/propose': post(
+      'proposeEncodedInSession',
+      "Apply a session's command in Synod's own format",
+      [TOKEN, NUMBERED, TIMEOUT],
+      SESSION_REPLIES,
+    ),
+    '/encoded/read': post(
+      'readEncoded',
+      "Run a query in Synod's own format, which may name any key",
+      [ROUTED, SHARDS, CONSISTENCY, TIMEOUT],
+      {
+        200: bytes("The machine's reply."),
+      },
+    ),
     '/transfer': post(
       'transferLeadership',
       'Transfer the leadership of a shard',

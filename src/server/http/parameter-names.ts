@@ -22,8 +22,12 @@ const KNOWN = new Map(
  */
 const GENERAL = new Set(['timeout', 'consistency', 'token']);
 const OF_ANY_ROUTE = new Set([...KNOWN.values()].flat()).difference(GENERAL);
-/** A remote client sends the shard count by which it has routed a call. */
-const INTERNAL = 'shards';
+/** Clients of 0.14 mark their bodies with these (bodies.ts). */
+const MARKS: Readonly<Record<string, readonly string[]>> = {
+  '/propose': ['shards', 'encoded'],
+  '/read': ['shards', 'encoded'],
+  '/session/propose': ['encoded'],
+};
 const NAMES_CHECKED_MAX = 16;
 const NAME_SHOWN_MAX = 100;
 
@@ -35,8 +39,7 @@ export function checkParameterNames({ parameters, request }: HttpExchange, path:
   if (known === undefined) return;
   const repeated = known.find((name) => parameters.getAll(name).length > 1);
   if (repeated !== undefined) throw new HttpError(400, `The parameter ${repeated} is repeated. Pass it once.`);
-  const isRouted = path === '/propose' || path === '/read';
-  const unknown = [...parameters.keys()].filter((name) => !known.includes(name) && !(isRouted && name === INTERNAL));
+  const unknown = [...parameters.keys()].filter((name) => !known.includes(name) && !MARKS[path]?.includes(name));
   for (const name of unknown.slice(0, NAMES_CHECKED_MAX)) {
     if (name.length < 3) continue;
     const near = suggestName(name, known) ?? known.find((one) => one === `${name}Ms`);

@@ -18,6 +18,7 @@ import { freePorts } from '../../support/node-process.ts';
 import { exchange, pipeline } from '../../support/redis-endpoint.ts';
 import { until } from '../../support/until.ts';
 import { THIS_CHECKOUT } from './concurrent-stage.ts';
+import { callEncoded } from './encoded-call.ts';
 import { DIVERGENCE, loadRelease, type ReleaseApi } from './release-api.ts';
 import { machineFor } from './rolling-upgrade-machine.ts';
 import type { Kind } from './stored-orders.ts';
@@ -79,7 +80,7 @@ class MixedNodes implements AsyncDisposable {
 
   async proposeRaw(id: number, key: string, command: Uint8Array): Promise<void> {
     const client = new HttpClient({ urls: [new URL(this.urlOf(id))], timeoutMs: TIMEOUT_MS, tls: {} });
-    await client.post('/propose', { key, shards: SHARDS }, this.#marked(command)).finally(() => client.close());
+    await callEncoded(client, '/propose', { key, shards: SHARDS }, this.#marked(command)).finally(() => client.close());
   }
 
   /** Asks one replica, without anything that could raise its store. */

@@ -23,6 +23,7 @@ import { FaultProxy } from '../../support/fault-proxy.ts';
 import type { Form } from '../../support/habits-13.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
+import { callEncoded } from './encoded-call.ts';
 import { DIVERGENCE, latestRulesOf, type ReleaseApi, THIS_RELEASE } from './release-api.ts';
 import { machineFor, startMachineLoad } from './rolling-upgrade-machine.ts';
 import { MixedRecipes } from './rolling-upgrade-recipes.ts';
@@ -225,9 +226,12 @@ class Load {
     const client = new HttpClient({ urls: mine, timeoutMs: TIMEOUT_MS, tls: {}, connections: 1 });
     for (let n = 0; !this.#isOver;) {
       const key = `${writer}-${n}`;
-      const reply = await client
-        .post('/propose', { key, shards: SHARDS, timeout: TIMEOUT_MS }, Buffer.concat([this.#mark, kv.put(key, key)]))
-        .catch(() => undefined);
+      const reply = await callEncoded(
+        client,
+        '/propose',
+        { key, shards: SHARDS, timeout: TIMEOUT_MS },
+        Buffer.concat([this.#mark, kv.put(key, key)]),
+      ).catch(() => undefined);
       if (reply === undefined) continue;
       const now = performance.now();
       this.silentMs = Math.max(this.silentMs, now - this.#lastMs);
@@ -251,7 +255,7 @@ async function missingAt(url: URL, keys: readonly string[], mark: Uint8Array): P
   const read = async (): Promise<void> => {
     for (let key = keys[next++]; key !== undefined; key = keys[next++]) {
       const { value } = kv.decodeReply(
-        await client.query('/read', { key, shards: SHARDS }, Buffer.concat([mark, kv.get(key)])),
+        await callEncoded(client, '/read', { key, shards: SHARDS }, Buffer.concat([mark, kv.get(key)])),
       );
       if (new TextDecoder().decode(value) !== key) missing.push(`${key} at ${url.host}`);
     }

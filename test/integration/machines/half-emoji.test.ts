@@ -63,7 +63,7 @@ for (const [kind, machine] of Object.entries(MACHINES))
 
     const post = async (key: string, body: Uint8Array = bytes): Promise<number> =>
       (
-        await fetch(`${server.url}/propose?key=${key}&encoded=${body !== bytes}`, {
+        await fetch(`${server.url}${body === bytes ? '' : '/encoded'}/propose?key=${key}`, {
           method: 'POST',
           headers: { 'content-type': 'application/octet-stream' },
           body: new Uint8Array(body),

@@ -168,7 +168,7 @@ test('the endpoint applies the command schema once, for typed clients, sessions 
   await using loaded = openClient({ url, timeoutMs: 0, machine: (await import(machine)).default as Cents });
   const session = await typeOnly.machineSession({ key: 't' });
   const post = (key: string, body: string | Uint8Array<ArrayBuffer>) =>
-    fetch(`${url}/propose?key=${key}&encoded=${typeof body !== 'string'}`, {
+    fetch(`${url}${typeof body === 'string' ? '' : '/encoded'}/propose?key=${key}`, {
       method: 'POST',
       body,
       headers: { 'content-type': 'application/octet-stream' },

@@ -37,7 +37,7 @@ async function open(shards: number, kind: (typeof CALLERS)[number] = 'cluster', 
   const caller: Any =
     kind === 'cluster' ? db : kind === 'port' ? await openPort(db.port()) : openClient({ url, timeoutMs: timeout });
   const post = (key: string, body: string | Uint8Array, id = '') =>
-    fetch(`${url}/propose?key=${encodeURIComponent(key)}&encoded=${typeof body !== 'string'}`, {
+    fetch(`${url}${typeof body === 'string' ? '' : '/encoded'}/propose?key=${encodeURIComponent(key)}`, {
       ...{ method: 'POST', body: body as string },
       headers: { 'content-type': 'application/octet-stream', 'idempotency-key': id },
     });

@@ -38,7 +38,7 @@ for (const kind of ['port', 'resp', 'http'])
     const { url } = server;
     await using caller: Any = kind === 'port' ? await openPort(db.port()) : openClient({ url, timeoutMs: timeout });
     const post = (key: string, body: string | Uint8Array, id = '') =>
-      fetch(`${url}/propose?key=${encodeURIComponent(key)}&encoded=${typeof body !== 'string'}`, {
+      fetch(`${url}${typeof body === 'string' ? '' : '/encoded'}/propose?key=${encodeURIComponent(key)}`, {
         ...{ method: 'POST', body: body as string },
         headers: { 'content-type': 'application/octet-stream', 'idempotency-key': id },
       });

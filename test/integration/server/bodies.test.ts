@@ -86,8 +86,32 @@ for (const [name, [key, other, fields]] of Object.entries(STATES))
     }
     assert.is(await kv(db).get('a'), undefined);
     const target = `/propose?key=${encodeURIComponent(key)}`;
-    for (const mark of ['&encoded=true', '&shards=1'])
-      assert.is(latin1(await node.post(target + mark, keyed(other, one, true))), '\0ann\x01');
+    const read = target.replace('propose', 'read');
+    async function inSession(body: Uint8Array, prefix: string, more: string): Promise<Uint8Array | string> {
+      const { token } = await node.client.machineSession({ key });
+      return node.post(`${prefix}/session/propose?token=${token}&number=1${more}`, body);
+    }
+    for (const path of [target, read])
+      assert.is(latin1(await node.post(`/encoded${path}&shards=1`, keyed(other, one, true))), '\0ann\x01');
+    assert.is(latin1(await inSession(keyed(other, one, true), '/encoded', '')), '\0ann\x01');
+
+    const entrancesOf014: Entrance[] = [
+      ...[target, read].flatMap((path) =>
+        ['&encoded=true', '&shards=1'].map(
+          (mark) => (body: Uint8Array) => node.post(path + mark, body, { 'synod-level': '6' }),
+        ),
+      ),
+      (body) => inSession(body, '', `&encoded=true&key=${encodeURIComponent(key)}`),
+    ];
+    for (const entrance of entrancesOf014) {
+      assert.is(latin1(await entrance(keyed(key, one, true))), '\0bob\x01');
+      for (const value of [...values, marked(kv.delete(key)), marked(kv.get(key))])
+        assert.match(latin1(await entrance(value)), 'Upgrade a client or command line');
+    }
+    assert.is(latin1(await inSession(keyed(key, one, true), '', '&encoded=true')), '\0bob\x01');
+    assert.match(latin1(await inSession(marked(kv.put('a', 'x')), '', '&encoded=true')), 'Upgrade a client');
+    Object.defineProperty(db.inBytes.rollout, 'isUpgrading', { value: true });
+    for (const entrance of entrancesOf014) assert.is(latin1(await entrance(keyed(other, one, true))), '\0ann\x01');
   });
 
 for (const [name, codec] of Object.entries({ json, 'json.of': ANY_JSON }))

@@ -1,8 +1,11 @@
 /** `POST /propose` applies a command once per `Idempotency-Key`, for every kind of machine. */
 
+import { once } from 'node:events';
+import { request } from 'node:http';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, kv } from '../../../src/index.ts';
+import { openTestCluster } from '../../../src/testing/index.ts';
 import { openEndpoint } from '../../support/http-endpoint.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 
@@ -58,6 +61,29 @@ test('a kv command is applied once', async () => {
     assert.equal(counts, [1, 1, 2]);
     assert.is((await post(kv.increment('ann', 5), 'a'))[0], 422);
   });
+});
+
+test('an id is ASCII, and equal headers count as one', async () => {
+  await using cluster = await openTestCluster({ shards: 1, timeoutMs: 60_000 });
+  const listen = { host: '127.0.0.1', port: 0 };
+  const server = await openEndpoint({ target: cluster as never, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
+  await using _ = { [Symbol.asyncDispose]: () => server.close(10) };
+  for (const [method, path, body] of [
+    ['POST', '/propose?key=n', kv.put('n', 'x')],
+    ['PUT', '/kv/a', 'x'],
+  ] as const) {
+    async function send(...ids: string[]): Promise<unknown[]> {
+      const headers = { 'content-type': 'application/octet-stream', 'idempotency-key': ids };
+      const [response] = await once(request(server.url + path, { method, headers }).end(Buffer.from(body)), 'response');
+      return [response.statusCode, response.headers.etag, Buffer.concat(await response.toArray()).toString('latin1')];
+    }
+    const id = '"order, 1~"';
+    const first = await send(id);
+    assert.equal([first[0], await send(id, id), await send('', id)], [200, first, first]);
+    assert.not.equal(await send(''), await send(''));
+    assert.match(String(await send(id, 'other')), /^400,.*two different/);
+    for (const bytes of ['m\xfcller', 'm\xc3\xbcller']) assert.match(String(await send(bytes)), /^400,.*not ASCII/);
+  }
 });
 
 test.run();

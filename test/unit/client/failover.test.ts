@@ -157,7 +157,7 @@ test('the path prefix of a URL is kept, and a token is trimmed', async () => {
   for (const prefix of ['/staging', '/staging/']) {
     await using client = openClient({ url: url + prefix, token: 'secret\n' });
     const echo = Buffer.from(await client.read('k', new Uint8Array(1))).toString();
-    assert.match(echo, /^\/staging\/read\?key=0&.*timeout=\d+ Bearer secret$/);
+    assert.match(echo, /^\/staging\/encoded\/read\?key=0&.*timeout=\d+ Bearer secret$/);
   }
 });
 
@@ -363,7 +363,7 @@ test('a command that waits for the new shard count is not sent if its key has le
   });
   await using client = openClient({ url, timeoutMs: 60_000 });
   await codeOf(kv(client).get('a'));
-  assert.equal([await code, posted], ['ERR_SYNOD_CROSS_SHARD', ['/read', '/read']]);
+  assert.equal([await code, posted], ['ERR_SYNOD_CROSS_SHARD', ['/encoded/read', '/encoded/read']]);
 });
 
 test('a write that was refused under another shard count is sent again after the count has returned', async () => {
@@ -378,7 +378,7 @@ test('a write that was refused under another shard count is sent again after the
     else if (Number(searchParams.get('shards')) !== routing.shards) {
       refusals += 1;
       response.writeHead(400, { 'content-type': 'application/json' }).end(JSON.stringify({ error }));
-    } else if (pathname === '/propose' && searchParams.get('key') === slowKey) held.push(() => response.end());
+    } else if (pathname === '/encoded/propose' && searchParams.get('key') === slowKey) held.push(() => response.end());
     else response.end('done');
   });
   await using client = openClient({ url, timeoutMs: 60_000 });

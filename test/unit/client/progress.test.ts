@@ -115,7 +115,7 @@ test("over plain HTTP, a subscription's query does not wait for the status, whic
   };
   await service.settle(callQuery(service.client, 'k', toFollowQuery(plain(0)), BYTES_RECEIVER));
   await service.settle(service.client.read('k', plain(0)));
-  assert.equal(paths, ['/read', '/status', '/read']);
+  assert.equal(paths, ['/encoded/read', '/status', '/encoded/read']);
 });
 
 test('answers to earlier requests show progress, even if the node sends no notices', async () => {

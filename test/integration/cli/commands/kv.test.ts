@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { PROTOCOL_LEVEL } from '../../../../src/base/rules.ts';
 import { createMachine } from '../../../../src/machine/kv/machine.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { kv } from '../../../../src/wire/kv/single-key.ts';
@@ -118,19 +119,23 @@ test("the commands reach the store beside a user's machine, and never that machi
 
 test("a write that gets a proxy's 504 is sent once and exits with 4, and a read exits with 3", async () => {
   const posts: string[] = [];
+  let level = PROTOCOL_LEVEL;
   const proxy = createServer(({ method, url = '' }, response) => {
     if (method === 'POST') posts.push(url.split('?')[0]);
     if (method === 'POST') response.writeHead(504).end('<h1>504</h1>');
-    else response.end('{"shards":1}');
+    else response.end(JSON.stringify({ shards: 1, level }));
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/staging/`;
   const codes: unknown[] = [];
   for (const line of ['put k v', 'increment n', 'get k'])
     codes.push((await runCli([...line.split(' '), '--url', url])).code);
+  level -= 1;
+  const early = await runCli(['put', 'k', 'v', '--url', url]);
   proxy.close().closeAllConnections();
   assert.equal(codes, [4, 4, 3]);
-  assert.equal(posts, ['/staging/propose', '/staging/propose', '/staging/read']);
+  assert.match(early.stderr, 'Upgrade the nodes first');
+  assert.equal(posts, ['/staging/encoded/propose', '/staging/encoded/propose', '/staging/encoded/read']);
 });
 
 test('each command has help and requires a key', async () => {

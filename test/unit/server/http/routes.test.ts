@@ -28,7 +28,7 @@ test('routes that change state require a POST with a content type that web pages
     assert.is(
       method,
       ['/propose', '/read', '/transfer', '/snapshot', '/backup', '/members'].includes(path) ||
-        /^\/(session|partition)/.test(path)
+        /^\/(session|partition|encoded)/.test(path)
         ? 'POST'
         : 'GET',
       path,
