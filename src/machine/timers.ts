@@ -100,6 +100,15 @@ function readTimes(port: KvPort | undefined, logTimeMs: number): number {
   return length / TIME_BYTES;
 }
 
+/** Returns the length of a timer's value, or -1 if it is not set. It changes no state. */
+export function timerValueLength(port: KvPort, route: Uint8Array, name: Uint8Array, logTimeMs: number): number {
+  setName(route, name);
+  if (readTimes(port, logTimeMs) <= 0) return -1;
+  setDueTime(times[0]);
+  // Neither is found between the end of the parked key and its renaming.
+  return Math.max(port.read(parked, logTimeMs), port.read(due, logTimeMs), 0);
+}
+
 /** What a machine needs of its shard's timers. */
 export type TimerWriter = Pick<Timers, 'change'>;
 

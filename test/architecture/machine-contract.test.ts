@@ -15,7 +15,7 @@ const ADVICE =
 /** The members of each interface, including those of its nested object types. */
 const MEMBERS: Readonly<Record<string, string>> = {
   HostedMachine: 'apply applyBatch? useLatestStore useOneClock? beginRun? endRun? window? user store setCalendar',
-  HostedCommand: 'calendarMs? allowsRequests? rules takesSteps? steps?',
+  HostedCommand: 'calendarMs? allowsRequests? rules takesSteps? steps? fullness?',
   HostedReply: 'digestedLength? writesDigest? isRetryable?',
   HostedOptions: 'shards?',
   HostedBatch: 'rules',

@@ -95,7 +95,7 @@ export const ATOMIC_MUTATIONS: readonly Mutation[] = [
   ),
   m(MACHINE, 'reply.isRetryable = true;', '', 'atomic call: an early one uses up its id', ATOMIC),
   m(GATE, 'this.#admitOne(entry, isCommand, to)', 'entry', 'atomic call: remote entries bypass the schema', ATOMIC),
-  m(GATE, '.some(mayGrow)', '.every(mayGrow)', 'atomic call: one entry lets the others grow a full state', ATOMIC),
+  m(GATE, 'answers.every(', 'answers.some(', 'atomic call: one entry lets the others grow a full state', ATOMIC),
   m(MACHINE, 'allowsTransactions(command.rules)', 'true', 'atomic call: it is applied before its level', ATOMIC),
   m(
     ROLLOUT,
