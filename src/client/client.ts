@@ -34,6 +34,7 @@ import { noteContext } from '../store/handle-context.ts';
 import { type ByteHost, KvCalls } from '../store/kv-calls.ts';
 import { canReroute, checkReroute, kvPart } from '../store/rerouting.ts';
 import { payloadOfValue } from '../wire/caller-value.ts';
+import { isRepetition, lookupOf } from '../wire/kv/id-lookup.ts';
 import { KV_RUN, SIDECAR_PREFIX_BYTES } from '../wire/kv/layout.ts';
 import { isRequest, REQUEST_HEADER_BYTES, withoutId } from '../wire/kv/request.ts';
 import { keyOfKvCommand } from '../wire/kv/single-key.ts';
@@ -334,7 +335,10 @@ export class Client implements ByteHost, AsyncDisposable {
   readonly #settle = (batch: Batch, i: number, result: Result): void => {
     const isWrite = batch.mode === 'write';
     const isStale = this.#transport.routing === undefined || this.#transport.generation !== batch.target.generation;
-    if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD' || !isStale) batch.settle(i, result);
+    if (isWrite && !(result instanceof Uint8Array) && result.code === 'ERR_SYNOD_STATE_FULL')
+      this.#refuse(batch, i, result);
+    else if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD' || !isStale)
+      batch.settle(i, result);
     else {
       const reroute = (): void => this.#reroute(result, batch, i);
       if (isWrite) this.#order.delay(batch, reroute, (error) => batch.settle(i, error as SynodError), batch.serials[i]);
@@ -342,6 +346,22 @@ export class Client implements ByteHost, AsyncDisposable {
     }
     if (isWrite) this.#order.end();
   };
+
+  /** A full state refuses a whole run for one new write, so a write of the store that has an id may yet be a repetition. */
+  #refuse(batch: Batch, i: number, refusal: SynodError): void {
+    const lookup = batch.delivery === 'run' ? lookupOf(batch.payloads[i], false) : undefined;
+    if (lookup === undefined) {
+      batch.settle(i, refusal);
+      return;
+    }
+    const receiver: Receiver<undefined> = {
+      reply: (_, bytes, at, length) =>
+        batch.settle(i, isRepetition(bytes, at) ? bytes.subarray(at, at + length) : refusal),
+      fail: (_, error) => batch.settle(i, error as SynodError),
+    };
+    const options = { ...optionsWithin(batch), consistency: 'linearizable' } as const;
+    this.#enqueue(batch.keys[i], withMark(batch.target, lookup), 'query', receiver, undefined, options);
+  }
 
   /**
    * If a call was rejected because the cluster's shard count has changed, sends the call again to the key's new shard.

@@ -8,7 +8,7 @@
  */
 import { roomForState } from '../platform/address-space.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../rings/memory-gauge.ts';
-import { describeFull, describeUse, REMEDY } from './calls/state-full.ts';
+import { describeFull, describeNear } from './calls/state-full.ts';
 
 const CHECK_MS = 1000;
 const ADDRESS_SPACE_CHECK_MS = 100;
@@ -25,8 +25,9 @@ export interface MemoryLimitPorts {
   others(): readonly number[];
   send(nodeId: number, message: LimitsMessage): void;
   warn(text: string): void;
-  /** True if some shard rejects commands that may grow the state. */
-  isFull(): boolean;
+  shards: number;
+  /** Whether some shard rejects commands that may grow the state, and the most that the state can hold. */
+  state: { readonly isFull: boolean; readonly capacityBytes: number };
 }
 
 export interface LimitsMessage {
@@ -109,10 +110,11 @@ export class MemoryLimit {
       for (const id of this.#ports.others()) if (this.#listeners.has(id)) this.announce(id);
     this.#adoptSmallest();
     const gauge = this.#gauge;
-    const share = gauge.limitBytes === 0 ? 0 : gauge.usedBytes / gauge.limitBytes;
-    if (this.#ports.isFull()) this.onFull();
+    const { isFull, capacityBytes } = this.#ports.state;
+    const share = capacityBytes === 0 ? 0 : gauge.usedBytes / capacityBytes;
+    if (isFull) this.onFull();
     else if (share >= WARN_SHARE && this.#warned === 'nothing') {
-      this.#ports.warn(`${describeUse(gauge)} At the limit, commands that may grow it are rejected. ${REMEDY}`);
+      this.#ports.warn(describeNear(gauge, capacityBytes, this.#ports.shards));
       this.#warned = 'near';
     } else if (share < CALM_SHARE) this.#warned = 'nothing';
   }

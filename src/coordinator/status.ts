@@ -123,8 +123,8 @@ export function describeLinks({ nodeIds, hosted }: Topology, linkStatus: SharedA
   );
 }
 
-function describeMemory({ memory: { usedBytes, limitBytes, budgetBytes }, isFull }: Router): MemoryStatus {
-  return { usedBytes, limitBytes, budgetBytes, isFull };
+function describeMemory({ memory: { usedBytes, budgetBytes }, capacityBytes, isFull }: Router): MemoryStatus {
+  return { usedBytes, limitBytes: capacityBytes, budgetBytes, isFull };
 }
 
 function describeWorkers({ topology, router, slots }: StatusParts, shards: number): WorkerStatus[] {

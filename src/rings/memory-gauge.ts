@@ -46,6 +46,8 @@ const SMALL_SHARE = 1 / 16;
 const SMALL_STORE_BYTES = 1 << 16;
 /** Commands in flight take a state slightly past its limit. With its indexes, it must be full again after a restart. */
 const FULL_SHARE = 33 / 32;
+/** The records of ids may take a full state this far past its limit. It must stay below FULL_SHARE. */
+export const ID_RESERVE_SHARE = 1 / 64;
 /** A measurement of the resident memory is used for this long. */
 const RESIDENT_MS = 5;
 
@@ -89,6 +91,13 @@ export class MemoryGauge {
     const words = this.#words;
     const limit = words[CLIENT_MEMORY_LIMIT_WORD];
     return limit > 0 && this.#reaches(Math.ceil((1 + FREED_SLACK) * limit) - words[CLIENT_MEMORY_FREED_WORD]);
+  }
+
+  /** True if the state is beyond the limit of `isFull` or of `isSpent` by the reserve for ids. */
+  get isOverdrawn(): boolean {
+    const limit = this.#words[CLIENT_MEMORY_LIMIT_WORD];
+    const slack = Math.min(0, FREED_SLACK * limit - this.#words[CLIENT_MEMORY_FREED_WORD]);
+    return limit > 0 && this.#reaches(Math.ceil((1 + ID_RESERVE_SHARE) * limit + slack));
   }
 
   /** True if a store of this size may grow although memory `isSpent`. The process has `stores` of them. */

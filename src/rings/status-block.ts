@@ -5,6 +5,7 @@
  * @hot
  */
 import { assert } from '../base/assert.ts';
+import { MEMORY_PERCENT_MAX } from '../base/limits.ts';
 import { readUtf8 } from '../base/utf8.ts';
 import { loadNumber, storeNumber } from './counters.ts';
 import { KEY_MARKS_BYTES, KeyMarks } from './key-marks.ts';
@@ -19,6 +20,7 @@ import {
   ROLE_REMOVED,
   ROLE_STARTING,
   ROLE_STOPPED,
+  SHARE_UNITS,
   SNAPSHOT_FIGURES,
   SNAPSHOT_WATERMARK,
   STATUS_APPLIED_WORD,
@@ -54,6 +56,7 @@ import {
   STATUS_LOG_BYTES_WORD,
   STATUS_LOG_KEPT_WORD,
   STATUS_LOG_STATE_WORD,
+  STATUS_MEMORY_SHARE_WORD,
   STATUS_MESSAGE_US_WORD,
   STATUS_MESSAGES_FAILED_WORD,
   STATUS_MESSAGES_LOST_WORD,
@@ -70,7 +73,6 @@ import {
   STATUS_SHRUNK_WORD,
   STATUS_SNAPSHOT_NEED_WORD,
   STATUS_SNAPSHOT_WORD,
-  STATUS_STATE_FULL_WORD,
   STATUS_STORE_BYTES_WORD,
   STATUS_STORED_WORD,
   STATUS_STUCK_GROUPS_WORD,
@@ -78,6 +80,8 @@ import {
   STATUS_WATCHED_WORD,
   STATUS_WORDS,
 } from './layout.ts';
+
+const FULL_UNITS = (MEMORY_PERCENT_MAX * SHARE_UNITS) / 100;
 
 /** `hasMarks` turns read grants on, and appends their table (rings/key-marks). */
 export function createStatusBlock(hasMarks = false): SharedArrayBuffer {
@@ -234,10 +238,10 @@ export class StatusWriter {
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, state);
   }
 
-  /** Sets whether the machine is almost out of memory. Returns true if the value changed. */
-  setStateFull(isStateFull: boolean): boolean {
-    const word = isStateFull ? 1 : 0;
-    return Atomics.exchange(this.words, STATUS_STATE_FULL_WORD, word) !== word;
+  /** Sets the fraction of a shard's memory that the machine uses. Returns true if that has changed `isStateFull`. */
+  setMemoryShare(share: number): boolean {
+    const units = Math.ceil(Math.min(share, 1) * SHARE_UNITS);
+    return Atomics.exchange(this.words, STATUS_MEMORY_SHARE_WORD, units) > FULL_UNITS !== units > FULL_UNITS;
   }
 
   setForked(isForked: boolean): void {
@@ -335,8 +339,12 @@ export class StatusReader {
     return Atomics.load(this.words, STATUS_DOUBT_WORD);
   }
 
+  get memoryShare(): number {
+    return Atomics.load(this.words, STATUS_MEMORY_SHARE_WORD) / SHARE_UNITS;
+  }
+
   get isStateFull(): boolean {
-    return Atomics.load(this.words, STATUS_STATE_FULL_WORD) === 1;
+    return Atomics.load(this.words, STATUS_MEMORY_SHARE_WORD) > FULL_UNITS;
   }
 
   /** True while the replica runs, and ignores a member whose log differs from its own. */

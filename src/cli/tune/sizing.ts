@@ -1,7 +1,12 @@
 /** Estimates the shards that a state needs, and the busy threads, memory and disk space of a node that holds it. */
-import { LOG_SEGMENT_BYTES, PEER_CONTROL_RING_BYTES, PEER_RING_BYTES, SNAPSHOTS_KEPT } from '../../base/limits.ts';
+import {
+  LOG_SEGMENT_BYTES,
+  PEER_CONTROL_RING_BYTES,
+  PEER_RING_BYTES,
+  SHARD_BYTES_MAX,
+  SNAPSHOTS_KEPT,
+} from '../../base/limits.ts';
 import { budgetFor } from '../../config/memory-budget.ts';
-import { SHARD_BYTES_MAX } from '../../resharding/build/kv-repartition.ts';
 
 export interface Sized {
   members: number;

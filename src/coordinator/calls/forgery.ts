@@ -1,12 +1,13 @@
 /**
  * Recognizes the commands that no caller may send, because they could forge or drop a message, a timer or the record of an
- * id. Every route to the log passes this test: calls, sessions, lanes, and so also the servers.
+ * id, or hide such a command in a trial. Every route to the log passes this test: calls, sessions, lanes, and so also the servers.
  */
 
 import { afterMarks, writesProtectedKey } from '../../machine/kv/protected-keys.ts';
 import { IDEMPOTENT_HEADER_BYTES } from '../../wire/kv/layout.ts';
 import { OP_RETRY, operationOf } from '../../wire/kv/message-commands.ts';
 import { KV_REQUEST } from '../../wire/kv/request.ts';
+import { KV_TRIAL } from '../../wire/kv/trial.ts';
 import type { MachineForm } from '../../wire/kv/with-key.ts';
 
 /** Tests the payload `bytes[from, end)`. */
@@ -20,6 +21,7 @@ export function forgeryTest(machine: string, form: MachineForm | undefined): For
   return (bytes, from, end) => {
     const at = afterMarks(bytes, from, end);
     if (hasMessages && movesMessages(bytes, at, end)) return true;
+    if (hasMessages && bytes[at] === KV_TRIAL && at < end) return true;
     return (takesUnmarked || at > from) && writesProtectedKey(bytes, at, end);
   };
 }

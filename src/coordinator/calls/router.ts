@@ -11,7 +11,7 @@ import { DIFFERING_WORDS, DIVERGED_WORDS, FORKED_WORDS } from '../../api/status/
 import { AT_MEMORY_LIMIT } from '../../api/status/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { asRetryable, PLEASE_REPORT, SynodError } from '../../base/errors.ts';
-import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
+import { MEMORY_PERCENT_MAX, VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
 import { withCause } from '../../base/machine-quotes.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { OVERFLOW_CAUSE, SEE_SAFE_CODE } from '../../machine/environment/mistakes.ts';
@@ -37,8 +37,9 @@ import {
   ROLE_LEADER,
   ROLE_REMOVED,
 } from '../../rings/layout.ts';
-import { MemoryGauge } from '../../rings/memory-gauge.ts';
+import { ID_RESERVE_SHARE, MemoryGauge } from '../../rings/memory-gauge.ts';
 import { StatusReader } from '../../rings/status-block.ts';
+import { capacityOf } from '../state-capacity.ts';
 import type { WorkerSlot } from '../workers/supervisor.ts';
 import { isWhole, type Topology } from '../workers/topology.ts';
 import { closed } from './errors.ts';
@@ -107,6 +108,8 @@ export class Router {
   readonly memory: MemoryGauge;
   /** Tells which commands are rejected while the state is full. */
   mayGrow = growthTest(false);
+  /** True if the machine's state is a plain value. */
+  hasPlainState = false;
   /** Called whenever a command is rejected at the memory limit. */
   onFull: (() => void) | undefined;
   /** True in the handle of a port. Its thread may make a call before it has read that the engine is closing. */
@@ -235,6 +238,23 @@ export class Router {
   /** True if `growthRefusalOf` refuses in some shard. The status, the metric and the warning all report this. */
   get isFull(): boolean {
     return this.#groups.some((view, group) => view.isStateFull || this.#isAtMemoryLimit(group));
+  }
+
+  /** True if the group's state has also used up the reserve for the records of ids. */
+  isOverdrawn(group: GroupId): boolean {
+    return this.memory.isOverdrawn || 100 * this.#shareOf(group) > (1 + ID_RESERVE_SHARE) * MEMORY_PERCENT_MAX;
+  }
+
+  /** The most that the state can hold within the budget and the limits of its shards, or 0 if nothing limits it. */
+  get capacityBytes(): number {
+    const { usedBytes, limitBytes } = this.memory;
+    const fullestShare = this.#groups.reduce((most, _, group) => Math.max(most, this.#shareOf(group)), 0);
+    const stores = this.#groups.length * this.#hosted.length;
+    return capacityOf({ usedBytes, limitBytes, stores, fullestShare, isPlain: this.hasPlainState });
+  }
+
+  #shareOf(group: GroupId): number {
+    return Math.max(...this.#groups[group].statuses.map(({ memoryShare }) => memoryShare));
   }
 
   #isAtMemoryLimit(group: GroupId, command?: Uint8Array): boolean {

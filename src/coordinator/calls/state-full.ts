@@ -3,14 +3,15 @@
 import { SynodError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format-bytes.ts';
 import type { GroupId } from '../../base/types.ts';
-import { commandMayGrow, type GatedDefinition } from '../../machine/hosting/command-gate.ts';
+import { commandMayGrow, type GatedDefinition, type Growth } from '../../machine/hosting/command-gate.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../rings/memory-gauge.ts';
 import { mayGrow } from '../../wire/kv/encode.ts';
 import { SIDECAR_PREFIX_BYTES } from '../../wire/kv/layout.ts';
 import { isRequest } from '../../wire/kv/request.ts';
 import { startsWithMark } from '../../wire/kv/sidecar-mark.ts';
+import { isTrial } from '../../wire/kv/trial.ts';
 
-export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
+const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
 const SHARD_REMEDY =
   'Delete keys, or lower idsKeptMs. Unless the machine has transactions: true, you can also use more shards.';
 /** `count` and `clear` do not see these records, so a store that they fill seems empty. */
@@ -20,13 +21,13 @@ const IDS =
 
 /**
  * Returns a function that tells whether a command may grow the counted state. `definition` belongs to a `defineMachine`
- * machine. The state of any other user machine is not counted, so its commands always pass.
+ * machine. The state of any other user machine is not counted, so its commands always pass. So does a trial.
  */
-export function growthTest(isKvBeside: boolean, definition?: GatedDefinition): (command: Uint8Array) => boolean {
+export function growthTest(isKvBeside: boolean, definition?: GatedDefinition): (command: Uint8Array) => Growth {
   if (!isKvBeside) return mayGrow;
   return (command) =>
     isForSidecar(command)
-      ? mayGrow(command.subarray(SIDECAR_PREFIX_BYTES))
+      ? !isTrial(command) && mayGrow(command.subarray(SIDECAR_PREFIX_BYTES))
       : definition !== undefined && commandMayGrow(definition, command);
 }
 
@@ -35,13 +36,23 @@ export function isForSidecar(command: Uint8Array): boolean {
   return startsWithMark(command) && !isRequest(command);
 }
 
-export function describeUse(gauge: MemoryGauge): string {
+function describeUse(gauge: MemoryGauge): string {
   const { isHeapFull, usedBytes, limitBytes, bufferBytes } = gauge;
   if (isHeapFull)
     return "The machine's state nearly fills the heap of a worker thread, which memoryBytesMax or --max-old-space-size limits.";
   const use = `The state uses ${formatBytes(usedBytes)} of the ${formatBytes(limitBytes)} of memory that ${budgetOf(gauge)} leaves for it.`;
   if (bufferBytes === 0) return use;
   return `${use} The buffers of busy shards take ${formatBytes(bufferBytes)} of that, which only fewer shards would free.`;
+}
+
+/** Words the warning for a state that nears `capacityBytes`, which is below the gauge's limit if a shard sets it. */
+export function describeNear(gauge: MemoryGauge, capacityBytes: number, shards: number): string {
+  const then = 'At the limit, commands that may grow it are rejected.';
+  if (capacityBytes === gauge.limitBytes) return `${describeUse(gauge)} ${then} ${REMEDY}`;
+  return (
+    `The state uses ${formatBytes(gauge.usedBytes)} of the ${formatBytes(capacityBytes)} that it can reach with shards: ${shards}, ` +
+    `because a shard holds at most 8 GiB. ${then} More memory does not help. ${SHARD_REMEDY}`
+  );
 }
 
 /** Words the warning for a store in which some shard rejects commands. */

@@ -35,6 +35,10 @@ export interface WaitQueuePorts {
   enter(call: QueuedCall): boolean;
   /** Returns an error if the state has no space for the command. */
   refusal(command: Uint8Array): SynodError | undefined;
+  /** Returns what may enter the lane in place of such a command, if anything. */
+  trialOf(command: Uint8Array, refusal: SynodError): Uint8Array | undefined;
+  /** Ends a call for which there is no space. Its bytes are valid only until this returns. */
+  refuse(call: QueuedCall, refusal: SynodError): void;
   /** Returns a sentence that names an outage, if one is known. */
   timeoutCause(): string | undefined;
   onRefused(count: number, bottleneck: number): void;
@@ -186,16 +190,30 @@ export class WaitQueue {
       }
       if (!hasTurn) break;
       const isGone = dropsGone && call.receiver.isGone?.(call.context) === true;
-      const refusal = isGone ? aborted() : this.#ports.refusal(call.bytes);
+      const refusal = isGone ? aborted() : this.#refusalOf(call);
       if (refusal !== undefined) refused.push([call, refusal]);
       else if (!this.#ports.enter(call)) break;
       this.#delete(key);
-      returnBuffer(call.bytes);
+      if (refusal === undefined) returnBuffer(call.bytes);
       handled += 1;
     }
-    for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
+    for (const [call, refusal] of refused) {
+      if (refusal.code === 'ERR_SYNOD_STATE_FULL') this.#ports.refuse(call, refusal);
+      else call.receiver.fail(call.context, refusal);
+      returnBuffer(call.bytes);
+    }
     if (late.length > 0) this.#refuse(late, this.#isOverloaded());
     return handled + late.length;
+  }
+
+  /** A call that can be tried keeps its place, with other bytes. */
+  #refusalOf(call: QueuedCall): SynodError | undefined {
+    const refusal = this.#ports.refusal(call.bytes);
+    const trial = refusal && this.#ports.trialOf(call.bytes, refusal);
+    if (trial === undefined) return refusal;
+    returnBuffer(call.bytes);
+    call.bytes = trial;
+    return undefined;
   }
 
   /** Returns when the calls that wait will be done, or Infinity if that is unknown. */

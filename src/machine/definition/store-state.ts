@@ -8,11 +8,13 @@ export interface StoreView {
   /** Returns a copy of the value that is stored under `name`, or undefined if there is none. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
   get<Value = any>(name: string): Value | undefined;
+  /** Returns only the names that begin with `prefix`. It reads no value, and so needs no memory for them. */
+  list(prefix: string, options: ListOptions & { keysOnly: true }): { key: string }[];
   /** Returns the entries whose names begin with `prefix`, in the order of their UTF-8 bytes. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
   list<Value = any>(
     prefix?: string,
-    options?: ListOptions,
+    options?: ListOptions & { keysOnly?: false },
   ): {
     /** The entry's name, without the routing key. */
     key: string;

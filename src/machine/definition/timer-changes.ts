@@ -8,7 +8,7 @@ import { TIMER_NAME_BYTES_MAX, type TimerChange, type TimerWriter } from '../tim
 import { recycle, spareCopy, spareUtf8 } from './spare-bytes.ts';
 
 /** The name is still text, and neighbors share their routing key, because a typed array takes 200 bytes of the heap. */
-interface PendingChange extends Omit<TimerChange, 'name'> {
+export interface PendingChange extends Omit<TimerChange, 'name'> {
   name: string;
   /** The bytes that were charged to the budget. */
   size: number;
@@ -39,6 +39,11 @@ export class TimerChanges {
   count = 0;
   /** The cost that may be added until replaced changes are dropped. */
   #room = HELD_MAX;
+
+  /** The changes so far, in their order. */
+  get pending(): readonly PendingChange[] {
+    return this.#changes ?? [];
+  }
 
   /** Adds a change of a timer of the routing key `bytes[from, to)`. */
   add(

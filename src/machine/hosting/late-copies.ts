@@ -22,11 +22,20 @@ const FOUND_WORD = KV_REPLY_BYTES / 4;
 const senderKey = new KeyBuffer(reservedKey(RESERVED_ID, SENDER_BYTES));
 const generationKey = new KeyBuffer(reservedKey(RESERVED_GENERATION, 0));
 
+/** Reads the record of the request's sender into the port's reply. Returns false if there is none. */
+function readSender(port: KvPort, { bytes, offset, logTimeMs }: HostedCommand): boolean {
+  for (let i = 0; i < SENDER_BYTES; i++) senderKey.bytes[RESERVED_BYTES + i] = bytes[offset + SENDER_AT + i];
+  return port.read(senderKey, logTimeMs) >= 0;
+}
+
+/** True if `noteNumber` would return true. */
+export const isNewNumber = (port: KvPort, request: HostedCommand, number: number): boolean =>
+  !readSender(port, request) || number > port.buffers.reply.words[FOUND_WORD];
+
 /** Records the request's number. Returns false if the shard has already seen that number or a higher one. */
 export function noteNumber(port: KvPort, request: HostedCommand, number: number, idKeptMs: number): boolean {
-  const { bytes, offset, logTimeMs } = request;
-  for (let i = 0; i < SENDER_BYTES; i++) senderKey.bytes[RESERVED_BYTES + i] = bytes[offset + SENDER_AT + i];
-  const isKnown = port.read(senderKey, logTimeMs) >= 0;
+  const { logTimeMs } = request;
+  const isKnown = readSender(port, request);
   const found = port.buffers.reply.words;
   if (isKnown && number <= found[FOUND_WORD]) return false;
   const keptMs = Math.max(Math.min(idKeptMs, GENERATION_KEPT_MS), isKnown ? found[FOUND_WORD + 1] : 0);

@@ -42,7 +42,7 @@ import { ID_UNUSED_AT, KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from '../../wire
 import { keptBitsIn, NUMBER_WORD, numberIn } from '../../wire/kv/request-numbers.ts';
 import { reservedKey } from '../../wire/kv/reserved-keys.ts';
 import { RESERVED_PARTITION_ID } from '../../wire/kv/reserved-kinds.ts';
-import { KV_OK } from '../../wire/kv/single-key.ts';
+import { KV_MALFORMED, KV_OK } from '../../wire/kv/single-key.ts';
 import { extensionBytes, KEYED_HEADER_BYTES, keyEnd } from '../../wire/typed-protocol.ts';
 import { isLength } from '../command-batch.ts';
 import type { HostedCommand, HostedReply } from '../hosted-machine.ts';
@@ -51,7 +51,7 @@ import { newIdKey } from '../kv/id-log.ts';
 import type { KvRecords } from '../kv/records.ts';
 import { copyPadded, Region, regionOf } from '../kv/region.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
-import { noteNumber, wasDropped } from './late-copies.ts';
+import { isNewNumber, noteNumber, wasDropped } from './late-copies.ts';
 
 const ID_AT = ONCE_HEADER_BYTES - ONCE_ID_BYTES;
 const KEPT_MS_WORD = 8;
@@ -64,6 +64,8 @@ const ROUTED_REPLY_AT = REPLY_AT + FINGERPRINT_BYTES;
 
 /** The keys of the current request's record: in the log, and as an ordinary entry. */
 const loggedKey = newIdKey();
+/** It is 0 if the record does not belong in the log. */
+let loggedLength = 0;
 const sharedKey = new KeyBuffer(reservedKey(0, ONCE_ID_BYTES));
 const partitionKey = new KeyBuffer(reservedKey(RESERVED_PARTITION_ID, 0));
 const loggedKeyRegion = new Region(loggedKey);
@@ -131,6 +133,46 @@ export function holdsRequest(command: HostedCommand): boolean {
   return keptMs > 0 && keptMs <= KEPT_MS_MAX;
 }
 
+/** Writes the keys of the request's record. Returns true if the ordinary one is `partitionKey`. */
+function setKeys(command: HostedCommand, machine: { readonly isPartitioned?: boolean }): boolean {
+  const { words, offset, rules } = command;
+  const keyWords = sharedKey.words;
+  for (let i = 0; i < ONCE_ID_BYTES / 4; i++) keyWords[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
+  const hasPartition = rules >= DROPS_FROM && machine.isPartitioned === true && setPartitionKey(command);
+  const tagBytes = hasPartition ? partitionKey.length - sharedKey.length : 0;
+  const isLogged = rules >= ID_LOG_FROM && tagBytes <= LOGGED_TAG_BYTES_MAX;
+  loggedLength = isLogged ? setLoggedKey(command, tagBytes) : 0;
+  return hasPartition;
+}
+
+/** Answers a repetition, whose keys have been set. Returns false if the id has no record. */
+function answerRepetition(
+  records: KvRecords,
+  hasPartition: boolean,
+  request: HostedCommand,
+  reply: HostedReply,
+): boolean {
+  const { store } = records;
+  const { bytes, offset, logTimeMs } = request;
+  let block = loggedLength > 0 ? records.findId(loggedKey, loggedLength, logTimeMs) : 0;
+  if (block === 0 && store.recordCount > 0) block = findOrdinary(records, hasPartition, logTimeMs);
+  if (block === 0) return false;
+  const from = 4 * store.valueAt(block);
+  const found = store.region(block).bytes.subarray(from, from + store.valueLength(block));
+  repeat(found, bytes.subarray(offset + ONCE_HEADER_BYTES, offset + ONCE_HEADER_BYTES + FINGERPRINT_BYTES), reply);
+  return true;
+}
+
+/** Answers a request that was sent as a query (wire/kv/id-lookup). */
+export function lookUpRequest(
+  records: KvRecords,
+  machine: { readonly isPartitioned?: boolean },
+  query: HostedCommand,
+  reply: HostedReply,
+): void {
+  if (!answerRepetition(records, setKeys(query, machine), query, reply)) finish(reply, KV_MALFORMED, 0, 0);
+}
+
 /** Passes the request's command to `machine` if its id is new, and otherwise repeats the first reply. */
 export function applyRequest(
   port: KvPort,
@@ -141,23 +183,18 @@ export function applyRequest(
   const { words, offset, logTimeMs, rules } = command;
   const keptMs = keptMsOf(command);
   const fingerprintWord = (offset + ONCE_HEADER_BYTES) >> 2;
-  const keyWords = sharedKey.words;
-  for (let i = 0; i < ONCE_ID_BYTES / 4; i++) keyWords[RESERVED_BYTES / 4 + i] = words[((offset + ID_AT) >> 2) + i];
-  const hasPartition = rules >= DROPS_FROM && machine.isPartitioned === true && setPartitionKey(command);
+  const hasPartition = setKeys(command, machine);
   const key = hasPartition ? partitionKey : sharedKey;
   const number = numberOf(command);
-  const mayBeCopy = hasPartition && number > 0 && !noteNumber(port, command, number, keptMs);
+  const isNumbered = hasPartition && number > 0;
+  // A trial notes its number last, so that the refused commands of ever new senders leave no records.
+  const unnoted = isNumbered && command.fullness ? { ...command } : undefined;
+  const mayBeCopy = isNumbered && !(unnoted ? isNewNumber : noteNumber)(port, command, number, keptMs);
   const { records } = port.direct;
   const { store } = records;
-  const tagBytes = key.length - sharedKey.length;
-  const isLogged = rules >= ID_LOG_FROM && tagBytes <= LOGGED_TAG_BYTES_MAX;
-  const loggedLength = isLogged ? setLoggedKey(command, tagBytes) : 0;
-  let block = isLogged ? records.findId(loggedKey, loggedLength, logTimeMs) : 0;
-  if (block === 0 && store.recordCount > 0) block = findOrdinary(records, hasPartition, logTimeMs);
-  if (block !== 0) {
-    const from = 4 * store.valueAt(block);
-    const found = store.region(block).bytes.subarray(from, from + store.valueLength(block));
-    repeat(found, command.bytes.subarray(4 * fingerprintWord, 4 * fingerprintWord + FINGERPRINT_BYTES), reply);
+  const isLogged = loggedLength > 0;
+  if (answerRepetition(records, hasPartition, command, reply)) {
+    if (unnoted !== undefined) noteNumber(port, unnoted, number, keptMs);
     return;
   }
   if (mayBeCopy && wasDropped(port, key.bytes.subarray(RESERVED_BYTES, key.length - ONCE_ID_BYTES), logTimeMs)) {
@@ -183,6 +220,7 @@ export function applyRequest(
       reply.bytes[reply.offset + ID_UNUSED_AT] = 1;
     return;
   }
+  if (unnoted !== undefined) noteNumber(port, unnoted, number, keptMs);
   const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
   const keptLength = isKept ? length : 0;
   const route = rules >= ROUTED_IDS_FROM && !hasPartition && number === 0 ? words[(offset >> 2) + 1] : 0;
@@ -192,7 +230,7 @@ export function applyRequest(
   if (isLogged) {
     port.buffers.request.logTimeMs = logTimeMs;
     port.requireVersion(KV_VERSION_REQUIRED);
-    block = records.addId(loggedKey, loggedLength, headBytes + keptLength, logTimeMs, keptMs);
+    const block = records.addId(loggedKey, loggedLength, headBytes + keptLength, logTimeMs, keptMs);
     target = store.region(block);
     recordAt = 4 * store.valueAt(block);
   } else {

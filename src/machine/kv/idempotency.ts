@@ -13,9 +13,10 @@
  */
 
 import type { Command, Reply } from '../../api/state-machine.ts';
-import { fromWords } from '../../base/bits.ts';
+import { align, fromWords } from '../../base/bits.ts';
 import { ID_LOG_FROM, ROUTED_IDS_FROM } from '../../base/rules.ts';
 import {
+  IDEMPOTENT_HEADER_BYTES,
   KV_EXPIRED,
   KV_ID_REUSED,
   KV_IDEMPOTENT,
@@ -26,11 +27,12 @@ import {
   RESERVED_BYTES,
   ROUTED_ID,
   RUN_CHAINED,
+  RUN_HEADER_BYTES,
 } from '../../wire/kv/layout.ts';
 import { LOGGED_ID_AT, LOGGED_TAG_AT } from '../../wire/kv/logged-ids.ts';
 import { reservedKey } from '../../wire/kv/reserved-keys.ts';
 import { RESERVED_ID, RESERVED_RUN } from '../../wire/kv/reserved-kinds.ts';
-import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_OK, KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import type { HostedCommand } from '../hosted-machine.ts';
 import { copyWords } from './block.ts';
 import { newIdKey } from './id-log.ts';
@@ -83,7 +85,7 @@ export class IdempotencyTable {
    * If a ONCE or IDEMPOTENT command's idempotency key was seen before, writes the stored reply (or KV_ID_REUSED if the
    * request differs) and returns true. Returns false if the key is new.
    */
-  find({ words, offset, logTimeMs, rules }: HostedCommand, reply: Reply): boolean {
+  find({ words, offset, logTimeMs, rules }: HostedCommand, reply: Reply, isQuery = false): boolean {
     const word = offset >> 2;
     const head = this.#head;
     copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#key, ID_WORD);
@@ -94,7 +96,7 @@ export class IdempotencyTable {
     if (head[0] !== 0) copyWords(words, word + 6, 2, head, headWordsOf(head[0]) - 2);
     const { store, version } = this.#records;
     let block = this.#records.findId(loggedKey, LOGGED_TAG_AT, logTimeMs);
-    if (block === 0 && store.recordCount > 0) block = this.#live(this.#key, logTimeMs);
+    if (block === 0 && store.recordCount > 0) block = this.#live(this.#key, logTimeMs, isQuery);
     if (block === 0) return false;
     const page = store.page(block);
     const at = store.valueAt(block);
@@ -105,6 +107,38 @@ export class IdempotencyTable {
       this.#refuse(reply, KV_ID_REUSED, 0);
     else this.#replay(block, skipped, reply);
     return true;
+  }
+
+  /** Answers a well-formed IDEMPOTENT or RUN command that was sent as a query (wire/kv/id-lookup). */
+  lookUp(query: HostedCommand, reply: Reply): void {
+    const isRun = query.bytes[query.offset] !== KV_IDEMPOTENT;
+    if (!(isRun ? this.#findAll(query, reply) : this.find(query, reply, true))) this.#refuse(reply, KV_MALFORMED, 0);
+  }
+
+  /** Writes the reply of a run. Returns false unless all its commands are repetitions, and their replies fit. */
+  #findAll(run: HostedCommand, reply: Reply): boolean {
+    const { offset, capacity, words } = reply;
+    const count = run.words[(run.offset >> 2) + 1];
+    let found = 0;
+    let used = KV_REPLY_BYTES;
+    for (let next = run.offset + RUN_HEADER_BYTES; found < count; found++) {
+      run.length = run.words[next >> 2];
+      run.offset = next + 4;
+      next += 4 + align(run.length, 4);
+      reply.offset = offset + used + 4;
+      reply.capacity = capacity - used - 4;
+      const hasId = run.length > IDEMPOTENT_HEADER_BYTES && run.bytes[run.offset] === KV_IDEMPOTENT;
+      if (!hasId || reply.capacity < KV_REPLY_BYTES || !this.find(run, reply, true)) break;
+      if (reply.length > reply.capacity) break;
+      words[(offset + used) >> 2] = reply.length;
+      used += 4 + align(reply.length, 4);
+    }
+    reply.offset = offset;
+    reply.capacity = capacity;
+    reply.length = used;
+    this.#records.writeHead(words, offset >> 2, KV_OK, run.logTimeMs);
+    words[(offset >> 2) + 1] = count;
+    return found === count;
   }
 
   /**
@@ -172,9 +206,13 @@ export class IdempotencyTable {
     return fromWords(store.page(block)[store.valueAt(block)], store.page(block)[store.valueAt(block) + 1]);
   }
 
-  #live(key: Int32Array, logTimeMs: number): number {
-    const hash = this.#records.store.hash(key, 0, key.byteLength);
-    return this.#records.live(key, 0, key.byteLength, hash, logTimeMs);
+  /** A command removes an expired record, which a query must not do. */
+  #live(key: Int32Array, logTimeMs: number, isQuery = false): number {
+    const { store } = this.#records;
+    const hash = store.hash(key, 0, key.byteLength);
+    if (!isQuery) return this.#records.live(key, 0, key.byteLength, hash, logTimeMs);
+    const block = store.find(key, 0, key.byteLength, hash);
+    return block === 0 || this.#records.isExpired(block, logTimeMs) ? 0 : block;
   }
 
   #refuse(reply: Reply, status: number, number: number): void {

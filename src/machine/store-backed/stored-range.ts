@@ -7,7 +7,7 @@ import { readShortUtf8 } from '../../api/codecs/small-json.ts';
 import { binaryText } from '../../base/binary-text.ts';
 import { align } from '../../base/bits.ts';
 import { encodeRange } from '../../wire/kv/encode.ts';
-import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_REVERSE } from '../../wire/kv/layout.ts';
+import { ENTRY_HEADER_BYTES, PAGE_HEADER_BYTES, RANGE_AFTER, RANGE_KEYS, RANGE_REVERSE } from '../../wire/kv/layout.ts';
 import { KV_OK } from '../../wire/kv/single-key.ts';
 import type { KvPort } from '../kv-port.ts';
 
@@ -17,6 +17,8 @@ export interface RangeRequest {
   after: Uint8Array | undefined;
   nameAt: number;
   reverse: boolean;
+  /** If true, every value is visited as empty. */
+  keysOnly?: boolean;
   /** A whole number, or Infinity. */
   limit: number;
 }
@@ -42,8 +44,9 @@ export class StoredRange {
    * Visits the first `limit` visible entries in order. There are none if the kv machine was never upgraded, because it
    * then rejects range queries.
    */
-  list({ prefix, after, nameAt, reverse, limit }: RangeRequest, visit: VisitEntry): void {
+  list({ prefix, after, nameAt, reverse, keysOnly, limit }: RangeRequest, visit: VisitEntry): void {
     const { words, bytes } = this.#port.buffers.reply;
+    const flags = keysOnly === true ? RANGE_KEYS : 0;
     let found = 0;
     const end = prefix.slice();
     end[end.length - 1] += 1;
@@ -56,8 +59,8 @@ export class StoredRange {
       this.#port.call(
         'query',
         reverse
-          ? encodeRange(prefix, last ?? end, count, RANGE_REVERSE)
-          : encodeRange(last ?? prefix, end, count, last === undefined ? 0 : RANGE_AFTER),
+          ? encodeRange(prefix, last ?? end, count, flags | RANGE_REVERSE)
+          : encodeRange(last ?? prefix, end, count, last === undefined ? flags : flags | RANGE_AFTER),
       );
       if (words[0] !== KV_OK) break;
       for (let i = 0, at = PAGE_HEADER_BYTES; i < words[1] && found < limit; i++) {

@@ -1,6 +1,5 @@
 /** Reports the status of a worker's groups to the application thread: their progress, memory, members and failures. */
 import { join } from 'node:path';
-import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
 import { printable } from '../../base/printable.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { HostedMachine } from '../../machine/hosted-machine.ts';
@@ -217,7 +216,7 @@ export class GroupReporter {
     const store = this.storeOf(groupId);
     for (let n = 0; n < turn.unreported; n++) if (store.tick()) snapshots?.request();
     if (isRunning && driver.applier.isObservable) store.countStuckGroups(turn.unreported);
-    if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
+    if (status.setMemoryShare((this.#machines.get(groupId) as HostedMachine).memoryShare())) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
     if (isRunning) status.setVotesEnd(driver.votesEnd);
     if (isRunning) status.setStored(driver.sampleStored());
@@ -274,9 +273,4 @@ export class GroupReporter {
     this.#founded.set(groupId, epochWord);
     this.#post({ kind: 'members', groupId, set: members, isFounded: epochs.isFounded });
   }
-}
-
-/** True if the state machine uses more than MEMORY_PERCENT_MAX of the most that one shard can hold. */
-function isStateFull(machine: HostedMachine): boolean {
-  return 100 * machine.memoryShare() > MEMORY_PERCENT_MAX;
 }

@@ -12,7 +12,7 @@ export function withMemory(verdict: Verdict, memory: MemoryOverview | undefined,
   const why =
     isFull && usedBytes < limitBytes
       ? "Some shards serve only reads and deletes. The node's log names the cause and the remedy."
-      : `${isFull ? 'Only' : 'At the limit, only'} reads and deletes are served. Delete data, or add memory.`;
+      : `${isFull ? 'Only' : 'At the limit, only'} reads and deletes are served. Delete data. The node's log says whether more memory or more shards would help.`;
   const problem = { level: 'warn', since, what, why, where: 'on any member', command: 'synod status --json' } as const;
   const problems = [...verdict.problems, problem];
   return verdict.level === 'ok'

@@ -10,6 +10,7 @@ import { CommandCursor, isSingleKey } from './cursor.ts';
 import { ownerOfRoutingKey, ownerOfStoredKey } from './key-owners.ts';
 import { ITEM_GUARD, KV_ATOMIC, KV_PUTS, SIDECAR_PREFIX_BYTES, sidecarPrefix } from './layout.ts';
 import { KV_REQUEST, REQUEST_HEADER_BYTES } from './request.ts';
+import { KV_TRIAL, TRIAL_PREFIX_BYTES } from './trial.ts';
 import type { KeyForm } from './usage-protocol.ts';
 
 const MARK = sidecarPrefix();
@@ -38,8 +39,10 @@ export class CallTally {
     this.#form = form;
   }
 
-  /** Counts the calls in the payload `bytes[from, end)`, which may be malformed. */
-  note(bytes: Uint8Array, from: number, end: number): void {
+  /** Counts the calls in the payload `bytes[start, end)`, which may be malformed. */
+  note(bytes: Uint8Array, start: number, end: number): void {
+    const isTrial = bytes[start + SIDECAR_PREFIX_BYTES] === KV_TRIAL && hasMark(bytes, start, end);
+    const from = isTrial ? Math.min(start + TRIAL_PREFIX_BYTES, end) : start;
     const at = hasMark(bytes, from, end) ? from + SIDECAR_PREFIX_BYTES : from;
     if (at === from && this.#form.isKvBeside === true) this.#noteMachineCall(bytes, from, end);
     else if (bytes[at] === KV_REQUEST) this.#noteMachineCall(bytes, from + REQUEST_HEADER_BYTES, end);

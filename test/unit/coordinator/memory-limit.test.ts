@@ -15,7 +15,15 @@ function cluster(...limits: number[]) {
       others: () => members.filter((id) => id !== index + 1),
       send: (to, message) => nodes[to - 1].limit.onPeerMessage(index + 1, message),
       warn: (text) => warnings.push(text),
-      isFull: () => gauge.isFull,
+      shards: 1,
+      state: {
+        get isFull() {
+          return gauge.isFull;
+        },
+        get capacityBytes() {
+          return gauge.limitBytes;
+        },
+      },
     });
     return { gauge, limit, warnings, seen: () => [gauge.limitBytes / UNIT, gauge.limiter] };
   });

@@ -116,7 +116,7 @@ test('when state memory is nearly full, lanes and sessions accept only deletions
     await open(lane);
     const claim = (command: Uint8Array): void => lane.memory.set(command, lane.claim(command.length));
     const [put, gone] = [kv.put('a', 'b'), kv.delete('a')];
-    groups[0].replicas[1].status.setStateFull(true);
+    groups[0].replicas[1].status.setMemoryShare(0.95);
     await until(() => cluster.status().shards[0]?.refusal !== undefined);
     for (const command of [gone, put]) claim(command);
     assert.is(

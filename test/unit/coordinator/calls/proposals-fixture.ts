@@ -16,6 +16,7 @@ export interface Fixture {
   proposals: Proposals;
   /** Why nothing is taken for now. */
   refusal: SynodError | undefined;
+  lacksRoom?: (command: Uint8Array) => SynodError | undefined;
 }
 
 export function open(laneBytes = 1 << 16, timeoutMs = NO_TIMEOUT, waitingMax = WAITING_MAX): Fixture {
@@ -23,7 +24,12 @@ export function open(laneBytes = 1 << 16, timeoutMs = NO_TIMEOUT, waitingMax = W
   const lane = group.lane('writes', laneBytes);
   group.elect(0);
   lane.route(0, group.serial);
-  const proposals = new Proposals(lane, timeoutMs, waitingMax, () => fixture.refusal);
+  const proposals = new Proposals(
+    lane,
+    timeoutMs,
+    waitingMax,
+    (bytes) => fixture.refusal ?? (bytes && fixture.lacksRoom?.(bytes)),
+  );
   const fixture: Fixture = { group, proposals, refusal: undefined };
   group.work();
   proposals.poll();

@@ -124,13 +124,13 @@ test("if a replica's state memory is nearly full, commands that may grow the sta
   const codes = (): unknown[] =>
     [kv.put('a', 'b'), kv.delete('a'), undefined].map((command) => watched.router.growthRefusalOf(0, command)?.code);
   watched.group.elect(0);
-  watched.status(2).setStateFull(true);
+  watched.status(2).setMemoryShare(0.941);
   watched.router.check();
   assert.equal(codes(), ['ERR_SYNOD_STATE_FULL', undefined, 'ERR_SYNOD_STATE_FULL']);
   assert.is(watched.router.refusalFor(0, LANE_WRITES, kv.put('a', 'b'))?.code, 'ERR_SYNOD_STATE_FULL');
   assert.is(watched.router.refusalFor(0, LANE_READS), undefined, 'reads go on');
   assert.ok(watched.router.isFull);
-  watched.status(2).setStateFull(false);
+  watched.status(2).setMemoryShare(0.939);
   watched.router.check();
   assert.equal(codes(), [undefined, undefined, undefined]);
 });

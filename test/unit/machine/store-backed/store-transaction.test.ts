@@ -104,7 +104,7 @@ test('an unknown option is refused', () => {
   const transaction = new StoreTransaction(new KvMachine(), json);
   begin(transaction);
   assert.throws(() => transaction.put('a', 1, { ttl: 5 } as object), /expected { ttlMs, keepTtl }, got { ttl: 5 }/);
-  assert.throws(() => transaction.list('', 5 as never), /expected { limit, after, reverse }, got 5/);
+  assert.throws(() => transaction.list('', 5 as never), /expected { limit, after, reverse, keysOnly }, got 5/);
 });
 
 test('a long value that was read is stored and checked like any other, also after it has shrunk', () => {
