@@ -1,5 +1,5 @@
 /**
- * `stored-scenes-main.js CHECKOUT FOLDER SUFFIX [SCENE…]` writes the fixtures of stored-scenes.test with the release that
+ * `stored-scenes-main.js CHECKOUT FOLDER COMMIT [SCENE…]` writes the fixtures `scene-*` of the release that
  * is built in CHECKOUT. Each holds a backup, the directory of a killed node, and what that release has answered.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -8,34 +8,50 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { writeHabits } from '../../support/habits-13.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { packDirectory } from '../../support/stored-directory.ts';
 import { until } from '../../support/until.ts';
-import { CLUSTER_ZONE, HOST_ZONE, OUTAGE_MS, SCENES, type Scene, type SceneName, type Stage } from './stored-scenes.ts';
+import {
+  CLUSTER_ZONE,
+  HOST_ZONE,
+  machineOf,
+  OUTAGE_MS,
+  SCENES as SCENES_13,
+  type Scene,
+  type Stage,
+} from './stored-scenes.ts';
+import { SCENES as SCENES_14 } from './stored-scenes-14.ts';
 
 const [checkout, folder, suffix, ...names] = process.argv.slice(2);
+const BY_COMMIT: Record<string, Record<string, Scene>> = { afc8f294: SCENES_13, '343999b9': SCENES_14 };
+const SCENES = BY_COMMIT[suffix];
 /** Long enough for the digests of the last commands to be logged. */
 const SETTLE_MS = 1200;
+/** Long enough for the file `ends` to be written again. */
+const ENDS_MS = 6000;
 
 async function open(scene: Scene, isFirst: boolean): Promise<Stage> {
   const urlOf = (path: string): string => pathToFileURL(resolve(checkout, 'dist/src', path, 'index.js')).href;
   const api = { ...(await import(urlOf('client/recipes'))), ...(await import(urlOf(''))) };
   const hasMachine = scene.form !== undefined && !(isFirst && scene.addsMachine);
-  const db = await api.openNode({
-    ...{ id: 1, members: `1@127.0.0.1:${await freePorts(1)}`, bootstrap: isFirst },
-    ...{ directory: join(folder, 'stored/data'), shards: scene.shards, workers: 1, timeoutMs: 120_000, spinUs: 0 },
+  const ids = scene.hasPeers ? [1, 2, 3] : [1];
+  const ports = await freePorts(ids.length);
+  const options = {
+    ...{ members: ids.map((id) => `${id}@127.0.0.1:${ports[id - 1]}`).join(), bootstrap: isFirst },
+    ...{ shards: scene.shards, workers: 1, timeoutMs: 120_000, spinUs: 0 },
     // Only a backup and a close take snapshots.
     ...{
       snapshotLogBytes: 0,
       snapshotIntervalMs: 0,
       logger: { debug() {}, info() {}, warn() {}, error: console.error },
     },
-    ...(hasMachine && { machine: writeHabits(folder, urlOf(''), scene.form ?? 'plain') }),
-  });
+    ...(hasMachine && { machine: machineOf(scene, folder, urlOf('')) }),
+  };
+  const directoryOf = (id: number): string => join(folder, id === 1 ? 'stored/data' : `peer-${id}`);
+  const [db] = await Promise.all(ids.map((id) => api.openNode({ ...options, id, directory: directoryOf(id) })));
   await db.ready();
   if (hasMachine) await until(() => db.status().machine.isInstalled);
-  return { api, db };
+  return { api, db, stored: join(folder, 'stored') };
 }
 
 async function record(scene: Scene, stage: Stage, rounds: number[]): Promise<void> {
@@ -44,7 +60,7 @@ async function record(scene: Scene, stage: Stage, rounds: number[]): Promise<voi
   await delay(SETTLE_MS);
   const moment = { time: new Date().toISOString(), seen };
   writeFileSync(join(folder, `stored/round-${rounds.length}.json`), JSON.stringify(moment));
-  await delay(SETTLE_MS);
+  await delay(scene.hasPeers ? ENDS_MS : SETTLE_MS);
 }
 
 /** Writes until the node has moved its first segment to the rewind files. */
@@ -83,7 +99,7 @@ const RUNS: Record<string, (scene: Scene, stage: Stage) => Promise<void>> = {
   },
 };
 
-async function store(name: SceneName): Promise<void> {
+async function store(name: string): Promise<void> {
   using scratch = mkdtempDisposableSync(join(tmpdir(), 'synod-fixture-'));
   mkdirSync(join(scratch.path, 'stored'));
   for (const run of Object.keys(RUNS)) {
@@ -98,10 +114,9 @@ async function store(name: SceneName): Promise<void> {
 }
 
 const run = process.env['SCENE_RUN'];
-if (run === undefined)
-  for (const name of names.length > 0 ? names : Object.keys(SCENES)) await store(name as SceneName);
+if (run === undefined) for (const name of names.length > 0 ? names : Object.keys(SCENES)) await store(name);
 else {
-  const scene = SCENES[names[0] as SceneName];
+  const scene = SCENES[names[0]];
   await RUNS[run](scene, await open(scene, run === 'first'));
   process.kill(process.pid, 'SIGKILL');
 }

@@ -1,13 +1,14 @@
 /**
- * What the writer and the reader of the fixtures `scene-*` share. Each scene is the life of one node of 0.13:
+ * What the writer and the reader of the fixtures `scene-*` share. Each scene is the life of one node of 0.13, or in
+ * stored-scenes-14.ts of 0.14:
  *
  *   play 1 ─ backup ─ close ─ play 2 ─ beforeOutage ─ kill ─ outage ─ afterOutage ─ kill
  *   └─ in the snapshots ──┘   └─ only in the log ──────────────────────────────────────┘
  *
- * The writer stores what `observe` gives under 0.13, at the backup and at the end. That must not depend on the date.
+ * The writer stores what `observe` gives under that release, at the backup and at the end. That must not depend on the date.
  */
 import { encodeUpgrade } from '../../../src/wire/kv/encode.ts';
-import { DECADES_MS, type Form, THROWERS } from '../../support/habits-13.ts';
+import { DECADES_MS, type Form, THROWERS, writeHabits } from '../../support/habits-13.ts';
 import { until } from '../../support/until.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: source text has no types
@@ -17,11 +18,17 @@ export interface Stage {
   /** The exports of `synod` and `synod/recipes`, of the release that has opened `db`. */
   api: Any;
   db: Any;
+  /** The folder whose files are in the fixture. */
+  stored: string;
 }
 
 export interface Scene {
   shards: number;
   form?: Form;
+  /** Writes the machine's module. Default: that of habits-13.ts. */
+  habits?: typeof writeHabits;
+  /** If true, two more nodes run, whose directories are not stored. The tests then open only backups. */
+  hasPeers?: boolean;
   /** If true, the first round runs without the machine. */
   addsMachine?: boolean;
   /** If true, the log of the first round is only in the rewind files. */
@@ -34,6 +41,10 @@ export interface Scene {
   /** `rounds` lists those that the state includes. */
   observe(stage: Stage, rounds: number[]): Promise<unknown>;
 }
+
+/** Writes the module of a scene's machine, if it has one, and returns its path. */
+export const machineOf = ({ form, habits = writeHabits }: Scene, folder: string, entry: string): string | undefined =>
+  form && habits(folder, entry, form);
 
 /** What the writer has stored for the end of a round. */
 export interface Moment {
@@ -58,21 +69,21 @@ export const outcomeOf = (call: Promise<unknown>): Promise<unknown> =>
   );
 
 /** Makes the calls one after another. */
-async function inTurn<Item>(items: readonly Item[], call: (item: Item) => Promise<unknown>): Promise<unknown[]> {
+export async function inTurn<Item>(items: readonly Item[], call: (item: Item) => Promise<unknown>): Promise<unknown[]> {
   const results: unknown[] = [];
   for (const item of items) results.push(await call(item));
   return results;
 }
 
-const statesOf = ({ db }: Stage, keys: string[]): Promise<unknown> => inTurn(keys, (key) => db.read(key, null));
+export const statesOf = ({ db }: Stage, keys: string[]): Promise<unknown> => inTurn(keys, (key) => db.read(key, null));
 
 /** A write that replays differently shifts all later revisions of its shard. */
-async function entriesOf({ api, db }: Stage): Promise<unknown> {
+export async function entriesOf({ api, db }: Stage): Promise<unknown> {
   const entries = await api.kv(db, { codec: api.bytes, machineValues: true }).list('').toArray();
   return entries.map(({ key, value, revision }: Any) => [key, Buffer.from(value).toString('latin1'), revision]).sort();
 }
 
-async function failuresOf({ api, db }: Stage, codec = api.json): Promise<unknown[]> {
+export async function failuresOf({ api, db }: Stage, codec = api.json): Promise<unknown[]> {
   const [timers, messages]: Any[][] = await Promise.all(
     [api.failedTimers, api.failedMessages].map((open) => Array.fromAsync(open(db, codec).list())),
   );
@@ -80,7 +91,7 @@ async function failuresOf({ api, db }: Stage, codec = api.json): Promise<unknown
 }
 
 /** The first call applies a command, and a later one gives its stored outcome. */
-const repeat = ({ db }: Stage, key: string, round: number, commands: object[]): Promise<unknown> =>
+export const repeat = ({ db }: Stage, key: string, round: number, commands: object[]): Promise<unknown> =>
   inTurn(commands, (command) => outcomeOf(db.propose(key, command, { id: `${round} ${JSON.stringify(command)}` })));
 
 const typed = (...types: string[]): object[] => types.map((type) => ({ type }));
