@@ -14,7 +14,7 @@ export const OWN_PROMISE_MUTATIONS: readonly Mutation[] = [
   m(OWN, "&& scriptName !== 'node:internal/promise_hooks'", '', 'own promises: another hook hides them', UNIT),
   m(CODE, ".replaceAll('\\\\', '/')", '', 'own promises: on Windows, libraries are own code', UNIT),
   m(CODE, '[machine, ...kinds]', '[machine]', "own promises: a kind's package is a library", UNIT),
-  m(WATCH, 'markHandled(created ?? []);', '', "own promises: a failed call ends a test's process", UNIT),
+  m(WATCH, 'void ignoreRejection(promise);', ';', "own promises: a failed call ends a test's process", UNIT),
   m(
     'machine/definition/value-machine',
     'Math.max(query.rules, UNHANDLED_REJECTIONS_FROM)',

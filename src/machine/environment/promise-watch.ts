@@ -106,17 +106,22 @@ export function endPromiseWatch(): void {
 
 export const hasCreatedPromises = (): boolean => created !== undefined;
 
-/** A failed call reports its promises. The end of a chain would report them again, which ends an application's thread. */
-function markHandled(promises: Iterable<Promise<unknown>>): void {
-  isWatching = false;
-  for (const promise of promises) void Promise.prototype.then.call(promise, undefined, () => {});
+/** Marks a promise as handled. Unlike `then`, `await` works if a library such as zone.js has replaced `Promise`. */
+async function ignoreRejection(promise: Promise<unknown>): Promise<void> {
+  try {
+    await promise;
+  } catch {
+    // reason: the failed call has reported it.
+  }
 }
 
 /** Returns the error of a call that has thrown. A promise of its own comes first, because it often causes the exception. */
 export function failureOf(thrown: unknown): unknown {
   const failure = own?.failure;
   if (failure === undefined || failure === thrown) return thrown;
-  markHandled(created ?? []);
+  isWatching = false;
+  // An unhandled rejection would report the failure again, which ends an application's thread.
+  for (const promise of created ?? []) void ignoreRejection(promise);
   return failure;
 }
 
@@ -135,7 +140,8 @@ function throwRejection(isVerdict: (reason: unknown) => boolean): void {
   const watched = new Set(created);
   for (const [at, reason] of reasonsOf(rejected).entries())
     if (chains?.isCaught(rejected[at], watched) !== true || isVerdict(reason) || isNoted(reason)) {
-      markHandled(watched);
+      // The call reports the failure. The end of its chain would report it again, which ends an application's thread.
+      for (const promise of watched) void Promise.prototype.then.call(promise, undefined, () => {});
       throw reason;
     }
 }

@@ -2,6 +2,7 @@
 import { appendFile, stat } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { logs } from '@opentelemetry/api';
 import { PinoInstrumentation } from '@opentelemetry/instrumentation-pino';
 import { BatchLogRecordProcessor, InMemoryLogRecordExporter, LoggerProvider } from '@opentelemetry/sdk-logs';
 import {
@@ -26,14 +27,15 @@ const spans = new InMemorySpanExporter();
 const batchTracer = tracerWith(BatchSpanProcessor, spans);
 const simpleTracer = tracerWith(SimpleSpanProcessor, new InMemorySpanExporter());
 const records = new InMemoryLogRecordExporter();
-new PinoInstrumentation().setLoggerProvider(
+logs.setGlobalLoggerProvider(
   new LoggerProvider({
     processors: [new BatchLogRecordProcessor({ exporter: records, scheduledDelayMillis: 3_600_000 })],
   }),
 );
+// The instrumentation changes only what is required after it.
+const pino = require('pino');
+new PinoInstrumentation().enable();
 const instrumented = require('pino')(require('pino').destination(fileOf('instrumented')));
-// The instrumentation patches only the package's entry point.
-const pino = require('pino/pino.js');
 const pinos = {
   plain: pino(pino.destination(fileOf('plain'))),
   buffered: pino(pino.destination({ dest: fileOf('buffered'), sync: false, minLength: 4096 })),

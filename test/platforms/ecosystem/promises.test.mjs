@@ -9,6 +9,7 @@ import { startRedisNodes, until } from './redis-nodes.mjs';
 
 const MACHINE = resolve('promise-machine.mjs');
 const BUG = { code: 'ERR_SYNOD_MACHINE_BUG' };
+const bugIn = (name) => ({ ...BUG, cause: { message: expect.stringContaining(`The function ${name} is async`) } });
 /** OpenTelemetry sends a batch after 512 spans or lines. */
 const COMMANDS = 520;
 const PURCHASES = `exports.buy = async (state) => { state.put('bought', 1); throw new Error('no article'); };
@@ -68,13 +69,13 @@ test('an own logger that is not wrapped fails the command that fills its batch',
   await using single = await openTestCluster({ machine: MACHINE, replicas: 1, shards: 1, timeoutMs: 50_000 });
   const name = 'an own logger with batches';
   for (let count = 0; count < 2; count++) await single.propose('ann', name);
-  await expect(single.propose('ann', name)).rejects.toThrow(/ship is async/);
+  await expect(single.propose('ann', name)).rejects.toMatchObject(bugIn('ship'));
 });
 
 test('under zone.js, an async function fails, and its own class of promises is not seen', async () => {
   const machine = resolve('zone-machine.mjs');
   await using single = await openTestCluster({ machine, replicas: 1, shards: 1, timeoutMs: 50_000 });
-  await expect(single.propose('ann', 'an awaited rejection')).rejects.toMatchObject(BUG);
+  await expect(single.propose('ann', 'an awaited rejection')).rejects.toMatchObject(bugIn('an awaited rejection'));
   for (const method of ['then', 'reject']) await single.propose('ann', `${method} of the global Promise's class`);
   expect(await single.read('ann', null)).toEqual({ balance: -2, bought: 0 });
 });
