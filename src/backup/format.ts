@@ -15,6 +15,7 @@ import { SynodError } from '../base/errors.ts';
 import { printable } from '../base/printable.ts';
 import type { Slot } from '../base/types.ts';
 import { readUtf8 } from '../base/utf8.ts';
+import type { HistoryIdentity } from '../replica/apply/history-identity.ts';
 
 export const BACKUP_FORMAT = 1;
 export const LINE_BYTES_MAX = 4096;
@@ -27,6 +28,10 @@ export interface BackupHead {
   id: number;
   /** The id of the cluster that was backed up. Each snapshot in the backup carries the same id. */
   clusterId: number;
+  /** True if no other cluster can have that id. Nodes derive their first one from their settings, and a restore from `id`. */
+  hasRandomId?: boolean | undefined;
+  /** It is absent, or lacks its id, if the state is from before HISTORY_IDENTITY_FROM. */
+  history?: HistoryIdentity | undefined;
   /** See storage/datadir/lineage.ts. A stored backup may lack it. */
   lineage?: readonly number[] | undefined;
   shards: number;

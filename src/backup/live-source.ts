@@ -13,6 +13,7 @@ import { awaitApplied, barrierOf } from '../capture/barrier.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import { SnapshotRequest } from '../coordinator/workers/snapshot-request.ts';
 import { loadNative } from '../platform/addon/binding.ts';
+import { wasRestored } from '../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import type { OpenImage } from '../storage/snapshot/reader.ts';
 import { DONE, encodeSummary, readOutcome, readSummary } from '../wire/kv/message-commands.ts';
@@ -31,6 +32,8 @@ export function liveBackupSource(coordinator: Coordinator): BackupSource {
   const crc = snapshotChecksum(loadNative(config.native).binding);
   return {
     clusterId,
+    hasRandomId: coordinator.peers === undefined ? !config.directory || !wasRestored(config.directory) : undefined,
+    history: () => coordinator.history(),
     lineage: coordinator.peers?.members.lineage,
     shards: keys.length,
     routesByTag: coordinator.routing().byTag,

@@ -8,6 +8,7 @@ import type { Slot } from '../base/types.ts';
 import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { timeZoneOf } from '../coordinator/rollout/machine-deployment.ts';
 import type { Applier } from '../replica/apply/applier.ts';
+import { IDENTITY_SHARD } from '../replica/apply/history-identity.ts';
 import { lockOfflineDirectory } from '../storage/datadir/offline-directory.ts';
 import { type Crc, type SnapshotName, snapshotBytes, snapshotChecksum } from '../storage/snapshot/format.ts';
 import { COPY_AGAIN } from '../storage/wal/recovery.ts';
@@ -72,13 +73,23 @@ function stoppedSource({ machine, home }: OfflineReplica, state: StoredState, ch
   const { clusterId, shards } = state.generation;
   const { lineage, routesByTag, directory } = home;
   const crc = snapshotChecksum(undefined);
+  /** The replay that `history` has run, until its image is taken. */
+  const replayed = new Map<number, Applier>();
   return {
     ...{ clusterId, lineage, shards, routesByTag, machine, timeZone: timeZoneOf(directory) },
     stateMs: () => state.untilMs,
     settle: async (shard) => Math.max(1, state.ends[shard]),
     requestSnapshot: () => {},
-    image: async (group, watermark) =>
-      imageOf(await runReplay(state.replay(group)), { clusterId, group, watermark }, machine, crc, channels),
+    async history() {
+      const applier = await runReplay(state.replay(IDENTITY_SHARD));
+      replayed.set(IDENTITY_SHARD, applier);
+      return applier.version.history;
+    },
+    async image(group, watermark) {
+      const applier = replayed.get(group) ?? (await runReplay(state.replay(group)));
+      replayed.delete(group);
+      return imageOf(applier, { clusterId, group, watermark }, machine, crc, channels);
+    },
   };
 }
 

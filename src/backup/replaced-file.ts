@@ -5,6 +5,7 @@ import { syncDirectory } from '../platform/sync-path.ts';
 import { mintId } from '../storage/datadir/files.ts';
 import { linkOrCopy } from '../storage/datadir/restored-directory.ts';
 import { filesBeside, removeFiles } from './files-beside.ts';
+import type { BackupHead } from './format.ts';
 import { BackupReader } from './reader.ts';
 
 /** A job that backs up a new cluster on each run must not fill the disk. */
@@ -28,24 +29,28 @@ export function keepReplaced(backup: string, path: string): string | undefined {
   syncDirectory(dirname(path));
   removeFiles(earlier.slice(KEPT_FILES_MAX - 1));
   return (
-    `${path} was not an earlier backup of this cluster, so it is kept as ${kept}. Rename it if you need it, because ` +
-    `only ${KEPT_FILES_MAX} such files stay.`
+    `${path} is not known to be an earlier backup of this cluster, so it is kept as ${kept}. Rename it if you ` +
+    `need it, because only ${KEPT_FILES_MAX} such files stay.`
   );
 }
 
-/**
- * True if `path` is missing or empty, or is a backup of the same cluster in which no shard is ahead of `backup`. A cluster
- * that has started on an empty volume has another id or earlier slots.
- */
+/** True if `path` is missing or empty, or is a backup of the same history in which no shard is ahead of `backup`. */
 function supersedes(backup: string, path: string): boolean {
   if (!statSync(path, { throwIfNoEntry: false })?.size) return true;
   const [next, old] = [positionOf(backup), positionOf(path)];
-  if (next === undefined || old?.clusterId !== next.clusterId) return false;
-  return old.slots.every((slot, shard) => slot <= next.slots[shard]);
+  if (next === undefined || old === undefined) return false;
+  const isBehind = old.slots.every((slot, shard) => slot <= next.slots[shard]);
+  const [own, other] = [next.head.history, old.head.history];
+  // A file without an id, as from 0.14, may be that of an earlier cluster with the same settings.
+  if (own?.id === undefined || other?.id === undefined)
+    return next.head.hasRandomId === true && old.head.clusterId === next.head.clusterId && isBehind;
+  return (
+    own.id === other.id && (own.reshardings === other.reshardings ? isBehind : own.reshardings > other.reshardings)
+  );
 }
 
 /** Returns undefined unless the file is a complete backup. */
-function positionOf(path: string): { clusterId: number; slots: number[] } | undefined {
+function positionOf(path: string): { head: BackupHead; slots: number[] } | undefined {
   let reader: BackupReader | undefined;
   try {
     reader = new BackupReader(path);
@@ -54,7 +59,7 @@ function positionOf(path: string): { clusterId: number; slots: number[] } | unde
       slots.push(part.slot);
       reader.skip(part);
     }
-    return { clusterId: reader.head.clusterId, slots };
+    return { head: reader.head, slots };
   } catch {
     // reason: a file that cannot be read as a backup is not known to be obsolete.
     return undefined;

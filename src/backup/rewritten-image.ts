@@ -10,7 +10,7 @@
 import { SynodError } from '../base/errors.ts';
 import { type MessageEntry, visitMessageEntries } from '../capture/message-channels.ts';
 import { imageParts } from '../replica/apply/image-parts.ts';
-import { machineOfImage } from '../replica/apply/machine-version.ts';
+import { machineOfImage, restoredHead } from '../replica/apply/machine-version.ts';
 import { IMAGE_HEADER } from '../replica/apply/session-table.ts';
 import { RECORD_EXPIRY } from '../resharding/build/record-merge.ts';
 import { encodeKvHead, readKvHead, withoutHistory } from '../wire/kv/image-head.ts';
@@ -36,7 +36,7 @@ export function rewriteImageForRestore(
 
 /**
  * Yields an image without the sessions' replies and the history for watches. Both hold deleted values, and no restore
- * uses them. Without `leastRevision`, the revisions stay as they are.
+ * uses them. Without `leastRevision`, the revisions and the identity of the history stay as they are.
  */
 export function* withoutPast(
   chunks: Iterator<Uint8Array>,
@@ -52,6 +52,7 @@ export function* withoutPast(
     if (part === 'own') yield* addedStore;
     if (part === 'own' || part === 'storeHead') addedStore = [];
     if (part === 'sessions') yield withoutSessions(chunk);
+    else if (part === 'head') yield leastRevision === undefined ? chunk : restoredHead(chunk);
     else if (part === 'storeHead') yield withRevision(chunk, leastRevision);
     else if (part !== 'reply' && part !== 'history') yield chunk;
   }

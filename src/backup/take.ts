@@ -23,13 +23,16 @@ const HOLD_MS = [6000, 12_000, 24_000];
 const HOLD_MS_PER_SHARD = 5;
 
 /** The cluster, node or stopped directory from which a backup is taken. */
-export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'lineage' | 'shards' | 'machine' | 'timeZone'> {
+export interface BackupSource
+  extends Pick<BackupHead, 'clusterId' | 'hasRandomId' | 'lineage' | 'shards' | 'machine' | 'timeZone'> {
   /** True if a key's hash tag selects its shard. */
   routesByTag: boolean;
   /** The time up to which the source has every write, if that is known. A live source has those before its `settle`. */
   stateMs(): number | undefined;
   /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;
+  /** Is called once all shards have settled. */
+  history(): Promise<BackupHead['history']>;
   /** Asks every local replica of the shard to take a snapshot. */
   requestSnapshot(shard: number): void;
   /** Waits for a requested snapshot that reaches `from`, and opens it. Rejects if it fails, or `signal` is aborted. */
@@ -63,6 +66,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
   const { clusterId, shards, machine, timeZone, messages } = source;
   const stateMs = source.stateMs();
   const slots = await settleAll(source, options);
+  const history = await source.history();
   const images =
     messages === undefined ? requestImages(source, slots, signal) : pinnedImages(source, messages, options);
   const id = mintId();
@@ -76,7 +80,10 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     return part;
   };
   const head = { synod: 'backup', format: BACKUP_FORMAT, id, clusterId, shards, routesByTag, machine, madeAt } as const;
-  yield pass(lineOf({ ...head, stateAt, lineage: source.lineage, timeZone }), 0);
+  const { lineage } = source;
+  // Clients keep knowing a cluster by its first id, whereas a resharding draws one.
+  const hasRandomId = source.hasRandomId ?? (lineage !== undefined && lineage.at(-1) !== clusterId);
+  yield pass(lineOf({ ...head, stateAt, hasRandomId, history, lineage, timeZone }), 0);
   let shard = 0;
   for await (const image of images) {
     try {

@@ -64,6 +64,7 @@ export function sourceOf(shards: readonly KvShard[], changes: Partial<BackupSour
     ...{ clusterId: CLUSTER, shards: shards.length, routesByTag: true, machine: 'kv' },
     stateMs: () => undefined,
     settle: async () => SLOT,
+    history: async () => ({ id: 1, ancestors: [], reshardings: 0 }),
     requestSnapshot: () => {},
     image: async (shard) => {
       const bytes = snapshotOf(shards[shard] as KvShard, shard);

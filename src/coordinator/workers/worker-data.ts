@@ -5,6 +5,7 @@ import { Prng } from '../../base/prng.ts';
 import type { CommonConfig, NodeConfig } from '../../config/index.ts';
 import type { GroupData, HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
 import { readExpectedLog } from '../../storage/datadir/expected-log.ts';
+import { mintId } from '../../storage/datadir/files.ts';
 import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
 import type { MachineDeployment } from '../rollout/machine-deployment.ts';
@@ -62,6 +63,7 @@ export class WorkerDataFactory {
       memberIndex: hosted[replica],
       laneReplica: replica,
       servedAtMs: this.servedAtMs,
+      historyId: mintId(),
       forwards: !isWhole(this.topology),
       memberNodeIds: [...(this.directories.firstMembers ?? nodeIds)],
       memberCount: voters.length,

@@ -11,6 +11,8 @@ export interface RulesRecord {
   name: string;
   /** The level, plus 1 with transactions. */
   version: number;
+  /** In a switch record, the id for a history that has none yet (history-identity.ts). */
+  historyId?: number | undefined;
 }
 
 export function rulesRecord(rules: number): RulesRecord {

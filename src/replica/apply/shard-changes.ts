@@ -1,6 +1,7 @@
 /** What a worker tells resharding about a shard whose successors are built while it serves. */
 import type { Slot } from '../../base/types.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
+import type { HistoryIdentity } from './history-identity.ts';
 
 /** What distinguishes a shard's state from a snapshot that was taken after tracking began. */
 export interface ShardChanges {
@@ -24,6 +25,7 @@ export interface TrackingRequest {
 export interface TrackedShard {
   applied: Slot;
   logTimeMs: number;
+  history: HistoryIdentity | undefined;
   /** Undefined if the members have never changed. */
   members: MemberSet | undefined;
   /** Undefined unless they were asked for and are still known. */

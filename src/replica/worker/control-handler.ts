@@ -158,7 +158,13 @@ export class ControlHandler {
       if (isFinal) applier.beforeFinalSnapshot();
       const changes = wantsChanges && isWhole ? applier.changes() : undefined;
       if (bytesMax !== undefined) applier.trackChanges(isWhole ? bytesMax : 0);
-      shard = { applied, logTimeMs: applier.logTimeMs, members: border.applied, changes };
+      shard = {
+        applied,
+        logTimeMs: applier.logTimeMs,
+        history: applier.version.history,
+        members: border.applied,
+        changes,
+      };
     }
     this.#post({ kind: 'inspected', requestId, status: REPLY_OK, applied: 0, reply: serialize(shard) });
   }

@@ -1,11 +1,12 @@
 /**
  * The leader's part of a switch of the machine's version or of the level of rules. No shard switches before every member
  * has announced its support (coordinator/rollout/machine-rollout). The leader proposes the switch record itself, ahead
- * of any further command from any lane or node.
+ * of any further command from any lane or node. A record of the rules also gives the history its id (apply/history-identity).
  */
-import { includesRules, OLDEST_PEER_RULES, RULES_06, TERMS_FROM } from '../../base/rules.ts';
+import { HISTORY_IDENTITY_FROM, includesRules, OLDEST_PEER_RULES, RULES_06, TERMS_FROM } from '../../base/rules.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import { writeBatchHeader } from '../apply/batch-header.ts';
+import { IDENTITY_SHARD } from '../apply/history-identity.ts';
 import { rulesRecord } from '../apply/rules-record.ts';
 import { batchBytesOf, writeSwitchBatch } from '../apply/switch-batch.ts';
 import type { GroupDriver } from '../group/driver.ts';
@@ -16,6 +17,7 @@ export class VersionSwitcher {
   readonly #driver: GroupDriver;
   readonly #log: Wal;
   readonly #beganVersioned: boolean;
+  readonly #historyId: number | undefined;
   agreement: Agreement;
   /**
    * The serial number of the leadership (term as leader) in which this replica proposed switching to the new state
@@ -26,7 +28,9 @@ export class VersionSwitcher {
   #raisedIn = -1;
   #raisedTo = 0;
 
-  constructor(driver: GroupDriver, log: Wal, setup: MachineSetup) {
+  /** `historyId` is logged if the history has no id. */
+  constructor(driver: GroupDriver, log: Wal, setup: MachineSetup, historyId?: number) {
+    this.#historyId = driver.groupId === IDENTITY_SHARD ? historyId : undefined;
     this.#driver = driver;
     this.#log = log;
     this.#beganVersioned = setup.beganVersioned === true;
@@ -34,7 +38,18 @@ export class VersionSwitcher {
   }
 
   get isDue(): boolean {
-    return this.#isLevelDue() || (this.#isAgreed() && this.#driver.applier.version.isBehind);
+    return this.#isRecordDue() || (this.#isAgreed() && this.#driver.applier.version.isBehind);
+  }
+
+  /** A restored shard may have its rules, but no id. */
+  #isRecordDue(): boolean {
+    const { version, isClosing } = this.#driver.applier;
+    return this.#isLevelDue() || (this.#needsId(version.rules) && !isClosing);
+  }
+
+  #needsId(rules: number): boolean {
+    const { history } = this.#driver.applier.version;
+    return this.#historyId !== undefined && rules >= HISTORY_IDENTITY_FROM && history?.id === undefined;
   }
 
   #isLevelDue(): boolean {
@@ -58,7 +73,7 @@ export class VersionSwitcher {
    * Proposes the switches that are due. Returns false while the leader must not propose commands.
    */
   admitsCommands(time: TimeKeeper): boolean {
-    return (!this.#isLevelDue() || this.#raiseLevel(time)) && this.#switchVersion(time);
+    return (!this.#isRecordDue() || this.#raiseLevel(time)) && this.#switchVersion(time);
   }
 
   /** True until the agreed record of RULES_08 is applied. Commands wait for it, so that they get exact log time. */
@@ -75,17 +90,20 @@ export class VersionSwitcher {
     const { state, quiescence } = this.#driver.replica;
     const { leadershipSerial } = state;
     const hasTerms = this.#driver.applier.version.rules >= TERMS_FROM;
-    const { rules: agreed } = this.agreement;
+    const agreed = this.#isLevelDue() ? this.agreement.rules : this.#driver.applier.version.rules;
     const rules = hasTerms ? agreed : Math.min(agreed, TERMS_FROM);
     if (this.#raisedIn === leadershipSerial && includesRules(this.#raisedTo, rules)) return true;
     if (hasTerms && !time.open(false)) return false;
     const { idleTicks } = quiescence;
-    const text = Buffer.from(JSON.stringify(rulesRecord(rules)));
+    const historyId = this.#needsId(rules) ? this.#historyId : undefined;
+    const text = Buffer.from(JSON.stringify({ ...rulesRecord(rules), historyId }));
     const at = this.#stage(text);
     if (at < 0) return false;
     // This record runs no code of the machine, so it needs no log time.
     writeBatchHeader(this.#log.stagedWords, at, time.tag, 0);
     this.#driver.propose(at, batchBytesOf(text));
+    // A backup reads the id after a linearizable read.
+    if (historyId !== undefined) this.#driver.replica.holdReads();
     quiescence.discountProposal(idleTicks);
     this.#raisedIn = leadershipSerial;
     this.#raisedTo = rules;

@@ -11,9 +11,11 @@ import { codecConflict, isSameMachine, machineLabel, partitionConflict } from '.
 import { crc32c, crc32cPair } from '../../base/crc32c.ts';
 import { formatBytes } from '../../base/format-bytes.ts';
 import { uniteRules } from '../../base/rules.ts';
+import { afterResharding, type HistoryIdentity, IDENTITY_SHARD } from '../../replica/apply/history-identity.ts';
 import { readImageFront } from '../../replica/apply/image-parts.ts';
 import {
   encodeHead,
+  historyOfImage,
   IMAGE_HEAD_BYTES,
   machineOfImage,
   rulesOfImage,
@@ -56,6 +58,7 @@ export class Repartition {
   /** The machine that the old heads name, and all their rules. Every new shard continues with both. */
   #machine: StoredMachine | undefined;
   #rules = 0;
+  #history: HistoryIdentity | undefined;
   /**
    * The distinct state machine versions found in the old shards' snapshots. Resharding is rejected if there is more
    * than one.
@@ -66,8 +69,8 @@ export class Repartition {
   #ownChecksum = 0;
   /** The size of the user machine's chunks that a check has skipped. */
   #skippedBytes = 0;
-  /** The chunks before the store in every new image. */
-  #front: Uint8Array[] = [];
+  /** The chunks before the store in each new image. */
+  readonly #fronts: Uint8Array[][] = [];
 
   constructor(plan: ReshardPlan, owner: ImageOwner, crc?: Crc, purpose: Purpose = 'build') {
     this.#crc = crc;
@@ -112,7 +115,7 @@ export class Repartition {
    */
   *read(shard: number, chunks: Iterator<Uint8Array>): Generator<void> {
     const { head, sessions, storeHead, own: first } = readImageFront(chunks, this.#owner.kind === 'kv' ? 'kv' : 'user');
-    const logTimeMs = this.#readHead(head);
+    const logTimeMs = this.#readHead(shard, head);
     this.#sessionSerial = Math.max(this.#sessionSerial, new Float64Array(sessions.buffer)[0]);
     const own: Uint8Array[] = [];
     const keep = (chunk: Uint8Array): void => {
@@ -134,7 +137,8 @@ export class Repartition {
    * Reads the header of an old shard's serialized state, and returns the value of that shard's replicated clock (its
    * log time) in milliseconds.
    */
-  #readHead(head: Uint8Array): number {
+  #readHead(shard: number, head: Uint8Array): number {
+    if (shard === IDENTITY_SHARD) this.#history = afterResharding(historyOfImage(head));
     const [logTimeMs, , commands] = new Float64Array(head.slice(0, IMAGE_HEAD_BYTES).buffer);
     this.#logTimeMs = Math.max(this.#logTimeMs, logTimeMs);
     // The new shards inherit the count of applied commands. A shard with a count of 0 is taken to be empty, so a later
@@ -219,7 +223,7 @@ export class Repartition {
     this.#states.clear();
     this.#machine = undefined;
     this.#sessionSerial = shards.reduce((highest, { sessionSerial }) => Math.max(highest, sessionSerial), 0);
-    const logTimes = shards.map(({ head }) => this.#readHead(new Uint8Array(head)));
+    const logTimes = shards.map(({ head }, shard) => this.#readHead(shard, new Uint8Array(head)));
     yield* this.#kv.update(
       shards.map(({ records }) => records),
       logTimes,
@@ -230,7 +234,7 @@ export class Repartition {
 
   /** Returns what turns the image of a base into that of the latest state. */
   *patch(shard: number): Generator<void, KvPatch> {
-    const [before, after] = [this.#front, this.#frontChunks()];
+    const [before, after] = [this.#fronts[shard], this.#frontChunks(shard)];
     const store = yield* this.#kv.patch(shard, before.length);
     function* edits(): Generator<Uint8Array> {
       yield encodeEdits(
@@ -250,17 +254,18 @@ export class Repartition {
     return this.#chunks(shard, yield* this.#own.build(shard, this.#logTimeMs, this.#crc !== undefined));
   }
 
-  #frontChunks(): Uint8Array[] {
+  #frontChunks(shard: number): Uint8Array[] {
     const counters = new Uint8Array(Float64Array.of(this.#logTimeMs, 0, this.#commands).buffer);
     const sessions = new Float64Array(IMAGE_HEADER);
     sessions[0] = this.#sessionSerial;
     const mark = this.#kv.isUsed && this.#owner.kind !== 'kv' ? [sidecarPrefix()] : [];
-    return [encodeHead(counters, this.#machine, this.#rules), new Uint8Array(sessions.buffer), ...mark];
+    const history = shard === IDENTITY_SHARD ? this.#history : undefined;
+    return [encodeHead(counters, this.#machine, this.#rules, 0, history), new Uint8Array(sessions.buffer), ...mark];
   }
 
   *#chunks(shard: number, own: BuiltState): Generator<Uint8Array> {
-    this.#front = this.#frontChunks();
-    yield* this.#front;
+    this.#fronts[shard] = this.#frontChunks(shard);
+    yield* this.#fronts[shard];
     if (this.#kv.isUsed) yield* this.#kv.image(shard);
     if (own.hash !== undefined) this.#ownChecksum = crc32cPair(shard, own.hash, this.#ownChecksum);
     for (const chunk of own.chunks) {

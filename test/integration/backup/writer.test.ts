@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { PassThrough, Writable } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { takeBackup } from '../../../src/backup/take.ts';
+import { type BackupSource, takeBackup } from '../../../src/backup/take.ts';
 import { writeBackup } from '../../../src/backup/writer.ts';
 import type { Slot } from '../../../src/base/types.ts';
 import { backupOf, CLUSTER, collect, KvShard, SLOT, sourceOf } from '../../support/backup-kit.ts';
@@ -35,11 +35,15 @@ async function* inParts(bytes: Uint8Array, size = 1000): AsyncGenerator<Uint8Arr
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
+const ofHistory = (id: number | undefined, reshardings = 0): Partial<BackupSource> => ({
+  history: async () => ({ id, ancestors: [], reshardings }),
+});
+
 /** Returns a backup of a cluster whose shards are at these slots. */
-function backupAt(slots: number[], clusterId = CLUSTER): Promise<Uint8Array> {
+function backupAt(slots: number[], changes: Partial<BackupSource> = {}): Promise<Uint8Array> {
   const source = sourceOf(
     slots.map(() => new KvShard()),
-    { clusterId },
+    changes,
   );
   const image = async (shard: number) => ({ ...(await source.image(shard, SLOT)), slot: slots[shard] as Slot });
   return collect(takeBackup({ ...source, image }));
@@ -59,7 +63,7 @@ test('a complete backup replaces the previous file, and a truncated one leaves i
 test('a backup keeps a file that is not an earlier backup of its cluster, and names it', async ({ root }) => {
   const path = join(root, 'nightly');
   const backup = await backupAt([5, 5]);
-  const others = [await backupAt([1, 1], CLUSTER + 1), await backupAt([4, 6]), Buffer.from('members: 1@a:7101\n')];
+  const others = [await backupAt([1, 1], ofHistory(2)), await backupAt([4, 6]), Buffer.from('members: 1@a:7101\n')];
   const obsolete = [await backupAt([5, 5]), await backupAt([5, 4]), Buffer.alloc(0)];
   for (const old of [...others, ...obsolete]) {
     writeFileSync(path, old);
@@ -76,11 +80,37 @@ test('a backup keeps a file that is not an earlier backup of its cluster, and na
   }
 });
 
+test('a file without an identity is replaced only under a random cluster id, and none from after a resharding', async ({
+  root,
+}) => {
+  const none = { history: async () => undefined };
+  const resharded = { lineage: [CLUSTER + 1] };
+  const cases: [old: Partial<BackupSource>, next: Partial<BackupSource>, isKept: boolean][] = [
+    [none, { lineage: [CLUSTER] }, true],
+    [none, { ...none, lineage: [CLUSTER] }, true],
+    [ofHistory(undefined), ofHistory(undefined), true],
+    [{}, none, true],
+    [none, resharded, false],
+    [none, { hasRandomId: true }, false],
+    [{ ...none, clusterId: CLUSTER + 2 }, { hasRandomId: true }, true],
+    [ofHistory(2), { hasRandomId: true }, true],
+    [ofHistory(1, 1), ofHistory(1, 0), true],
+    [ofHistory(1, 0), ofHistory(1, 1), false],
+  ];
+  for (const [index, [old, next, isKept]] of cases.entries()) {
+    const path = join(root, `${index}`);
+    const warnings: string[] = [];
+    writeFileSync(path, await backupAt([4], old));
+    await writeBackup(inParts(await backupAt([5], next)), path, (text) => warnings.push(text));
+    assert.is(warnings.length, Number(isKept), `case ${index}`);
+  }
+});
+
 test('a job that backs up a new cluster on each run keeps three files, among them the largest', async ({ root }) => {
   const path = join(root, 'nightly');
   writeFileSync(`${path}.mine.kept`, 'a file of the user');
   const backups = [await backupOf(new KvShard({ a: 'x'.repeat(999) }))];
-  for (let night = 1; night <= 5; night++) backups.push(await backupAt([1], CLUSTER + night));
+  for (let night = 1; night <= 5; night++) backups.push(await backupAt([1], ofHistory(1 + night)));
   for (const backup of backups) await writeBackup(inParts(backup), path);
   const nights = readdirSync(root).map((name) => backups.findIndex((b) => readFileSync(join(root, name)).equals(b)));
   assert.equal([nights.length, [-1, 0, 4, 5].filter((night) => !nights.includes(night))], [5, []]);

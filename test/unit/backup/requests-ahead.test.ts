@@ -13,6 +13,7 @@ test('each snapshot is requested once before it is read, and few are pending at 
     ...{ clusterId: 1, shards: 500, machine: 'kv', routesByTag: true },
     stateMs: () => undefined,
     settle: async () => 1 as Slot,
+    history: async () => undefined,
     requestSnapshot(shard) {
       requests += 1;
       most = Math.max(most, pending.add(shard).size);

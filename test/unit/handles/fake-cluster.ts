@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
+import { serialize } from 'node:v8';
 import { type ClusterOptions, validateOptions } from '../../../src/config/index.ts';
 import { Coordinator } from '../../../src/coordinator/coordinator.ts';
 import { LocalLinks } from '../../../src/coordinator/workers/local-links.ts';
@@ -14,6 +15,7 @@ import { AtomicsWaker, Doorbell } from '../../../src/rings/doorbell.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   DOORBELL_WORDS,
+  REPLY_OK,
   WORKER_OWNER_WORD,
   WORKER_READY_WORD,
   WORKER_WORDS,
@@ -134,6 +136,10 @@ export class FakeCluster {
 
   #onPosted(replica: number, message: ControlMessage): void {
     this.posted.push({ replica, message });
+    if (message.kind === 'track') {
+      const answer = { requestId: message.requestId, status: REPLY_OK, applied: 0, reply: serialize(undefined) };
+      this.cluster.coordinator.onWorkerMessage(this.slots[replica], { kind: 'inspected', ...answer });
+    }
     if (message.kind !== 'lane') return;
     const { laneId, groupId, lane, completions } = message.lane;
     this.groups[groupId].addTap(replica, laneId, lane, completions);
